@@ -6,6 +6,8 @@ import subprocess
 import sys
 from itertools import chain
 
+import pytest
+
 from tests.repo import tree
 from tests.scheduling import (
     APART,
@@ -66,3 +68,22 @@ def test_each_test_that_takes_long_is_in_one_part_and_all_others_in_each() -> No
         part == "3/4" for part in parts
     ]
     assert all(is_in_part("tests/unit/cli/test_app.py::test_x", part) for part in parts)
+
+
+@pytest.mark.parametrize("part", ["", "2/4"])
+def test_no_folder_takes_away_the_tests_of_another(part: str) -> None:
+    """A hook in any conftest.py gets all tests of the run, and may drop them without a failure."""
+    hooked = [
+        file.parent
+        for file in tree.ROOT.glob("plugins/*/tests/**/conftest.py")
+        if "pytest_collection_modifyitems" in file.read_text()
+    ]
+    assert hooked
+    run = subprocess.run(
+        [sys.executable, "-m", "pytest", "--collect-only", "-q", *hooked, __file__],
+        cwd=tree.ROOT,
+        env={**os.environ, "DIEGOD_TEST_PART": part},
+        capture_output=True,
+        text=True,
+    )
+    assert re.search(r"^\d+ tests collected in", run.stdout, re.MULTILINE), run.stdout[-2000:]

@@ -20,8 +20,9 @@ MakeBackend = Callable[..., DockerBackend]
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """What needs root and tools says so once, and is skipped where they are missing."""
     why = "needs root" if os.geteuid() != 0 else f"needs {', '.join(MISSING)}" if MISSING else ""
+    here = Path(__file__).parent  # pytest hands this hook the tests of other folders, too
     for item in items:
-        if why and item.get_closest_marker("root"):
+        if why and item.get_closest_marker("root") and item.path.is_relative_to(here):
             item.add_marker(pytest.mark.skip(reason=why))
 
 

@@ -22,7 +22,11 @@ elif not hasattr(ctypes.WinDLL("computecore.dll"), "StandinOpenHandles"):
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    number, _, count = os.environ.get("DIEGOD_TEST_PART", "1/1").partition("/")
+    part = os.environ.get("DIEGOD_TEST_PART")
+    # pytest hands this hook all tests of a run, also those of other folders.
+    if sys.platform != "win32" or not part:
+        return
+    number, _, count = part.partition("/")
     others = [item for item in items if crc32(item.nodeid.encode()) % int(count) != int(number) - 1]
     config.hook.pytest_deselected(items=others)
     items[:] = [item for item in items if item not in others]
