@@ -8,8 +8,6 @@ comes to the same. Does not belong here: what a score is made of (`strategies`).
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
-from itertools import chain, compress, count, pairwise, starmap
-from operator import attrgetter, ne, or_
 
 import numpy as np
 
@@ -32,11 +30,11 @@ from diegod.scheduler.core.placement_plan import (
     PluginFault,
 )
 from diegod.scheduler.core.rankings import (
-    LOOKED_AT,
     Rankings,
     RankingStrategy,
     can_rank,
     is_alone,
+    likeness,
 )
 from diegod.scheduler.core.steps import Steps
 from diegod.v1.definition_pb2 import DomainQuota
@@ -45,8 +43,6 @@ from diegod.v1.record_pb2 import PlacementObstacle
 #: So many are foreseen at a time.
 _AT_ONCE = 5_000
 _ERROR_CHARS_MAX = 300
-#: What follows one another and has this in common is placed in one go.
-_OF_WORK, _OF_ITEM = attrgetter(*LOOKED_AT), attrgetter("strategy", "waits_for")
 
 
 @dataclass(frozen=True)
@@ -76,12 +72,14 @@ def run_auction(
     batch: Sequence[PendingWork], cells: CellTable, rules: PlacementRules
 ) -> PlacementPlan:
     """Places the batch in its order; `cells` is changed in place as it goes."""
-    auction, works = Auction(cells, rules), [each.work for each in batch]
+    auction = Auction(cells, rules)
     placements = Placements(cells.facts, rules.default_strategy)
     refusals: list[PlacementRefusal] = []
-    for at, end in _runs(batch, works):
-        while at < end:
-            alike = works[at : min(end, at + _AT_ONCE)]
+    at = 0
+    for works in _runs(batch, rules):
+        begin = at
+        while at < begin + len(works):
+            alike = works[at - begin :]
             rows, possible = auction.place_alike(batch[at], alike) if len(alike) > 1 else ((), ())
             placements.extend(batch[at : at + len(rows)], rows, possible)
             at += len(rows)
@@ -95,14 +93,24 @@ def run_auction(
     return PlacementPlan(placements, tuple(refusals))
 
 
-def _runs(batch: Sequence[PendingWork], works: Sequence[Work]) -> Iterator[tuple[int, int]]:
-    """Where what follows one another is alike: from there, to there."""
-    changes = map(
-        or_,
-        starmap(ne, pairwise(map(_OF_WORK, works))),
-        starmap(ne, pairwise(map(_OF_ITEM, batch))),
-    )
-    return pairwise(chain([0], compress(count(1), changes), [len(batch)]))
+def _runs(batch: Sequence[PendingWork], rules: PlacementRules) -> Iterator[list[Work]]:
+    """The batch, cut where one work is not like the one before."""
+    if not rules.ranking:
+        yield from ([each.work] for each in batch)
+        return
+    key_of = likeness(rules.filters)
+    run: list[Work] = []
+    key: Hashable = None
+    strategy = waits_for = ""
+    for each in batch:
+        work = each.work
+        its = key_of(work)
+        is_alike = its == key and each.strategy == strategy and each.waits_for == waits_for
+        if not is_alike or len(run) == _AT_ONCE:
+            yield run
+            run, key, strategy, waits_for = [], its, each.strategy, each.waits_for
+        run.append(work)
+    yield run
 
 
 def run_auction_in_steps(
@@ -202,9 +210,13 @@ class Auction:
         return self._rankings[name]
 
     def _admitted(self, columns: CellColumns, work: Work) -> Mask:
+        """For the quick way."""
         admitted = np.ones(len(columns), dtype=np.bool_)
-        for name, each in self.rules.filters.items():
-            admitted &= self._answer(name, each, work, columns)
+        try:
+            for name, each in self.rules.filters.items():
+                admitted &= self._answer(name, each, work, columns)
+        except Exception:  # with no cell left the general way is asked, which names the plugin
+            admitted[:] = False
         return admitted
 
     def _filtered(

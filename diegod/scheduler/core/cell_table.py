@@ -9,6 +9,7 @@ from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from math import inf
+from operator import add
 
 import numpy as np
 
@@ -53,8 +54,9 @@ class CellRows:
 
 #: Under this a snapshot keeps what is known of its cells.
 _FACTS = "facts"
+_ROOM = ("memory_mb_free", "disk_mb_free", "containers_free")
 #: What `book` changes.
-_CHANGING = ("memory_mb_free", "disk_mb_free", "containers_free", "starting", "tasks")
+_CHANGING = (*_ROOM, "starting", "tasks")
 
 
 class CellTable:
@@ -168,16 +170,20 @@ class CellTable:
 
     def book_alike(self, taken: Sequence[int], work: Work) -> None:
         """So many works like this one, their siblings aside."""
-        rows = self.rows
-        for row, times in Counter(taken).items():
-            rows.memory_mb_free[row] -= times * work.memory_mb
-            rows.disk_mb_free[row] -= times * work.disk_mb
-            rows.containers_free[row] -= times * work.containers
-            rows.starting[row] += times
-            rows.tasks[row] += times * (work.kind == TASK)
-            self.booked[row] += times
-            self._note_fullness(row)
+        self._show_bookings()
+        times = np.bincount(np.array(taken, dtype=np.int64), minlength=len(self.cells))
+        steps = -work.memory_mb, -work.disk_mb, -work.containers, 1, int(work.kind == TASK)
+        for name, step in zip(_CHANGING, steps, strict=True):
+            if step:
+                self._changing[name] = self._changing[name] + times * step
+                getattr(self.rows, name)[:] = self._changing[name].tolist()
+        self.booked[:] = map(add, self.booked, times.tolist())
+        is_short = np.zeros(len(times), dtype=np.bool_)
+        for name, asked in zip(_ROOM, self._asked_max, strict=True):
+            is_short |= self._changing[name] < asked
+        self.bookings_to_the_brim += np.flatnonzero(is_short & (times > 0)).tolist()
         self.bookings += taken
+        self._shown = len(self.bookings)
         self.starting_count += len(taken)
 
     def free(self, row: int, work: Work) -> None:
@@ -199,9 +205,6 @@ class CellTable:
     def _note_booking(self, row: int) -> None:
         self.bookings.append(row)
         self.booked[row] += 1
-        self._note_fullness(row)
-
-    def _note_fullness(self, row: int) -> None:
         memory_mb, disk_mb, containers = self._asked_max
         rows = self.rows
         if (

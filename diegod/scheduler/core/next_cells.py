@@ -84,11 +84,17 @@ def _taken(works: Sequence[Work], cells: CellTable, turns: _Turns) -> list[int]:
     known, zone_of = cells.known, cells.zone_of
     row_of, lines = turns.row_of, turns.lines
     heads = [line[-1] for line in lines]
+    other_zones = tuple(range(1, len(lines)))
     taken: list[int] = []
     for work in works:
         siblings = known.get(work.guid) or cells.siblings(work.guid)
         in_zone, on_cell = siblings.in_zone, siblings.on_cell
-        _, turn = min(zip(in_zone, heads))  # noqa: B905  # as long as one another
+        # Written out: `min` of pairs makes a tuple for each zone and lot.
+        fewest, turn = in_zone[0], heads[0]
+        for zone in other_zones:
+            count = in_zone[zone]
+            if count < fewest or (count == fewest and heads[zone] < turn):
+                fewest, turn = count, heads[zone]
         row = row_of[turn]
         if row == _NO_ROW or row in on_cell or row in siblings.outdated:
             row = turns.take_beside(siblings)

@@ -9,7 +9,6 @@ not belong here: what a score is made of (`strategies`), and why work is refused
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import replace
 from heapq import heapify, heappop, heappush, heapreplace
-from operator import attrgetter
 from typing import Protocol, TypeAlias, runtime_checkable
 
 import numpy as np
@@ -22,8 +21,8 @@ from diegod.scheduler.core.snapshot import TASK
 
 #: The score of a cell, its row, and how often it had been booked when that was its score.
 _Entry: TypeAlias = tuple[float, int, int]
-#: From so many on it pays to foresee which cells they take.
-_MANY = 150
+#: From so many on, and one more for every so many cells, it pays to foresee which cells they take.
+_MANY, _CELLS_A_LOT = 40, 25
 #: After so many bookings, and those of a quarter of the cells, all are ranked anew.
 _RANKED_ANEW_AFTER = 200
 #: So many cells of one process are passed over at a time; after that it has its own ranking.
@@ -121,7 +120,8 @@ class Rankings:
     def place_alike(self, works: Sequence[Work]) -> tuple[list[int], list[int]]:
         """Books the first of these, which are alike, as many as it can: the row of each, and how
         many cells were possible."""
-        if len(works) >= _MANY and self._strategy.only_grows:
+        many = _MANY + len(self._cells.cells) // _CELLS_A_LOT
+        if len(works) >= many and self._strategy.only_grows:
             work, cells = works[0], self._cells
             columns = cells.columns(nobody(work))
             admitted = self._admitted(columns, work)
@@ -130,7 +130,7 @@ class Rankings:
                 return rows, possible
         rows, possible = [], []
         common = self._ranking(works[0], is_one_of_many=True)
-        for work in works[:_MANY]:
+        for work in works[:many]:
             ranking = self._ranking(work) if work.guid in self._crowded else common
             choice = None if ranking is None else self._place_by(ranking, work)
             if choice is None:
@@ -304,31 +304,30 @@ def is_alone(work: Work) -> bool:
 
 def likeness(filters: Mapping[str, PlacementFilter]) -> Callable[[Work], Hashable]:
     """All that a ranking depends on, beside the cells."""
-    if all(BUILTIN.get(name) is each for name, each in filters.items()):
-        return attrgetter(*LOOKED_AT)
-    fixed = [each.fixed_for for each in filters.values() if isinstance(each, FixedFilter)]
-    return lambda work: (
+    fixed = [
+        each.fixed_for
+        for name, each in filters.items()
+        if BUILTIN.get(name) is not each and isinstance(each, FixedFilter)
+    ]
+    if not fixed:
+        return _looked_at
+    return lambda work: (_looked_at(work), *(each(work) for each in fixed))
+
+
+def _looked_at(work: Work) -> Hashable:
+    """By our own filters and strategies. Written out: `attrgetter` is slower."""
+    return (
         work.kind,
         work.memory_mb,
         work.disk_mb,
         work.containers,
-        *(each(work) for each in fixed),
+        work.rootfs_provider,
+        work.placement_tags,
+        work.cell_id,
+        work.host_folders,
+        work.volumes,
+        work.constraints,
+        work.preferences,
+        work.max_per_cell,
+        work.max_per_zone,
     )
-
-
-#: By our own filters and strategies.
-LOOKED_AT = (
-    "kind",
-    "memory_mb",
-    "disk_mb",
-    "containers",
-    "rootfs_provider",
-    "placement_tags",
-    "cell_id",
-    "host_folders",
-    "volumes",
-    "constraints",
-    "preferences",
-    "max_per_cell",
-    "max_per_zone",
-)

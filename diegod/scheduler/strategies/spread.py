@@ -3,6 +3,7 @@
 """
 
 from collections.abc import Callable
+from math import trunc
 
 import numpy as np
 
@@ -40,7 +41,7 @@ class Spread:
             load += cells.index_in_zone * self.binpack_weight
         load = _in_parts(load)
         if cells.same_process_outdated is not None:
-            load += cells.same_process_outdated.clip(max=_OUTDATED_MAX) * _OUTDATED_WEIGHT
+            load += np.minimum(cells.same_process_outdated, _OUTDATED_MAX) * _OUTDATED_WEIGHT
         load += cells.same_process * _SAME_PROCESS_WEIGHT
         load += _beyond_emptiest_zone(cells) * _ZONE_WEIGHT
         return load
@@ -53,22 +54,22 @@ class Spread:
         memory_mb_total, disk_mb_total = rows.memory_mb_total, rows.disk_mb_total
         containers_total = rows.containers_total
         starting, starting_weight = rows.starting, self.starting_weight
+        is_task, tasks, index = work.kind == "task", rows.tasks, rows.index_in_zone
+        binpack_weight = 0.0 if is_task else self.binpack_weight
 
-        def load(row: int) -> float:
-            return (
+        def score(row: int) -> float:
+            load = (
                 1.0
                 - (memory_mb_free[row] - memory_mb) / (memory_mb_total[row] or 1)
                 + (1.0 - (disk_mb_free[row] - disk_mb) / (disk_mb_total[row] or 1))
                 + (1.0 - (containers_free[row] - containers) / (containers_total[row] or 1))
             ) / 3.0 + starting[row] * starting_weight
+            if binpack_weight:
+                load += index[row] * binpack_weight
+            load = trunc(load * _PARTS) / _PARTS
+            return load + tasks[row] * _SAME_PROCESS_WEIGHT if is_task else load
 
-        if work.kind == "task":
-            tasks = rows.tasks
-            return lambda row: int(load(row) * _PARTS) / _PARTS + tasks[row] * _SAME_PROCESS_WEIGHT
-        if weight := self.binpack_weight:
-            index = rows.index_in_zone
-            return lambda row: int((load(row) + index[row] * weight) * _PARTS) / _PARTS
-        return lambda row: int(load(row) * _PARTS) / _PARTS
+        return score
 
     def sibling_weight(self, same_process: int, outdated: int) -> float:
         weight = min(outdated, _OUTDATED_MAX) * _OUTDATED_WEIGHT
@@ -86,7 +87,7 @@ def _used_share(cells: CellColumns, work: Work) -> Floats:
 
 def _used(total: Ints, free: Ints, asked: int) -> Floats:
     """A cell that has none of something counts as full, not as an error."""
-    share: Floats = 1.0 - (free - asked) / total.clip(min=1)
+    share: Floats = 1.0 - (free - asked) / np.maximum(total, 1)
     return share
 
 

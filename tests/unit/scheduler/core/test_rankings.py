@@ -3,18 +3,20 @@
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 
+import numpy as np
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from diegod.contracts.strategy import CellColumns, Floats, PlacementStrategy, Work
 from diegod.scheduler.core import rankings
-from diegod.scheduler.core.auction import PlacementRules, run_auction
+from diegod.scheduler.core.auction import PlacementRules, run_auction, run_auction_in_steps
 from diegod.scheduler.core.cell_table import CellTable
 from diegod.scheduler.core.filters import BUILTIN
 from diegod.scheduler.core.pending_work import PendingWork, ordered
 from diegod.scheduler.core.placement_plan import PlacementPlan
 from diegod.scheduler.core.snapshot import CellLoad, InstancesByCell
+from diegod.scheduler.core.steps import in_one_go
 from diegod.scheduler.strategies.binpack import Binpack
 from diegod.scheduler.strategies.spread import Spread
 from diegod.v1.record_pb2 import Cell
@@ -148,3 +150,48 @@ def test_one_more_cell_never_places_fewer_equal_lots(sizes: list[int], more: int
         return len(run_auction(pending, at, rules).placements)
 
     assert placed([*sizes, more]) >= placed(sizes)
+
+
+class ByName:
+    """A plugin's filter that looks at what none of ours does."""
+
+    def fixed_for(self, work):
+        return work.guid[0]
+
+    def admits(self, cells, work):
+        if work.guid.startswith("x"):
+            raise RuntimeError("its server is away")
+        return np.array([zone == work.guid[0] for zone in cells.zones])
+
+    def explain(self, cells, work, refused):
+        return "in another zone"
+
+
+def one_by_one(batch, cells, rules):
+    return in_one_go(run_auction_in_steps(batch, cells, rules))
+
+
+def by_name(auction, letters, count):
+    cells = [a_cell(zone, zone, 100_000) for zone in "ab"]
+    return auction(
+        ordered(instance(f"{letter}{n}", 0, 1) for letter in letters for n in range(count)),
+        CellTable(cells, [CellLoad()] * 2, lambda _: InstancesByCell({}, {})),
+        PlacementRules({"s": Spread()}, {**BUILTIN, "by-name": ByName()}, "s"),
+    )
+
+
+@pytest.mark.parametrize("auction", [run_auction, one_by_one])
+@pytest.mark.parametrize("few", [2, 40])
+def test_work_is_alike_only_where_a_plugins_filter_says_so(auction, few):
+    with many(few):
+        plan = by_name(auction, "ab", 3)
+    assert [each.cell_id for each in plan.placements] == [*"aaabbb"]
+
+
+@pytest.mark.parametrize("auction", [run_auction, one_by_one])
+@pytest.mark.parametrize("few", [2, 40])
+def test_a_filter_that_raises_costs_its_own_work_only_however_much_is_alike(auction, few):
+    with many(few):
+        plan = by_name(auction, "ax", 3)
+    assert [each.cell_id for each in plan.placements] == [*"aaa"]
+    assert [each.fault.plugin for each in plan.refusals] == ['filter "by-name"'] * 3
