@@ -100,9 +100,12 @@ def _movers(
     table, work = cells(), work_item.work
     columns = table.columns(work)
     possible = np.ones(len(columns), dtype=np.bool_)
-    for each in rules.filters.values():
-        if not isinstance(each, RoomFilter):
-            possible &= each.admits(columns, work)
+    try:
+        for each in rules.filters.values():
+            if not isinstance(each, RoomFilter):
+                possible &= each.admits(columns, work)
+    except Exception:  # a plugin's filter that fails refuses; the next auction names it
+        return []
     lacks = {row: _lack(table, row, work) for row in np.flatnonzero(possible).tolist()}
     nearest = sorted(lacks, key=lambda row: (lacks[row].memory_mb, lacks[row].containers, row))
     sets = [

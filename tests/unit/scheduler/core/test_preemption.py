@@ -1,5 +1,6 @@
 """Who moves aside for whom: as few as are enough, only to where there is room, and never a task."""
 
+from dataclasses import replace
 from typing import Any
 
 from diegod.internal.v1.command_pb2 import EvacuateInstance
@@ -95,3 +96,15 @@ def test_the_room_is_held_for_whom_they_moved_and_they_go_elsewhere() -> None:
     gone.verb = gone.REMOVED
     snapshot.apply_changes([gone])
     assert placed(brain.round(room_grew=True))[0] == "urgent"
+
+
+def test_nobody_moves_where_a_filter_has_failed_since_the_auction() -> None:
+    class Failing:
+        def admits(self, cells, work):
+            raise TimeoutError
+
+    rows = [*lrp("a", "c1", 300), *lrp("b", "c1", 200), *lrp("d", "c2", 600)]
+    snapshot = a_snapshot(cell("c1"), cell("c2"), urgent(650), *rows)
+    (plan,) = Brain(snapshot).round(everything=True)
+    rules = replace(RULES, filters={**RULES.filters, "failing": Failing()})
+    assert preemption(snapshot, plan.refusals, rules, lambda: CellTable.of(snapshot, NOW)) == []
