@@ -28,7 +28,6 @@ VIOLATIONS = (
     ("diegod/raftbbs/store/__init__.py", "import lmdb", "One door: lmdb"),
     ("diegod/rpc/__init__.py", "import cryptography", "One door: cryptography"),
     ("diegod/node/__init__.py", "import typer", "One door: typer"),
-    ("diegod/node/__init__.py", "import pyroute2", "One door: pyroute2"),
     ("diegod/node/__init__.py", "import aiohttp", "Two doors: aiohttp"),
     ("diegod/cli/__init__.py", "import ruamel.yaml", "One door: ruamel.yaml"),
     ("diegod/scheduler/__init__.py", "import cronsim", "One door: cronsim"),

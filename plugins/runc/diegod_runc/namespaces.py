@@ -76,7 +76,7 @@ class Namespaces:
         self.path(slot).touch()
         syscalls.bind(_THIS, self.path(slot))
 
-    def _cable(self, bridge_index: int, slot: int, netns: int) -> netlink.Message:
+    def _cable(self, bridge_index: int, slot: int, netns: int) -> netlink.NetlinkRequest:
         outer, inner_mac = self._names.veth(slot), self._subnet.mac(slot)
         return netlink.veth(outer, bridge_index, netns, "eth0", inner_mac, mtu())
 

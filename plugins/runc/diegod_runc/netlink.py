@@ -1,8 +1,7 @@
-"""Links, addresses and routes: netlink messages encoded by pyroute2, over plain sockets.
+"""Links, addresses and routes: messages of rtnetlink(7), over plain sockets.
 
-The only door to pyroute2. Its own sockets are not used: each starts an event loop, and enters a
-network namespace by forking, which a process that speaks gRPC must not do. Blocking: the kernel
-answers at once; called from a short-lived thread.
+Packed here, and held against pyroute2 by a test (decision 0028). Blocking: the kernel answers at
+once; called from a short-lived thread.
 """
 
 import os
@@ -10,112 +9,89 @@ import socket
 import struct
 from collections.abc import Iterator
 from ipaddress import IPv4Network
-from typing import Any
-
-from diegod_runc import light_pyroute2  # noqa: F401 - before any of its modules
-
-# isort: split
-from pyroute2.netlink.rtnl.ifaddrmsg import ifaddrmsg
-from pyroute2.netlink.rtnl.ifinfmsg import ifinfmsg
-from pyroute2.netlink.rtnl.rtmsg import rtmsg
+from typing import NamedTuple
 
 _NEWLINK, _DELLINK, _NEWADDR, _GETADDR, _NEWROUTE, _GETROUTE = 16, 17, 20, 22, 24, 26
 _REQUEST, _ACK, _DUMP, _EXCL, _CREATE = 0x1, 0x4, 0x300, 0x200, 0x400
 _ERROR, _DONE = 2, 3
-_HEADER = struct.Struct("=IHHII")  # length, type, flags, sequence, port
 _UP = 1
-_UNICAST_ROUTE = 1
+_MAIN_TABLE, _STATIC_ROUTE, _UNICAST_ROUTE = 254, 4, 1
 
-Message = tuple[int, int, Any]  # type, flags, pyroute2's message
+_HEADER = struct.Struct("=IHHII")  # length, type, flags, sequence, port
+_ATTRIBUTE = struct.Struct("=HH")  # length, type
+_LINK = struct.Struct("=4xiII")  # index, flags, which flags change
+_ADDRESS = struct.Struct("=BB2xI")  # family, prefix length, index
+_ROUTE = struct.Struct("=BB2xBBxB4x")  # family, prefix length, table, protocol, type
+_NUMBER = struct.Struct("=I")
+
+# Types of attributes, named as in the kernel's headers.
+_IFLA_ADDRESS, _IFLA_IFNAME, _IFLA_MTU, _IFLA_MASTER = 1, 3, 4, 10
+_IFLA_LINKINFO, _IFLA_NET_NS_FD = 18, 28
+_IFLA_INFO_KIND, _IFLA_INFO_DATA, _IFLA_INFO_SLAVE_KIND, _IFLA_INFO_SLAVE_DATA = 1, 2, 4, 5
+_VETH_INFO_PEER, _IFLA_BRPORT_MODE = 1, 4
+_IFA_ADDRESS, _IFA_LOCAL = 1, 2
+_RTA_DST, _RTA_OIF, _RTA_GATEWAY = 1, 4, 5
 
 
-def up(index: int) -> Message:
-    message = ifinfmsg()
-    message["index"], message["flags"], message["change"] = index, _UP, _UP
-    return _NEWLINK, 0, message
+class NetlinkRequest(NamedTuple):
+    kind: int
+    flags: int
+    body: bytes
+
+    def packed(self, more_flags: int = 0) -> bytes:
+        flags = _REQUEST | self.flags | more_flags
+        return _HEADER.pack(_HEADER.size + len(self.body), self.kind, flags, 0, 0) + self.body
 
 
-def bridge(name: str, mac: str) -> Message:
-    message = ifinfmsg()
-    message["flags"] = message["change"] = _UP
-    kind = {"attrs": [["IFLA_INFO_KIND", "bridge"]]}
-    message["attrs"] = [["IFLA_IFNAME", name], ["IFLA_ADDRESS", mac], ["IFLA_LINKINFO", kind]]
-    return _NEWLINK, _CREATE | _EXCL, message
+def up(index: int) -> NetlinkRequest:
+    return NetlinkRequest(_NEWLINK, 0, _LINK.pack(index, _UP, _UP))
+
+
+def bridge(name: str, mac: str) -> NetlinkRequest:
+    kind = _attribute(_IFLA_LINKINFO, _text(_IFLA_INFO_KIND, "bridge"))
+    return NetlinkRequest(_NEWLINK, _CREATE | _EXCL, _link(name, _UP) + _mac(mac) + kind)
 
 
 def veth(
     name: str, bridge_index: int, netns: int, inner_name: str, inner_mac: str, mtu: int
-) -> Message:
+) -> NetlinkRequest:
     """A cable from the bridge into a network namespace, given as a descriptor."""
-    inner = {
-        "attrs": [
-            ["IFLA_IFNAME", inner_name],
-            ["IFLA_ADDRESS", inner_mac],
-            ["IFLA_NET_NS_FD", netns],
-            ["IFLA_MTU", mtu],
-        ]
-    }
-    kind = {
-        "attrs": [
-            ["IFLA_INFO_KIND", "veth"],
-            ["IFLA_INFO_DATA", {"attrs": [["VETH_INFO_PEER", inner]]}],
-        ]
-    }
-    message = ifinfmsg()
-    message["flags"] = message["change"] = _UP
-    message["attrs"] = [
-        ["IFLA_IFNAME", name],
-        ["IFLA_MASTER", bridge_index],
-        ["IFLA_MTU", mtu],
-        ["IFLA_LINKINFO", kind],
-    ]
-    return _NEWLINK, _CREATE | _EXCL, message
+    size = _number(_IFLA_MTU, mtu)
+    inner = _link(inner_name) + _mac(inner_mac) + _number(_IFLA_NET_NS_FD, netns) + size
+    peer = _attribute(_IFLA_INFO_DATA, _attribute(_VETH_INFO_PEER, inner))
+    kind = _attribute(_IFLA_LINKINFO, _text(_IFLA_INFO_KIND, "veth") + peer)
+    return NetlinkRequest(_NEWLINK, _CREATE | _EXCL, plug(name, bridge_index).body + size + kind)
 
 
-def plug(name: str, bridge_index: int) -> Message:
+def plug(name: str, bridge_index: int) -> NetlinkRequest:
     """Put the end of a cable into a bridge."""
-    message = ifinfmsg()
-    message["flags"] = message["change"] = _UP
-    message["attrs"] = [["IFLA_IFNAME", name], ["IFLA_MASTER", bridge_index]]
-    return _NEWLINK, 0, message
+    return NetlinkRequest(_NEWLINK, 0, _link(name, _UP) + _number(_IFLA_MASTER, bridge_index))
 
 
-def hairpin(name: str) -> Message:
+def hairpin(name: str) -> NetlinkRequest:
     """Let a bridge send packets out by the port that they came in by.
 
     Where br_netfilter is loaded (Docker does so) that is the way of what a container sends to a
     mapped port of its own. Not by sysfs: there the kernel spins for its lock.
     """
-    message = ifinfmsg()
-    data = {"attrs": [["IFLA_BRPORT_MODE", 1]]}
-    kind = {"attrs": [["IFLA_INFO_SLAVE_KIND", "bridge"], ["IFLA_INFO_SLAVE_DATA", data]]}
-    message["attrs"] = [["IFLA_IFNAME", name], ["IFLA_LINKINFO", kind]]
-    return _NEWLINK, 0, message
+    data = _attribute(_IFLA_INFO_SLAVE_DATA, _attribute(_IFLA_BRPORT_MODE, b"\1"))
+    kind = _attribute(_IFLA_LINKINFO, _text(_IFLA_INFO_SLAVE_KIND, "bridge") + data)
+    return NetlinkRequest(_NEWLINK, 0, _link(name) + kind)
 
 
-def address(index: int, ip: str, prefix_length: int) -> Message:
-    message = ifaddrmsg()
-    message["family"], message["prefixlen"], message["index"] = (
-        socket.AF_INET,
-        prefix_length,
-        index,
-    )
-    message["attrs"] = [["IFA_LOCAL", ip], ["IFA_ADDRESS", ip]]
-    return _NEWADDR, _CREATE | _EXCL, message
+def address(index: int, ip: str, prefix_length: int) -> NetlinkRequest:
+    head = _ADDRESS.pack(socket.AF_INET, prefix_length, index)
+    body = head + _ip(_IFA_LOCAL, ip) + _ip(_IFA_ADDRESS, ip)
+    return NetlinkRequest(_NEWADDR, _CREATE | _EXCL, body)
 
 
-def default_route(gateway: str) -> Message:
-    message = rtmsg()
-    message["family"], message["table"], message["proto"] = socket.AF_INET, 254, 4
-    message["type"] = _UNICAST_ROUTE
-    message["attrs"] = [["RTA_GATEWAY", gateway]]
-    return _NEWROUTE, _CREATE | _EXCL, message
+def default_route(gateway: str) -> NetlinkRequest:
+    head = _ROUTE.pack(socket.AF_INET, 0, _MAIN_TABLE, _STATIC_ROUTE, _UNICAST_ROUTE)
+    return NetlinkRequest(_NEWROUTE, _CREATE | _EXCL, head + _ip(_RTA_GATEWAY, gateway))
 
 
-def delete_link(index: int) -> Message:
-    message = ifinfmsg()
-    message["index"] = index
-    return _DELLINK, 0, message
+def delete_link(index: int) -> NetlinkRequest:
+    return NetlinkRequest(_DELLINK, 0, _LINK.pack(index, 0, 0))
 
 
 class Netlink:
@@ -133,16 +109,13 @@ class Netlink:
     def __exit__(self, *_: object) -> None:
         self._socket.close()
 
-    def do(self, *messages: Message) -> None:
-        """Send the messages in one go; OSError for the first that the kernel refuses."""
-        whole = b"".join(
-            _encode((kind, flags | _REQUEST | _ACK, message)) for kind, flags, message in messages
-        )
-        self._socket.send(whole)
+    def do(self, *requests: NetlinkRequest) -> None:
+        """Send them in one go; OSError for the first that the kernel refuses."""
+        self._socket.send(b"".join(request.packed(_ACK) for request in requests))
         answered = 0
         refused: OSError | None = None
-        while answered < len(messages):  # also after a refusal, or the next call reads our answers
-            for kind, body in _parse(self._socket.recv(65536)):
+        while answered < len(requests):  # also after a refusal, or the next call reads our answers
+            for kind, body in self._received():
                 if kind == _ERROR:
                     answered += 1
                     refused = refused or _refusal(body)
@@ -151,72 +124,86 @@ class Netlink:
 
     def routes(self) -> list[IPv4Network]:
         """Where packets may go from here by any table, without default routes."""
-        question = rtmsg()
-        question["family"] = socket.AF_INET
-        self._socket.send(_encode((_GETROUTE, _REQUEST | _DUMP, question)))
-        found: list[IPv4Network] = []
-        while True:
-            for kind, body in _parse(self._socket.recv(65536)):
-                if kind == _DONE:
-                    return found
-                if kind == _NEWROUTE and (network := _destination(body)) is not None:
-                    found.append(network)
+        found = []
+        for body in self._dump(_GETROUTE, _ROUTE.pack(socket.AF_INET, 0, 0, 0, 0)):
+            _, prefix_length, _, _, kind = _ROUTE.unpack_from(body)
+            if prefix_length and kind == _UNICAST_ROUTE:
+                target = _attributes(body, _ROUTE)[_RTA_DST]
+                found.append(IPv4Network((target, prefix_length), strict=False))
+        return found
 
     def way_to(self, address: str) -> str:
         """The interface by which a packet to this address leaves; empty: there is no way."""
-        question = rtmsg()
-        question["family"], question["dst_len"] = socket.AF_INET, 32
-        question["attrs"] = [["RTA_DST", address]]
-        self._socket.send(_encode((_GETROUTE, _REQUEST, question)))
-        for kind, body in _parse(self._socket.recv(65536)):
+        question = _ROUTE.pack(socket.AF_INET, 32, 0, 0, 0) + _ip(_RTA_DST, address)
+        self._socket.send(NetlinkRequest(_GETROUTE, 0, question).packed())
+        for kind, body in self._received():
             if kind == _NEWROUTE:
-                route = rtmsg(body)
-                route.decode()
-                return socket.if_indextoname(dict(route["attrs"])["RTA_OIF"])
+                return socket.if_indextoname(*_NUMBER.unpack(_attributes(body, _ROUTE)[_RTA_OIF]))
         return ""
 
     def link_with(self, address: str) -> str:
         """The interface that has this address; empty: none."""
-        question, found = ifaddrmsg(), ""
-        question["family"] = socket.AF_INET
-        self._socket.send(_encode((_GETADDR, _REQUEST | _DUMP, question)))
+        found = ""
+        for body in self._dump(_GETADDR, _ADDRESS.pack(socket.AF_INET, 0, 0)):
+            local = _attributes(body, _ADDRESS).get(_IFA_LOCAL)
+            if local is not None and socket.inet_ntoa(local) == address:
+                found = socket.if_indextoname(_ADDRESS.unpack_from(body)[2])
+        return found
+
+    def _dump(self, what: int, question: bytes) -> Iterator[bytes]:
+        self._socket.send(NetlinkRequest(what, _DUMP, question).packed())
         while True:
-            for kind, body in _parse(self._socket.recv(65536)):
-                if kind == _DONE:
-                    return found
-                if kind == _NEWADDR:
-                    known = ifaddrmsg(body)
-                    known.decode()
-                    if dict(known["attrs"]).get("IFA_LOCAL") == address:
-                        found = socket.if_indextoname(known["index"])
+            for kind, body in self._received():
+                if kind == _ERROR and (refused := _refusal(body)):
+                    raise refused
+                if kind in (_DONE, _ERROR):
+                    return
+                yield body
+
+    def _received(self) -> Iterator[tuple[int, bytes]]:
+        return parts(self._socket.recv(65536), _HEADER)
 
 
-def _encode(message: Message) -> bytes:
-    kind, flags, content = message
-    content["header"]["type"], content["header"]["flags"] = kind, flags
-    content.encode()
-    return bytes(content.data)
-
-
-def _parse(data: bytes) -> Iterator[tuple[int, bytes]]:
-    """Type and body of each message in one datagram."""
+def parts(data: bytes, head: struct.Struct) -> Iterator[tuple[int, bytes]]:
+    """Type and body of each message of a datagram, or of each attribute of a message."""
     at = 0
-    while at < len(data):
-        length, kind, *_ = _HEADER.unpack_from(data, at)
-        yield kind, data[at : at + length]
+    while at + head.size <= len(data):
+        length, kind, *_ = head.unpack_from(data, at)
+        if length < head.size:
+            return
+        yield kind, data[at + head.size : at + length]
         at += (length + 3) & ~3
 
 
-def _refusal(message: bytes) -> OSError | None:
+def _attributes(body: bytes, head: struct.Struct) -> dict[int, bytes]:
+    return dict(parts(body[head.size :], _ATTRIBUTE))
+
+
+def _refusal(body: bytes) -> OSError | None:
     """None: the kernel says 'error 0', which is its way to say done."""
-    (number,) = struct.unpack_from("=i", message, _HEADER.size)
+    (number,) = struct.unpack_from("=i", body)
     return OSError(-number, os.strerror(-number)) if number else None
 
 
-def _destination(message: bytes) -> IPv4Network | None:
-    route = rtmsg(message)
-    route.decode()
-    if not route["dst_len"] or route["type"] != _UNICAST_ROUTE:
-        return None
-    target = dict(route["attrs"]).get("RTA_DST")
-    return IPv4Network(f"{target}/{route['dst_len']}", strict=False)
+def _link(name: str, flags: int = 0) -> bytes:
+    return _LINK.pack(0, flags, flags) + _text(_IFLA_IFNAME, name)
+
+
+def _attribute(kind: int, value: bytes) -> bytes:
+    return _ATTRIBUTE.pack(_ATTRIBUTE.size + len(value), kind) + value + bytes(-len(value) % 4)
+
+
+def _text(kind: int, value: str) -> bytes:
+    return _attribute(kind, value.encode() + b"\0")
+
+
+def _number(kind: int, value: int) -> bytes:
+    return _attribute(kind, _NUMBER.pack(value))
+
+
+def _ip(kind: int, value: str) -> bytes:
+    return _attribute(kind, socket.inet_aton(value))
+
+
+def _mac(value: str) -> bytes:
+    return _attribute(_IFLA_ADDRESS, bytes.fromhex(value.replace(":", "")))

@@ -1,0 +1,76 @@
+"""What we pack is what pyroute2 reads, and what we read of the kernel is what pyroute2 finds."""
+
+import socket
+import struct
+from ipaddress import IPv4Network
+
+from hypothesis import given
+from hypothesis import strategies as st
+from pyroute2.netlink.rtnl.ifaddrmsg import ifaddrmsg
+from pyroute2.netlink.rtnl.ifinfmsg import ifinfmsg
+from pyroute2.netlink.rtnl.rtmsg import rtmsg
+
+from diegod_runc import netlink
+
+MAC = "02:00:0a:ff:00:07"
+names = st.text("abcdef012", min_size=1, max_size=15)  # of each length: padding
+
+
+def read(kind, request):
+    message = kind(request.packed())
+    message.decode()
+    assert message["header"]["length"] == len(request.packed())
+    return message
+
+
+@given(names, names)
+def test_a_cable(outer, inner):
+    link = read(ifinfmsg, netlink.veth(outer, 7, 11, inner, MAC, 1420))
+    assert [link.get(key) for key in ("ifname", "master", "mtu", "flags")] == [outer, 7, 1420, 1]
+    assert link.get_nested("IFLA_LINKINFO", "IFLA_INFO_KIND") == "veth"
+    peer = link.get_nested("IFLA_LINKINFO", "IFLA_INFO_DATA", "VETH_INFO_PEER")
+    assert [peer.get(key) for key in ("ifname", "address", "mtu")] == [inner, MAC, 1420]
+    assert peer.get_attr("IFLA_NET_NS_FD") == 11
+
+
+def test_a_bridge_and_its_ports():
+    link = read(ifinfmsg, netlink.bridge("dg1", MAC))
+    assert [link.get(key) for key in ("ifname", "address", "flags")] == ["dg1", MAC, 1]
+    assert link.get_nested("IFLA_LINKINFO", "IFLA_INFO_KIND") == "bridge"
+    port = read(ifinfmsg, netlink.hairpin("dv1"))
+    assert port.get_nested("IFLA_LINKINFO", "IFLA_INFO_SLAVE_DATA", "IFLA_BRPORT_MODE") == 1
+    assert port["change"] == 0
+
+
+def test_an_address_and_a_route():
+    own = read(ifaddrmsg, netlink.address(3, "10.9.0.2", 23))
+    assert [own.get(key) for key in ("index", "local", "prefixlen")] == [3, "10.9.0.2", 23]
+    way = read(rtmsg, netlink.default_route("10.9.0.1"))
+    assert [way[key] for key in ("dst_len", "table", "proto", "type")] == [0, 254, 4, 1]
+    assert way.get_attr("RTA_GATEWAY") == "10.9.0.1"
+
+
+def test_routes_are_those_that_lead_somewhere_without_the_default(monkeypatch):
+    def route(target, prefix_length, kind):
+        message = rtmsg()
+        message.update(family=socket.AF_INET, dst_len=prefix_length, type=kind)
+        message["attrs"] = [["RTA_TABLE", 254], ["RTA_DST", target], ["RTA_OIF", 2]]
+        message.encode()
+        return bytes(message.data[16:])
+
+    told = [route("10.0.0.0", 0, 1), route("10.9.0.0", 23, 1), route("10.9.0.1", 32, 2)]
+    monkeypatch.setattr(netlink.Netlink, "_dump", lambda *_: told)
+    with netlink.Netlink() as kernel:
+        assert kernel.routes() == [IPv4Network("10.9.0.0/23")]
+
+
+def test_the_kernel_knows_loopback():
+    with netlink.Netlink() as kernel:
+        assert (kernel.link_with("127.0.0.1"), kernel.way_to("127.0.0.9")) == ("lo", "lo")
+        assert kernel.link_with("127.0.0.9") == ""
+
+
+@given(st.binary(max_size=64))
+def test_any_bytes_are_read_to_an_end(data):
+    found = list(netlink.parts(data, struct.Struct("=HH")))
+    assert sum(4 + len(body) for _, body in found) <= len(data)
