@@ -16,6 +16,7 @@ from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 
 from diegod.cellruntime import log_parts
+from diegod.cellruntime.batched_calls import BatchedCalls
 from diegod.cellruntime.images.tools import free_bytes
 from diegod.cellruntime.last_output import last_lines
 from diegod.cellruntime.ports import RunBlocking
@@ -51,6 +52,7 @@ class FileDirectories:
         self._logs = data / "logs"
         self._stories = data / "stories"
         self._run_blocking = run_blocking
+        self._short_calls = BatchedCalls(run_blocking)
         self._keep_s = keep_s
         self._total_bytes_max = total_bytes_max
         self._part_bytes = part_bytes
@@ -59,17 +61,17 @@ class FileDirectories:
 
     async def make(self, handle: str) -> Path:
         folder = self._containers / handle
-        await self._run_blocking(lambda: folder.mkdir(parents=True, exist_ok=True, mode=0o700))
+        await self._short_calls.run(lambda: folder.mkdir(parents=True, exist_ok=True, mode=0o700))
         return folder
 
     async def keep_log(self, handle: str) -> None:
-        await self._run_blocking(lambda: self._keep_log(handle))
+        await self._short_calls.run(lambda: self._keep_log(handle))
 
     async def discard(self, handle: str) -> None:
         await self._run_blocking(lambda: self._discard(handle))
 
     async def tell(self, handle: str, lines: bytes) -> None:
-        await self._run_blocking(lambda: self._tell(handle, lines))
+        await self._short_calls.run(lambda: self._tell(handle, lines))
 
     async def last_lines(self, handle: str) -> str:
         return await self._run_blocking(lambda: self._last_lines(handle))

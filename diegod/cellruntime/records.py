@@ -14,6 +14,7 @@ from typing import Any
 
 from google.protobuf.json_format import MessageToDict, ParseDict
 
+from diegod.cellruntime.batched_calls import BatchedCalls
 from diegod.cellruntime.core.container_record import (
     ContainerOutcome,
     ContainerRecord,
@@ -30,6 +31,8 @@ from diegod.world.durable_names import sync_folder
 FORMAT = 1
 _SUFFIX = ".json"
 _ASIDE = ".new"
+#: A file system joins flushes that come at the same time.
+_FLUSHES_AT_ONCE = 3
 
 
 class FileRecords:
@@ -38,16 +41,22 @@ class FileRecords:
     def __init__(self, folder: Path, run_blocking: RunBlocking) -> None:
         self._folder = folder
         self._run_blocking = run_blocking
+        self._unsynced = BatchedCalls(run_blocking)
+        self._synced = BatchedCalls(
+            run_blocking, threads_max=_FLUSHES_AT_ONCE, after_batch=lambda: sync_folder(folder)
+        )
 
     async def load(self) -> Sequence[ContainerRecord]:
         return await self._run_blocking(self._load)
 
     async def write(self, record: ContainerRecord) -> None:
-        await self._run_blocking(lambda: self._write(record))
+        is_durable = isinstance(record.key, TaskKey)
+        calls = self._synced if is_durable else self._unsynced
+        await calls.run(lambda: self._write(record, is_durable=is_durable))
 
     async def remove(self, handle: str) -> None:
         # Not synced: a record that comes back after a crash leads to a report that is refused.
-        await self._run_blocking(lambda: self._path(handle).unlink(missing_ok=True))
+        await self._unsynced.run(lambda: self._path(handle).unlink(missing_ok=True))
 
     def _path(self, handle: str) -> Path:
         return self._folder / f"{handle}{_SUFFIX}"
@@ -58,17 +67,15 @@ class FileRecords:
             aside.unlink()
         return [_read(path) for path in sorted(self._folder.glob(f"*{_SUFFIX}"))]
 
-    def _write(self, record: ContainerRecord) -> None:
+    def _write(self, record: ContainerRecord, *, is_durable: bool) -> None:
         path = self._path(record.handle)
-        aside = path.with_name(path.name + _ASIDE)
-        with aside.open("wb") as file:
+        aside = f"{path}{_ASIDE}"
+        with open(aside, "wb") as file:
             file.write(encode(record))
-            if is_durable := isinstance(record.key, TaskKey):
+            if is_durable:
                 file.flush()
                 os.fsync(file.fileno())
-        aside.replace(path)
-        if is_durable:
-            sync_folder(self._folder)
+        os.replace(aside, path)
 
 
 def _read(path: Path) -> ContainerRecord:

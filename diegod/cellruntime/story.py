@@ -40,8 +40,10 @@ class Story:
 
     async def flush(self) -> None:
         waiting, self._waiting = self._waiting, {}
-        for handle, lines in waiting.items():
-            try:
-                await self._directories.tell(handle, lines)
-            except OSError as error:
-                _log.warning("story.not_written", handle=handle, why=str(error))
+        await asyncio.gather(*(self._write(handle, lines) for handle, lines in waiting.items()))
+
+    async def _write(self, handle: str, lines: bytes) -> None:
+        try:
+            await self._directories.tell(handle, lines)
+        except OSError as error:
+            _log.warning("story.not_written", handle=handle, why=str(error))

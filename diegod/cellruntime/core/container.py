@@ -159,13 +159,16 @@ class Container:
         )
 
     def next_deadline(self) -> float | None:
-        times = (
-            self.wake_at,
+        """Asked of all containers after each event, hence a plain loop."""
+        first = self.wake_at
+        for time in (
             self.await_again_at,
             self.question.ask_again_at if self.question else None,
             self.monitor.next_deadline() if self.monitor else None,
-        )
-        return min((time for time in times if time is not None), default=None)
+        ):
+            if time is not None and (first is None or time < first):
+                first = time
+        return first
 
 
 def view_of(row: Row, key: Key, cell_id: str) -> RowView:

@@ -62,7 +62,7 @@ class CellMachine:
 
     def next_deadline(self) -> float | None:
         """When the machine wants to hear `TimerDue`, if nothing happens before."""
-        times = (container.next_deadline() for container in self.state.at_work.values())
+        times = [container.next_deadline() for container in self.state.at_work.values()]
         return min((time for time in times if time is not None), default=None)
 
     def take_moves(self) -> list[Move]:

@@ -125,6 +125,8 @@ class ImageCache:
 
     def hold(self, handle: str, image: Image) -> None:
         """Until it is released it stays, also while no agent runs."""
+        if self._holds.get(handle) == _hex(image.digest):
+            return
         _link(self._folder / "holds" / handle, _hex(image.digest))
         self._holds[handle] = _hex(image.digest)
         self._use(self._holds[handle])
