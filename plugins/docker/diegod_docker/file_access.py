@@ -18,7 +18,7 @@ def open_access(pid: int, working_dir: str) -> FileAccess | None:
     except (FileNotFoundError, ProcessLookupError):
         return None
     try:
-        status = (_PROC / f"{pid}/status").read_text()
+        status = (_PROC / f"{pid}/status").read_text(errors="replace")
     except (FileNotFoundError, ProcessLookupError):
         status = ""
     if process is None or find(pid) != process:  # only now all of it is known to be this process's

@@ -66,9 +66,10 @@ def _members(leader: int) -> Iterator[ProcessInContainer]:
 def _stat(pid: int) -> list[str] | None:
     """The fields behind the name, which may hold anything, hence the last bracket."""
     try:
-        fields = (_PROC / str(pid) / "stat").read_text().rpartition(")")[2].split()
+        text = (_PROC / str(pid) / "stat").read_text(errors="replace")
     except (FileNotFoundError, ProcessLookupError):
         return None
+    fields = text.rpartition(")")[2].split()
     return None if fields[0] in ("Z", "X") else fields
 
 

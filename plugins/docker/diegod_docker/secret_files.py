@@ -20,7 +20,7 @@ _MOUNTS = Path("/proc/self/mountinfo")
 def is_in_memory(folder: Path) -> bool:
     """Whether what is written there reaches no disk, but for swap."""
     kinds = {}
-    for line in _MOUNTS.read_text().splitlines():
+    for line in _MOUNTS.read_text(errors="surrogateescape").splitlines():
         mounted, _, source = line.partition(" - ")
         kinds[mounted.split()[4]] = source.split()[0]  # the last one lies on top
     places = [str(place) for place in (folder, *folder.parents)]

@@ -61,7 +61,7 @@ def remove_outdated(folder: Path, keep: set[Path], names: str = "*") -> None:
     """What was made of earlier files, unless a container still runs on it."""
     if not folder.is_dir():
         return
-    mounted = _MOUNTS.read_text() if _MOUNTS.exists() else ""
+    mounted = _MOUNTS.read_text(errors="surrogateescape") if _MOUNTS.exists() else ""
     for each in folder.glob(names):
         if each not in keep and str(each) not in mounted:
             shutil.rmtree(each, ignore_errors=True)

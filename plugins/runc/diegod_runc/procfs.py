@@ -76,7 +76,8 @@ def start_time(pid: int) -> int | None:
 def _stat(pid: int) -> tuple[str, list[str]] | None:
     """The name, and the fields that follow it (which may hold anything, hence the last bracket)."""
     try:
-        text = (_PROC / str(pid) / "stat").read_text()
+        with open(f"{_PROC}/{pid}/stat", "rb", buffering=0) as file:
+            text = file.read(4096).decode(errors="replace")  # a program names itself as it likes
     except (FileNotFoundError, ProcessLookupError):
         return None
     name, _, rest = text.rpartition(")")

@@ -2,11 +2,13 @@
 
 import asyncio
 import os
+import shutil
 import signal
 import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
+from subprocess import PIPE
 
 import pytest
 
@@ -73,3 +75,12 @@ def test_found_by_argument(tmp_path: Path) -> None:
 def test_descendants(sleeper: "subprocess.Popen[bytes]") -> None:
     assert sleeper.pid in [process.pid for process in descendants(os.getpid())]
     assert descendants(sleeper.pid) == []
+
+
+def test_a_name_that_the_kernel_cuts_within_a_letter_hides_no_process(tmp_path):
+    program = tmp_path / "abcdefghijklmné"  # 14 bytes, then one letter of two
+    program.symlink_to(shutil.which("sh"))
+    with subprocess.Popen([program, "-c", "echo; read a"], stdin=PIPE, stdout=PIPE) as child:
+        child.stdout.readline()
+        assert Path(f"/proc/{child.pid}/comm").read_bytes().endswith(b"\xc3\n")
+        assert find(child.pid) is not None
