@@ -22,7 +22,7 @@ _TTL_S = 5
 @dataclass
 class NameServer:
     folder: Path
-    address: str
+    addresses: Sequence[str]
     port: int
     name_servers: Sequence[str] = ()  # whom it asks; empty: whom the host asks
     _pid: int = 0
@@ -72,7 +72,7 @@ class NameServer:
         servers = [f"server={each}" for each in self.name_servers]
         return "\n".join(
             [
-                f"listen-address={self.address}",
+                *(f"listen-address={address}" for address in self.addresses),
                 "bind-interfaces",
                 f"port={self.port}",
                 "pid-file",

@@ -35,7 +35,7 @@ defaults
 class Doors:
     """Where connections come in; empty: there is no such door."""
 
-    network_address: str = ""  # of this host, towards containers with a network of their own
+    network_addresses: tuple[str, ...] = ()  # of this host, in each network of containers
     network_port: int = 0
     loopback_address: str = ""
 
@@ -87,7 +87,7 @@ class Proxying:
         return ProxyState(
             frame=_frame(doors, self._files, slot_count),
             backends=backends,
-            maps=maps if doors.network_address else {},  # HAProxy knows those that it looks into
+            maps=maps if doors.network_addresses else {},  # HAProxy knows those that it looks into
         )
 
     def _ports(self, directory: ServiceDirectory, service: Service) -> Mapping[int, _Port]:
@@ -129,12 +129,12 @@ def slot_name(number: int) -> str:
 
 def _frame(doors: Doors, files: MapFiles, slot_count: int) -> str:
     lines = [_DEFAULTS]
-    if doors.network_address:
+    if doors.network_addresses:
         one = "{ var(txn.instance) -m found }"
         key = "dst,concat(:,sess.port)"
         lines += [
             "frontend network",
-            f"    bind {doors.network_address}:{doors.network_port}",
+            *(f"    bind {address}:{doors.network_port}" for address in doors.network_addresses),
             "    tcp-request connection set-var(sess.port) dst_port",
             f"    tcp-request content set-var(txn.instance) {key},map_str({files.instances})",
             f"    tcp-request content set-dst var(txn.instance),field(1,|) if {one}",

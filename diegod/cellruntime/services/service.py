@@ -7,7 +7,7 @@ before all services are known again. Where one of them is missing, the cell work
 import asyncio
 import hashlib
 import re
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -60,7 +60,7 @@ class CellServices:
         """`folder`: gone when the host ends, as are those who remember what is in it. `hindrance`:
         what keeps this cell from others at present. `own_host`: see `datagram_ports`."""
         self._own_host = own_host
-        self._leading: list[LeadsDatagrams] = []
+        self._leading: list[tuple[LeadsDatagrams, str]] = []  # each with its gateway
         self._hindrance = hindrance
         self._feed = feed
         self._folder = folder
@@ -82,15 +82,15 @@ class CellServices:
         has_others = any(not each.capabilities.network_namespace for each in backends.values())
         try:
             await asyncio.to_thread(self._take_up)
-            for backend in networks:
-                await self._lead(backend)
-        except (OSError, background.BackgroundError) as error:
+            if networks:
+                await self._lead(networks)
+        except (OSError, BackendError, background.BackgroundError) as error:
             for backend in networks:
                 await backend.lead_to_services(None)
             return f"no services here: {error}"
         loopback = self._loopback if has_others else ""
-        address = self._names.address if self._names else ""
-        self._doors = Doors(address, PORTS.proxy_port, loopback)
+        addresses = tuple(self._names.addresses) if self._names else ()
+        self._doors = Doors(addresses, PORTS.proxy_port, loopback)
         return ""
 
     @property
@@ -108,13 +108,17 @@ class CellServices:
         with suppress(FileNotFoundError):
             self._hosts = (self._folder / "names").read_text()
 
-    async def _lead(self, backend: LeadsToServices) -> None:
-        network = backend.service_network()
-        names = NameServer(self._folder, network.address, PORTS.name_port, network.name_servers)
+    async def _lead(self, backends: Sequence[LeadsToServices]) -> None:
+        """One name server answers in all their networks."""
+        networks = [backend.service_network() for backend in backends]
+        asked = next((each.name_servers for each in networks if each.name_servers), ())
+        addresses = [each.address for each in networks]
+        names = NameServer(self._folder, addresses, PORTS.name_port, asked)
         await asyncio.to_thread(names.know, self._hosts)
-        await backend.lead_to_services(PORTS)
-        if isinstance(backend, LeadsDatagrams):
-            self._leading.append(backend)
+        for backend, gateway in zip(backends, addresses, strict=True):
+            await backend.lead_to_services(PORTS)
+            if isinstance(backend, LeadsDatagrams):
+                self._leading.append((backend, gateway))
         self._names = names
 
     async def keep(self, tell: Callable[[str], None]) -> None:
@@ -200,11 +204,9 @@ class CellServices:
             if hosts != self._hosts:
                 await asyncio.to_thread(self._names.know, hosts)
             self._hosts, self._names_made = hosts, made
-        if self._leading and self._names is not None:
-            ip_of, gateway = self._feed.ip_of, self._names.address
-            ports = datagram_ports(directory, ip_of, self._own_host, gateway)
-            for backend in self._leading:
-                await backend.lead_datagrams(ports)
+        for backend, gateway in self._leading:
+            ports = datagram_ports(directory, self._feed.ip_of, self._own_host, gateway)
+            await backend.lead_datagrams(ports)
         self._check_hindrance()
 
     def _check_hindrance(self) -> None:

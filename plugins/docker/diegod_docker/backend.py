@@ -6,7 +6,7 @@ of it is made, and forgotten after everything is gone.
 
 import asyncio
 import shutil
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import fields, replace
 from pathlib import Path
@@ -22,6 +22,8 @@ from diegod.contracts.backend import (
     ExecResult,
     Owner,
     SecretFile,
+    ServiceNetwork,
+    ServicePorts,
 )
 from diegod.contracts.inside import FileAccess, StandardStreams, Usage
 from diegod.rootfs.busybox import build_busybox
@@ -46,6 +48,7 @@ from diegod_docker.names import HANDLE, DockerNames
 from diegod_docker.network import DockerNetwork
 from diegod_docker.records import DockerRecord, DockerRecords
 from diegod_docker.refusals import Refusal, explained
+from diegod_docker.services import ServiceRules
 from diegod_docker.settings import DockerSettings
 from diegod_docker.watch import Watch
 
@@ -86,6 +89,7 @@ class DockerBackend:
         self._engine = DockerEngine(self._settings.host)
         self._watch = Watch(self._engine, self.names)
         self._network = DockerNetwork(self._engine, self.names, self._settings.subnet)
+        self._services = ServiceRules(self.names, self._network)
         self._state_dir = state_dir
         self._preloaded = dict(self._settings.preloaded)
         self._images = DockerImages(self._engine, self.names, self._preloaded)
@@ -146,6 +150,7 @@ class DockerBackend:
                 raise outcome
         secret_files.remove(self._private(""))
         await self._images.sweep()
+        await self._services.lead_to(None)
         await self._network.sweep()
 
     async def close(self) -> None:
@@ -153,6 +158,15 @@ class DockerBackend:
             await keeper.close()
         await self._watch.close()
         await self._engine.close()
+
+    def service_network(self) -> ServiceNetwork:
+        return ServiceNetwork(self._network.gateway)
+
+    async def lead_to_services(self, ports: ServicePorts | None) -> None:
+        await self._services.lead_to(ports)
+
+    async def guard(self, tell: Callable[[str], None]) -> None:
+        await self._services.guard(tell)
 
     # --- a container's life ---
 
@@ -180,7 +194,7 @@ class DockerBackend:
         told = await asyncio.to_thread(furnish, spec, folder, _beside(record), private)
         image = await self._images.provide(spec.rootfs)
         place = description.ContainerParts(
-            image, record.address, "init" in self._capabilities.options
+            image, record.address, "init" in self._capabilities.options, self._services.resolver()
         )
         described = description.container(told, place, self.names, self._settings)
         container = await self._made(spec.handle, described)

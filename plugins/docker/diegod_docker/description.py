@@ -1,7 +1,7 @@
 """A container as the Docker Engine wants it described, from what the cell wants run. Pure."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from diegod.contracts.backend import DEFAULT_PATH, ContainerSpec, Mount, PortSpec
@@ -27,6 +27,7 @@ class ContainerParts:
     image: str
     address: str
     has_init: bool
+    resolver: Mapping[str, Sequence[str]] = field(default_factory=dict)
 
 
 def container(
@@ -76,6 +77,7 @@ def _host_config(
         "Ulimits": rights.ulimits(options, settings),
         "Mounts": _mounts(options.mounts),
         "Tmpfs": {mount.path: _tmpfs(mount) for mount in options.mounts if mount.source is None},
+        **place.resolver,
         **rights.capabilities(options, settings),
         **_limits(spec, place),
     }

@@ -40,6 +40,11 @@ class DockerNames:
         return f"diegod-{self.short}"
 
     @property
+    def table(self) -> str:
+        """Of nftables."""
+        return f"diegod_docker_{self.short}"
+
+    @property
     def images(self) -> str:
         """The repository of all images that were made of root file systems."""
         return f"diegod-{self.short}"

@@ -26,17 +26,25 @@ class DockerNetwork:
         self._wanted = wanted
         self._subnet: IPv4Network | None = None
         self._last = 0
+        self.bridge = ""  # its interface on this host
 
     async def open(self) -> None:
-        found = await self._engine.find(f"/networks/{self._names.network}")
+        path = f"/networks/{self._names.network}"
+        found = await self._engine.find(path)
         if found is None:
-            self._subnet = await self._make()
-        elif self._names.own(found["Labels"]):
-            self._subnet = _subnet_of(found)
-        else:
+            await self._make()
+            found = await self._engine.get(path)
+        if not self._names.own(found["Labels"]):
             raise BackendError(
                 f"the network {self._names.network} is not this cell's: docker network rm it"
             )
+        self._subnet, self.bridge = _subnet_of(found), f"br-{found['Id'][:12]}"
+
+    @property
+    def gateway(self) -> str:
+        """This host, as containers reach it."""
+        assert self._subnet is not None
+        return str(self._subnet[1])
 
     def next_address(self, taken: Collection[str]) -> str:
         """A free one, and not the one that was given back last."""
@@ -58,7 +66,7 @@ class DockerNetwork:
         if found is not None and self._names.own(found["Labels"]):
             await self._engine.delete(f"/networks/{found['Id']}")
 
-    async def _make(self) -> IPv4Network:
+    async def _make(self) -> None:
         subnet = self._wanted
         if subnet is None:
             tried = f"{self._names.network}-range"
@@ -73,7 +81,6 @@ class DockerNetwork:
                 f"Docker makes no network {subnet} for containers: {refusal}; [backends.docker]"
                 " subnet can name another"
             ) from None
-        return subnet
 
     async def _create(self, name: str, subnet: IPv4Network | None) -> None:
         described: dict[str, Any] = {

@@ -1,6 +1,7 @@
 """`diegod dev --backend docker`, as somebody uses it on a host with Docker."""
 
 import json
+import re
 import subprocess
 import urllib.request
 from collections.abc import Callable, Iterator
@@ -10,6 +11,7 @@ import pytest
 from plugins.docker.tests.dockerd import Dockerd
 from tests.cluster import same_definitions
 from tests.cluster.terminal import PROGRAM, Terminal
+from tests.cluster.waiting import until
 from tests.images.packing import pack
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster]
@@ -66,6 +68,41 @@ def test_an_instance_answers_at_its_port_and_is_looked_into(
     inside = diegod("exec", "web/0", "--", "sh", "-c", "echo $INSTANCE_INDEX; exit 4")
     assert (inside.returncode, inside.stdout) == (4, "0\n"), inside.stderr
     assert diegod("lrp", "rm", "web", "-y").returncode == 0
+
+
+def test_a_service_is_found_by_its_names_also_after_the_rules_were_removed(
+    diegod: Diegod, dockerd: Dockerd
+) -> None:
+    web = (
+        "--port",
+        "8080",
+        "--check",
+        "http:8080",
+        "--",
+        "httpd",
+        "-f",
+        "-p",
+        "8080",
+        "-h",
+        "/www",
+    )
+    assert diegod("lrp", "run", "shop", *web).returncode == 0
+    places = "shop.internal:8080 shop:8080 0.shop.internal:8080 $DIEGOD_SERVICE_SHOP"
+    script = f"for place in {places}; do wget -qO- http://$place/; done"
+
+    def answers() -> int:
+        return diegod("task", "run", "--", "sh", "-c", script).stdout.count("shop/0 on cell-1")
+
+    def nft(*words: str) -> str:
+        with dockerd.inside():
+            return subprocess.check_output(["nft", *words], text=True)
+
+    until("each name answers", lambda: answers() == 4, 60)
+    (table,) = re.findall(r"diegod_docker_\w+", nft("list", "tables"))
+    nft("delete", "table", "inet", table)
+    until("the table is back", lambda: table in nft("list", "tables"), 60)
+    assert answers() == 4
+    assert diegod("lrp", "rm", "shop", "-y").returncode == 0
 
 
 def test_doctor_finds_nothing_that_hinders(diegod: Diegod) -> None:

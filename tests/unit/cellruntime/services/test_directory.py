@@ -11,7 +11,7 @@ from diegod.v1.record_pb2 import MappedPort
 
 SERVING, DRAINING = ServiceInstance.SERVING, ServiceInstance.DRAINING
 FILES = MapFiles("/services", "/instances")
-DOORS = Doors("10.9.0.1", 9)
+DOORS = Doors(("10.9.0.1",), 9)
 
 
 def service(guid: str = "web", address: str = "240.0.8.0", instances: int = 1) -> Service:

@@ -20,7 +20,7 @@ A, AAAA = 1, 28
 @pytest.fixture
 def names(tmp_path: Path) -> Iterator[NameServer]:
     """Whom it asks for other names is nobody."""
-    made = NameServer(tmp_path, "127.0.0.1", free_ports(1)[0], ("127.255.255.254",))
+    made = NameServer(tmp_path, ["127.0.0.1"], free_ports(1)[0], ("127.255.255.254",))
     try:
         yield made
     finally:
@@ -33,7 +33,7 @@ def answer(names: NameServer, name: str, kind: int = A) -> str | None:
     query = struct.pack(">6H", 7, 0x100, 1, 0, 0, 0) + labels + struct.pack(">BHH", 0, kind, 1)
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as asking:
         asking.settimeout(0.5)
-        asking.sendto(query, (names.address, names.port))
+        asking.sendto(query, (names.addresses[0], names.port))
         try:
             said = asking.recv(512)
         except OSError:

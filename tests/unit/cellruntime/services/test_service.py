@@ -11,7 +11,8 @@ from typing import Any
 
 import pytest
 
-from diegod.cellruntime.services.service import CellServices, remove
+from diegod.cellruntime.services.service import PORTS, CellServices, loopback_address, remove
+from diegod.contracts.backend import BackendError, ServiceNetwork
 from diegod.haproxy.proxy import PROGRAM
 from diegod.internal.v1.ring_pb2 import ServiceInstance, WatchServicesReply
 from diegod.rpc.service_feed import ServiceFeed
@@ -51,9 +52,9 @@ def folder(tmp_path: Path) -> Iterator[Path]:
 
 
 @asynccontextmanager
-async def kept(stream: Stream, folder: Path) -> AsyncIterator[CellServices]:
+async def kept(stream: Stream, folder: Path, backends=PROCESSES) -> AsyncIterator[CellServices]:
     services = CellServices(ServiceFeed(stream), folder, "owner")
-    assert not await services.open(PROCESSES)
+    assert not await services.open(backends)
     notices: list[str] = []
     keeping = asyncio.create_task(services.keep(notices.append))
     try:
@@ -174,3 +175,47 @@ async def test_without_haproxy_it_says_why(folder: Path, monkeypatch: pytest.Mon
     assert "haproxy is not in PATH" in why
     assert not services.is_open
     assert await services.variables("shop", False) == {}
+
+
+class WithNetwork:
+    """A backend whose containers meet their host at an address of loopback."""
+
+    capabilities = SimpleNamespace(network_namespace=True)
+
+    def __init__(self, name, refusal=""):
+        self.address, self.refusal, self.ports = loopback_address(str(name)), refusal, None
+
+    def service_network(self):
+        return ServiceNetwork(self.address, ["127.255.255.254"])
+
+    async def lead_to_services(self, ports):
+        if ports and self.refusal:
+            raise BackendError(self.refusal)
+        self.ports = ports
+
+
+def listens(address, port):
+    with socket.socket() as probe:
+        return probe.connect_ex((address, port)) == 0
+
+
+@needs_haproxy
+@pytest.mark.root
+async def test_a_cell_with_two_backends_serves_in_the_networks_of_both(folder):
+    both = {name: WithNetwork(folder / name) for name in ("runc", "docker")}
+    async with kept(Stream(reply(service(), rows_end=True, revision=1)), folder, both):
+        for backend in both.values():
+            assert backend.ports == PORTS
+            assert listens(backend.address, PORTS.name_port)
+            async with asyncio.timeout(30):
+                while not listens(backend.address, PORTS.proxy_port):
+                    await asyncio.sleep(0.01)
+
+
+@needs_haproxy
+@pytest.mark.root
+async def test_a_backend_that_can_not_lead_to_services_leaves_the_cell_at_work(folder):
+    services = CellServices(ServiceFeed(Stream()), folder, "owner")
+    why = await services.open({"docker": WithNetwork(folder, "nft is not in PATH")})
+    assert why == "no services here: nft is not in PATH"
+    assert not services.is_open

@@ -1,0 +1,127 @@
+"""The way from containers to the cell's proxy and name server: one nft table beside Docker's rules.
+
+The table outlives the agent, as those two do. Docker's own name server passes on to the cell's what
+it does not know.
+"""
+
+import asyncio
+import shutil
+import subprocess
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from pathlib import Path
+from textwrap import dedent
+
+from diegod.contracts.backend import DEFAULT_PATH, BackendError, ServicePorts
+from diegod.models.services import ZONE
+
+from diegod_docker.names import DockerNames
+from diegod_docker.network import DockerNetwork
+
+_LOOK_EVERY_S = 5.0
+_ANSWER_S = 60.0
+_RESOLV_CONF = Path("/etc/resolv.conf")
+
+
+class ServiceRules:
+    def __init__(self, names: DockerNames, network: DockerNetwork) -> None:
+        self._table = f"inet {names.table}"
+        self._network = network
+        self._ports: ServicePorts | None = None
+        self._listed = ""  # as the kernel told the table after it was made
+
+    async def lead_to(self, ports: ServicePorts | None) -> None:
+        """None: nowhere any more."""
+        removal = f"add table {self._table}\ndelete table {self._table}\n"
+        if ports is None:
+            with suppress(BackendError):  # without nftables there is no table
+                await _nft(removal)
+        else:
+            await _nft(removal + self._text(ports))
+            self._listed = await self._list()
+        self._ports = ports
+
+    def resolver(self) -> dict[str, Sequence[str]]:
+        """What a container's `HostConfig` says of names; empty: Docker's own choice."""
+        if self._ports is None:
+            return {}
+        try:
+            of_host = _RESOLV_CONF.read_text(errors="replace")
+        except OSError:
+            of_host = ""
+        return {
+            "Dns": [self._network.gateway],
+            "DnsSearch": search_domains(of_host),
+            "DnsOptions": ["ndots:1"],  # with Docker's 0, musl never tries `web.internal` for `web`
+        }
+
+    async def guard(self, tell: Callable[[str], None]) -> None:
+        while True:
+            await asyncio.sleep(_LOOK_EVERY_S)
+            if self._ports is None or await self._list() == self._listed:
+                continue
+            try:
+                await self.lead_to(self._ports)
+                tell("somebody removed the way to services (nftables reloaded?): made again")
+            except BackendError as error:
+                tell(f"the way to services can't be restored: {error}")
+
+    async def _list(self) -> str:
+        try:
+            return await _nft(f"list table {self._table}\n")
+        except BackendError:
+            return ""
+
+    def _text(self, ports: ServicePorts) -> str:
+        """`passing`: what is no TCP would leave by the default route. `to_host`: the two ports are
+        for this host and these containers alone."""
+        bridge = f'"{self._network.bridge}"'
+        to_service = f"iifname {bridge} ip daddr {ports.network}"
+        to_gateway = f"ip daddr {self._network.gateway} meta l4proto {{ tcp, udp }} th dport"
+        both = f"{{ {ports.proxy_port}, {ports.name_port} }}"
+        return dedent(f"""\
+            table {self._table} {{
+              chain arriving {{
+                type nat hook prerouting priority -101;
+                {to_service} meta l4proto tcp redirect to :{ports.proxy_port}
+                iifname {bridge} {to_gateway} 53 redirect to :{ports.name_port}
+              }}
+              chain passing {{
+                type filter hook forward priority 0;
+                {to_service} reject
+              }}
+              chain to_host {{
+                type filter hook input priority 0;
+                {to_gateway} {both} iifname != {{ {bridge}, "lo" }} drop
+              }}
+            }}
+            """)
+
+
+def search_domains(resolv_conf: str) -> list[str]:
+    """That of services, then the host's: of which the last line counts."""
+    found: list[str] = []
+    for words in map(str.split, resolv_conf.splitlines()):
+        if words[:1] in (["search"], ["domain"]):
+            found = words[1:]
+    return [ZONE, *(each for each in found if each not in (ZONE, "."))]
+
+
+async def _nft(commands: str) -> str:
+    program = shutil.which("nft") or shutil.which("nft", path=DEFAULT_PATH)
+    if program is None:
+        raise BackendError("nft is not in PATH. On Debian: apt-get install nftables")
+    try:
+        done = await asyncio.to_thread(
+            subprocess.run,
+            [program, "-f", "-"],
+            input=commands,
+            capture_output=True,
+            text=True,
+            timeout=_ANSWER_S,
+        )
+    except (OSError, subprocess.TimeoutExpired) as error:
+        raise BackendError(f"nft can't be run: {error}") from None
+    if done.returncode:
+        raise BackendError("nft refused: " + done.stderr.partition("\n")[0])
+    return done.stdout
