@@ -7,42 +7,49 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 from pathlib import Path
+from statistics import median
 
 from diegod.rootfs.busybox import build_busybox
 from plugins.docker.tests.dockerd import Dockerd
 from tests.bench.bare import AT_ONCE
 from tests.bench.instances import INSTANCES
-from tests.bench.report import ratio
+from tests.bench.report import ratio, rounds
 
 _PROGRAM = ("sleep", "3600")
+_ROUNDS = 3
 
 
 async def run() -> list[str]:
     if shutil.which("docker") is None:
         return ["needs the client of Docker: install docker-cli"]
+    ours_s, theirs_s = [], []
+    for _ in range(_ROUNDS):
+        ours_s.append(_with_new_engine(_ours))
+        theirs_s.append(_with_new_engine(_theirs))
+    return [
+        rounds(f"{INSTANCES} instances with docker, desired to all RUNNING", ours_s),
+        rounds(f"{INSTANCES} × docker run --detach, a parallel loop", theirs_s),
+        ratio("  ratio", median(ours_s), median(theirs_s)),
+    ]
+
+
+def _with_new_engine(measure: Callable[[Dockerd, Path], float]) -> float:
     with tempfile.TemporaryDirectory() as name:
-        folder = Path(name)
-        (folder / "engine").mkdir()
-        engine = Dockerd(folder / "engine")
-        engine.start()
+        (Path(name) / "engine").mkdir()
+        engine = Dockerd(Path(name) / "engine")
         try:
-            ours_s = _ours(engine, folder / "home")
-            theirs_s = _theirs(engine, folder)
+            engine.start()
+            return measure(engine, Path(name))
         finally:
             engine.remove()
-    return [
-        f"{INSTANCES} instances with docker, desired to all RUNNING {'':<8} {ours_s:8.2f} s",
-        f"{INSTANCES} × docker run --detach, a parallel loop {'':<15} {theirs_s:8.2f} s",
-        ratio("  ratio", ours_s, theirs_s),
-    ]
 
 
 def _ours(engine: Dockerd, home: Path) -> float:
     """By the cell's own word of when the last one ran."""
-    home.mkdir()
     env = {**os.environ, "HOME": str(home), "XDG_STATE_HOME": "", "XDG_CONFIG_HOME": ""}
 
     def diegod(*words: str) -> str:
@@ -76,6 +83,7 @@ def _theirs(engine: Dockerd, folder: Path) -> float:
         command = [*docker, "run", "--detach", "--memory=16m", f"--name=bare-{number}", "bare"]
         subprocess.run([*command, *_PROGRAM], check=True, capture_output=True)
 
+    start(INSTANCES)  # as on our side, one comes first
     began = time.monotonic()
     with ThreadPoolExecutor(AT_ONCE) as pool:
         list(pool.map(start, range(INSTANCES)))

@@ -1,7 +1,11 @@
-"""Fifty instances of an nginx whose image is there: ours, a bare loop of runc, Docker Swarm's."""
+"""Fifty instances of an nginx whose image is there: ours, a bare loop of runc, Docker Swarm's.
+
+They take turns, each without the containers of the others: runc reads all mounts of its host.
+"""
 
 import tempfile
 from pathlib import Path
+from statistics import median
 
 from diegod.rpc.client import ClusterClient
 from diegod.v1.definition_pb2 import LrpDefinition
@@ -10,34 +14,45 @@ from tests.bench import swarm
 from tests.bench.bare import BareRunc
 from tests.bench.cluster import cluster
 from tests.bench.instances import INSTANCES, running_after
-from tests.bench.report import ratio
+from tests.bench.report import ratio, rounds
 from tests.images import nginx
 from tests.images.packing import run as run_tool
 
+_ROUNDS = 5
+
 
 async def run() -> list[str]:
-    with tempfile.TemporaryDirectory() as folder:
-        layout, archive = Path(folder) / "layout", Path(folder) / "docker.tar"
-        nginx.make(layout, "nginx", Path(folder) / "packages", Path(folder) / "scratch")
+    ours_s, bare_s, swarm_s = [], [], []
+    with tempfile.TemporaryDirectory() as name:
+        folder = Path(name)
+        layout, archive = folder / "layout", folder / "docker.tar"
+        nginx.make(layout, "nginx", folder / "packages", folder / "scratch")
         run_tool("umoci", "unpack", "--image", f"{layout}:nginx", f"{folder}/bundle")
-        async with cluster(members=1, cells=1) as bench:
-            await _instances(bench.client, layout, 1)  # the image is unpacked by that
-            ours_s = await _instances(bench.client, layout, INSTANCES)
-            with BareRunc(bench.dev.layout.directory, Path(folder) / "bundle/rootfs") as bare:
-                bare_s = bare.run_many(INSTANCES, nginx.COMMAND)
-        lines = [
-            f"{INSTANCES} × nginx, desired to all RUNNING {'':<25} {ours_s:8.2f} s",
-            f"{INSTANCES} × runc run --detach of the same, a parallel loop {'':<5} {bare_s:8.2f} s",
-            ratio("  ratio", ours_s, bare_s),
-        ]
-        if reason := swarm.lacking():
-            return [*lines, f"Docker Swarm: {reason}"]
         run_tool("skopeo", "copy", "-q", f"oci:{layout}:nginx", f"docker-archive:{archive}:nginx:1")
-        with swarm.Swarm(Path(folder) / "swarm") as docker:
-            docker.docker("load", "--quiet", "--input", str(archive))
-            theirs_s = docker.replicas("nginx:1", INSTANCES)
-        told = f"docker service create --replicas {INSTANCES} {'':<21} {theirs_s:8.2f} s"
-        return [*lines, told, ratio("  ratio", ours_s, theirs_s)]
+        for _ in range(_ROUNDS):
+            ours_s.append(await _ours(layout))
+            with BareRunc(folder, folder / "bundle/rootfs") as bare:
+                bare.run_once(0)
+                bare_s.append(bare.run_many(INSTANCES, nginx.COMMAND))
+            if not swarm.lacking():
+                with swarm.Swarm(folder / "swarm") as docker:
+                    docker.docker("load", "--quiet", "--input", str(archive))
+                    swarm_s.append(docker.replicas("nginx:1", INSTANCES))
+    lines = [
+        rounds(f"{INSTANCES} × nginx, desired to all RUNNING", ours_s),
+        rounds(f"{INSTANCES} × runc run --detach of the same, a parallel loop", bare_s),
+        ratio("  ratio", median(ours_s), median(bare_s)),
+    ]
+    if not swarm_s:
+        return [*lines, f"Docker Swarm: {swarm.lacking()}"]
+    told = rounds(f"docker service create --replicas {INSTANCES}", swarm_s)
+    return [*lines, told, ratio("  ratio", median(ours_s), median(swarm_s))]
+
+
+async def _ours(layout: Path) -> float:
+    async with cluster(members=1, cells=1) as bench:
+        await _instances(bench.client, layout, 1)  # the image is unpacked by that
+        return await _instances(bench.client, layout, INSTANCES)
 
 
 async def _instances(client: ClusterClient, layout: Path, count: int) -> float:

@@ -1,6 +1,7 @@
 """How numbers are shown: the middle and the tail, and the ratio to what they stand beside."""
 
 from collections.abc import Sequence
+from statistics import median
 
 
 def percentile(samples: Sequence[float], share: float) -> float:
@@ -15,3 +16,9 @@ def row(name: str, samples: Sequence[float], unit_s: float = 1e-3, unit: str = "
 
 def ratio(name: str, ours: float, theirs: float) -> str:
     return f"{name:<58} {ours / theirs:8.2f} ×"
+
+
+def rounds(name: str, seconds: Sequence[float]) -> str:
+    """The median, and each of a few."""
+    each = " ".join(f"{one:.2f}" for one in seconds)
+    return f"{name:<58} {median(seconds):8.2f} s   ({each})"
