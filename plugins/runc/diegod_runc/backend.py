@@ -291,8 +291,8 @@ class RuncBackend:
             ready.cgroups.limit_processes(cgroup, max_pids)
         rootfs.fill_in_index(rootfs.rootfs_of(folder), spec, process.pid)
         conmon = files.conmon()
-        if conmon is not None:
-            ready.cgroups.take_in(self._names.conmon_cgroup, conmon.pid)
+        if conmon is not None:  # in a thread: the kernel waits for all processors before a move
+            await asyncio.to_thread(ready.cgroups.take_in, self._names.conmon_cgroup, conmon.pid)
         self._records.save(record.created(process, conmon))
 
     async def start(self, handle: str) -> ContainerStatus:

@@ -29,6 +29,9 @@ _REOPEN_TIMEOUT_S = 10.0
 _REOPEN_PAUSE_S = 0.01
 #: A message of conmon's control fifo: its kind, and two numbers that only a terminal needs.
 _REOPEN_LOG = b"2 0 0\n"
+#: For `runc create`, which does one thing after the other and ends: no threads that look for work,
+#: and no collection of garbage. Containers inherit none of it.
+_SHORT_LIVED = {"GOMAXPROCS": "1", "GOGC": "off"}
 
 
 @dataclass(frozen=True)
@@ -114,7 +117,11 @@ class Conmon:
         self, argv: Sequence[str], files: Files, said: int, sync_pipe: int
     ) -> "subprocess.Popen[bytes]":
         """In the bundle, as conmon leaves a file called `oom` where it stands."""
-        environment = {**processes.TOOL_ENVIRONMENT, "_OCI_SYNCPIPE": str(sync_pipe)}
+        environment = {
+            **processes.TOOL_ENVIRONMENT,
+            **_SHORT_LIVED,
+            "_OCI_SYNCPIPE": str(sync_pipe),
+        }
         return processes.spawn(
             argv,
             output=said,

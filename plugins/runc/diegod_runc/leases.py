@@ -30,12 +30,15 @@ class Leases:
         with suppress(FileNotFoundError):
             (self._folder / str(slot)).unlink()
 
+    def slots(self) -> set[int]:
+        try:
+            return {int(name) for name in os.listdir(self._folder) if name.isdigit()}
+        except FileNotFoundError:
+            return set()
+
     def all(self) -> dict[int, str]:
         """Slot -> handle."""
-        try:
-            slots = sorted(int(name) for name in os.listdir(self._folder) if name.isdigit())
-        except FileNotFoundError:
-            return {}
+        slots = sorted(self.slots())
         return {slot: handle for slot in slots if (handle := self._holder(slot)) is not None}
 
     def slots_of(self, handle: str) -> list[int]:

@@ -300,7 +300,8 @@ class Network:
         with suppress(BackendError):  # whoever needs a slot meets the same error and reports it
             while len(self._spare) < self._settings.spare_networks:
                 async with self._making:
-                    await self._make(1)
+                    if (lacking := self._settings.spare_networks - len(self._spare)) > 0:
+                        await self._make(min(lacking, _BATCH_MAX))
 
     async def _make(self, count: int) -> None:
         slots = self._free_slots(count)
@@ -308,7 +309,7 @@ class Network:
 
     def _free_slots(self, count: int) -> list[int]:
         """Slots that are nobody's and hold nothing."""
-        leased, slots = self._leases.all(), self._subnet.slots
+        leased, slots = self._leases.slots(), self._subnet.slots
         free: list[int] = []
         for step in range(len(slots)):
             slot = slots[(self._cursor + step) % len(slots)]

@@ -18,13 +18,13 @@ from diegod_runc.procfs import Process
 
 #: Longer than nearly every record: a file that stays as it is costs least.
 _LENGTH_MIN = 1024
-_FILE = "container.json"
+_BUNDLE, _FILE = "bundle", "container.json"
 _HANDLE = re.compile(r"(?!\.+$)[A-Za-z0-9_.-]{1,128}")  # never `.` or `..`: it becomes a file name
 
 
 def bundle_of(directory: Path) -> Path:
     """Where everything of ours in a container's directory lies, except its log."""
-    return directory / "bundle"
+    return directory / _BUNDLE
 
 
 @dataclass(frozen=True)
@@ -81,7 +81,7 @@ class Records:
         if not _HANDLE.fullmatch(handle):
             return None
         try:
-            return Path(os.readlink(self._index / handle))
+            return Path(os.readlink(f"{self._index}/{handle}"))
         except FileNotFoundError:
             return None
 
@@ -96,11 +96,11 @@ class Records:
 
     def load(self, handle: str) -> Record | None:
         """None also when there is no record yet, or the machine died while it was written."""
-        directory = self.directory(handle)
-        if directory is None:
+        if not _HANDLE.fullmatch(handle):
             return None
         try:
-            return Record(**json.loads((bundle_of(directory) / _FILE).read_text()))
+            with open(f"{self._index}/{handle}/{_BUNDLE}/{_FILE}", "rb", buffering=0) as file:
+                return Record(**json.loads(file.readall()))
         except (FileNotFoundError, NotADirectoryError, ValueError, TypeError):
             return None
 

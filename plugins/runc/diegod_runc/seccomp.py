@@ -39,10 +39,9 @@ def resolve(
     resolved = {name: value for name, value in profile.items() if name not in _DOCKERS_OWN}
     if architectures := _architectures(profile, native):
         resolved["architectures"] = architectures
+    held, version = frozenset(capabilities), kernel_version(kernel.release)
     resolved["syscalls"] = [
-        _rule(rule)
-        for rule in profile.get("syscalls") or ()
-        if _holds(rule, frozenset(capabilities), arch, kernel_version(kernel.release))
+        _rule(rule) for rule in profile.get("syscalls") or () if _holds(rule, held, arch, version)
     ]
     return resolved
 
