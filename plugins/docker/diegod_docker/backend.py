@@ -224,13 +224,9 @@ class DockerBackend:
                 return str(made["Id"])
 
     async def start(self, handle: str) -> ContainerStatus:
-        record = self._records.load(handle)
-        if record is None or not record.container:
-            raise BackendError(f"{handle} was not created")
-        if record.start_called:
-            raise BackendError(f"{handle} was started before, and is never started twice")
-        await self._keep_log(record).ready()
+        await self._keep_log(self._unstarted(handle)).ready()
         life = await daemon.life(self._engine)
+        record = self._unstarted(handle)  # another call may have overtaken this one
         record = replace(record, start_called=True, boot_id=daemon.boot_id(), daemon=life)
         self._records.save(record)
         try:
@@ -240,6 +236,14 @@ class DockerBackend:
         status = await self.inspect(handle)
         assert status is not None, f"{handle} was destroyed while it was started"
         return status
+
+    def _unstarted(self, handle: str) -> DockerRecord:
+        record = self._records.load(handle)
+        if record is None or not record.container:
+            raise BackendError(f"{handle} was not created")
+        if record.start_called:
+            raise BackendError(f"{handle} was started before, and is never started twice")
+        return record
 
     async def inspect(self, handle: str) -> ContainerStatus | None:
         record = self._records.load(handle)
