@@ -22,6 +22,7 @@ LONG = (
     "tests/storm/",
     "tests/cluster/",
     "tests/repo/test_docs.py",
+    "plugins/docker/tests/test_full_cell.py",
     "plugins/docker/tests/test_conformance.py",
     "plugins/runc/tests/",
     "tests/sim/",
@@ -30,6 +31,8 @@ LONG = (
 )
 #: What `make test` leaves to `make test-long`, so that it takes minutes.
 LEFT_OUT = (
+    "plugins/docker/tests/test_full_cell.py",
+    "plugins/runc/tests/test_full_cell.py",
     "tests/chaos/",
     "tests/storm/",
     "tests/sim/",

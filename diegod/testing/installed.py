@@ -16,6 +16,7 @@ from diegod.contracts.volume import VolumeDriver
 from diegod.node.plugins import load_all_plugins
 from diegod.testing import pytest_plugin
 from diegod.testing.backend_suite import BackendFactory, BackendSuite
+from diegod.testing.suite_at_once import AtOnceSuite, FullCellSuite
 from diegod.testing.suite_beside import BesideSuite
 from diegod.testing.suite_check import CheckSuite
 from diegod.testing.suite_input import InputSuite, TerminalSuite
@@ -39,7 +40,7 @@ def _record(request: pytest.FixtureRequest) -> Any:
     return by_kind[kind][name]
 
 
-class TestBackend(BackendSuite, BesideSuite, InputSuite, TerminalSuite):
+class TestBackend(BackendSuite, BesideSuite, InputSuite, TerminalSuite, AtOnceSuite, FullCellSuite):
     def server_argv(self, port: int) -> Sequence[str]:
         """Also where `busybox` is a program of the host, which has no link for each."""
         return ("busybox", "httpd", "-f", "-p", str(port))

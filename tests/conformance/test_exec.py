@@ -11,6 +11,7 @@ from diegod.cellruntime.exec.backend import ExecBackend
 from diegod.cellruntime.exec.rendezvous import SUPERVISOR_LOG
 from diegod.testing.backend_suite import BackendFactory, PlainBackendSuite
 from diegod.testing.suite_agent_loss import AgentLossSuite
+from diegod.testing.suite_at_once import AtOnceSuite, FullCellSuite
 from diegod.testing.suite_beside import BesideSuite
 from diegod.testing.suite_input import InputSuite, TerminalSuite
 from diegod.testing.suite_life import LifeSuite
@@ -47,7 +48,9 @@ sys.exit(supervisor.main(sys.argv[1:]))
 """
 
 
-class TestExecBackend(PlainBackendSuite, BesideSuite, InputSuite, TerminalSuite):
+class TestExecBackend(
+    PlainBackendSuite, BesideSuite, InputSuite, TerminalSuite, AtOnceSuite, FullCellSuite
+):
     @pytest_asyncio.fixture
     async def backend_factory(self, tmp_path: Path, busybox_root: str) -> BackendFactory:
         settings = {"preloaded": {"busybox": busybox_root}}

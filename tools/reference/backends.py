@@ -15,6 +15,8 @@ _REPORTS = Path(__file__).parents[2] / "tests/conformance/reports"
 _PROMISES = {
     "life": "a program is started once, and its end is known: status, signal, all that it started",
     "agent loss": "an agent that is killed at any moment loses nothing, and starts nothing twice",
+    "at once": "calls that overlap start nothing twice, and leave nothing behind",
+    "full cell": "250 containers run, and the next agent finds and removes them all",
     "output": "output arrives byte for byte, and whole when the end is known",
     "surroundings": "arguments, environment, folder, user and ports are as they were said",
     "file": "files that a program has left can be read, and no others",

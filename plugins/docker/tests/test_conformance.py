@@ -2,12 +2,13 @@
 
 import pytest
 from diegod.testing.backend_suite import BackendSuite
+from diegod.testing.suite_at_once import AtOnceSuite
 from diegod.testing.suite_beside import BesideSuite
 from diegod.testing.suite_input import InputSuite, TerminalSuite
 
 
 @pytest.mark.root
-class TestDocker(BackendSuite, BesideSuite, InputSuite, TerminalSuite):
+class TestDocker(BackendSuite, BesideSuite, InputSuite, TerminalSuite, AtOnceSuite):
     """`backend_factory` is in conftest.py."""
 
     #: Never asked of this backend: Docker has them for all of its containers, or for none.

@@ -3,12 +3,13 @@
 import pytest
 import pytest_asyncio
 from diegod.testing.backend_suite import BackendFactory, BackendSuite
+from diegod.testing.suite_at_once import AtOnceSuite
 from diegod.testing.suite_beside import BesideSuite
 from diegod.testing.suite_input import InputSuite, TerminalSuite
 
 
 @pytest.mark.root
-class TestRunc(BackendSuite, BesideSuite, InputSuite, TerminalSuite):
+class TestRunc(BackendSuite, BesideSuite, InputSuite, TerminalSuite, AtOnceSuite):
     @pytest_asyncio.fixture
     async def backend_factory(self, make_backend: BackendFactory) -> BackendFactory:
         return make_backend
