@@ -62,7 +62,7 @@ kill_later() {
         trap - $signals
         $box sleep "$grace" 3<&- &
         nap=$!
-        trap 'kill "$nap"; exit' TERM
+        trap 'kill "$nap" 2>/dev/null; exit' TERM
         wait "$nap"
         kill_all "$program"
     ) &
