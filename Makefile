@@ -12,6 +12,7 @@
 #   CUTS=200            how many machines lose their power in `make powercuts`
 #   SIM=bbs             one of the two simulations: bbs or ring; without it: both
 #   PART=2/4            the second of four parts of the tests that take long; without: all
+#   ENGINE=/folder      has the dockerd and containerd that are used instead of Debian's
 #   WORKERS=3           how many tests `make test` runs at a time
 #   MUTANTS='lease …'   the mutants that `make mutants` tries, by the beginnings of their names
 
@@ -28,6 +29,7 @@ REQUESTS ?= 50000
 MUTANTS ?=
 WORKERS ?= 3
 PART ?=
+ENGINE ?=
 
 RUN := .venv/bin/python -m
 
@@ -36,7 +38,7 @@ unexport PYTHONDONTWRITEBYTECODE
 
 export PYTHON
 export DIEGOD_TEST_PART := $(PART)
-export PATH := $(CURDIR)/.cache/bin:$(PATH):/usr/local/sbin:/usr/sbin:/sbin
+export PATH := $(ENGINE:%=%:)$(CURDIR)/.cache/bin:$(PATH):/usr/local/sbin:/usr/sbin:/sbin
 
 .PHONY: help demo test test-long test-docker test-windows test-packages test-vm lint types sim fuzz mutants chaos storm powercuts soak steady bench bench-bbs docs reference packages clean environment machine
 

@@ -393,7 +393,8 @@ class DockerBackend:
 
     async def destroy(self, handle: str) -> None:
         record = self._records.load(handle)
-        await self._remove(handle)
+        if await self._remove(handle) and record is not None and record.start_called:
+            await self._network.release(self.names.container(handle))
         secret_files.remove(self._private(handle))
         if record is None:
             self._records.forget(handle)

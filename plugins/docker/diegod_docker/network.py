@@ -5,6 +5,7 @@ only those of a network whose range somebody has chosen: we take what it would c
 """
 
 from collections.abc import Collection
+from contextlib import suppress
 from ipaddress import IPv4Network
 from typing import Any
 
@@ -60,6 +61,13 @@ class DockerNetwork:
             f"all {count} addresses of {self._subnet} are taken: [backends.docker] subnet can name"
             " a larger network"
         )
+
+    async def release(self, container_name: str) -> None:
+        """Of a container that was removed. Docker 28 keeps the address of one that ended while
+        dockerd was away: nobody else could have it, and the network could not be removed."""
+        asked = {"Container": container_name, "Force": True}
+        with suppress(Refusal):  # it keeps none, which each version says by another status
+            await self._engine.post(f"/networks/{self._names.network}/disconnect", body=asked)
 
     async def sweep(self) -> None:
         found = await self._engine.find(f"/networks/{self._names.network}")
