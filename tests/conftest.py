@@ -10,6 +10,7 @@
   and with it every program that is started.
 """
 
+import gc
 import os
 import signal
 from collections import Counter
@@ -56,7 +57,12 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
             item.add_marker(pytest.mark.skip(reason=reason))
 
 
+def pytest_collection_finish() -> None:
+    gc.freeze()  # ten thousand tests stay to the end: no look for garbage needs to go through them
+
+
 def pytest_sessionstart(session: pytest.Session) -> None:
+    gc.set_threshold(10_000)  # as the product's own processes have it
     if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
         signal.signal(signal.SIGINT, signal.default_int_handler)
     # What a shell starts in the background ignores them, and so would all that tests start.

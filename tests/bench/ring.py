@@ -13,7 +13,7 @@ from diegod.world import RandomIds
 from tests.bench.cluster import Bench, cluster
 from tests.bench.specs import a_task
 
-_COUNT = 300
+_COUNT = 3_000
 
 #: Found by the processes of the cluster as any plugin is, by its entry point.
 _MODULE = """
