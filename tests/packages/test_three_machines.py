@@ -35,6 +35,8 @@ mount -t overlay -o "lowerdir=/,upperdir=$1/upper,workdir=$1/work" none "$1/root
 cd "$1/root"
 rm -rf etc/diegod var/lib/diegod opt/diegod root/.config/diegod
 cp "$2" root/diegod.deb
+# apt would bring it with the package; on this machine it may be unpacked only.
+[ -e usr/sbin/haproxy ] || cp "$(command -v haproxy)" usr/sbin/
 mount -t proc proc proc
 mount --rbind /sys sys
 mount --rbind /dev dev
