@@ -4,6 +4,7 @@ import errno
 import itertools
 import os
 import socket
+import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
@@ -14,6 +15,9 @@ _LISTEN = "0A"
 #: Below those of outgoing connections and of dev clusters.
 _FOR_ANYBODY = range(12_000, 20_000)
 _turns = itertools.count(os.getpid() * 613)
+#: A process claims ports by blocks, and keeps those that it gave from last.
+_BLOCK_PORTS, _CLAIMS_MAX = 100, 8
+_claims: dict[int, int] = {}  # block -> the descriptor that holds it
 _TABLES = (Path("/proc/net/tcp"), Path("/proc/net/tcp6"))
 
 
@@ -98,21 +102,38 @@ def free_ports(count: int, host: str = "127.0.0.1") -> list[int]:
     """Ports that nobody has at this moment, for TCP and UDP; others with each call.
 
     What the system gives away itself can be the end of somebody's outgoing connection by the time
-    that a server begins; and processes that ask side by side look in different places."""
+    that a server begins; and processes that ask side by side get different ones."""
     found: list[int] = []
     for _ in _FOR_ANYBODY:
         port = _FOR_ANYBODY[next(_turns) % len(_FOR_ANYBODY)]
-        if is_free(host, port) and _is_free_for_datagrams(host, port):
+        if _claim(port // _BLOCK_PORTS) and _is_unused(host, port):
             found.append(port)
         if len(found) >= count:
             return found
     raise OSError(f"no {count} of the ports {_FOR_ANYBODY[0]} to {_FOR_ANYBODY[-1]} are free")
 
 
-def _is_free_for_datagrams(host: str, port: int) -> bool:
+def _claim(block: int) -> bool:
+    """By the name of an abstract socket, which only Linux has, and which ends with its process."""
+    if sys.platform != "linux" or block in _claims:
+        return True
+    with socket.socket(socket.AF_UNIX) as name:
+        try:
+            name.bind(f"\0diegod-ports-{block}")
+        except OSError:
+            return False
+        _claims[block] = name.detach()
+    if len(_claims) > _CLAIMS_MAX:
+        os.close(_claims.pop(next(iter(_claims))))
+    return True
+
+
+def _is_unused(host: str, port: int) -> bool:
+    """Also by connections that have ended: not each server sets SO_REUSEADDR."""
     try:
-        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
-            probe.bind((host, port))
+        for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
+            with socket.socket(socket.AF_INET, kind) as probe:
+                probe.bind((host, port))
     except OSError:
         return False
     return True

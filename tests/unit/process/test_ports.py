@@ -2,6 +2,8 @@
 
 import os
 import socket
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -29,6 +31,25 @@ def test_a_port_that_somebody_has_is_not_free(
         monkeypatch.setattr(ports, "_FOR_ANYBODY", range(theirs, theirs + 1))
         with pytest.raises(OSError, match="are free"):
             free_ports(1)
+
+
+def test_a_port_whose_connection_has_just_ended_is_not_free(monkeypatch) -> None:
+    [port] = free_ports(1)
+    with socket.create_server((HOST, port)) as server, socket.create_connection((HOST, port)):
+        server.accept()[0].close()
+    monkeypatch.setattr(ports, "_FOR_ANYBODY", range(port, port + 1))
+    with pytest.raises(OSError, match="are free"):
+        free_ports(1)
+
+
+def test_another_process_does_not_get_a_port_that_nobody_listens_on_yet() -> None:
+    [port] = free_ports(1)
+    asks = (
+        "import itertools; from diegod.process import ports;"
+        f"ports._turns = itertools.count({ports._FOR_ANYBODY.index(port)});"
+        "print(*ports.free_ports(1))"
+    )
+    assert int(subprocess.check_output([sys.executable, "-c", asks])) != port
 
 
 def test_the_holder_is_named() -> None:
