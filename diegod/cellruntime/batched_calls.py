@@ -1,7 +1,6 @@
 """Short blocking calls that wait at the same time go to a thread together.
 
-The way to a thread and back costs more than writing a small file, and one flush of a folder serves
-all files that came into it.
+The way to a thread and back costs more than writing a small file, and one flush serves all.
 """
 
 import asyncio
@@ -12,40 +11,31 @@ from functools import partial
 from diegod.cellruntime.ports import RunBlocking
 
 #: Whoever waits for the first of a batch waits for all of it.
-BATCH_MAX = 16
+BATCH_MAX = 256
 
 _Call = Callable[[], object]
 
 
 class BatchedCalls:
-    def __init__(
-        self, run_blocking: RunBlocking, *, threads_max: int = 1, after_batch: _Call | None = None
-    ) -> None:
-        """`after_batch`: no call has succeeded before that has."""
+    def __init__(self, run_blocking: RunBlocking, *, after_batch: _Call | None = None) -> None:
+        """One batch runs at a time. `after_batch`: no call has succeeded before that has."""
         self._run_blocking = run_blocking
-        self._free_threads = threads_max
         self._after_batch = after_batch
         self._waiting: deque[tuple[_Call, asyncio.Future[Exception | None]]] = deque()
-        self._workers: set[asyncio.Task[None]] = set()
+        self._worker: asyncio.Task[None] | None = None
 
     async def run(self, call: _Call) -> None:
         """Raises what it raised. It is left out if its caller gives up before its batch begins."""
         done: asyncio.Future[Exception | None] = asyncio.get_running_loop().create_future()
         self._waiting.append((call, done))
-        if self._free_threads:
-            self._free_threads -= 1
-            worker = asyncio.create_task(self._work())
-            self._workers.add(worker)
-            worker.add_done_callback(self._workers.discard)
+        if self._worker is None or self._worker.done():
+            self._worker = asyncio.create_task(self._work())
         if (error := await done) is not None:
             raise error
 
     async def _work(self) -> None:
-        try:
-            while self._waiting:
-                await self._run_batch()
-        finally:
-            self._free_threads += 1
+        while self._waiting:
+            await self._run_batch()
 
     async def _run_batch(self) -> None:
         taken = [self._waiting.popleft() for _ in range(min(len(self._waiting), BATCH_MAX))]

@@ -10,7 +10,7 @@ from collections.abc import Collection, Sequence
 from pathlib import Path
 
 from diegod.cellruntime.core.container_record import ContainerRecord
-from diegod.cellruntime.records import decode, encode
+from diegod.cellruntime.record_json import decode, encode
 
 _WRITE_S = (0.0005, 0.004)
 

@@ -98,7 +98,7 @@ async def test_a_task_s_end_and_output_are_as_they_were(host: Host) -> None:
     assert await host.output("job", LogChunk.STDERR) == b"oh\n"
     await host.until(lambda: not host.agent.machine.containers)
     assert await host.output("job", LogChunk.STDOUT) == lines + b"job"
-    assert list((host.data / "records").iterdir()) == []
+    assert await FileRecords(host.data / "records", in_thread).load() == []
     assert list((host.data / "containers").iterdir()) == []
 
 

@@ -1,7 +1,10 @@
 """Crash-point records on disk."""
 
+import asyncio
 import json
+import os
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 from typing import TypeVar
 
@@ -15,7 +18,9 @@ from diegod.cellruntime.core.container_record import (
     StopRule,
 )
 from diegod.cellruntime.core.keys import InstanceKey, TaskKey
-from diegod.cellruntime.records import FileRecords, decode, encode
+from diegod.cellruntime.record_json import decode, encode
+from diegod.cellruntime.record_log import GROWTH_BYTES
+from diegod.cellruntime.records import FileRecords
 from diegod.contracts.backend import PortSpec
 from diegod.v1.record_pb2 import Task
 
@@ -88,12 +93,57 @@ async def test_the_last_record_of_each_container_is_loaded(tmp_path: Path) -> No
     assert await disk.load() == [TASK]
 
 
-async def test_a_write_that_was_cut_off_leaves_the_old_record(tmp_path: Path) -> None:
+async def opened(folder: Path, *written: ContainerRecord) -> FileRecords:
+    disk = records(folder)
+    await disk.load()
+    for record in written:
+        await disk.write(record)
+    return disk
+
+
+def job(number: int, phase: Phase) -> ContainerRecord:
+    return ContainerRecord(f"t-job-{number}", TaskKey("job", number), phase)
+
+
+async def test_a_write_that_was_cut_off_leaves_the_old_record_and_room_for_the_next(tmp_path):
+    await opened(tmp_path, TASK, replace(TASK, memory_mb=1))
+    log = tmp_path / "records.log"
+    log.write_bytes(log.read_bytes()[:-20])
+    (tmp_path / "records.new").write_bytes(b"12")
+    await opened(tmp_path, job(8, Phase.INTENT))
+    assert await records(tmp_path).load() == [TASK, job(8, Phase.INTENT)]
+    assert list(tmp_path.iterdir()) == [log]
+
+
+async def test_no_damaged_byte_lets_a_task_start_again(tmp_path):
+    await opened(tmp_path, job(7, Phase.GRANTED), job(7, Phase.STARTING))
+    log = tmp_path / "records.log"
+    whole = log.read_bytes()
+    for at, byte in enumerate(whole):
+        log.write_bytes(whole[:at] + bytes([byte ^ 1 << at % 8]) + whole[at + 1 :])
+        phases = {record.handle: record.phase for record in await records(tmp_path).load()}
+        assert phases["t-job-7"] in (Phase.STARTING, Phase.STARTED), at
+
+
+async def test_the_log_does_not_grow_with_what_is_gone(tmp_path):
+    await opened(tmp_path, INSTANCE)
+    disk = await opened(tmp_path, TASK)
+    for first in range(100, 8_000, 200):
+        some = [job(number, Phase.STARTED) for number in range(first, first + 200)]
+        await asyncio.gather(*map(disk.write, some))
+        await asyncio.gather(*(disk.remove(each.handle) for each in some))
+    assert (tmp_path / "records.log").stat().st_size < 1.5 * GROWTH_BYTES
+    assert await records(tmp_path).load() == [INSTANCE, TASK]
+
+
+async def test_the_files_of_the_first_release_are_taken_over_once(tmp_path):
+    await opened(tmp_path, job(7, Phase.INTENT))  # older than what that release has written since
+    for file in Path(__file__).with_name("records_of_09ea28f").iterdir():
+        (tmp_path / file.name).write_bytes(file.read_bytes())
     disk = records(tmp_path)
-    await disk.write(TASK)
-    (tmp_path / "t-job-7.json.new").write_bytes(b'{"format": 1, "rec')
-    assert await disk.load() == [TASK]
-    assert [path.name for path in tmp_path.iterdir()] == ["t-job-7.json"]
+    assert await disk.load() == [INSTANCE, TASK]
+    await disk.remove(TASK.handle)
+    assert await records(tmp_path).load() == [INSTANCE]
 
 
 @pytest.mark.parametrize(
@@ -113,8 +163,7 @@ async def test_a_record_that_can_not_be_read_counts_as_started(
 async def test_a_full_disk_is_an_error_and_keeps_the_old_record(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    disk = records(tmp_path)
-    await disk.write(TASK)
+    disk = await opened(tmp_path, TASK)
 
     def full(descriptor: int) -> None:
         raise OSError(28, "No space left on device")
@@ -128,14 +177,14 @@ async def test_a_full_disk_is_an_error_and_keeps_the_old_record(
 async def test_file_and_folder_are_synced_before_it_is_said_to_be_written(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    import os
-
     synced: list[str] = []
     monkeypatch.setattr(
         "os.fsync", lambda fd: synced.append(os.path.basename(os.readlink(f"/proc/self/fd/{fd}")))
     )
-    await records(tmp_path).write(TASK)
-    assert synced == ["t-job-7.json.new", tmp_path.name]
+    disk = await opened(tmp_path, TASK)
+    assert synced == ["records.log", tmp_path.name]
+    await asyncio.gather(*(disk.write(job(number, Phase.INTENT)) for number in range(100)))
+    assert synced[2:] == ["records.log"], "one flush for all that wait together"
 
 
 def test_no_secret_is_in_a_record() -> None:
