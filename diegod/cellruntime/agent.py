@@ -21,7 +21,7 @@ from diegod.cellruntime.cell_row import CellRow
 from diegod.cellruntime.core import events as e
 from diegod.cellruntime.core import instructions as i
 from diegod.cellruntime.core.keys import task_handle_prefix
-from diegod.cellruntime.core.lifecycle import BUSY, MAY_RUN, NOT_STARTED, State
+from diegod.cellruntime.core.lifecycle import BUSY, LEAVING, MAY_RUN, NOT_STARTED, State
 from diegod.cellruntime.core.machine import CellMachine
 from diegod.cellruntime.core.states import CellFacts
 from diegod.cellruntime.disk_watch import DiskWatch
@@ -133,7 +133,7 @@ class Agent:
         self.machine = CellMachine(facts, cell.capacity, host_ports)
         self._registration = Registration(self._cell, bbs, clock, ids, self._tell)
         self.row = CellRow(self._cell, clock, self._registration.renounce)
-        self._outbox = Outbox(bbs, self._registration, self._tell)
+        self._outbox = Outbox(bbs, self._registration, self._tell, self._is_busy)
         self._watcher = RowWatcher(cell.cell_id, bbs, ids, self._tell)
         self._executor = Executor(
             backends=self._backends,
@@ -166,6 +166,7 @@ class Agent:
             self.machine, bbs, self._registration, self._backends.of
         )
         self._story = Story(directories)
+        self._log = _log.bind()  # once: else for each line, also one that is left out
         self._tally = ContainerTally()
         self._rotation = LogRotation(directories, self._writer_of)
         self._events: deque[e.Event] = deque()
@@ -175,7 +176,7 @@ class Agent:
         self._stopping = asyncio.Event()
         self._stopped = asyncio.Event()
         self._stopped.set()
-        #: Set, and replaced, whenever a container has moved on.
+        #: Set for a moment whenever a container has moved on.
         self._changed = asyncio.Event()
 
     async def run(self) -> None:
@@ -300,6 +301,9 @@ class Agent:
         prefix = task_handle_prefix(task_guid)
         return [handle for handle in self.machine.containers if handle.startswith(prefix)]
 
+    async def write_stories(self) -> None:
+        await self._story.flush()
+
     async def await_change(self, timeout_s: float) -> None:
         """Until something has happened on this cell, or the time is over."""
         try:
@@ -325,6 +329,9 @@ class Agent:
         if self._images is not None:
             self._images.release_others({*handles, *(record.handle for record in records)})
         self._tell(e.Recovered(records, handles, self._clock.boottime()))
+
+    def _is_busy(self) -> bool:
+        return self._executor.has_backlog
 
     def _writer_of(self, handle: str) -> ReopensLog | None:
         """Who writes the log of a container that runs, if it can begin a new file."""
@@ -435,18 +442,22 @@ class Agent:
         if isinstance(event, e.StepFailed):
             _log.warning("step.failed", handle=event.handle, step=str(event.step), why=event.reason)
         for move in moves:
-            _log.info("container.moved", handle=move.handle, to=str(move.after), why=move.why)
+            is_news = move.after is State.RUNNING or (
+                move.after in LEAVING and move.before not in LEAVING
+            )
+            say = self._log.info if is_news else self._log.debug
+            say("container.moved", handle=move.handle, to=str(move.after), why=move.why)
         notes = self.machine.take_notes()
         for note in notes:
             self._story.put(note, self._clock.wall())
         if moves or notes:
             self._changed.set()
-            self._changed = asyncio.Event()
+            self._changed.clear()
 
     def _launch(self, instruction: i.Instruction) -> None:
         task = asyncio.create_task(self._perform(instruction))
         self._performing[task] = None
-        task.add_done_callback(lambda done: self._performing.pop(done, None))
+        task.add_done_callback(self._performing.pop)
 
     async def _perform(self, instruction: i.Instruction) -> None:
         event = await self._executor.perform(instruction)

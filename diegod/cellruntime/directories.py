@@ -13,6 +13,7 @@ of all together there is a total size, beyond which the oldest go.
 import os
 import shutil
 from collections.abc import Collection, Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
 
 from diegod.cellruntime import log_parts
@@ -53,6 +54,7 @@ class FileDirectories:
         self._stories = data / "stories"
         self._run_blocking = run_blocking
         self._short_calls = BatchedCalls(run_blocking)
+        self._removals = BatchedCalls(run_blocking)  # a large folder must not hold up a start
         self._keep_s = keep_s
         self._total_bytes_max = total_bytes_max
         self._part_bytes = part_bytes
@@ -68,7 +70,7 @@ class FileDirectories:
         await self._short_calls.run(lambda: self._keep_log(handle))
 
     async def discard(self, handle: str) -> None:
-        await self._run_blocking(lambda: self._discard(handle))
+        await self._removals.run(lambda: self._discard(handle))
 
     async def tell(self, handle: str, lines: bytes) -> None:
         await self._short_calls.run(lambda: self._tell(handle, lines))
@@ -122,8 +124,14 @@ class FileDirectories:
         return self._stories / f"{handle}{_SUFFIX}"
 
     def _tell(self, handle: str, lines: bytes) -> None:
-        self._stories.mkdir(parents=True, exist_ok=True, mode=0o700)
-        with self._story(handle).open("ab") as file:
+        try:
+            self._append_to_story(handle, lines)
+        except FileNotFoundError:
+            self._stories.mkdir(parents=True, exist_ok=True, mode=0o700)
+            self._append_to_story(handle, lines)
+
+    def _append_to_story(self, handle: str, lines: bytes) -> None:
+        with open(f"{self._stories}/{handle}{_SUFFIX}", "ab", buffering=0) as file:
             if file.tell() + len(lines) <= STORY_BYTES_MAX:
                 file.write(lines)
 
@@ -148,10 +156,15 @@ class FileDirectories:
 
     def _keep_log(self, handle: str) -> None:
         """Called twice: a program that is still being ended may go on in another file between."""
+        if not os.access(f"{self._containers}/{handle}/{LOG_FILE}", os.F_OK):
+            return
         self._logs.mkdir(parents=True, exist_ok=True, mode=0o700)
         log_parts.keep_also(self._containers / handle / LOG_FILE, self._kept(handle))
 
     def _discard(self, handle: str) -> None:
+        with suppress(OSError):
+            os.rmdir(f"{self._containers}/{handle}")  # it has left nothing, not even output
+            return
         folder = self._containers / handle
         if not folder.exists():
             return

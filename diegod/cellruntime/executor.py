@@ -8,6 +8,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext
 from dataclasses import replace
+from pathlib import Path
 from typing import Any, TypeVar
 
 from diegod.cellruntime.actions.furnishing import ContainerActions
@@ -108,6 +109,7 @@ class Executor:
         self._actions = actions
         #: Of each container that was prepared: its folders of volumes.
         self._given: dict[str, Mapping[str, GivenFolder]] = {}
+        self._folders: dict[str, Path] = {}
         self._beginning = asyncio.Lock()
         self._making = Turns(heavy_max)
         self._destroying = asyncio.Semaphore(heavy_max)
@@ -152,6 +154,10 @@ class Executor:
                 program_fault=_PROGRAM_FAULTS.get(type(error), Task.NONE),
             )
 
+    @property
+    def has_backlog(self) -> bool:
+        return self._making.is_waited_for
+
     def pulls(self) -> Sequence[Pull]:
         """What is being prepared beside its image: a volume driver may take its time."""
         return [*self._preparing.values()]
@@ -169,6 +175,7 @@ class Executor:
         name = self._backends.choose(handle, work.definition.rootfs)
         image = await self._image(work)  # not among what is made at a time: it may take minutes
         work = replace(work, image=image.config) if image else work
+        await self._folder(handle)  # before its turn, so that many are made together
         await self._download(work)
         await self._secrets.ask_for(work, self._backends.of(handle).capabilities.secrets)
         has_volumes = any(mount.HasField("volume") for mount in work.definition.volume_mounts)
@@ -189,6 +196,11 @@ class Executor:
                 await self._volumes.begin(self._given.get(handle, {}))
             return e.Prepared(handle, await self._own_address(handle), name, work.image)
 
+    async def _folder(self, handle: str) -> Path:
+        if handle not in self._folders:
+            self._folders[handle] = await self._directories.make(handle)
+        return self._folders[handle]
+
     async def _image(self, work: ContainerWork) -> Image | None:
         """Fetched, if the backend does not do that itself. Asked again, it is here already."""
         rootfs = work.definition.rootfs
@@ -199,7 +211,7 @@ class Executor:
     async def _download(self, work: ContainerWork) -> None:
         """What its actions download is there before it is."""
         if self._actions is not None and not is_plain(work.definition):
-            directory = await self._directories.make(work.handle)
+            directory = await self._folder(work.handle)
             await self._fetched(work.handle, self._actions.fetch(work, directory), "its download")
 
     async def _fetched(self, handle: str, fetch: Coroutine[Any, Any, T], what: str) -> T:
@@ -296,10 +308,11 @@ class Executor:
 
     async def _destroy(self, instruction: i.Destroy) -> e.Event:
         handle = instruction.handle
+        self._folders.pop(handle, None)
+        await self._directories.keep_log(handle)
         async with self._destroying:
-            await self._directories.keep_log(handle)
             await self._backends.of(handle).destroy(handle)
-            await self._directories.discard(handle)
+        await self._directories.discard(handle)
         if self._images is not None:
             self._images.release(handle)
         self._given.pop(handle, None)
@@ -349,7 +362,7 @@ class Executor:
         return unhealthy.reason or "unhealthy" if unhealthy else ""
 
     async def _spec(self, work: ContainerWork, image: Image | None) -> ContainerSpec:
-        directory = await self._directories.make(work.handle)
+        directory = await self._folder(work.handle)
         if self._volumes is not None and work.handle not in self._given:
             self._given[work.handle] = await self._volumes.provide(work)
         given = self._given.get(work.handle)
@@ -357,7 +370,7 @@ class Executor:
         if self._services is not None:  # what a definition says counts more
             has_network = self._facts_of(work.handle).network_namespace
             found = await self._services.variables(work.definition.domain, has_network)
-            spec = replace(spec, env={**found, **spec.env})
+            spec = replace(spec, env={**found, **spec.env}) if found else spec
         spec = self._secrets.given_to(spec)
         if not is_plain(work.definition):
             if self._actions is None:

@@ -15,6 +15,8 @@ from diegod.internal.v1.command_pb2 import Command
 from diegod.models.errors import DomainError, Reason
 
 BATCH_MAX = 256
+#: While many start, those that run are told of together: each call wakes the whole ring.
+GATHER_S = 0.5
 _ANSWER_MAX_S = 30.0
 #: The BBS does not take this cell for who it says it is: it has to register anew.
 _UNREGISTERED = (Reason.STALE_INCARNATION, Reason.CELL_MISSING)
@@ -22,8 +24,15 @@ _UNREGISTERED = (Reason.STALE_INCARNATION, Reason.CELL_MISSING)
 
 class Outbox:
     def __init__(
-        self, bbs: CellBbs, registration: Registration, tell: Callable[[e.Event], None]
+        self,
+        bbs: CellBbs,
+        registration: Registration,
+        tell: Callable[[e.Event], None],
+        is_busy: Callable[[], bool],
     ) -> None:
+        """`is_busy`: more containers are to be made than can be at a time."""
+        self._is_busy = is_busy
+        self._gathering: asyncio.TimerHandle | None = None
         self._bbs = bbs
         self._registration = registration
         self._tell = tell
@@ -32,7 +41,17 @@ class Outbox:
 
     def put(self, submit: i.Submit) -> None:
         self._waiting.append(submit)
-        self._something.set()
+        if not (self._is_busy() and _is_good_news(submit.command)):
+            self._send_soon()
+        elif self._gathering is None:
+            self._gathering = asyncio.get_running_loop().call_later(GATHER_S, self._send_soon)
+
+    def _send_soon(self) -> None:
+        if self._gathering is not None:
+            self._gathering.cancel()
+            self._gathering = None
+        if self._waiting:
+            self._something.set()
 
     async def keep_sending(self) -> None:
         """For as long as the agent lives."""
@@ -60,6 +79,10 @@ class Outbox:
         is_current = self._registration.incarnation == incarnation
         if is_current and any(outcome.reason in _UNREGISTERED for outcome in outcomes):
             self._registration.renounce()
+
+
+def _is_good_news(command: Command) -> bool:
+    return command.start_instance.routable and not command.start_instance.unhealthy_reason
 
 
 def _under(command: Command, incarnation: int) -> Command:

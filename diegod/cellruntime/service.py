@@ -32,6 +32,8 @@ class LiveContainers(Protocol):
 
     async def await_change(self, timeout_s: float) -> None: ...
 
+    async def write_stories(self) -> None: ...
+
 
 class LogFiles(Protocol):
     """Where output is, of containers that are here and of those that are gone."""
@@ -59,10 +61,12 @@ class LogService:
         self, request: ReadLogsRequest, caller: Principal
     ) -> AsyncIterator[ReadLogsReply]:
         """What the container has said; with `follow`, until it has ended and all was read."""
+        await self._live.write_stories()
         handle = await self._handle(request)
 
         async def await_more() -> bool:
             if not self._live.may_still_write(handle):
+                await self._live.write_stories()
                 return True
             await self._live.await_change(LOOK_AGAIN_S)
             return False

@@ -14,6 +14,8 @@ from diegod.contracts.log_format import encode, timestamp
 
 STREAM = "cell"
 _LINE_BYTES_MAX = 1024
+#: After so many writes the rest of a second is waited out: a busy cell writes whole stories.
+_WRITES_A_SECOND = 16
 
 _log = structlog.get_logger(__name__)
 
@@ -24,6 +26,7 @@ class Story:
         #: handle -> its lines that are not written yet, in the order in which they came.
         self._waiting: dict[str, bytes] = {}
         self._something = asyncio.Event()
+        self._flushing = asyncio.Lock()
 
     def put(self, note: Note, wall_s: float) -> None:
         text = " ".join(note.text.split()).encode()[:_LINE_BYTES_MAX]
@@ -33,14 +36,26 @@ class Story:
 
     async def keep_writing(self) -> None:
         """For as long as the agent lives."""
+        now = asyncio.get_running_loop().time
+        writes, second_ends_at = 0, 0.0
         while True:
             await self._something.wait()
             self._something.clear()
+            if now() >= second_ends_at:
+                writes, second_ends_at = 0, now() + 1.0
+            writes += len(self._waiting)
             await self.flush()
+            if writes >= _WRITES_A_SECOND:
+                await asyncio.sleep(second_ends_at - now())
 
     async def flush(self) -> None:
-        waiting, self._waiting = self._waiting, {}
-        await asyncio.gather(*(self._write(handle, lines) for handle, lines in waiting.items()))
+        """All that was put is written afterwards, also if the caller gives up."""
+        await asyncio.shield(self._flush())
+
+    async def _flush(self) -> None:
+        async with self._flushing:
+            waiting, self._waiting = self._waiting, {}
+            await asyncio.gather(*(self._write(handle, lines) for handle, lines in waiting.items()))
 
     async def _write(self, handle: str, lines: bytes) -> None:
         try:

@@ -16,6 +16,10 @@ class Turns:
         self._waiting: list[tuple[int, int, asyncio.Future[None]]] = []  # a heap
         self._numbers = itertools.count()
 
+    @property
+    def is_waited_for(self) -> bool:
+        return bool(self._waiting)
+
     @asynccontextmanager
     async def taken(self, steps_left: int) -> AsyncIterator[None]:
         await self._take(steps_left)

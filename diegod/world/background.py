@@ -32,19 +32,20 @@ def find_program(name: str) -> str | None:
 def running(program: str, file: Path) -> list[int]:
     """All of these programs that have this file among their arguments, the latest first."""
     found = []
-    for entry in Path("/proc").glob("[0-9]*"):  # elsewhere than on Linux there is none
-        if is_one(int(entry.name), program, file):
+    names = os.listdir("/proc") if os.path.isdir("/proc") else []  # only Linux has it
+    for pid in map(int, filter(str.isdigit, names)):
+        if is_one(pid, program, file):
             with suppress(OSError):
-                started = int((entry / "stat").read_text().rpartition(")")[2].split()[19])
-                found.append((started, int(entry.name)))
+                fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
+                found.append((int(fields[19]), pid))
     return [pid for _, pid in sorted(found, reverse=True)]
 
 
 def is_one(pid: int, program: str, file: Path) -> bool:
     """Whether this process is such a one: that costs next to nothing."""
-    with suppress(OSError):
-        words = Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")
-        return Path(os.fsdecode(words[0])).name == program and os.fsencode(file) in words
+    with suppress(OSError), open(f"/proc/{pid}/cmdline", "rb", buffering=0) as arguments:
+        words = arguments.readall().split(b"\0")
+        return os.fsencode(file) in words and os.path.basename(os.fsdecode(words[0])) == program
     return False
 
 

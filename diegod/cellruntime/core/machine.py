@@ -5,6 +5,7 @@ rules are in `rows.py`, `starting.py`, `ending.py`, `tasks.py`, `lrps.py` and `r
 """
 
 from collections.abc import Callable, Mapping
+from itertools import islice
 from typing import Any
 
 from diegod.cellruntime.core import (
@@ -54,9 +55,10 @@ class CellMachine:
 
     def handle(self, event: e.Event, now: float) -> list[Instruction]:
         """What is to be done now that this has happened."""
+        watched_before, gone_before = self.state.watched_revision, len(self.state.gone)
         _HANDLERS[type(event)](self.state, event, now)
         starting.admit_waiting(self.state)
-        _drop_gone(self.state)
+        _drop_gone(self.state, watched_before, gone_before)
         out, self.state.out = self.state.out, []
         return out
 
@@ -88,9 +90,10 @@ def _watched_to(s: CellState, event: e.WatchedTo, now: float) -> None:
     s.watched_revision = max(s.watched_revision, event.revision)
 
 
-def _drop_gone(s: CellState) -> None:
+def _drop_gone(s: CellState, watched_before: int, gone_before: int) -> None:
     """What is gone is remembered until no row older than its end can come any more."""
-    for container in list(s.gone.values()):
+    unjudged = len(s.gone) - (gone_before if s.watched_revision == watched_before else 0)
+    for container in list(islice(reversed(s.gone.values()), unjudged)):
         if container.row_revision <= s.watched_revision:
             s.drop(container)
 

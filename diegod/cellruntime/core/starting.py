@@ -77,8 +77,15 @@ def admit(s: CellState, container: Container) -> None:
 
 def _somebody_leaves(s: CellState) -> bool:
     """Whether room will soon be free; also that of one who is on its way up and not wanted here."""
-    holders = (s.containers[handle] for handle in s.allocations.holdings)
-    return any(holder.state in LEAVING or holder.is_away for holder in holders)
+    holdings = s.allocations.holdings
+    if s.last_leaver in holdings and _leaves(s.containers[s.last_leaver]):
+        return True
+    s.last_leaver = next((handle for handle in holdings if _leaves(s.containers[handle])), "")
+    return bool(s.last_leaver)
+
+
+def _leaves(container: Container) -> bool:
+    return container.state in LEAVING or container.is_away
 
 
 def _stop_rule(definition: Definition) -> StopRule:

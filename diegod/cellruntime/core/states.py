@@ -43,6 +43,8 @@ class CellFacts:
     def of_backend(self, name: str) -> "CellFacts":
         """As they are for a container of this backend."""
         own_network = self.network_namespaces.get(name, self.network_namespace)
+        if own_network == self.network_namespace:
+            return self
         return replace(self, network_namespace=own_network)
 
 
@@ -60,6 +62,8 @@ class CellState:
     queue: RoomQueue = field(default_factory=RoomQueue)
     #: `allocations.frees` when the queue was looked through.
     frees_seen: int = 0
+    #: Who was last found to be leaving: asked first, since that is asked after each event.
+    last_leaver: str = ""
     incarnation: int = 0
     #: The watch has shown everything up to here.
     watched_revision: int = 0

@@ -155,9 +155,10 @@ class CellServices:
         """Where the services of this domain are, for the environment of a new container."""
         if not self.is_open:
             return {}
-        with suppress(TimeoutError):
-            async with asyncio.timeout(_WHOLE_S):
-                await self._feed.whole.wait()
+        if not self._feed.whole.is_set():
+            with suppress(TimeoutError):
+                async with asyncio.timeout(_WHOLE_S):
+                    await self._feed.whole.wait()
         self._assign()
         services = sorted(
             self._feed.directory.services.values(), key=lambda each: each.process_guid

@@ -28,6 +28,9 @@ class Live:
     def handles_of_task(self, task_guid: str) -> list[str]:
         return [handle for handle in self.steps if handle.startswith(f"t-{task_guid}-")]
 
+    async def write_stories(self) -> None:
+        """The tests write them."""
+
     async def await_change(self, timeout_s: float) -> None:
         assert self.files is not None
         for handle, steps in self.steps.items():
