@@ -102,6 +102,7 @@ class RuncBackend:
             if not self._records.handles():  # nobody needs the bridge, and nobody may come back
                 await self._network.sweep()
             raise
+        ready.cgroups.hold(self._names.cgroup)
         await beside.end_strays(ready.cgroups, self._names.cgroup)
         self._end_what_has_half_its_input(ready.boot_id)
         self._opened = ready
@@ -214,16 +215,17 @@ class RuncBackend:
         if spec.rootfs == host_programs.RESTIC:
             await asyncio.to_thread(host_programs.make_restic_rootfs, self._settings.preloaded)
         lower = rootfs.find_lower(spec.rootfs, self._settings.preloaded)
-        self._records.register(spec.handle, spec.directory)
+        is_new = self._records.register(spec.handle, spec.directory)
         ids = self._ids(spec)
         if isinstance(ids, userns.OwnIds):
             slot = await self._network.acquire_own(spec.handle, ids.enter_new)
         else:
-            slot = await self._network.acquire(spec.handle)
+            slot = await self._network.acquire(spec.handle, is_new=is_new)
         await asyncio.to_thread(self._furnish, spec, lower, slot, ids)
         if spec.options.egress is not None:
             await self._network.limit(slot, spec.options.egress)
-        await self._network.map_ports(slot, spec.ports)
+        if spec.ports:
+            await self._network.map_ports(slot, spec.ports)
         self._records.save(self._first_record(spec, slot))
 
     def _ids(self, spec: ContainerSpec) -> userns.IdMapping:
@@ -324,15 +326,14 @@ class RuncBackend:
         """What is there now. May wait for conmon to write out a program's last words."""
         ready, handle = self._ready, record.handle
         known = ContainerStatus(handle, ContainerState.PREPARED, address=record.address)
-        files = Files(bundle_of(directory))
         process = record.process(ready.boot_id)
         if not record.start_called:
             return known
         if process is not None and process.alive():
             if ready.runc.waits_for_start(handle, process):
                 return known
-            return replace(known, state=ContainerState.RUNNING, pid=process.pid)
-        conmon = record.conmon(ready.boot_id)
+            return ContainerStatus(handle, ContainerState.RUNNING, process.pid, record.address)
+        files, conmon = Files(bundle_of(directory)), record.conmon(ready.boot_id)
         status = await ready.conmon.late_exit(handle, files, conmon)
         if status is None or standard_input.is_cut(files.bundle):
             return replace(known, state=ContainerState.LOST)

@@ -41,8 +41,11 @@ def read_text(root: Path, path: str) -> str:
         descriptor = _open(root, path, os.O_RDONLY)
     except OSError:
         return ""
-    with os.fdopen(descriptor, "rb") as file:
-        return file.read(_SIZE_MAX).decode(errors="replace")
+    try:
+        size = min(os.fstat(descriptor).st_size, _SIZE_MAX)
+        return os.read(descriptor, size).decode(errors="replace")
+    finally:
+        os.close(descriptor)
 
 
 def replace_text(root: Path, path: str, text: str) -> None:

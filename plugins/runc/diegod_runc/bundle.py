@@ -4,8 +4,9 @@ All that a container may and may not do stands in this file: namespaces, capabil
 of /proc is hidden, limits. Nothing here looks at the host; `Host` tells what it must know.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import cached_property, lru_cache, partial
 from pathlib import Path
 from typing import Any
 
@@ -50,6 +51,12 @@ class Host:
     seccomp: Mapping[str, Any] | None = None  # a profile; None: every system call is allowed
     spares_agent: bool = False  # where memory runs out; containers must not inherit that
 
+    @cached_property
+    def filter_for(self) -> Callable[[frozenset[str]], Mapping[str, Any]]:
+        """The profile for a container with these capabilities; nearly all have the same."""
+        resolve = partial(seccomp.resolve, self.seccomp or {}, kernel=self.kernel)
+        return lru_cache(maxsize=8)(resolve)
+
 
 @dataclass(frozen=True)
 class Place:
@@ -75,7 +82,7 @@ def config(spec: ContainerSpec, identity: ProcessUser, place: Place, host: Host)
     }
     if host.seccomp is not None:
         bounds = program["capabilities"]["bounding"]
-        linux["seccomp"] = seccomp.resolve(host.seccomp, bounds, host.kernel)
+        linux["seccomp"] = host.filter_for(frozenset(bounds))
     if place.userns is not None:
         linux |= {"uidMappings": [place.ids], "gidMappings": [place.ids]}
     return {

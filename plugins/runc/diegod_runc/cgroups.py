@@ -15,7 +15,10 @@ from pathlib import Path
 
 from diegod.contracts.backend import BackendError
 
+from diegod_runc.small_files import tell_kernel
+
 _ROOT = Path("/sys/fs/cgroup")
+_HOLD_TRIES_MAX = 5
 _REMOVE_TRIES_MAX = 500
 _REMOVE_PAUSE_S = 0.01
 
@@ -62,6 +65,15 @@ class Cgroups:
         with suppress(OSError):  # a container without the right to: its first container says so
             (root / "cgroup.subtree_control").write_text(wanted)
 
+    def hold(self, path: str) -> None:
+        """Make a group that stays: the one above it is shared, and removed by who finds it empty.
+        Where that happens while runc makes a container, runc goes on without this hierarchy."""
+        for root in self.roots:
+            for _ in range(_HOLD_TRIES_MAX):
+                with suppress(OSError):  # removed meanwhile, or not ours to write
+                    (root / path.lstrip("/")).mkdir(parents=True, exist_ok=True)
+                    break
+
     def pids(self, path: str) -> list[int]:
         """Every process in the group and the groups below it."""
         found: dict[int, None] = {}
@@ -86,7 +98,7 @@ class Cgroups:
         for root in self.roots:
             if self.version == 2 or "pids" in root.name.split(","):
                 with suppress(FileNotFoundError):  # a kernel without this controller
-                    (root / path.lstrip("/") / "pids.max").write_text(str(max_pids))
+                    tell_kernel(f"{root}/{path}/pids.max", max_pids)
 
     def make_below(self, path: str, name: str) -> None:
         """A group for some of the processes of a container, which share its limits."""
@@ -104,10 +116,11 @@ class Cgroups:
         """Move a process into a group of the hierarchy by which systemd knows its units."""
         for root in self.roots:
             if self.version == 2 or root.name == "systemd":
-                group = root / path.lstrip("/")
+                group = f"{root}/{path}"
                 with suppress(OSError):  # it has ended, or this hierarchy is not ours to write
-                    group.mkdir(parents=True, exist_ok=True)
-                    (group / "cgroup.procs").write_text(str(pid))
+                    if not os.access(group, os.F_OK):
+                        os.makedirs(group, exist_ok=True)
+                    tell_kernel(f"{group}/cgroup.procs", pid)
 
     async def remove(self, path: str) -> None:
         """Remove the group and the groups below it, which must be empty of processes."""

@@ -5,11 +5,11 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from diegod_runc import bundle
+from diegod_runc import bundle, small_files
 
 
 def write(folder: Path, config: Mapping[str, Any]) -> None:
-    _of(folder).write_text(json.dumps(config))
+    small_files.overwrite_json(_of(folder), json.dumps(config).encode())
 
 
 def keep_in(place: Path, folder: Path) -> None:
@@ -25,19 +25,19 @@ def lies_in(folder: Path) -> Path:
 
 def process(folder: Path) -> dict[str, Any]:
     """What it says of the program: who runs what, with which rights."""
-    found: dict[str, Any] = json.loads(_of(folder).read_text())["process"]
+    found: dict[str, Any] = json.loads(small_files.read(_of(folder)))["process"]
     return found
 
 
 def bound_files(folder: Path) -> dict[str, Path]:
     """What it binds into the container: the path in there, and the file on the host."""
-    mounts = json.loads(_of(folder).read_text())["mounts"]
+    mounts = json.loads(small_files.read(_of(folder)))["mounts"]
     return {each["destination"]: Path(each["source"]) for each in mounts if each["type"] == "bind"}
 
 
 def tell_environment(folder: Path, env: Mapping[str, str]) -> None:
     """`prepare` wrote the file before the address and the fencing token were known."""
-    write(folder, bundle.with_environment(json.loads(_of(folder).read_text()), env))
+    write(folder, bundle.with_environment(json.loads(small_files.read(_of(folder))), env))
 
 
 def _of(folder: Path) -> Path:

@@ -9,17 +9,19 @@ import asyncio
 import fcntl
 import json
 import os
+import stat
 import subprocess
 import sys
 import termios
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import cached_property
 from pathlib import Path
 
 from diegod.contracts.backend import BackendError
 
-from diegod_runc import processes
+from diegod_runc import processes, small_files
 from diegod_runc.procfs import Process, find, readable
 from diegod_runc.runc import Runc, last_error, refusal
 
@@ -40,11 +42,11 @@ class Files:
 
     bundle: Path
 
-    @property
+    @cached_property
     def exits(self) -> Path:
         return self.bundle / "exit"
 
-    @property
+    @cached_property
     def pid(self) -> Path:
         return self.bundle / "conmon.pid"
 
@@ -53,7 +55,7 @@ class Files:
         """A fifo that conmon reads."""
         return self.bundle / "ctl"
 
-    @property
+    @cached_property
     def said(self) -> Path:
         return self.bundle / "conmon.log"
 
@@ -75,7 +77,7 @@ class Files:
 
     def conmon(self) -> Process | None:
         try:
-            return find(int(self.pid.read_text()))
+            return find(int(small_files.read(self.pid)))
         except (FileNotFoundError, ValueError):
             return None
 
@@ -94,8 +96,10 @@ class Conmon:
         `log` takes what it writes, `socket` is a short name for its attach socket, `streams` are
         conmon's options for its input.
         """
-        files.exits.mkdir(exist_ok=True)
-        (files.exits / handle).unlink(missing_ok=True)
+        try:
+            files.exits.mkdir()
+        except FileExistsError:
+            (files.exits / handle).unlink(missing_ok=True)
         said = os.open(files.said, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
         answer, ours = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
         try:
@@ -139,7 +143,7 @@ class Conmon:
         return [
             *(self.path, "--api-version", "1", "--cid", handle, "--cuuid", socket),
             *("--bundle", str(files.bundle), "--runtime", self.runc.path, *runc_options),
-            *("--container-pidfile", str(files.bundle / "pid"), "--conmon-pidfile", str(files.pid)),
+            *("--container-pidfile", f"{files.bundle}/pid", "--conmon-pidfile", str(files.pid)),
             *("--exit-dir", str(files.exits), "--socket-dir-path", str(self.sockets)),
             *("--log-path", f"k8s-file:{log}", "--log-size-max", "-1", "--no-sync-log"),
             *("--log-level", "error"),
@@ -213,10 +217,10 @@ def _let_all_write(pid: int) -> None:
     """/dev/stdout is opened anew by programs that have become another user, and is root's. It is a
     pipe that only they can get to."""
     for descriptor in (1, 2):
-        output = Path(f"/proc/{pid}/fd/{descriptor}")
+        output = f"/proc/{pid}/fd/{descriptor}"
         with suppress(FileNotFoundError):  # it has ended
-            if output.is_fifo():
-                output.chmod(0o622)
+            if stat.S_ISFIFO(os.stat(output).st_mode):
+                os.chmod(output, 0o622)  # noqa: S103
 
 
 def _unread_bytes(fifo: int) -> int:

@@ -21,7 +21,7 @@ class Leases:
     def take(self, slot: int, handle: str) -> bool:
         """False: the slot is somebody's already."""
         try:
-            os.symlink(handle, self._folder / str(slot))
+            os.symlink(handle, f"{self._folder}/{slot}")
         except FileExistsError:
             return False
         return True

@@ -6,6 +6,7 @@ each of them looks only at names that begin with its own short id. Pure.
 
 import hashlib
 from dataclasses import dataclass
+from functools import cached_property
 from pathlib import Path
 
 from diegod.contracts.backend import Owner
@@ -91,7 +92,7 @@ class Names:
         """Where a container's secrets are mounted."""
         return self.run_dir / "private" / handle
 
-    @property
+    @cached_property
     def netns(self) -> Path:
         return self.run_dir / "netns"
 

@@ -4,18 +4,19 @@ A namespace appears under its name (a bind mount in the run folder) only when ev
 done. An agent that dies before leaves nothing: the kernel removes what nobody holds.
 """
 
+import os
 import socket
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from diegod_runc import netlink, syscalls
+from diegod_runc import netlink, small_files, syscalls
 from diegod_runc.addresses import Subnet
 from diegod_runc.host import mtu
 from diegod_runc.names import Names
 
-_LINKS = Path("/sys/class/net")
-_IPV4, _IPV6 = Path("/proc/sys/net/ipv4"), Path("/proc/sys/net/ipv6")
+_LINKS = "/sys/class/net"
+_LOOPBACK_INDEX = 1  # in every namespace
 _THIS = Path("/proc/thread-self/ns/net")
 
 
@@ -32,7 +33,7 @@ class Namespaces:
 
     def exists(self, slot: int) -> bool:
         """Whether there is anything in the slot; the kernel takes its time to remove cables."""
-        return self.path(slot).exists() or self._has_cable(slot)
+        return os.access(f"{self._names.netns}/{slot}", os.F_OK) or self._has_cable(slot)
 
     def is_ready(self, slot: int) -> bool:
         """A namespace is mounted there, and its cable is plugged in."""
@@ -46,42 +47,40 @@ class Namespaces:
         """Make some; returns which. The calling thread ends up in the last one, for good."""
         made = []
         with netlink.Netlink() as host:
-            bridge_index = socket.if_nametoindex(self._names.bridge)
+            bridge_index, size = socket.if_nametoindex(self._names.bridge), mtu()
             for slot in slots:
                 enter_new()
                 with suppress(FileExistsError):  # another agent of this cell was faster
-                    self._make(host, bridge_index, slot)
+                    self._make(host, bridge_index, slot, size)
                     made.append(slot)
         return made
 
     def remove(self, slot: int) -> None:
         remove(self._names, slot)
 
-    def _make(self, host: netlink.Netlink, bridge_index: int, slot: int) -> None:
+    def _make(self, host: netlink.Netlink, bridge_index: int, slot: int, size: int) -> None:
         """Furnish the thread's new namespace, then give it its name."""
-        _write(_IPV6 / "conf/default/disable_ipv6", "1")
-        _write(_IPV4 / "ping_group_range", "0 2147483647")  # ping without CAP_NET_RAW
-        _write(_IPV4 / "ip_unprivileged_port_start", "0")  # all its ports are its own
-        with _THIS.open() as netns:
-            cable = self._cable(bridge_index, slot, netns.fileno())
-            host.do(cable, netlink.hairpin(self._names.veth(slot)))
+        _write("ipv6/conf/default/disable_ipv6", "1")
+        _write("ipv4/ping_group_range", "0 2147483647")  # ping without CAP_NET_RAW
+        _write("ipv4/ip_unprivileged_port_start", "0")  # all its ports are its own
+        outer, mac = self._names.veth(slot), self._subnet.mac(slot)
+        with open(_THIS, "rb", buffering=0) as netns:
+            cable = netlink.veth(outer, bridge_index, netns.fileno(), "eth0", mac, size)
+            host.do(cable, netlink.hairpin(outer))
         with netlink.Netlink() as inside:
-            loopback, eth0 = (socket.if_nametoindex(name) for name in ("lo", "eth0"))
+            eth0 = socket.if_nametoindex("eth0")
             inside.do(
-                netlink.up(loopback),
+                netlink.up(_LOOPBACK_INDEX),
                 netlink.up(eth0),
                 netlink.address(eth0, self._subnet.address(slot), self._subnet.prefix_length),
                 netlink.default_route(self._subnet.gateway),
             )
-        self.path(slot).touch()
-        syscalls.bind(_THIS, self.path(slot))
-
-    def _cable(self, bridge_index: int, slot: int, netns: int) -> netlink.NetlinkRequest:
-        outer, inner_mac = self._names.veth(slot), self._subnet.mac(slot)
-        return netlink.veth(outer, bridge_index, netns, "eth0", inner_mac, mtu())
+        name = self.path(slot)
+        os.close(os.open(name, os.O_WRONLY | os.O_CREAT, 0o644))
+        syscalls.bind(_THIS, name)
 
     def _has_cable(self, slot: int) -> bool:
-        return (_LINKS / self._names.veth(slot)).exists()
+        return os.access(f"{_LINKS}/{self._names.veth(slot)}", os.F_OK)
 
 
 def slots_on(names: Names) -> list[int]:
@@ -105,7 +104,7 @@ def remove(names: Names, slot: int) -> None:
             return
 
 
-def _write(setting: Path, value: str) -> None:
+def _write(setting: str, value: str) -> None:
     """Set a kernel setting; a kernel without it needs no setting either."""
     with suppress(FileNotFoundError):
-        setting.write_text(value)
+        small_files.tell_kernel(f"/proc/sys/net/{setting}", value)

@@ -161,9 +161,9 @@ class Network:
             return ""
         return "somebody removed the containers' packet filter (nftables reloaded?): made again"
 
-    async def acquire(self, handle: str) -> int:
+    async def acquire(self, handle: str, *, is_new: bool = False) -> int:
         """A slot for a container: the one it has, or a new one."""
-        for slot in self._leases.slots_of(handle):
+        for slot in () if is_new else self._leases.slots_of(handle):
             if self._namespaces.is_ready(slot):
                 return slot
             self._drop(slot)  # the machine was restarted: only the lease is left

@@ -57,8 +57,8 @@ def spawn(
 
 async def ended(child: "subprocess.Popen[bytes]") -> int:
     """The exit status of a child, once it has ended. Any number may wait."""
-    if child.returncode is not None:
-        return child.returncode
+    if (status := child.poll()) is not None:
+        return status
     descriptor = os.pidfd_open(child.pid)  # a child keeps its number until it was waited for
     try:
         await readable(descriptor)

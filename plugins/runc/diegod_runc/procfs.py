@@ -8,6 +8,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from diegod_runc import small_files
+
 _PROC = Path("/proc")
 
 
@@ -47,15 +49,15 @@ class Process:
             finally:
                 os.close(descriptor)
 
-    async def gone(self) -> None:
-        """Return once it has ended."""
+    async def gone(self, *or_readable: int) -> None:
+        """Return once it has ended, or one of these descriptors is readable."""
         try:
             descriptor = os.pidfd_open(self.pid)
         except ProcessLookupError:
             return
         try:
             if self.alive():
-                await readable(descriptor)
+                await readable(descriptor, *or_readable)
         finally:
             os.close(descriptor)
 
@@ -76,8 +78,8 @@ def start_time(pid: int) -> int | None:
 def _stat(pid: int) -> tuple[str, list[str]] | None:
     """The name, and the fields that follow it (which may hold anything, hence the last bracket)."""
     try:
-        with open(f"{_PROC}/{pid}/stat", "rb", buffering=0) as file:
-            text = file.read(4096).decode(errors="replace")  # a program names itself as it likes
+        # A program names itself as it likes.
+        text = small_files.read(f"{_PROC}/{pid}/stat").decode(errors="replace")
     except (FileNotFoundError, ProcessLookupError):
         return None
     name, _, rest = text.rpartition(")")
@@ -133,15 +135,17 @@ def _pids() -> Iterator[int]:
     return (int(entry) for entry in os.listdir(_PROC) if entry.isdigit())
 
 
-async def readable(descriptor: int) -> None:
-    """Wait until a descriptor is readable; for a pidfd that is the end of its process."""
+async def readable(*descriptors: int) -> None:
+    """Wait until one of them is readable; for a pidfd that is the end of its process."""
     loop = asyncio.get_running_loop()
     ready = asyncio.Event()
-    loop.add_reader(descriptor, ready.set)
     try:
+        for descriptor in descriptors:
+            loop.add_reader(descriptor, ready.set)
         await ready.wait()
     finally:
-        loop.remove_reader(descriptor)
+        for descriptor in descriptors:
+            loop.remove_reader(descriptor)
 
 
 def is_spared() -> bool:

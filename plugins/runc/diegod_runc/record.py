@@ -10,10 +10,12 @@ import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import lru_cache
 from pathlib import Path
 
 from diegod.contracts.backend import BackendError, Destination
 
+from diegod_runc import small_files
 from diegod_runc.procfs import Process
 
 #: Longer than nearly every record: a file that stays as it is costs least.
@@ -22,6 +24,11 @@ _BUNDLE, _FILE = "bundle", "container.json"
 _HANDLE = re.compile(r"(?!\.+$)[A-Za-z0-9_.-]{1,128}")  # never `.` or `..`: it becomes a file name
 
 
+#: Paths are dear to make, and each verb asks for those of the same few containers.
+_path = lru_cache(maxsize=64)(Path)
+
+
+@lru_cache(maxsize=64)
 def bundle_of(directory: Path) -> Path:
     """Where everything of ours in a container's directory lies, except its log."""
     return directory / _BUNDLE
@@ -70,18 +77,21 @@ class Records:
     def open(self) -> None:
         self._index.mkdir(parents=True, exist_ok=True)
 
-    def register(self, handle: str, directory: Path) -> None:
+    def register(self, handle: str, directory: Path) -> bool:
+        """Whether it is new: then nothing of it is anywhere."""
         if not _HANDLE.fullmatch(handle):
             raise BackendError(f"{handle!r} can't be a container's handle")
         with suppress(FileExistsError):
-            os.symlink(directory, self._index / handle)
+            os.symlink(directory, f"{self._index}/{handle}")
+            return True
+        return False
 
     def directory(self, handle: str) -> Path | None:
         """Where a container's files are; None for a handle that is not registered."""
         if not _HANDLE.fullmatch(handle):
             return None
         try:
-            return Path(os.readlink(f"{self._index}/{handle}"))
+            return _path(os.readlink(f"{self._index}/{handle}"))
         except FileNotFoundError:
             return None
 
@@ -99,19 +109,15 @@ class Records:
         if not _HANDLE.fullmatch(handle):
             return None
         try:
-            with open(f"{self._index}/{handle}/{_BUNDLE}/{_FILE}", "rb", buffering=0) as file:
-                return Record(**json.loads(file.readall()))
+            return Record(**json.loads(small_files.read(self._file(handle))))
         except (FileNotFoundError, NotADirectoryError, ValueError, TypeError):
             return None
 
     def save(self, record: Record) -> None:
-        directory = self.directory(record.handle)
-        if directory is None:  # destroyed meanwhile
-            return
-        file = os.open(bundle_of(directory) / _FILE, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, 0o600)
-        try:
-            # One write over all of it: a reader finds the old record or the new one.
-            length = max(_LENGTH_MIN, os.fstat(file).st_size)
-            os.write(file, json.dumps(vars(record)).encode().ljust(length))
-        finally:
-            os.close(file)
+        """A reader finds the old record or the new one."""
+        data = json.dumps(vars(record)).encode().ljust(_LENGTH_MIN)
+        with suppress(FileNotFoundError):  # destroyed meanwhile
+            small_files.overwrite_json(self._file(record.handle), data)
+
+    def _file(self, handle: str) -> str:
+        return f"{self._index}/{handle}/{_BUNDLE}/{_FILE}"

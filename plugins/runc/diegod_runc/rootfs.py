@@ -16,7 +16,7 @@ from pathlib import Path
 from diegod.contracts.backend import BackendError, ContainerSpec, RootfsNotFound
 from diegod.rootfs.busybox import INDEX, TEMPLATE, build_busybox
 
-from diegod_runc import beneath, syscalls
+from diegod_runc import beneath, small_files, syscalls
 
 __all__ = ["build_busybox", "fill_in_index", "find_lower", "lay_out", "rootfs_of", "take_down"]
 
@@ -62,12 +62,12 @@ def lay_out(lower: Path, bundle: Path, etc: Mapping[str, str], root_id: int = 0)
     is mounted and leaves it.
     """
     rootfs = rootfs_of(bundle)
-    if rootfs.is_mount():
+    if os.path.ismount(rootfs):
         return rootfs
     upper, work = bundle / "upper", bundle / "work"
     for folder in (upper, work, rootfs):
         folder.mkdir(parents=True, exist_ok=True)
-    _take_over(lower, upper)
+    _take_over(lower.lstat(), upper)
     _put_etc(lower, upper, etc, root_id)
     _put_index(lower, upper, root_id)
     try:
@@ -133,26 +133,26 @@ def _why_no_overlay(error: OSError, bundle: Path) -> str:
     )
 
 
-def _take_over(lower: Path, upper: Path) -> None:
+def _take_over(there: os.stat_result, upper: Path) -> None:
     """Give a folder of the upper layer the mode and the owner that it has in the lower one."""
-    there = lower.lstat()
     os.chown(upper, there.st_uid, there.st_gid)
-    upper.chmod(stat.S_IMODE(there.st_mode))
+    os.chmod(upper, stat.S_IMODE(there.st_mode))
 
 
 def _folder(lower: Path, upper: Path, name: str, root_id: int) -> bool:
     """Make a folder of the upper layer. False: in the lower one it is something else."""
+    folder = upper / name
     try:
-        mode = (lower / name).lstat().st_mode
+        there = os.lstat(f"{lower}/{name}")
     except FileNotFoundError:
-        (upper / name).mkdir(exist_ok=True)
-        (upper / name).chmod(0o755)
-        os.chown(upper / name, root_id, root_id)
+        folder.mkdir(exist_ok=True)
+        folder.chmod(0o755)
+        os.chown(folder, root_id, root_id)
         return True
-    if not stat.S_ISDIR(mode):
+    if not stat.S_ISDIR(there.st_mode):
         return False
-    (upper / name).mkdir(exist_ok=True)
-    _take_over(lower / name, upper / name)
+    folder.mkdir(exist_ok=True)
+    _take_over(there, folder)
     return True
 
 
@@ -161,18 +161,22 @@ def _put_etc(lower: Path, upper: Path, etc: Mapping[str, str], root_id: int) -> 
     if not _folder(lower, upper, "etc", root_id):
         return
     for name, text in etc.items():
-        _put(upper / "etc" / name, text, root_id)
+        _put(f"{upper}/etc/{name}", text, root_id)
 
 
 def _put_index(lower: Path, upper: Path, root_id: int) -> None:
     if beneath.read_text(lower, TEMPLATE) and _folder(lower, upper, "www", root_id):
-        _put(upper / INDEX, "", root_id)
+        _put(f"{upper}/{INDEX}", "", root_id)
 
 
-def _put(path: Path, text: str, owner: int) -> None:
-    path.write_text(text)
-    os.chown(path, owner, owner)
-    path.chmod(0o644)
+def _put(path: str, text: str, owner: int) -> None:
+    file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o644)
+    try:
+        small_files.write_all(file, text.encode())
+        os.fchown(file, owner, owner)
+        os.fchmod(file, 0o644)
+    finally:
+        os.close(file)
 
 
 def fill_in_index(rootfs: Path, spec: ContainerSpec, pid: int) -> None:

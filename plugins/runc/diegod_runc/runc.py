@@ -3,13 +3,13 @@
 Every command gets `--log FILE --log-format json`; the last error in it is what a person is told.
 """
 
-import asyncio
 import json
 import os
 import re
 import shutil
 import subprocess
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -22,7 +22,7 @@ from diegod.contracts.backend import (
 from diegod.contracts.inside import StandardStreams
 
 from diegod_runc import processes
-from diegod_runc.procfs import Process, readable
+from diegod_runc.procfs import Process
 
 _INIT = "runc:[2:INIT]"  # the name of a container's first process until its program is run
 _NOISE = re.compile(r"^(runc \w+ failed: |unable to start container process: |exec failed: )+")
@@ -59,7 +59,8 @@ class Runc:
         try:
             if not await _written_to(descriptor, process):
                 raise BackendError("the container ended before its program was run")
-            fifo.unlink(missing_ok=True)  # by this runc knows that the program runs
+            with suppress(FileNotFoundError):
+                os.unlink(fifo)  # by this runc knows that the program runs
         finally:
             os.close(descriptor)
 
@@ -113,10 +114,10 @@ class Runc:
         runc's first process waits at a fifo, which `runc start` removes. A start that was killed
         may leave it behind, hence the process is looked at, too.
         """
-        return self._fifo(handle).exists() and process.name() == _INIT
+        return os.access(self._fifo(handle), os.F_OK) and process.name() == _INIT
 
-    def _fifo(self, handle: str) -> Path:
-        return self.root / handle / "exec.fifo"
+    def _fifo(self, handle: str) -> str:
+        return f"{self.root}/{handle}/exec.fifo"
 
     async def _run(self, command: str, arguments: Sequence[str], log: Path) -> None:
         argv = [self.path, *self.options(log), command, *arguments]
@@ -128,13 +129,7 @@ class Runc:
 
 async def _written_to(fifo: int, process: Process) -> bool:
     """Wait for the first byte; False: the one who would write it has ended."""
-    either = [asyncio.create_task(readable(fifo)), asyncio.create_task(process.gone())]
-    try:
-        await asyncio.wait(either, return_when=asyncio.FIRST_COMPLETED)
-    finally:
-        for one in either:
-            one.cancel()
-        await asyncio.gather(*either, return_exceptions=True)
+    await process.gone(fifo)
     return os.read(fifo, 1) != b""
 
 

@@ -71,3 +71,10 @@ def test_room_in_a_container_of_its_own(tmp_path: Path) -> None:
     Cgroups.detect(tmp_path).make_room()
     assert (tmp_path / "init/cgroup.procs").read_text() == "1"
     assert (tmp_path / "cgroup.subtree_control").read_text() == "+cpu +memory +pids"
+
+
+def test_a_cell_that_leaves_does_not_remove_what_another_one_holds(tmp_path: Path) -> None:
+    cgroups = Cgroups(1, (tmp_path / "pids", tmp_path / "unified"), False)
+    cgroups.hold("/diegod/ab")
+    cgroups.remove_if_empty("/diegod")
+    assert all((root / "diegod/ab").is_dir() for root in cgroups.roots)
