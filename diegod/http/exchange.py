@@ -18,6 +18,7 @@ from http.client import (
 )
 from typing import BinaryIO
 
+from diegod.http.trust import host_trust
 from diegod.http.url import BadUrlError, HttpUrl
 
 REDIRECTS_MAX = 5
@@ -72,7 +73,7 @@ def resolved(host: str, port: int) -> Iterable[str]:
 def asked(
     request: HttpRequest,
     refusal: Refusal,
-    tls: ssl.SSLContext,
+    tls: ssl.SSLContext | None,
     resolve: Resolve = resolved,
     silence_s: float = SILENCE_S,
 ) -> Iterator[HTTPResponse]:
@@ -162,17 +163,20 @@ def _address(url: HttpUrl, refusal: Refusal, resolve: Resolve) -> str:
 
 
 def _connection(
-    url: HttpUrl, address: str, tls: ssl.SSLContext, silence_s: float
+    url: HttpUrl, address: str, tls: ssl.SSLContext | None, silence_s: float
 ) -> HTTPConnection:
     """To this address, whatever the name means to somebody else."""
     connection: HTTPConnection
     if url.is_https:
+        tls = tls or host_trust()
         connection = HTTPSConnection(url.host, url.port, timeout=silence_s, context=tls)
     else:
         connection = HTTPConnection(url.host, url.port, timeout=silence_s)
     wire = socket.create_connection((address, url.port), timeout=silence_s)
     try:
-        connection.sock = tls.wrap_socket(wire, server_hostname=url.host) if url.is_https else wire
+        connection.sock = (
+            tls.wrap_socket(wire, server_hostname=url.host) if tls and url.is_https else wire
+        )
     except BaseException:
         wire.close()
         raise

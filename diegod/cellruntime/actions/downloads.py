@@ -100,7 +100,7 @@ class DownloadCache:
         request = HttpRequest("GET", url, {**download.headers, **condition}, private=private)
         new = kept.with_suffix(".new")
         try:
-            with asked(request, self._refusal, self._trusted()) as response:
+            with asked(request, self._refusal, self._tls) as response:
                 if response.status == _NOT_MODIFIED and condition:
                     return
                 if not is_success(response):
@@ -143,10 +143,6 @@ class DownloadCache:
 
     def _refusal(self, address: str) -> str:
         return refusal_inside(address, self._allowed, INSIDE_CURE)
-
-    def _trusted(self) -> ssl.SSLContext:
-        self._tls = self._tls or ssl.create_default_context()
-        return self._tls
 
     def make_room(self, wanted_bytes: int) -> None:
         """Until so much of the disk is free. Containers keep what they have been given."""

@@ -197,7 +197,6 @@ class UploadService:
                 return "it is no file", False
             body = Body(cast(BinaryIO, content), member.size)
             request = HttpRequest(upload["method"], upload["to"], upload["headers"], body)
-            self._tls = self._tls or ssl.create_default_context()
             try:
                 with asked(request, self._refusal, self._tls) as response:
                     if is_success(response):

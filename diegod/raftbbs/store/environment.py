@@ -492,10 +492,11 @@ def _keep_from_children(path: Path) -> None:
     listing = Path("/proc/self/fd")
     if not listing.exists():
         return
+    folder = os.path.realpath(path)
     for entry in os.listdir(listing):
         try:
-            target = os.readlink(listing / entry)
+            target = os.readlink(f"{listing}/{entry}")
         except OSError:
             continue  # closed since it was listed, as the listing's own descriptor is
-        if os.path.dirname(target) == os.path.realpath(path):
+        if os.path.dirname(target) == folder:
             os.set_inheritable(int(entry), False)

@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from http.client import HTTPException, HTTPMessage, parse_headers
 
 from diegod.http.addresses import refusal
+from diegod.http.trust import host_trust
 from diegod.http.url import BadUrlError, HttpUrl
 from diegod.scheduler.core.callback_message import CallbackResponse
 
@@ -68,7 +69,7 @@ class HttpCallbackSender:
         resolve: Resolve = resolved,
         dial: Dial = dialled,
     ) -> None:
-        self._tls = tls or ssl.create_default_context()
+        self._tls = tls
         self._resolve = resolve
         self._dial = dial
 
@@ -106,7 +107,7 @@ class HttpCallbackSender:
         address = await self._address(url, redirected)
         writer: asyncio.StreamWriter | None = None
         try:
-            tls = self._tls if url.is_https else None
+            tls = (self._tls or host_trust()) if url.is_https else None
             reader, writer = await self._dial(address, url.port, tls, url.host)
             writer.write(_request(url, len(body), key) + body)
             head = await _head(reader)
