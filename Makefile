@@ -16,7 +16,10 @@
 #   WORKERS=3           how many tests `make test` runs at a time
 #   MUTANTS='lease …'   the mutants that `make mutants` tries, by the beginnings of their names
 
-PYTHON ?= python3
+# The system's own, where it will do: the Debian package runs on it, and few builds are as fast.
+ifndef PYTHON
+PYTHON := $(shell /usr/bin/python3 -c 'import ensurepip, tomllib' 2>/dev/null && echo /usr/bin/)python3
+endif
 ARGS ?=
 SEEDS ?=
 MINUTES ?= 5
@@ -77,7 +80,7 @@ demo: machine
 	@$(RUN) tests.demo $(ARGS)
 
 # What `make test` leaves to `make test-docker`.
-WITH_ENGINE = test_conformance test_restart
+WITH_ENGINE = test_backend test_conformance test_dev test_restart
 
 # One worker more than cores, since clusters mostly wait; tests/scheduling.py says who runs what.
 # More seeds: `make sim`, `make chaos` and `make storm`.

@@ -14,6 +14,7 @@ import gc
 import os
 import signal
 from collections import Counter
+from collections.abc import Iterator
 
 import pytest
 from hypothesis import settings
@@ -38,13 +39,15 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: object) -> SuiteSche
     return SuiteScheduling(config, log)
 
 
-def pytest_itemcollected(item: pytest.Item) -> None:
-    if item.nodeid.startswith(LEFT_OUT):
-        item.add_marker(pytest.mark.long)
-
-
-@pytest.hookimpl(trylast=True)  # after pytest has put together what shares a fixture
-def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+@pytest.hookimpl(wrapper=True)
+def pytest_collection_modifyitems(
+    config: pytest.Config, items: list[pytest.Item]
+) -> Iterator[None]:
+    """The one hook of a conftest.py that also gets the tests of other folders: of the plugins."""
+    for item in items:
+        if item.nodeid.startswith(LEFT_OUT):
+            item.add_marker(pytest.mark.long)
+    yield  # pytest selects by marks, and puts together what shares a fixture
     if _is_worker(config):
         items.sort(key=lambda item: place_in_line(item.nodeid))
     if part := os.environ.pop("DIEGOD_TEST_PART", ""):  # not for runs that tests start

@@ -77,16 +77,23 @@ TOGETHER = (
     ("tests/windows/test_mixed_cluster.py", "tests/windows/test_plugin.py"),
     # They remove what an earlier run has left.
     ("tests/chaos/test_machine.py", "tests/chaos/test_run.py", "tests/storm/test_run.py"),
-    # They use the same cluster.
-    (
-        "tests/cluster/test_callbacks.py",
-        "tests/cluster/test_lifecycle_cli.py",
-        "tests/cluster/test_lrps.py",
-        "tests/cluster/test_tasks.py",
-        "tests/cluster/test_verify.py",
-    ),
+)
+#: Their tests on the cluster with runc are one worker's, the others another's.
+ON_SHARED_CLUSTERS = (
+    "tests/cluster/test_actions.py",
+    "tests/cluster/test_callbacks.py",
+    "tests/cluster/test_compose.py",
+    "tests/cluster/test_imported_images.py",
+    "tests/cluster/test_inside.py",
+    "tests/cluster/test_lifecycle_cli.py",
+    "tests/cluster/test_lrps.py",
+    "tests/cluster/test_services.py",
+    "tests/cluster/test_task_input.py",
+    "tests/cluster/test_tasks.py",
+    "tests/cluster/test_verify.py",
 )
 
+_ON_RUNC = re.compile(r"\[(.*-)?runc(-.*)?\]$")
 _DIVIDED = re.compile(r"\[part (\d+/\d+)\]$")
 
 
@@ -101,6 +108,8 @@ def scope(nodeid: str) -> str:
     file = nodeid.partition("::")[0]
     if file.startswith(APART):
         return nodeid
+    if file in ON_SHARED_CLUSTERS:
+        return "runc" if _ON_RUNC.search(nodeid) else "exec"
     return next((files[0] for files in TOGETHER if file in files), file)
 
 

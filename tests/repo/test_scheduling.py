@@ -14,6 +14,7 @@ from tests.scheduling import (
     IN_EACH_PART,
     LEFT_OUT,
     LONG,
+    ON_SHARED_CLUSTERS,
     TOGETHER,
     is_in_part,
     place_in_line,
@@ -46,7 +47,7 @@ def test_a_file_stays_in_one_worker() -> None:
 
 def test_paths_that_are_named_are_there() -> None:
     files = [tree.name_of(path) for path in tree.all_files()]
-    for path in (*LONG, *LEFT_OUT, *APART, *chain(*TOGETHER)):
+    for path in (*LONG, *LEFT_OUT, *APART, *ON_SHARED_CLUSTERS, *chain(*TOGETHER)):
         assert any(file.startswith(path) for file in files), path
 
 
@@ -55,6 +56,8 @@ def test_scopes_and_places() -> None:
     assert scope(first) != scope(other)
     assert scope("tests/chaos/test_run.py::test_x") == scope("tests/storm/test_run.py::test_y")
     assert scope("tests/cluster/test_dev.py::test_x[exec]") == "tests/cluster/test_dev.py"
+    tasks, lrps = "tests/cluster/test_tasks.py::test_x", "tests/cluster/test_lrps.py::test_y"
+    assert scope(f"{tasks}[runc]") == scope(f"{lrps}[3-runc]") != scope(f"{lrps}[exec]")
     assert place_in_line(first) < place_in_line("tests/unit/models/test_restart.py::test_x")
 
 
@@ -87,3 +90,10 @@ def test_no_folder_takes_away_the_tests_of_another(part: str) -> None:
         text=True,
     )
     assert re.search(r"^\d+ tests collected in", run.stdout, re.MULTILINE), run.stdout[-2000:]
+
+
+def test_what_takes_long_is_left_out_in_the_folders_of_plugins_too() -> None:
+    paths = [__file__, "plugins/runc/tests/test_full_cell.py"]
+    command = [sys.executable, "-m", "pytest", "--collect-only", "-q", "-m", "long", *paths]
+    run = subprocess.run(command, cwd=tree.ROOT, capture_output=True, text=True)
+    assert run.stdout.startswith(f"{paths[1]}::"), run.stdout

@@ -29,4 +29,5 @@ READERS = "\n".join(
 
 @pytest.mark.parametrize(("section", "name"), [*settings_of(Settings)])
 def test_somebody_reads_it(section: str, name: str) -> None:
-    assert re.search(rf"\b_?(settings|{section})\.{name}\b", READERS), "accepted and ignored"
+    lines = "\n".join(line for line in READERS.splitlines() if name in line)
+    assert re.search(rf"\b_?(settings|{section})\.{name}\b", lines), "accepted and ignored"

@@ -1,6 +1,7 @@
 """Rules for source files that no linter knows: docstrings, banned calls, names that say nothing."""
 
 import ast
+import tokenize
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -97,7 +98,11 @@ def test_each_module_says_what_it_is_for() -> None:
 
 
 def _docstring(path: Path) -> str | None:
-    return ast.get_docstring(ast.parse(path.read_text(encoding="utf-8")))
+    """By the first tokens: to parse all modules takes seconds."""
+    with path.open("rb") as file:
+        before = (tokenize.ENCODING, tokenize.COMMENT, tokenize.NL)
+        first = next(each for each in tokenize.tokenize(file.readline) if each.type not in before)
+    return ast.literal_eval(first.string).strip() if first.type == tokenize.STRING else None
 
 
 def test_the_product_keeps_to_the_bans() -> None:

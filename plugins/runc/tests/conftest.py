@@ -65,6 +65,7 @@ def make_backend(tmp_path: Path, busybox: Path, run_dir: Path) -> MakeBackend:
 
     def make(owner: Owner, **more: object) -> RuncBackend:
         settings = {"preloaded": {"busybox": str(busybox)}, "run_dir": str(run_dir), **more}
+        settings.setdefault("spare_networks", 1)  # most tests make one container
         return RuncBackend(owner, tmp_path / "state" / owner.cell_id, settings)
 
     return make

@@ -2,6 +2,7 @@
 
 import random
 from dataclasses import replace
+from functools import cache
 
 import pytest
 
@@ -16,20 +17,21 @@ from tests.checkers.search import Verdict
 EXAMPLES = 10
 
 
+@cache
+def examples(kind: Kind) -> list[History]:
+    return list(broken.examples(kind, EXAMPLES))
+
+
 @pytest.mark.parametrize("kind", KINDS, ids=lambda kind: kind.name)
 def test_each_kind_is_seen_by_whom_it_can_be_seen(kind: Kind) -> None:
-    for history in broken.examples(kind, EXAMPLES):
+    for history in examples(kind):
         assert kind.fault in [each.fault for each in violations(history)]
         expected = Verdict.NOT_LINEARIZABLE if kind.is_seen_by_search else Verdict.LINEARIZABLE
         assert overall(judge(history)) is expected
 
 
 def test_there_are_many_kinds_and_more_than_two_hundred_different_ones() -> None:
-    texts = {
-        tuple(lines.written(history))
-        for kind in KINDS
-        for history in broken.examples(kind, EXAMPLES)
-    }
+    texts = {tuple(lines.written(history)) for kind in KINDS for history in examples(kind)}
     assert len({kind.name for kind in KINDS}) == len(KINDS) >= 20
     assert len(texts) == EXAMPLES * len(KINDS) > 200
 

@@ -97,7 +97,13 @@ def folder() -> Iterator[Path]:
         yield folder
 
 
-@pytest.mark.parametrize("seed", range(10))
+def seeds(quick: int, *all_of_them: int) -> list[object]:
+    """The first few in each run, the others where it may take long."""
+    others = (pytest.param(seed, marks=pytest.mark.long) for seed in all_of_them[quick:])
+    return [*all_of_them[:quick], *others]
+
+
+@pytest.mark.parametrize("seed", seeds(3, *range(10)))
 def test_the_member_whose_state_goes_wrong_leaves_and_only_it(folder: Path, seed: int) -> None:
     chance = random.Random(seed)
     world = Compared(seed, folder, members=chance.choice((3, 5)))
@@ -109,7 +115,7 @@ def test_the_member_whose_state_goes_wrong_leaves_and_only_it(folder: Path, seed
     assert len(world.promises.acknowledged) >= 20
 
 
-@pytest.mark.parametrize("seed", range(100, 106))
+@pytest.mark.parametrize("seed", seeds(1, *range(100, 106)))
 def test_members_that_apply_the_same_never_leave(folder: Path, seed: int) -> None:
     world = Compared(seed, folder).run(SECONDS, Faults())
     assert world.violations == []
