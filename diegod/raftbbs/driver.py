@@ -1,13 +1,14 @@
 """Who ticks a member: a thread of its own, or the event loop.
 
 LMDB binds a write transaction to its thread, so exactly one thread ticks, for the life of the
-process. When a tick fails, the process ends: nothing of it was released, and nothing is retried.
+process. When a tick fails, the process ends: it has promised nothing, and nothing is retried.
 """
 
 import asyncio
 import threading
 from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 
 from diegod.raftbbs import failpoints
 from diegod.raftbbs.member import Member
@@ -32,6 +33,7 @@ class LoopDriver:
         self._woken.set()
 
     async def run(self, member: Member) -> None:
+        self._ticking.release_early(member.deliver_early)
         while True:
             await self._due()
             self._woken.clear()
@@ -76,6 +78,7 @@ class ThreadDriver:
     async def run(self, member: Member) -> None:
         """Hand over what has come in whenever the thread is free; it ticks by itself in between."""
         self._deliver = member.deliver
+        self._ticking.release_early(partial(self._bring_early, member))
         thread = threading.Thread(target=self._tick_for_ever, name="tick", daemon=True)
         thread.start()
         try:
@@ -124,6 +127,15 @@ class ThreadDriver:
             return True
         self._told, self._told_at_s = news, now
         return False
+
+    def _bring_early(self, member: Member, result: TickResult) -> None:
+        def deliver() -> None:
+            try:
+                member.deliver_early(result)
+            except Exception as error:
+                self._on_failure(error)
+
+        self._loop.call_soon_threadsafe(deliver)
 
     def _bring_back(self, result: TickResult, free: bool) -> None:
         """On the event loop. Half a delivery would be answers and changes lost for ever.

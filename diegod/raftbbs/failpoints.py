@@ -5,7 +5,7 @@ SIGKILL itself, as if the machine had lost power there, but for what the kernel 
 variable nothing is armed, and a step costs one look at a variable.
 
     before_commit       all of a tick is decided, nothing of it is on disk
-    after_commit        it is on disk, nothing of it has been let out
+    after_commit        it is on disk, nothing that waits for that has been let out
     after_release       its answers and frames have been handed to their connections
     mid_snapshot_copy   the copy of the state is written, and nobody knows of it
     mid_install         a copy that has come is ready to become the store

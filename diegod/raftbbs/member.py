@@ -279,6 +279,12 @@ class Member:
         for number, held in result.renewals:
             _resolve(self._renewing.pop(number, None), held)
 
+    def deliver_early(self, result: TickResult) -> None:
+        """Frames and outcomes of a tick that is still being flushed."""
+        self._send(result)
+        for number, outcome in result.outcomes:
+            _resolve(self._submitted.pop(number, None), outcome)
+
     def _send(self, result: TickResult) -> None:
         """Into the connections that the tick knew: what was meant for one that has ended since is
         lost with it, and must not reach the next."""

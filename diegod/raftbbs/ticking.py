@@ -5,7 +5,7 @@ durable and apply it, and says what may go out. It is a plain function of its in
 the simulation calls it as production does. It is owned by one thread.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from diegod.internal.v1.command_pb2 import (
@@ -20,7 +20,7 @@ from diegod.internal.v1.command_pb2 import (
 from diegod.internal.v1.raft_pb2 import RaftFrame
 from diegod.models.errors import DomainError, Reason
 from diegod.models.timestamps import NS_PER_S
-from diegod.raftbbs.core.cluster_clock import ClusterClock
+from diegod.raftbbs.core.cluster_clock import ClusterClock, PeerFrames
 from diegod.raftbbs.core.leases import Key, LeaseTable
 from diegod.raftbbs.core.membership import promotion
 from diegod.raftbbs.raft.api import (
@@ -43,6 +43,9 @@ ENTRY_BYTES_MAX = 512 * 1024
 _RAISE_AGAIN_S = 10.0
 #: One submission must fit into one entry.
 SUBMISSION_BYTES_MAX = 256 * 1024
+#: Answered once they are committed, while their effects are flushed. Handlers of other commands
+#: read this member's state without a barrier, and expect there what it has answered.
+_ANSWERED_EARLY = frozenset({"desire_task", "start_task", "complete_task"})
 _NOBODY = 0  # as the number of a submission: nobody waits for what comes of it
 
 
@@ -91,7 +94,7 @@ class Inbox:
 
 @dataclass
 class TickResult:
-    """What may leave the member now. All of it was made durable before."""
+    """What may leave the member now. What it promises was made durable before."""
 
     leadership: Leadership
     frames: list[tuple[str, RaftFrame]] = field(default_factory=list)
@@ -143,6 +146,20 @@ class Ticking:
         self._leads_term = (
             0  # the term in which this member's leases are armed; 0: it does not lead
         )
+
+    def release_early(self, deliver: Callable[[TickResult], None]) -> None:
+        """From now on `deliver` gets, within a tick, frames and outcomes that need no flush."""
+
+        def before_flush(frames: PeerFrames, answers: Sequence[ProposalAnswer]) -> None:
+            early = TickResult(self._log.leadership(), [*frames], links_seen=self._links_seen)
+            self._clock.tell(frames, leads=early.leadership.noop_applied)
+            for answer in answers:
+                if _is_answered_early(self._proposed.get(answer.id, ())):
+                    early.outcomes.extend(self._answered(answer))
+            if not early.is_quiet:
+                deliver(early)
+
+        self._log.before_flush = before_flush
 
     def next_deadline(self) -> float:
         """When the next tick is due if nothing comes in."""
@@ -307,6 +324,11 @@ class Ticking:
             else:
                 command.expire_lock.CopyFrom(ExpireLock(name=name, token=sequence))
             yield command
+
+
+def _is_answered_early(submissions: Sequence[Submission]) -> bool:
+    kinds = (command.WhichOneof("command") for each in submissions for command in each.commands)
+    return _ANSWERED_EARLY.issuperset(kinds)
 
 
 def _changes_members(submission: Submission) -> bool:

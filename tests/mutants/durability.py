@@ -210,6 +210,13 @@ DURABILITY = (
         Chance("raft", 40, must=True),
     ),
     Mutant(
+        "early-whoever-leads",
+        "M2",
+        "appends go out before the leadership that they claim is on disk",
+        around("raftbbs.raft.engine:Engine._leads_as_on_disk", says(True)),
+        ("raft/test_engine.py::test_a_new_leader_sends_nothing_before_the_flush",),
+    ),
+    Mutant(
         "failed-commit-goes-on",
         "M2",
         "a commit that failed is passed over, and its step speaks",

@@ -249,7 +249,7 @@ STATE = (
             "core/test_cluster_clock.py"
             "::test_a_leader_whose_clock_is_odd_stamps_what_the_others_say",
         ),
-        replace(BBS, must=True),
+        replace(BBS, seeds=40, must=True),
     ),
     Mutant(
         "low-water-mark-not-moved",

@@ -183,8 +183,15 @@ class PacedDriver:
 
     async def run(self, member: Member) -> None:
         self._member = member
+        self._ticking.release_early(self._bring_early)
         self.wake()
         await self._loop.create_future()  # for as long as the process lives
+
+    def _bring_early(self, result: TickResult) -> None:
+        """Behind the last tick's result, and before this tick is over."""
+        assert self._member is not None
+        at = max(self._loop.time(), self._brought_back_at)
+        self._loop.call_at(at, self._member.deliver_early, result)
 
     def _due(self, at: float) -> None:
         at = max(at, self._free_at)

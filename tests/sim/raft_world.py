@@ -15,6 +15,7 @@ import heapq
 import random
 from collections.abc import Callable
 from concurrent.futures import Future
+from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
@@ -45,6 +46,7 @@ CLOCK_RATE_ERROR = 0.02
 PROGRESS_LIMIT_S = 10.0
 AGREEMENT_LIMIT_S = 30.0
 COPY_S_MAX = 0.2
+LAST_FLUSH_S = 0.05
 
 T = TypeVar("T")
 
@@ -87,6 +89,8 @@ class World:
         self._timing, self._limits = timing or Timing(), limits or LogLimits()
         self._events: list[tuple[float, int, Callable[[], None]]] = []
         self._event_count = 0
+        self._answered_early: set[int] = set()
+        self._flushing_for_ever: set[tuple[str, int]] = set()  # members, each with its life
         self.members = {each: self._new_member(each, folder) for each in self.revived}
         self.network = Network(self)
         born = self.revived[:members]
@@ -171,6 +175,7 @@ class World:
             self.revived = tuple(each for each in self.revived if each != who)
             self.crash(who)
             return
+        member.engine.before_flush = partial(self._release_early, member)
         self.promises.begins_with(who, member.leadership().applied_index, member.applied())
         self.wake(member, self.now)
         for other in self.members:
@@ -276,6 +281,8 @@ class World:
         if member.life != life or member.wake_at != when:
             return
         member.wake_at = float("inf")
+        if (member.id, life) in self._flushing_for_ever:
+            return
         if self.now < member.busy_until:
             self.wake(member, member.busy_until)
         else:
@@ -292,7 +299,7 @@ class World:
         try:
             result = engine.step(inbox, proposals, reads, member.clock(self.now))
         except Crash:
-            self.die(member)
+            self._die_in_flush(member)
             return
         except Replaced:
             self.snapshots += 1
@@ -307,6 +314,20 @@ class World:
             self.die(member)
             return
         self._end_step(member, engine, result)
+
+    def _release_early(self, member: Member, frames, answers) -> None:
+        lines = self.network.lines_from(member.id)
+        for peer, frame in frames:
+            self.network.send(member.id, peer, lines[peer], frame)
+        for answer in answers:
+            self.promises.answers(answer)
+        self._answered_early.update(answer.id for answer in answers)
+
+    def _die_in_flush(self, member: Member) -> None:
+        """Slowly enough for what it has sent before to arrive."""
+        life = member.life
+        self._flushing_for_ever.add((member.id, life))
+        self.after(LAST_FLUSH_S, lambda: self.die(member) if member.life == life else None)
 
     def _end_step(self, member: Member, engine: Engine, result: StepResult) -> None:
         """What the step decided is on disk; what it has to say goes out a little later."""
@@ -334,7 +355,8 @@ class World:
         for peer, frame in result.outbox:
             self.network.send(member.id, peer, lines[peer], frame)
         for answer in result.answers:
-            self.promises.answers(answer)
+            if answer.id not in self._answered_early:
+                self.promises.answers(answer)
         for read in result.reads:
             applied_index = result.leadership.applied_index
             self.promises.reads(member.id, read.id, read.ok, read.index, applied_index)

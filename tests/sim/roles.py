@@ -82,6 +82,7 @@ class ObservedTicking:
     def __init__(self, ticking: Ticking) -> None:
         self._ticking = ticking
         self.next_deadline = ticking.next_deadline
+        self.release_early = ticking.release_early
 
     def tick(self, inbox: Inbox, monotonic_s: float, wall_s: float) -> TickResult:
         try:

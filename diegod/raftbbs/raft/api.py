@@ -201,8 +201,15 @@ class StepResult:
     notices: list[str] = field(default_factory=list)  # for the operator's log
 
 
+BeforeFlush = Callable[[Sequence[tuple[str, RaftFrame]], Sequence[ProposalAnswer]], None]
+"""Gets what need not wait for the flush of a leader's step (decision 0029): appends, which it must
+send, and answers to committed entries, which it may give; the step's result has those again."""
+
+
 class ReplicatedLog(Protocol):
     """A member of the replicated log."""
+
+    before_flush: BeforeFlush | None
 
     def step(
         self,

@@ -1,9 +1,10 @@
-"""A member of the replicated log: `step`, and nothing gets out of it before its commit.
+"""A member of the replicated log: `step`, and no promise gets out of it before its commit.
 
 One step is one write transaction, hence one flush to disk: new entries, term and vote, commit and
 applied index, and the state that applied entries made. Whatever the step has to say (frames,
 answers, reads, results) is collected and handed back only when that transaction is durable. A step
 that fails says nothing, and the process ends: what is on disk is the end of an earlier step.
+The one exception is `before_flush`: what stays true if the step is lost.
 """
 
 from collections.abc import Sequence
@@ -15,6 +16,7 @@ from diegod.raftbbs.raft.api import (
     AnswerStatus,
     Applied,
     ApplyEntry,
+    BeforeFlush,
     Fatal,
     Leadership,
     LogLimits,
@@ -78,6 +80,7 @@ class Engine:
     ) -> None:
         require_proven()
         self._timing, self._limits = timing or Timing(), limits or LogLimits()
+        self.before_flush: BeforeFlush | None = None
         self._birth = birth
         self._apply_entry, self._members_of = apply_entry, members_of
         self._ids = ids
@@ -186,6 +189,9 @@ class Engine:
             if self.rekeying.due_at() <= now:
                 self.rekeying.go_on(self._transaction.writer, now)
             self._journal.save()
+            if self.before_flush and self._transaction.has_written and self._leads_as_on_disk():
+                committed = [each for each in self._answers if each.status is AnswerStatus.OK]
+                self.before_flush(self._outbox.take_appends(), committed)
             self._transaction.commit()
         except BaseException:
             self._transaction.abort()
@@ -346,6 +352,17 @@ class Engine:
         if portion_end <= begin:
             journal.cut_to(portion_end)
             self._library.begin_log_at(portion_end)
+
+    def _leads_as_on_disk(self) -> bool:
+        """Whether its term, its members and all entries that it counts as committed are durable."""
+        library, durable = self._library, self._leadership
+        return (
+            library.leads
+            and durable.leads
+            and library.term == durable.term
+            and library.applied_index == library.commit_index <= durable.log_last
+            and not self._members_changed
+        )
 
     def _release(self) -> StepResult:
         """Hand out what the step collected: it is durable now."""

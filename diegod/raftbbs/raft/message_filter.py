@@ -55,6 +55,16 @@ class OutgoingFrames:
         taken.sort(key=lambda item: item[0])
         return taken
 
+    def take_appends(self) -> list[tuple[str, RaftFrame]]:
+        """Of each peer's frames those before the first that is no append: none overtakes."""
+        appends: list[tuple[str, RaftFrame]] = []
+        held: set[str] = set()
+        for peer, frame in self.take():
+            if not frame.HasField("append_entries"):
+                held.add(peer)
+            (self.frames if peer in held else appends).append((peer, frame))
+        return appends
+
 
 class MessageFilter:
     """The door of one member. Its first three attributes are set when all parts are made."""

@@ -31,6 +31,10 @@ class StepTransaction:
             self._reader = self._writer
         return self._writer
 
+    @property
+    def has_written(self) -> bool:
+        return self._writer is not None
+
     def commit(self) -> None:
         """Make what the step wrote durable; nothing happens when it wrote nothing."""
         if self._writer is not None:

@@ -4,6 +4,7 @@ import asyncio
 import threading
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from itertools import count
 from pathlib import Path
 
 import pytest
@@ -73,6 +74,39 @@ async def test_a_read_on_the_loop_sees_a_whole_tick_or_nothing_of_it(tmp_path: P
             await asyncio.sleep(0)
         await writing
         assert seen == {0}
+
+
+@pytest.mark.parametrize(
+    ("command", "is_early"),
+    [
+        (Command(by=str(ANN), desire_task={"task": {"task_guid": "job", "domain": "d"}}), True),
+        (Command(by=str(ANN), upsert_domain={"domain": "d"}), False),
+    ],
+)
+async def test_a_task_is_answered_while_its_row_is_flushed_and_a_read_waits_for_that(
+    tmp_path, command, is_early
+):
+    async with threaded(tmp_path / "m1") as run:
+        await _leads(run.member)
+        await _write(run.member, "first")
+        await run.member.barrier()
+        flushing, go_on, flushes = threading.Event(), threading.Event(), count(1)
+
+        def hold_the_second() -> None:  # the first one is the entry's
+            if next(flushes) == 2:
+                flushing.set()
+                go_on.wait(20)
+
+        run.parts.environment.before_commit = hold_the_second
+        write = asyncio.ensure_future(run.member.submit([command]))
+        await asyncio.to_thread(flushing.wait, 20)
+        read = asyncio.ensure_future(run.member.barrier())
+        await asyncio.wait([read], timeout=0.05)
+        seen = write.done(), read.done(), run.member.feed.revision
+        go_on.set()
+        await read
+        assert seen == (is_early, False, 1)
+        assert run.member.counters().revision == (await write)[0].revision == 2
 
 
 async def test_the_end_waits_for_the_tick_that_is_under_way(

@@ -381,3 +381,80 @@ def test_the_library_must_be_the_proven_one(monkeypatch: pytest.MonkeyPatch) -> 
     monkeypatch.setattr("diegod.raftbbs.raft.engine.require_proven", refuse)
     with pytest.raises(Fatal, match="not the proven one"), lab("A", engine_class=Engine):
         pass
+
+
+# What leaves before the flush.
+
+
+def _early(table: Lab, who: str) -> tuple[list[str], list[object]]:
+    """Who gets frames, and what is answered."""
+    peers, results = [], []
+
+    def before_flush(frames, answers):
+        for peer, frame in frames:
+            peers.append(peer)
+            table.queues[who, peer].append(frame)
+        results.extend(answer.result for answer in answers)
+
+    table[who].before_flush = before_flush
+    return peers, results
+
+
+def _cut_in_step(table: Lab, who: str, *payloads: bytes) -> None:
+    table.members[who].environment.before_commit = cut
+    with pytest.raises(Cut):
+        table.step(who, *payloads)
+
+
+def test_followers_get_an_entry_that_their_leader_never_flushes(calm: Lab) -> None:
+    peers, results = _early(calm, "A")
+    _cut_in_step(calm, "A", b"first")
+    assert (peers, results) == (["B", "C"], [])
+    calm.pump("A", "B")
+    calm.step("B")
+    calm.crash("A")
+    calm.start("A")
+    calm.elect("B", "C")
+    calm.settle()
+    assert calm.applied("A") == calm.applied("C") == [b"first"]
+
+
+def test_what_is_answered_before_the_flush_survives_a_loss_of_power_everywhere(calm: Lab) -> None:
+    calm.step("A", b"first")
+    calm.pump("A", "B")
+    calm.step("B")
+    calm.pump("B", "A")
+    _, results = _early(calm, "A")
+    _cut_in_step(calm, "A")
+    assert len(results) == 1
+    calm.crash("A", "B", "C")
+    calm.start("A", "B", "C")
+    calm.isolate("B")
+    calm.elect("A", "C")
+    calm.settle("AC")
+    assert calm.applied("C") == [b"first"]
+
+
+def test_a_follower_acknowledges_nothing_before_the_flush(calm: Lab) -> None:
+    peers, _ = _early(calm, "B")
+    calm.step("A", b"first")
+    calm.pump("A", "B")
+    calm.step("B")
+    assert (peers, calm.kinds("B", "A")) == ([], ["append_reply"])
+
+
+def test_a_new_leader_sends_nothing_before_the_flush(calm: Lab) -> None:
+    leads_on_disk = []
+    calm["B"].before_flush = lambda *early: leads_on_disk.append(calm.leadership("B").leads)
+    calm.isolate("A")
+    calm.elect("B", "C")
+    calm.step("B", b"first")
+    assert set(leads_on_disk) == {True}
+
+
+def test_no_append_overtakes_the_hello_of_a_new_connection(calm: Lab) -> None:
+    peers, _ = _early(calm, "A")
+    calm.cut("A", "B")
+    calm.link("A", "B")
+    calm.step("A", b"first")
+    assert (peers, calm.kinds("A", "B")[0]) == (["C"], "hello")
