@@ -86,8 +86,10 @@ def _task(task: definition_pb2.TaskDefinition) -> Iterator[Problem]:
     if task.result_file:
         yield from rules.absolute_path("result_file", task.result_file)
     yield from rules.http_url("completion_callback_url", task.completion_callback_url)
-    yield from _callback_policy(task)
-    yield from dependencies("depends_on", task.depends_on, ("task", task.task_guid))
+    if task.HasField("callback_policy"):
+        yield from _callback_policy(task)
+    if task.depends_on:
+        yield from dependencies("depends_on", task.depends_on, ("task", task.task_guid))
     yield from rules.stop_signal("stop_signal", task.stop_signal)
     yield from rules.between("stop_timeout_ms", task.stop_timeout_ms, 0, limits.STOP_TIMEOUT_MS_MAX)
     if task.HasField("run_before"):
@@ -107,7 +109,7 @@ def _run_before(path: str, command: definition_pb2.CommandBefore) -> Iterator[Pr
 
 def _callback_policy(task: definition_pb2.TaskDefinition) -> Iterator[Problem]:
     policy, path = task.callback_policy, "callback_policy"
-    if task.HasField("callback_policy") and not task.completion_callback_url:
+    if not task.completion_callback_url:
         yield Problem(path, "is of no use without a completion_callback_url")
     for name in ("backoff_ms", "max_backoff_ms"):
         if policy.HasField(name):
@@ -162,22 +164,32 @@ def _container(definition: Work) -> Iterator[Problem]:
         )
     if definition.HasField("max_pids"):
         yield from rules.between("max_pids", definition.max_pids, 1, limits.PIDS_MAX)
-    yield from rules.environment("environment_variables", definition.environment_variables)
-    yield from container_options("container", definition.container)
-    yield from volume_mounts("volume_mounts", definition.volume_mounts)
-    yield from secret_references("secrets", definition)
-    yield from egress_rules("egress_rules", definition.egress_rules)
-    yield from mounted_files("volume_mounted_files", definition)
+    # Most definitions have few of these, and to ask each costs more than all the rest.
+    if definition.environment_variables:
+        yield from rules.environment("environment_variables", definition.environment_variables)
+    if definition.HasField("container"):
+        yield from container_options("container", definition.container)
+    if definition.volume_mounts:
+        yield from volume_mounts("volume_mounts", definition.volume_mounts)
+    if definition.secrets:
+        yield from secret_references("secrets", definition)
+    if definition.egress_rules:
+        yield from egress_rules("egress_rules", definition.egress_rules)
+    if definition.volume_mounted_files:
+        yield from mounted_files("volume_mounted_files", definition)
 
 
 def _labels(definition: Work) -> Iterator[Problem]:
-    yield from rules.placement_tags("placement_tags", definition.placement_tags)
-    yield from rules.plugin_name("placement.strategy", definition.placement.strategy)
-    if definition.placement.cell_id:
-        yield from rules.domain("placement.cell_id", definition.placement.cell_id)
-    yield from placement_constraints("placement", definition.placement)
+    if definition.placement_tags:
+        yield from rules.placement_tags("placement_tags", definition.placement_tags)
+    if definition.HasField("placement"):
+        yield from rules.plugin_name("placement.strategy", definition.placement.strategy)
+        if definition.placement.cell_id:
+            yield from rules.domain("placement.cell_id", definition.placement.cell_id)
+        yield from placement_constraints("placement", definition.placement)
     yield from rules.between("priority", definition.priority, 0, limits.PRIORITY_MAX)
-    yield from rules.metric_tags("metric_tags", definition.metric_tags)
+    if definition.metric_tags:
+        yield from rules.metric_tags("metric_tags", definition.metric_tags)
     yield from rules.at_most_bytes("annotation", definition.annotation, limits.ANNOTATION_BYTES_MAX)
 
 

@@ -38,6 +38,8 @@ def asks_of_cells(definition: Message) -> bool:
         return any(asks_of_cells(task) for task in tasks)
     if not isinstance(definition, TaskDefinition | LrpDefinition):
         return False
+    if not definition.HasField("placement"):
+        return False
     asked = definition.placement
     has_any = asked.constraints or asked.preferences or asked.max_per_cell or asked.max_per_zone
     return bool(has_any)

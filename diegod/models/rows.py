@@ -78,34 +78,43 @@ def lrp_row(definition: definition_pb2.LrpDefinition) -> record_pb2.DesiredLrp:
 def _needs(
     definition: definition_pb2.TaskDefinition | definition_pb2.LrpDefinition,
 ) -> record_pb2.PlacementNeeds:
-    return record_pb2.PlacementNeeds(
-        resources=record_pb2.Resources(
-            memory_mb=memory_mb(definition), disk_mb=disk_mb(definition), containers=1
-        ),
+    needs = record_pb2.PlacementNeeds(
         rootfs_provider=rootfs_provider(definition.rootfs),
-        placement_tags=sorted(definition.placement_tags),
-        strategy=definition.placement.strategy,
-        cell_id=definition.placement.cell_id,
-        constraints=definition.placement.constraints,
-        preferences=definition.placement.preferences,
-        max_per_cell=definition.placement.max_per_cell,
-        max_per_zone=definition.placement.max_per_zone,
         priority=_priority(definition),
         preempt=definition.preempt,
         image=definition.rootfs if is_image(definition.rootfs) else "",
-        host_folders=_host_folders(definition),
-        volumes=[
-            record_pb2.VolumeUse(
-                volume=mount.volume,
-                per_instance=mount.per_instance,
-                written=not mount.read_only,
-                domain=definition.domain,
-                index=mount.index,
-            )
-            for mount in definition.volume_mounts
-            if mount.HasField("volume")
-        ],
     )
+    resources = needs.resources
+    resources.memory_mb, resources.disk_mb = memory_mb(definition), disk_mb(definition)
+    resources.containers = 1
+    if definition.placement_tags:
+        needs.placement_tags.extend(sorted(definition.placement_tags))
+    if definition.HasField("placement"):
+        asked = definition.placement
+        needs.strategy, needs.cell_id = asked.strategy, asked.cell_id
+        needs.max_per_cell, needs.max_per_zone = asked.max_per_cell, asked.max_per_zone
+        needs.constraints.extend(asked.constraints)
+        needs.preferences.extend(asked.preferences)
+    if definition.volume_mounts:
+        needs.host_folders.extend(_host_folders(definition))
+        needs.volumes.extend(_volumes(definition))
+    return needs
+
+
+def _volumes(
+    definition: definition_pb2.TaskDefinition | definition_pb2.LrpDefinition,
+) -> list[record_pb2.VolumeUse]:
+    return [
+        record_pb2.VolumeUse(
+            volume=mount.volume,
+            per_instance=mount.per_instance,
+            written=not mount.read_only,
+            domain=definition.domain,
+            index=mount.index,
+        )
+        for mount in definition.volume_mounts
+        if mount.HasField("volume")
+    ]
 
 
 def _priority(

@@ -41,6 +41,8 @@ class Interest:
         kind = change.WhichOneof("row") or ""
         if self.kinds and kind not in self.kinds:
             return False
+        if not (self.domain or self.guid or self.cell_id):
+            return True
         row = getattr(change, kind)
         if self.domain and getattr(row, "domain", self.domain) != self.domain:
             return False

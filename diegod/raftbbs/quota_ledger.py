@@ -7,7 +7,7 @@ a quota may be exceeded by what was under way. Does not belong here: what a quot
 (`models.quotas`), and which tasks wait for theirs (the brain).
 """
 
-from collections import Counter
+from collections import Counter, OrderedDict
 from collections.abc import Sequence
 from typing import Generic, TypeVar
 
@@ -25,7 +25,8 @@ class _Expected(Generic[V]):
     """What was let through and may be applied at any moment, by guid; the oldest first."""
 
     def __init__(self) -> None:
-        self._entries: dict[str, tuple[float, V]] = {}
+        # A plain dict looks for its first entry through all that were taken before it.
+        self._entries: OrderedDict[str, tuple[float, V]] = OrderedDict()
 
     def __contains__(self, guid: str) -> bool:
         return guid in self._entries

@@ -150,9 +150,11 @@ class TaskService:
         if needs_resolving(definition.rootfs):
             await self._images.pin([definition], [self._rootfs_of(definition.task_guid)])
         admission.fill_defaults(definition)
-        encoded = definition.SerializeToString(deterministic=True)
-        row = admission.task_row(definition)
-        return c.Command(desire_task=c.DesireTask(task=row, definition=encoded))
+        command = c.Command()  # in place: a message that is given by keyword is copied by its bytes
+        desire = command.desire_task
+        desire.definition = definition.SerializeToString(deterministic=True)
+        desire.task.CopyFrom(admission.task_row(definition))
+        return command
 
     def _rootfs_of(self, task_guid: str) -> str:
         """Of a task that is there: a request that is sent again means the same image."""

@@ -1,6 +1,7 @@
 """EventService: rows as they are, then every change, from revision to revision without a gap."""
 
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Iterator, Sequence
+from functools import cache, partial
 
 from diegod.models.errors import DomainError, Reason
 from diegod.models.standstills import told
@@ -219,24 +220,27 @@ def _completion(state: StateView, caller: Principal) -> Callable[[Change], None]
     """A cell gets the definitions of what is placed on it; nobody gets any other."""
     if caller.role is not Role.CELL:
         return lambda change: None
-    return lambda change: _open_definition(state, change, caller.id)
+    egress_of = cache(partial(_egress, state))
+    return lambda change: _open_definition(state, change, caller.id, egress_of)
 
 
-def _open_definition(state: StateView, change: Change, cell_id: str) -> None:
+def _open_definition(
+    state: StateView, change: Change, cell_id: str, egress_of: Callable[[str], Iterable[EgressRule]]
+) -> None:
     """Filled into the row while it is on that cell."""
     kind = change.WhichOneof("row")
     if change.verb == Change.REMOVED:
         return
-    if kind == "task" and cell_id in cells_of(change.task):
-        encoded = state.task_definition(change.task.task_guid)
-        change.task.definition.CopyFrom(TaskDefinition.FromString(encoded or b""))
-        change.task.domain_egress_rules.extend(_egress(state, change.task.domain))
+    if kind == "task" and cell_id in cells_of(task := change.task):
+        encoded = state.task_definition(task.task_guid)
+        task.definition.CopyFrom(TaskDefinition.FromString(encoded or b""))
+        task.domain_egress_rules.extend(egress_of(task.domain))
     elif kind == "actual_lrp" and cell_id in cells_of(change.actual_lrp):
         actual = change.actual_lrp
         encoded = state.lrp_definition(actual.process_guid, actual.definition_revision)
         if encoded is not None:
             actual.definition.CopyFrom(LrpDefinition.FromString(encoded))
-            actual.domain_egress_rules.extend(_egress(state, actual.domain))
+            actual.domain_egress_rules.extend(egress_of(actual.domain))
 
 
 def _egress(state: StateView, domain: str) -> Iterable[EgressRule]:

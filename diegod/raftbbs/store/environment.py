@@ -39,6 +39,7 @@ DATA_FILE = "data.mdb"
 KEYS_TABLE = "keys"
 _NEVER_SEALED = ("meta", KEYS_TABLE)  # nothing secret, and read before any key is known
 _WRITTEN = struct.Struct(">HI")  # lengths of key and value, in the digest of a write set
+_READS_KEPT = 64
 _META_PAGES = 2
 _DELETED = 0xFFFFFFFF  # as the length of a value
 
@@ -116,7 +117,7 @@ class ReadTransaction:
         if not 0 < len(key) <= KEY_BYTES_MAX:
             raise _illegal_key(key)
         try:
-            return self._transaction.get(key, db=table.handle)
+            return self._transaction.get(key, None, table.handle)
         except lmdb.Error as error:
             raise _failed("read", error) from error
 
@@ -174,11 +175,13 @@ class ReadTransaction:
         except lmdb.Error as error:
             raise _failed("read", error) from error
 
-    def last_key(self, table: Table) -> bytes | None:
-        """The greatest key of a table, None when the table is empty."""
+    def last_key(self, table: Table, prefix: bytes = b"") -> bytes | None:
+        """The greatest key of a table that begins so, None when there is none."""
+        end = _after_prefix(prefix)
         try:
-            with self._transaction.cursor(db=table.handle) as cursor:
-                return cursor.key() if cursor.last() else None
+            with self._transaction.cursor(table.handle) as cursor:
+                found = cursor.prev() if end and cursor.set_range(end) else cursor.last()
+                return key if found and (key := cursor.key()).startswith(prefix) else None
         except lmdb.Error as error:
             raise _failed("read", error) from error
 
@@ -212,6 +215,8 @@ class WriteTransaction(ReadTransaction):
         self._open = True
         self.digest: Hash | None = None
         """Fed with everything that is written to tables that are `hashed`."""
+        #: By place, what was read and not written since: guards and rules ask for the same rows.
+        self._read: dict[bytes, bytes | None] = {}
 
     def __exit__(
         self,
@@ -224,6 +229,15 @@ class WriteTransaction(ReadTransaction):
         else:
             self.abort()
 
+    def get(self, table: Table, key: bytes) -> bytes | None:
+        place, read = table.place + key, self._read
+        if place not in read:
+            if len(read) >= _READS_KEPT:
+                read.clear()
+            stored = self.stored(table, key)
+            read[place] = None if stored is None else self._envelope_in(table).unwrap(place, stored)
+        return read[place]
+
     def put(self, table: Table, key: bytes, value: bytes, *, append: bool = False) -> None:
         """Set a key. `append` promises that the key is greater than all others: it is faster."""
         place = table.place + key
@@ -233,10 +247,12 @@ class WriteTransaction(ReadTransaction):
 
     def put_stored(self, table: Table, key: bytes, stored: bytes, *, append: bool = False) -> None:
         """Set a key to a value that is in its envelope already."""
+        self._read.pop(table.place + key, None)
         if not 0 < len(key) <= KEY_BYTES_MAX:
             raise _illegal_key(key)
         try:
-            written = self._transaction.put(key, stored, append=append, db=table.handle)
+            # dupdata and overwrite, as by default: py-lmdb is slow to take keywords.
+            written = self._transaction.put(key, stored, True, True, append, table.handle)
         except lmdb.Error as error:
             raise _failed("write", error) from error
         if not written:
@@ -249,6 +265,7 @@ class WriteTransaction(ReadTransaction):
 
     def delete(self, table: Table, key: bytes) -> bool:
         """Remove a key; whether it was there."""
+        self._read.pop(table.place + key, None)
         if not 0 < len(key) <= KEY_BYTES_MAX:
             raise _illegal_key(key)
         if table.hashed and self.digest is not None:
@@ -260,6 +277,7 @@ class WriteTransaction(ReadTransaction):
 
     def clear(self, table: Table) -> None:
         """Remove all keys of a table."""
+        self._read.clear()
         try:
             self._transaction.drop(table.handle, delete=False)
         except lmdb.Error as error:
@@ -282,6 +300,7 @@ class WriteTransaction(ReadTransaction):
         super().abort()
 
     def _end(self) -> None:
+        self._read.clear()
         if self._open:
             self._open = False
             self._environment.writing_thread = None

@@ -241,12 +241,14 @@ class StateWriter(StateView):
     def __init__(self, tables: Tables, transaction: WriteTransaction, history_changes: int) -> None:
         super().__init__(tables, transaction)
         self.now = self.counters()
+        self._at = stamp(self.now.at_ns)
         self._history_changes = history_changes
         self._hash = hashlib.blake2b(self.now.state_hash, digest_size=HASH_BYTES)
         transaction.digest = self._hash
 
     def advance_time(self, at_ns: int, stood_still_since_ns: int = 0) -> None:
         self.now.at_ns = max(self.now.at_ns, at_ns)
+        self._at = stamp(self.now.at_ns)
         if stood_still_since_ns:
             standstills.note(self.tables, self.transaction, stood_still_since_ns, at_ns)
 
@@ -321,14 +323,11 @@ class StateWriter(StateView):
             stories.forget_what_is_gone(self, row)
         else:
             self._put(row, decided, is_new=decided.verb == Change.CREATED)
-        change = Change(
-            revision=provenance.revision,
-            at=stamp(self.now.at_ns),
-            verb=decided.verb,
-            by=provenance.by,
-            cause=provenance.cause,
-            left_cell_id=decided.left_cell_id,
-        )
+        change = Change()  # field by field: quicker than by keywords
+        change.revision, change.verb = provenance.revision, decided.verb
+        change.by, change.cause = provenance.by, provenance.cause
+        change.left_cell_id = decided.left_cell_id
+        change.at.CopyFrom(self._at)
         getattr(change, KIND_OF[type(row)]).CopyFrom(row)
         key = number_key(provenance.revision) + bytes([ordinal])
         self.transaction.put(self.tables.changes, key, change.SerializeToString(), append=True)

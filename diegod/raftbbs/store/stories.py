@@ -142,10 +142,8 @@ def _forget_under(tables: Tables, transaction: WriteTransaction, prefix: bytes) 
 
 def _last(state: StoryState, prefix: bytes) -> int | None:
     """The number of the last line of a story; None when nothing is told yet."""
-    lines = state.transaction.scan_stored(state.tables.stories, prefix, reverse=True)
-    with closing(lines):
-        found = next(lines, None)
-    return None if found is None else int(_ORDINAL.unpack(found[0][len(prefix) :])[0])
+    key = state.transaction.last_key(state.tables.stories, prefix)
+    return None if key is None else int(_ORDINAL.unpack(key[len(prefix) :])[0])
 
 
 def _stored(state: StoryState, row: Row) -> Row | None:

@@ -301,3 +301,23 @@ def test_a_store_that_reached_its_limit_can_be_opened_cleaned_up_and_enlarged(
             transaction.put(table, b"one more", bytes(20_000))
             transaction.delete(table, (0).to_bytes(4, "big"))
         environment.close()
+
+
+def test_a_transaction_reads_what_it_has_written_since_it_last_read(tmp_path: Path) -> None:
+    environment = Environment.open(tmp_path, create=True, durable=False)
+    table = environment.table("rows")
+    with environment.begin_write() as transaction:
+        for take_away in (
+            lambda: transaction.delete(table, b"a"),
+            lambda: transaction.clear(table),
+        ):
+            for value in (b"1", b"2"):
+                transaction.put(table, b"a", value)
+                assert transaction.get(table, b"a") == value
+            take_away()
+            assert transaction.get(table, b"a") is None
+        for key in (b"a1", b"a2", b"c", b"\xff1"):
+            transaction.put(table, key, b"")
+        lasts = [transaction.last_key(table, prefix) for prefix in (b"0", b"a", b"b", b"\xff")]
+        assert lasts == [None, b"a2", None, b"\xff1"]
+    environment.close()
