@@ -302,7 +302,7 @@ class Agent:
         return [handle for handle in self.machine.containers if handle.startswith(prefix)]
 
     async def write_stories(self) -> None:
-        await self._story.flush()
+        await asyncio.shield(self._story.flush())  # a reader that leaves takes no line along
 
     async def await_change(self, timeout_s: float) -> None:
         """Until something has happened on this cell, or the time is over."""

@@ -15,6 +15,8 @@ from diegod.models.mount_rules import DEFAULT_TMPFS_MODE, place_of
 from diegod.v1.definition_pb2 import EgressRule, TaskDefinition, VolumeMount
 from diegod.v1.record_pb2 import HostFolder, HostFolderUse
 
+_DEFAULT = ContainerOptions()
+
 
 def container_options(
     definition: Definition,
@@ -28,7 +30,7 @@ def container_options(
 
     Raises BackendError where the cell does not give what the definition asks for.
     """
-    said, default = definition.container, ContainerOptions()
+    said, default = definition.container, _DEFAULT
     mounts = tuple(_mounts(definition, offered, given or {}))
     taken = {place_of(mount.path) for mount in mounts}
     return ContainerOptions(

@@ -49,10 +49,7 @@ class Story:
                 await asyncio.sleep(second_ends_at - now())
 
     async def flush(self) -> None:
-        """All that was put is written afterwards, also if the caller gives up."""
-        await asyncio.shield(self._flush())
-
-    async def _flush(self) -> None:
+        """All that was put is written afterwards."""
         async with self._flushing:
             waiting, self._waiting = self._waiting, {}
             await asyncio.gather(*(self._write(handle, lines) for handle, lines in waiting.items()))

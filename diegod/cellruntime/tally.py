@@ -15,8 +15,8 @@ class ContainerTally:
 
     def note(self, event: e.Event, moves: Iterable[Move]) -> None:
         """Containers that were taken up again have not started."""
-        steps = ((move.before, move.after) for move in moves)
-        self.starts += sum(step == (State.STARTING, State.RUNNING) for step in steps)
+        for move in moves:
+            self.starts += move.after is State.RUNNING and move.before is State.STARTING
         if isinstance(event, e.Answered) and not event.outcome.reason:
             is_crashed = event.outcome.actual_lrp.state == ActualLrp.CRASHED
             self.crashes += is_crashed and not event.outcome.unchanged

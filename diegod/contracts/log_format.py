@@ -9,6 +9,7 @@ file when is the concern of others.
 from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from functools import lru_cache
 from typing import NamedTuple
 
 LOG_FILE = "container.log"
@@ -37,8 +38,12 @@ def timestamp(wall: float) -> str:
     """RFC 3339 in UTC with nine digits, as the format wants them."""
     second = int(wall)
     nanoseconds = int((wall - second) * 1e9)
-    at = datetime.fromtimestamp(second, UTC).strftime("%Y-%m-%dT%H:%M:%S")
-    return f"{at}.{nanoseconds:09d}+00:00"
+    return f"{_whole_second(second)}.{nanoseconds:09d}+00:00"
+
+
+@lru_cache(maxsize=1)
+def _whole_second(second: int) -> str:
+    return datetime.fromtimestamp(second, UTC).strftime("%Y-%m-%dT%H:%M:%S")
 
 
 def encode(at: str, stream: str, data: bytes) -> bytes:
