@@ -1,6 +1,7 @@
 """The same container without an orchestrator: `runc run`, alone and in a parallel loop."""
 
 import json
+import os
 import shutil
 import subprocess
 import time
@@ -8,6 +9,9 @@ from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from types import TracebackType
+
+from diegod_runc.seccomp import Kernel, resolve
+from diegod_runc.seccomp_profile import DEFAULT, profile
 
 from diegod.rootfs.busybox import build_busybox
 
@@ -19,8 +23,9 @@ _RIGHTS = ["CAP_CHOWN", "CAP_DAC_OVERRIDE", "CAP_SETGID", "CAP_SETUID"]
 class BareRunc:
     """Bundles below a folder; what was started is removed at the end."""
 
-    def __init__(self, folder: Path, rootfs: Path | None = None) -> None:
-        """`rootfs`: with busybox in it; without one, it is made."""
+    def __init__(self, folder: Path, rootfs: Path | None = None, *, confined: bool = False) -> None:
+        """`rootfs`: with busybox in it, or one is made. `confined`: by our seccomp profile."""
+        self._confined = confined
         self._folder = folder / "bare"
         self._given = rootfs
         self._rootfs = rootfs or self._folder / "rootfs"
@@ -75,6 +80,9 @@ class BareRunc:
         spec["root"] = {"path": str(self._rootfs), "readonly": self._given is None}
         for rights in spec["process"]["capabilities"].values():
             rights += _RIGHTS
+        if self._confined:
+            kernel = Kernel(os.uname().machine, os.uname().release)
+            spec["linux"]["seccomp"] = resolve(profile(DEFAULT), _RIGHTS, kernel)
         (bundle / "config.json").write_text(json.dumps(spec))
         return bundle
 

@@ -22,7 +22,7 @@ _ROUNDS = 5
 
 
 async def run() -> list[str]:
-    ours_s, bare_s, swarm_s = [], [], []
+    ours_s, bare_s, confined_s, swarm_s = [], [], [], []
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         layout, archive = folder / "layout", folder / "docker.tar"
@@ -31,9 +31,10 @@ async def run() -> list[str]:
         run_tool("skopeo", "copy", "-q", f"oci:{layout}:nginx", f"docker-archive:{archive}:nginx:1")
         for _ in range(_ROUNDS):
             ours_s.append(await _ours(layout))
-            with BareRunc(folder, folder / "bundle/rootfs") as bare:
-                bare.run_once(0)
-                bare_s.append(bare.run_many(INSTANCES, nginx.COMMAND))
+            for taken_s, confined in ((bare_s, False), (confined_s, True)):
+                with BareRunc(folder, folder / "bundle/rootfs", confined=confined) as bare:
+                    bare.run_once(0)
+                    taken_s.append(bare.run_many(INSTANCES, nginx.COMMAND))
             if not swarm.lacking():
                 with swarm.Swarm(folder / "swarm") as docker:
                     docker.docker("load", "--quiet", "--input", str(archive))
@@ -42,6 +43,8 @@ async def run() -> list[str]:
         rounds(f"{INSTANCES} × nginx, desired to all RUNNING", ours_s),
         rounds(f"{INSTANCES} × runc run --detach of the same, a parallel loop", bare_s),
         ratio("  ratio", median(ours_s), median(bare_s)),
+        rounds("the same loop with our seccomp profile", confined_s),
+        ratio("  ratio", median(ours_s), median(confined_s)),
     ]
     if not swarm_s:
         return [*lines, f"Docker Swarm: {swarm.lacking()}"]
