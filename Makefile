@@ -13,7 +13,7 @@
 #   SIM=bbs             one of the two simulations: bbs or ring; without it: both
 #   PART=2/4            the second of four parts of the tests that take long; without: all
 #   ENGINE=/folder      has the dockerd and containerd that are used instead of Debian's
-#   WORKERS=3           how many tests `make test` runs at a time
+#   WORKERS=4           how many tests `make test` runs at a time
 #   MUTANTS='lease …'   the mutants that `make mutants` tries, by the beginnings of their names
 
 # The system's own, where it will do: the Debian package runs on it, and few builds are as fast.
@@ -30,7 +30,7 @@ SIM ?=
 EXAMPLES ?= 20000
 REQUESTS ?= 50000
 MUTANTS ?=
-WORKERS ?= 3
+WORKERS ?= 4
 PART ?=
 ENGINE ?=
 
@@ -82,7 +82,7 @@ demo: machine
 # What `make test` leaves to `make test-docker`.
 WITH_ENGINE = test_backend test_conformance test_dev test_restart
 
-# One worker more than cores, since clusters mostly wait; tests/scheduling.py says who runs what.
+# More workers than cores, since clusters mostly wait; tests/scheduling.py says who runs what.
 # More seeds: `make sim`, `make chaos` and `make storm`.
 # With ARGS it runs what they name; without, all but what takes long.
 test: machine

@@ -29,7 +29,8 @@ LONG = (
     "tests/conformance/",
     "tests/unit/raftbbs/",
 )
-#: What `make test` leaves to `make test-long`, so that it takes minutes.
+#: What `make test` leaves to `make test-long`, so that it takes minutes. Single tests are marked
+#: `long` for that; those are in each part.
 LEFT_OUT = (
     "plugins/docker/tests/test_full_cell.py",
     "plugins/runc/tests/test_full_cell.py",
@@ -93,6 +94,8 @@ ON_SHARED_CLUSTERS = (
     "tests/cluster/test_verify.py",
 )
 
+#: With its other tests, too, that worker would be the last by far.
+_TOO_LONG_FOR_EXEC = "tests/cluster/test_dev.py"
 _ON_RUNC = re.compile(r"\[(.*-)?runc(-.*)?\]$")
 _DIVIDED = re.compile(r"\[part (\d+/\d+)\]$")
 
@@ -108,8 +111,10 @@ def scope(nodeid: str) -> str:
     file = nodeid.partition("::")[0]
     if file.startswith(APART):
         return nodeid
+    if file in (*ON_SHARED_CLUSTERS, _TOO_LONG_FOR_EXEC) and _ON_RUNC.search(nodeid):
+        return "runc"
     if file in ON_SHARED_CLUSTERS:
-        return "runc" if _ON_RUNC.search(nodeid) else "exec"
+        return "exec"
     return next((files[0] for files in TOGETHER if file in files), file)
 
 

@@ -224,6 +224,7 @@ def test_a_lost_machine_is_replaced(dev: Dev) -> None:
 # -- beginnings and ends --------------------------------------------------------------------------
 
 
+@pytest.mark.long
 def test_killed_taken_up_begun_anew_and_stopped(terminal: Terminal) -> None:
     """One cluster through its life: SIGKILL, a second start, --fresh, Ctrl-C, a last start."""
     first = start_dev(terminal, BEST_BACKEND, "--cells", "1")
@@ -283,6 +284,7 @@ def ended_at_last(first: Dev) -> Iterator[list[Dev]]:
         end_dev(runs[-1])
 
 
+@pytest.mark.long
 def test_detached_it_is_used_stopped_copied_begun_anew_and_removed(
     terminal: Terminal, tmp_path: Path
 ) -> None:

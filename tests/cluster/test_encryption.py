@@ -124,6 +124,7 @@ def readable_on_disk(site: Site) -> list[str]:
     ]
 
 
+@pytest.mark.long
 def test_a_key_is_changed_and_the_old_one_dropped(tmp_path: Path) -> None:
     site = site_of(tmp_path, *MEMBERS)
     processes = Processes(site)

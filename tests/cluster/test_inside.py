@@ -76,6 +76,7 @@ def test_files_go_in_and_come_back(dev: Dev, lrp: str) -> None:
     )
 
 
+@pytest.mark.long
 def test_many_at_once(dev: Dev, lrp: str) -> None:
     async def status_of(client: Client, row: ActualLrp, number: int) -> int:
         async with client.exec(row, ["sh", "-c", f"sleep 1; exit {number}"]) as program:

@@ -65,7 +65,7 @@ def test_once_at_its_beginning_and_once_at_its_end() -> None:
         await cluster.until(lambda: not cluster.board.lock(LOCK).alerts, LOOK_S)
         await cluster.stays(box.heard(2), 600)
 
-    play(scenario)
+    play(scenario, cells_look_every_s=LOOK_S)
 
 
 def test_another_brain_says_nothing_twice() -> None:
@@ -85,7 +85,7 @@ def test_another_brain_says_nothing_twice() -> None:
         await cluster.until(box.heard(2), OVER_AFTER_S + 3 * LOOK_S)
         assert "over" in box.told[1][1]
 
-    play(scenario)
+    play(scenario, cells_look_every_s=LOOK_S)
 
 
 def test_a_bad_day_is_a_few_messages() -> None:
@@ -102,7 +102,7 @@ def test_a_bad_day_is_a_few_messages() -> None:
         assert box.told[1][1].endswith("(and 49 more)")
         assert box.told[1][2].count("since") == 50
 
-    play(scenario)
+    play(scenario, cells_look_every_s=LOOK_S)
 
 
 def test_who_can_not_be_reached_is_tried_again_and_nobody_else() -> None:
@@ -119,7 +119,7 @@ def test_who_can_not_be_reached_is_tried_again_and_nobody_else() -> None:
         await cluster.until(box.heard(2), 1000)
         assert box.told[1][0] == "bob"
 
-    play(scenario)
+    play(scenario, cells_look_every_s=LOOK_S)
 
 
 def test_what_can_not_be_seen_is_not_over() -> None:
@@ -136,7 +136,7 @@ def test_what_can_not_be_seen_is_not_over() -> None:
         assert box.told[1][1].startswith("prod: bbs-1 does not answer")
         await cluster.stays(box.heard(2), 300)  # its disk is as full as it was, for all we know
 
-    play(scenario)
+    play(scenario, cells_look_every_s=LOOK_S)
 
 
 def test_nothing_is_said_twice_because_it_can_not_be_recorded() -> None:
@@ -153,7 +153,7 @@ def test_nothing_is_said_twice_because_it_can_not_be_recorded() -> None:
         await cluster.until(lambda: cluster.board.lock(LOCK).alerts, 2 * LOOK_S)
         assert box.heard(1)()
 
-    play(scenario)
+    play(scenario, cells_look_every_s=LOOK_S)
 
 
 def test_whatever_fails_there_the_brain_goes_on() -> None:
@@ -170,4 +170,4 @@ def test_whatever_fails_there_the_brain_goes_on() -> None:
         await cluster.until(lambda: box.tries == 2, 5 * LOOK_S)
         assert cluster.brains["brain-1"].status().active
 
-    play(scenario)
+    play(scenario, cells_look_every_s=LOOK_S)

@@ -59,6 +59,7 @@ class Cluster:
         self.brains: dict[str, Brain] = {}
         self.running: dict[str, asyncio.Task[None]] = {}
         self.cells_obey = True
+        self.cells_look_every_s = 0.05
 
     def start(
         self,
@@ -119,7 +120,7 @@ class Cluster:
 
     async def cells(self) -> None:
         while True:
-            await asyncio.sleep(0.05)
+            await asyncio.sleep(self.cells_look_every_s)
             if self.cells_obey:
                 self.people.obey()
 
@@ -144,9 +145,10 @@ Scenario = Callable[[Cluster], Awaitable[None]]
 Alerts = Callable[[BrainTestClient, LoopClock, SeededIds], AlertWatch]
 
 
-def play(scenario: Scenario) -> Cluster:
+def play(scenario: Scenario, cells_look_every_s: float = 0.05) -> Cluster:
     loop = VirtualLoop()
     cluster = Cluster(loop)
+    cluster.cells_look_every_s = cells_look_every_s
 
     async def scene() -> None:
         cells = asyncio.create_task(cluster.cells())
