@@ -107,7 +107,7 @@ class HttpCallbackSender:
         address = await self._address(url, redirected)
         writer: asyncio.StreamWriter | None = None
         try:
-            tls = (self._tls or host_trust()) if url.is_https else None
+            tls = (self._tls or await asyncio.to_thread(host_trust)) if url.is_https else None
             reader, writer = await self._dial(address, url.port, tls, url.host)
             writer.write(_request(url, len(body), key) + body)
             head = await _head(reader)
