@@ -262,6 +262,7 @@ SCENES: dict[str, Callable[[Scene], None]] = {
     "removed but for its row": _after("create_instance", "remove_lrp", "retire_instance"),
     "rolled out": _after("finish_rollout"),
     "canaries": _after("await_promotion"),
+    "failed rollout": _after("fail_rollout"),
     "crashed": _after(
         "create_instance", "place_instance", "claim_instance", "start_instance", "crash_instance"
     ),

@@ -272,11 +272,12 @@ def test_another_row_makes_another_hash_for_ever(store: Store, tmp_path: Path, r
 
 
 def test_another_row_that_is_gone_makes_another_hash(store: Store, tmp_path: Path) -> None:
-    """Nothing is written but the changes, which are no part of it, and what is deleted."""
+    """A domain has no story: nothing tells the two apart but the changes, which are no part of the
+    hash, and what is deleted."""
     other = Store(tmp_path / "other")
-    for each, gone in ((store, "c1"), (other, "c2")):
-        each.record(created(Cell(cell_id="c1")), created(Cell(cell_id="c2")))
-        each.record(removed(Cell(cell_id=gone)))
+    for each, gone in ((store, "d1"), (other, "d2")):
+        each.record(created(Domain(domain="d1")), created(Domain(domain="d2")))
+        each.record(removed(Domain(domain=gone)))
     assert store.view().counters().state_hash != other.view().counters().state_hash
 
 
