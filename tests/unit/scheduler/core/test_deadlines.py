@@ -1,5 +1,8 @@
 """One moment a key, the earliest; a pass over a key voids what was noted for it."""
 
+import pickle
+
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -56,3 +59,23 @@ def test_it_is_a_table_of_earliest_moments(steps: list[tuple[str, int, int]]) ->
             assert sorted(agenda.take_due(at)) == sorted(due)
             table = {k: moment for k, moment in table.items() if moment > at}
         assert agenda.next_at() == min(table.values(), default=None)
+
+
+@pytest.mark.parametrize("moved_s", [0.0, 1.0, -1.0])
+def test_passes_over_the_same_rows_take_no_more_memory(moved_s):
+    keys = [Key(TASK, str(number)) for number in range(200)]
+    week_s = 7 * 86_400.0
+    agenda = DeadlineQueue()
+    agenda.note(Deadline(1_000.0, Key(TASK, "first")))
+
+    def after_passes(numbers):
+        for number in numbers:
+            agenda.replace(keys, [Deadline(week_s + number * moved_s, key) for key in keys])
+            assert agenda.take_due(number) == []
+        return len(pickle.dumps(agenda))
+
+    at_first = after_passes(range(1))
+    assert after_passes(range(1, 100)) < 2 * at_first
+    assert agenda.take_due(week_s + 99 * moved_s - 0.5) == [Key(TASK, "first")]
+    assert agenda.take_due(week_s + 99 * moved_s) == sorted(keys)
+    assert agenda.next_at() is None
