@@ -37,16 +37,16 @@ class ClusterFollower:
     async def following(self) -> AsyncIterator[Awaitable[object]]:
         """Begins once the board is filled. What it gives has no end, but perhaps a failure."""
         work = [asyncio.create_task(each) for each in (self._follow_rows(), self._ask_again())]
-        filled = asyncio.create_task(self.is_filled.wait())
+        filled, end = asyncio.create_task(self.is_filled.wait()), asyncio.gather(*work)
         try:
             await asyncio.wait((filled, work[0]), return_when=asyncio.FIRST_COMPLETED)
             if work[0].done():
                 work[0].result()  # why there is nothing to show
-            yield asyncio.gather(*work)
+            yield end
         finally:
             for each in (*work, filled):
                 each.cancel()
-            await asyncio.gather(*work, filled, return_exceptions=True)
+            await asyncio.gather(*work, filled, end, return_exceptions=True)
 
     async def _follow_rows(self) -> None:
         """Without an end. What a watch can't be resumed after is a reason to begin anew."""

@@ -16,6 +16,7 @@ from diegod.client.connect import Connection
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.brain_pb2 import ExplainReply
 from diegod.v1.cell_pb2 import ListCellsReply
+from diegod.v1.domain_pb2 import ListDomainsReply
 from diegod.v1.event_pb2 import StoryReply, WatchReply
 from diegod.v1.lrp_pb2 import GetTrafficReply, ListLrpsReply, LrpHistoryReply
 from diegod.v1.record_pb2 import Change, LrpVersion
@@ -32,6 +33,7 @@ def a_cluster() -> FakeCluster:
     return FakeCluster(
         calls={
             "ClusterService/GetStatus": records.an_overview(),
+            "DomainService/List": ListDomainsReply(),
             "LrpService/Get": records.the_lrp(),
             "LrpService/GetTraffic": GetTrafficReply(),
             "LrpService/History": LrpHistoryReply(versions=[LrpVersion(version=1, cause="<i>")]),

@@ -1,6 +1,7 @@
 """How the cluster comes onto the board, also after a break."""
 
 import asyncio
+import gc
 from collections.abc import Callable
 
 import pytest
@@ -86,3 +87,14 @@ async def test_who_may_not_watch_is_told_at_once() -> None:
     with pytest.raises(DomainError, match="may not"):
         async with a_follower(cluster).following():
             pass
+
+
+async def test_who_leaves_without_waiting_for_the_end_leaves_no_traceback(caplog):
+    """As when the port of the dashboard is taken."""
+    cluster = a_cluster()
+    cluster.watched = [rows("cell-1")]
+    async with a_follower(cluster).following():
+        pass
+    await asyncio.sleep(0)
+    gc.collect()
+    assert "never retrieved" not in caplog.text
