@@ -32,6 +32,7 @@ from diegod.cellruntime.log_rotation import LogRotation
 from diegod.cellruntime.outbox import Outbox
 from diegod.cellruntime.ports import CellBbs, ContainerRecords, Directories, Images
 from diegod.cellruntime.pull_report import PullReport
+from diegod.cellruntime.recording import Recording, RecordInstruction
 from diegod.cellruntime.registration import Registration
 from diegod.cellruntime.room_report import RoomReport
 from diegod.cellruntime.secret_renewal import SecretRenewal
@@ -134,11 +135,11 @@ class Agent:
         self._registration = Registration(self._cell, bbs, clock, ids, self._tell)
         self.row = CellRow(self._cell, clock, self._registration.renounce)
         self._outbox = Outbox(bbs, self._registration, self._tell, self._is_busy)
+        self._recording = Recording(records, self._tell)
         self._watcher = RowWatcher(cell.cell_id, bbs, ids, self._tell)
         self._executor = Executor(
             backends=self._backends,
             checks=checks,
-            records=records,
             directories=directories,
             lease=self._registration,
             clock=clock,
@@ -239,7 +240,7 @@ class Agent:
             records = [record.handle for record in await self._records.load()]
             for handle in sorted({*handles, *records}):
                 await self._directories.discard(handle)
-                await self._records.remove(handle)
+                await self._records.change({handle: None})
         finally:
             await self._backends.close()
 
@@ -352,6 +353,7 @@ class Agent:
         yield "machine", self._keep_deciding()
         yield "registration", registration.keep()
         yield "outbox", self._outbox.keep_sending()
+        yield "records", self._recording.keep_writing()
         yield "watch", self._keep_watching()
         yield "tidy", self._keep_tidy()
         yield "story", self._story.keep_writing()
@@ -433,6 +435,8 @@ class Agent:
         for instruction in instructions:
             if isinstance(instruction, i.Submit):
                 self._outbox.put(instruction)
+            elif isinstance(instruction, RecordInstruction):
+                self._recording.put(instruction)
             else:
                 self._launch(instruction)
 

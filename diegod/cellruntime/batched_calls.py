@@ -1,12 +1,11 @@
 """Short blocking calls that wait at the same time go to a thread together.
 
-The way to a thread and back costs more than writing a small file, and one flush serves all.
+The way to a thread and back costs more than writing a small file.
 """
 
 import asyncio
 from collections import deque
-from collections.abc import Callable, Sequence
-from functools import partial
+from collections.abc import Callable
 
 from diegod.cellruntime.ports import RunBlocking
 
@@ -17,10 +16,9 @@ _Call = Callable[[], object]
 
 
 class BatchedCalls:
-    def __init__(self, run_blocking: RunBlocking, *, after_batch: _Call | None = None) -> None:
-        """One batch runs at a time. `after_batch`: no call has succeeded before that has."""
+    def __init__(self, run_blocking: RunBlocking) -> None:
+        """One batch runs at a time."""
         self._run_blocking = run_blocking
-        self._after_batch = after_batch
         self._waiting: deque[tuple[_Call, asyncio.Future[Exception | None]]] = deque()
         self._worker: asyncio.Task[None] | None = None
 
@@ -41,18 +39,12 @@ class BatchedCalls:
         taken = [self._waiting.popleft() for _ in range(min(len(self._waiting), BATCH_MAX))]
         batch = {done: call for call, done in taken if not done.cancelled()}
         try:
-            errors = await self._run_blocking(partial(self._call_all, [*batch.values()]))
-        except Exception as failure:  # of what follows them, or there is no thread to be had
+            errors = await self._run_blocking(lambda: [*map(_error_of, batch.values())])
+        except Exception as failure:  # there is no thread to be had
             errors = [failure] * len(batch)
         for done, error in zip(batch, errors, strict=True):
             if not done.cancelled():
                 done.set_result(error)
-
-    def _call_all(self, calls: Sequence[_Call]) -> list[Exception | None]:
-        errors = [_error_of(call) for call in calls]
-        if self._after_batch is not None:
-            self._after_batch()
-        return errors
 
 
 def _error_of(call: _Call) -> Exception | None:

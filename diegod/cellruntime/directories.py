@@ -12,7 +12,7 @@ of all together there is a total size, beyond which the oldest go.
 
 import os
 import shutil
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -72,8 +72,8 @@ class FileDirectories:
     async def discard(self, handle: str) -> None:
         await self._removals.run(lambda: self._discard(handle))
 
-    async def tell(self, handle: str, lines: bytes) -> None:
-        await self._short_calls.run(lambda: self._tell(handle, lines))
+    async def tell(self, lines: Mapping[str, bytes]) -> Mapping[str, OSError]:
+        return await self._run_blocking(lambda: dict(self._tell_all(lines)))
 
     async def last_lines(self, handle: str) -> str:
         return await self._run_blocking(lambda: self._last_lines(handle))
@@ -122,6 +122,13 @@ class FileDirectories:
 
     def _story(self, handle: str) -> Path:
         return self._stories / f"{handle}{_SUFFIX}"
+
+    def _tell_all(self, lines: Mapping[str, bytes]) -> Iterator[tuple[str, OSError]]:
+        for handle, its_lines in lines.items():
+            try:
+                self._tell(handle, its_lines)
+            except OSError as error:
+                yield handle, error
 
     def _tell(self, handle: str, lines: bytes) -> None:
         try:

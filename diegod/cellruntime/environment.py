@@ -74,8 +74,8 @@ def environment(work: ContainerWork, facts: CellFacts) -> dict[str, str]:
         "PATH": DEFAULT_PATH,
         **_default_port(work.ports, facts),
         **work.image.environment,
-        **work.definition.environment_variables,
-        **(work.definition.action.run.env if is_plain(work.definition) else {}),
+        **(work.definition.environment_variables or {}),  # an empty one is slow to unpack
+        **((work.definition.action.run.env or {}) if is_plain(work.definition) else {}),
         **_addresses(work, facts),
         **_identity(work, facts),
     }
@@ -99,7 +99,7 @@ def _addresses(work: ContainerWork, facts: CellFacts) -> dict[str, str]:
         "CF_INSTANCE_INTERNAL_IP": internal,
         "CF_INSTANCE_PORT": str(first) if first else "",
         "CF_INSTANCE_ADDR": f"{facts.address}:{first}" if first else "",
-        "CF_INSTANCE_PORTS": json.dumps(pairs, separators=(",", ":")),
+        "CF_INSTANCE_PORTS": json.dumps(pairs, separators=(",", ":")) if pairs else "[]",
         **{f"DIEGOD_PORT_{p.name.upper()}": str(bind_port(p, facts)) for p in work.ports},
     }
 

@@ -1,7 +1,8 @@
-"""Performs the machine's instructions with a backend, the checks and the records.
+"""Performs the machine's instructions with a backend and the checks.
 
 One instruction is one call of `perform`, and what comes of it is *returned* as an event; nothing
-here decides, and nothing edits the machine's state. An exception becomes an event too.
+here decides, and nothing edits the machine's state. An exception becomes an event too. Does not
+belong here: what is said to the BBS (`outbox`) and to the records (`recording`).
 """
 
 import asyncio
@@ -20,10 +21,11 @@ from diegod.cellruntime.core import instructions as i
 from diegod.cellruntime.core.states import CellFacts
 from diegod.cellruntime.core.work import ContainerWork
 from diegod.cellruntime.environment import bind_port, container_spec
+from diegod.cellruntime.failures import one_line, step_failed
 from diegod.cellruntime.heeded import refuse_unheeded
 from diegod.cellruntime.images.image import Image, Pull
 from diegod.cellruntime.inside.running import ReachableContainers
-from diegod.cellruntime.ports import CellLease, ContainerRecords, Directories, Images
+from diegod.cellruntime.ports import CellLease, Directories, Images
 from diegod.cellruntime.secrets import ContainerSecrets
 from diegod.cellruntime.services.service import CellServices
 from diegod.cellruntime.turns import Turns
@@ -34,43 +36,19 @@ from diegod.contracts.backend import (
     ContainerSpec,
     ExecResult,
     Owner,
-    ProgramNotExecutable,
     ProgramNotFound,
 )
 from diegod.contracts.check import Target
 from diegod.plugins.registry import name_of_check
 from diegod.plugins.types import CheckFactory
-from diegod.v1.record_pb2 import Task
 from diegod.world import Clock
 
 #: Containers that a cell makes at a time, and as many that it destroys: each costs processes.
 HEAVY_MAX = 8
 #: For the result file of a task, which may lie on a disk that does not answer.
 READ_MAX_S = 30.0
-_REASON_CHARS_MAX = 500
 
 T = TypeVar("T")
-
-_PROGRAM_FAULTS: Mapping[type[Exception], Task.Failure.ValueType] = {
-    ProgramNotFound: Task.PROGRAM_NOT_FOUND,
-    ProgramNotExecutable: Task.PROGRAM_NOT_EXECUTABLE,
-}
-
-#: The step that an instruction is, for the event that says it failed.
-_STEPS: dict[type[Any], e.ContainerStep] = {
-    i.Prepare: e.ContainerStep.PREPARE,
-    i.AbandonImage: e.ContainerStep.SIGNAL,
-    i.AbandonCommand: e.ContainerStep.SIGNAL,
-    i.WriteRecord: e.ContainerStep.RECORD,
-    i.Create: e.ContainerStep.CREATE,
-    i.Start: e.ContainerStep.START,
-    i.Inspect: e.ContainerStep.INSPECT,
-    i.AwaitEnd: e.ContainerStep.WAIT,
-    i.Signal: e.ContainerStep.SIGNAL,
-    i.ReadResult: e.ContainerStep.READ,
-    i.Destroy: e.ContainerStep.DESTROY,
-    i.Forget: e.ContainerStep.FORGET,
-}
 
 
 class Executor:
@@ -79,7 +57,6 @@ class Executor:
         *,
         backends: Backends,
         checks: Mapping[str, CheckFactory],
-        records: ContainerRecords,
         directories: Directories,
         lease: CellLease,
         clock: Clock,
@@ -96,7 +73,6 @@ class Executor:
         self._services = services
         self._backends = backends
         self._checks = checks
-        self._records = records
         self._directories = directories
         self._lease = lease
         self._clock = clock
@@ -113,8 +89,6 @@ class Executor:
         self._beginning = asyncio.Lock()
         self._making = Turns(heavy_max)
         self._destroying = asyncio.Semaphore(heavy_max)
-        #: One a container with a record: what is written later must not be overtaken.
-        self._record_locks: dict[str, asyncio.Lock] = {}
         #: Images and downloads that containers wait for.
         self._fetching: dict[str, asyncio.Future[Any]] = {}
         #: Containers that are being prepared, by their handles.
@@ -127,7 +101,6 @@ class Executor:
             i.Prepare: self._prepare,
             i.AbandonImage: self._abandon,
             i.AbandonCommand: self._abandon_command,
-            i.WriteRecord: self._write_record,
             i.Create: self._create,
             i.Start: self._start,
             i.Inspect: self._inspect,
@@ -135,7 +108,6 @@ class Executor:
             i.Signal: self._signal,
             i.ReadResult: self._read_result,
             i.Destroy: self._destroy,
-            i.Forget: self._forget,
             i.Probe: self._probe,
         }
 
@@ -144,15 +116,7 @@ class Executor:
         try:
             return await self._performers[type(instruction)](instruction)
         except Exception as error:  # whatever a backend raises, the machine must hear of it
-            phase = instruction.record.phase if isinstance(instruction, i.WriteRecord) else None
-            return e.StepFailed(
-                instruction.handle,
-                _STEPS[type(instruction)],
-                _one_line(error),
-                definite=isinstance(error, BackendError),
-                phase=phase,
-                program_fault=_PROGRAM_FAULTS.get(type(error), Task.NONE),
-            )
+            return step_failed(instruction, error)
 
     @property
     def has_backlog(self) -> bool:
@@ -322,18 +286,6 @@ class Executor:
             waiting.cancel()  # its end is of no interest any more
         return e.Destroyed(handle)
 
-    async def _write_record(self, instruction: i.WriteRecord) -> e.Event:
-        record = instruction.record
-        async with self._record_locks.setdefault(record.handle, asyncio.Lock()):
-            await self._records.write(record)
-            return e.Recorded(record.handle, record.phase)
-
-    async def _forget(self, instruction: i.Forget) -> e.Event:
-        async with self._record_locks.setdefault(instruction.handle, asyncio.Lock()):
-            await self._records.remove(instruction.handle)
-        self._record_locks.pop(instruction.handle, None)
-        return e.Forgotten(instruction.handle)
-
     async def _probe(self, instruction: i.Probe) -> e.Event:
         if (name := name_of_check(instruction.check)) not in self._checks:
             problem = f'this cell has no health check "{name}"'
@@ -341,7 +293,7 @@ class Executor:
         try:
             problem = await self._probe_once(instruction)
         except Exception as error:  # the contract: any exception counts as unhealthy
-            problem = _one_line(error)
+            problem = one_line(error)
         return e.Probed(instruction.handle, instruction.index, problem)
 
     async def _probe_once(self, instruction: i.Probe) -> str:
@@ -387,11 +339,3 @@ class Executor:
 
     def _facts_of(self, handle: str) -> CellFacts:
         return self._facts.of_backend(self._backends.name_of(handle))
-
-
-def _one_line(error: Exception) -> str:
-    """What went wrong, for a person; the kind of the error only where its text needs it."""
-    text = " ".join(str(error).split()) or type(error).__name__
-    if not isinstance(error, BackendError | OSError):
-        text = f"{type(error).__name__}: {text}"
-    return text[:_REASON_CHARS_MAX]

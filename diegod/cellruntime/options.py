@@ -31,6 +31,8 @@ def container_options(
     Raises BackendError where the cell does not give what the definition asks for.
     """
     said, default = definition.container, _DEFAULT
+    if not (volumes or domain_egress or _asks_for_any(definition)):
+        return default
     mounts = tuple(_mounts(definition, offered, given or {}))
     taken = {place_of(mount.path) for mount in mounts}
     return ContainerOptions(
@@ -50,6 +52,15 @@ def container_options(
         volumes=tuple(volume for volume in volumes if place_of(volume) not in taken),
         mounts=mounts,
     )
+
+
+def _asks_for_any(definition: Definition) -> bool:
+    if isinstance(definition, TaskDefinition) and (
+        definition.standard_input or definition.terminal
+    ):
+        return True
+    has_lists = definition.volume_mounts or definition.egress_rules
+    return definition.HasField("container") or bool(has_lists)
 
 
 def _mounts(

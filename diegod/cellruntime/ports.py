@@ -5,7 +5,7 @@ that loses what was not synced. Does not belong here: the backend and the checks
 (`diegod.contracts`), clock and ids (`diegod.world`).
 """
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping, Sequence
 from pathlib import Path
 from typing import Protocol, TypeVar
 
@@ -40,14 +40,13 @@ class CellBbs(Protocol):
 
 
 class ContainerRecords(Protocol):
-    """The records of this cell's containers. What `write` has returned from survives anything."""
+    """The records of this cell's containers. What `change` has returned from survives anything."""
 
     async def load(self) -> Sequence[ContainerRecord]:
         """Every record; one that can't be read counts as `started`, so that nothing runs twice."""
 
-    async def write(self, record: ContainerRecord) -> None: ...
-
-    async def remove(self, handle: str) -> None: ...
+    async def change(self, changes: Mapping[str, ContainerRecord | None]) -> None:
+        """By their handles, these records from now on; None: none. One call at a time."""
 
 
 class Directories(Protocol):
@@ -62,8 +61,9 @@ class Directories(Protocol):
     async def keep_log(self, handle: str) -> None:
         """Put the log where removing the container's folder does not reach it."""
 
-    async def tell(self, handle: str, lines: bytes) -> None:
-        """Append lines to the story of this container, which is kept with its log and as long."""
+    async def tell(self, lines: Mapping[str, bytes]) -> Mapping[str, OSError]:
+        """Append to the stories of these containers, each kept with its log and as long. Returns
+        those that could not be written."""
 
     async def last_lines(self, handle: str) -> str:
         """What this container has said last, in one line; empty: nothing that can be read."""

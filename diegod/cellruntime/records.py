@@ -5,12 +5,12 @@ What a record means is `core/container_record.py`. One that can't be read (bit r
 version) is no reason to run anything again: it counts as `started`.
 """
 
-from collections.abc import Sequence
-from contextlib import suppress
+import threading
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
+from typing import TypeVar
 
-from diegod.cellruntime.batched_calls import BatchedCalls
 from diegod.cellruntime.core.container_record import ContainerRecord, Phase
 from diegod.cellruntime.core.keys import TaskKey, key_of_handle
 from diegod.cellruntime.ports import RunBlocking
@@ -18,50 +18,46 @@ from diegod.cellruntime.record_json import decode, encode
 from diegod.cellruntime.record_log import RecordLog
 from diegod.world.durable_names import sync_folder
 
+T = TypeVar("T")
+
 
 class FileRecords:
     """Implements `ports.ContainerRecords` in a folder of its own. `load` comes first."""
 
-    #: What the log holds. Like the changes below, touched only by the calls of a batch.
+    #: What the log holds.
     _written: dict[str, bytes]
 
     def __init__(self, folder: Path, run_blocking: RunBlocking) -> None:
         self._folder = folder
         self._log = RecordLog(folder / "records.log")
-        self._calls = BatchedCalls(run_blocking, after_batch=self._commit)
-        self._changes: dict[str, bytes] = {}
-        self._must_sync = False
+        self._run_blocking = run_blocking
+        self._turn = threading.Lock()  # the call of one who has given up goes on in its thread
 
     async def load(self) -> Sequence[ContainerRecord]:
-        records: list[ContainerRecord] = []
-        await self._calls.run(lambda: records.extend(self._load()))
-        return records
+        return await self._run_blocking(lambda: self._in_turn(self._load))
 
-    async def write(self, record: ContainerRecord) -> None:
-        is_task = isinstance(record.key, TaskKey)
-        await self._calls.run(lambda: self._change(record.handle, encode(record), sync=is_task))
+    async def change(self, changes: Mapping[str, ContainerRecord | None]) -> None:
+        values = {handle: encode(each) if each else b"" for handle, each in changes.items()}
+        sync = any(each and isinstance(each.key, TaskKey) for each in changes.values())
+        try:
+            await self._run_blocking(lambda: self._in_turn(lambda: self._commit(values, sync)))
+        except OSError:
+            # A record that comes back after a crash, or that a full disk has kept, leads to a
+            # report that is refused.
+            if any(values.values()):
+                raise
 
-    async def remove(self, handle: str) -> None:
-        # A record that comes back after a crash, or that a full disk has kept, leads to a report
-        # that is refused.
-        with suppress(OSError):
-            await self._calls.run(lambda: self._change(handle, b"", sync=False))
+    def _in_turn(self, work: Callable[[], T]) -> T:
+        with self._turn:
+            return work()
 
-    def _change(self, handle: str, value: bytes, *, sync: bool) -> None:
-        self._changes[handle] = value
-        self._must_sync |= sync
-        if not value:
+    def _commit(self, values: Mapping[str, bytes], sync: bool) -> None:
+        for handle in (handle for handle, value in values.items() if not value):
             self._written.pop(handle, None)
-
-    def _commit(self) -> None:
-        changes, sync = self._changes, self._must_sync
-        self._changes, self._must_sync = {}, False
-        if not changes:
-            return
         if self._log.has_grown:
             self._log.rewrite(self._written)
-        self._log.append(changes, sync=sync)
-        self._written.update(change for change in changes.items() if change[1])
+        self._log.append(values, sync=sync)
+        self._written.update(change for change in values.items() if change[1])
 
     def _load(self) -> list[ContainerRecord]:
         self._folder.mkdir(parents=True, exist_ok=True, mode=0o700)

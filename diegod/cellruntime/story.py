@@ -52,10 +52,6 @@ class Story:
         """All that was put is written afterwards."""
         async with self._flushing:
             waiting, self._waiting = self._waiting, {}
-            await asyncio.gather(*(self._write(handle, lines) for handle, lines in waiting.items()))
-
-    async def _write(self, handle: str, lines: bytes) -> None:
-        try:
-            await self._directories.tell(handle, lines)
-        except OSError as error:
-            _log.warning("story.not_written", handle=handle, why=str(error))
+            unwritten = await self._directories.tell(waiting) if waiting else {}
+            for handle, error in unwritten.items():
+                _log.warning("story.not_written", handle=handle, why=str(error))

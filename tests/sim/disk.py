@@ -6,7 +6,7 @@ agent that dies within it leaves the old record or the new one, never half of on
 
 import asyncio
 import random
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
 
 from diegod.cellruntime.core.container_record import ContainerRecord
@@ -33,14 +33,15 @@ class DiskRecords:
     async def load(self) -> Sequence[ContainerRecord]:
         return [decode(data) for _, data in sorted(self._disk.records.items())]
 
-    async def write(self, record: ContainerRecord) -> None:
+    async def change(self, changes: Mapping[str, ContainerRecord | None]) -> None:
+        """One after the other: an agent may die between any two."""
+        for handle, record in changes.items():
+            await self._pause()
+            if record is None:
+                self._disk.records.pop(handle, None)
+            else:
+                self._disk.records[handle] = encode(record)
         await self._pause()
-        self._disk.records[record.handle] = encode(record)
-        await self._pause()
-
-    async def remove(self, handle: str) -> None:
-        await self._pause()
-        self._disk.records.pop(handle, None)
 
     async def _pause(self) -> None:
         await asyncio.sleep(self._chance.uniform(*_WRITE_S))
@@ -64,8 +65,9 @@ class DiskDirectories:
     async def keep_log(self, handle: str) -> None:
         await asyncio.sleep(0)
 
-    async def tell(self, handle: str, lines: bytes) -> None:
+    async def tell(self, lines: Mapping[str, bytes]) -> Mapping[str, OSError]:
         await asyncio.sleep(0)
+        return {}
 
     async def last_lines(self, handle: str) -> str:
         return ""

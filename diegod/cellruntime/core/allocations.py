@@ -7,6 +7,7 @@ port just given back, with connections still dying on it, is the last to be used
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
+from diegod.models.values import value
 from diegod.v1.record_pb2 import Resources
 
 
@@ -18,7 +19,7 @@ class Shortage:
     is_passing: bool = True  # there is room as soon as others have left
 
 
-@dataclass(frozen=True)
+@value
 class Holding:
     memory_mb: int
     disk_mb: int

@@ -35,7 +35,7 @@ class RowView(StrEnum):
     AWAY = "away"  # over, gone, or somebody else's: nothing of it should be here
 
 
-@dataclass
+@dataclass(slots=True)
 class Question:
     """A command whose answer is waited for; asked again until there is one."""
 
@@ -44,7 +44,7 @@ class Question:
     ask_again_at: float | None = None  # None: under way
 
 
-@dataclass
+@dataclass(slots=True)
 class Container:
     handle: str
     key: Key

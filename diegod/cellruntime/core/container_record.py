@@ -12,11 +12,12 @@ the furthest that its predecessor can have got:
 How records reach the disk is `diegod.cellruntime.records`.
 """
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import StrEnum
 
 from diegod.cellruntime.core.keys import Key
 from diegod.contracts.backend import PortSpec
+from diegod.models.values import value
 from diegod.v1.definition_pb2 import Check
 from diegod.v1.record_pb2 import Task
 
@@ -38,7 +39,7 @@ class OutcomeKind(StrEnum):
     REMOVE = "remove"  # an instance was stopped, as was asked
 
 
-@dataclass(frozen=True)
+@value
 class ContainerOutcome:
     """What the BBS is told of the end of a container. `failed` and below concern tasks only."""
 
@@ -53,7 +54,7 @@ class ContainerOutcome:
     host_shut_down: bool = False  # of a crash: nor is that
 
 
-@dataclass(frozen=True)
+@value
 class StopRule:
     """How a program is asked to end, and how long it may take."""
 
@@ -61,7 +62,7 @@ class StopRule:
     timeout_s: float = 10.0
 
 
-@dataclass(frozen=True)
+@value
 class ContainerRecord:
     handle: str
     key: Key

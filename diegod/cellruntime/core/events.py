@@ -4,19 +4,19 @@ The counterpart to events are instructions (`instructions.py`): nearly every eve
 one. An event about a container that has moved on meanwhile is ignored by the machine.
 """
 
-from dataclasses import dataclass
 from enum import StrEnum
 
 from diegod.cellruntime.core.container_record import ContainerRecord, Phase
 from diegod.cellruntime.core.image_config import NO_IMAGE, ImageConfig
 from diegod.contracts.backend import ContainerStatus, Exit
 from diegod.internal.v1.command_pb2 import Outcome
+from diegod.models.values import value
 from diegod.v1.record_pb2 import ActualLrp, Task
 
 # From the agent and the BBS.
 
 
-@dataclass(frozen=True)
+@value
 class Recovered:
     """The agent has started: the records on disk, and every handle that the backend has."""
 
@@ -25,19 +25,19 @@ class Recovered:
     boottime: float
 
 
-@dataclass(frozen=True)
+@value
 class HostPortsBusy:
     """On these ports of the cell's range programs of the host listen now, all of them."""
 
     ports: frozenset[int]
 
 
-@dataclass(frozen=True)
+@value
 class HostShutsDown:
     """Every program is about to be ended, with the host: nothing new begins here."""
 
 
-@dataclass(frozen=True)
+@value
 class HandlesFound:
     """Every handle that the backend has, looked up now and then.
 
@@ -47,14 +47,14 @@ class HandlesFound:
     handles: tuple[str, ...]
 
 
-@dataclass(frozen=True)
+@value
 class Registered:
     """The BBS knows this cell under a new incarnation."""
 
     incarnation: int
 
 
-@dataclass(frozen=True)
+@value
 class RowsListed:
     """Every row of this cell, as of one revision."""
 
@@ -63,35 +63,35 @@ class RowsListed:
     revision: int
 
 
-@dataclass(frozen=True)
+@value
 class TaskChanged:
     task: Task
     revision: int
     removed: bool = False
 
 
-@dataclass(frozen=True)
+@value
 class InstanceChanged:
     instance: ActualLrp
     revision: int
     removed: bool = False
 
 
-@dataclass(frozen=True)
+@value
 class WatchedTo:
     """Every change up to this revision has been seen."""
 
     revision: int
 
 
-@dataclass(frozen=True)
+@value
 class Answered:
     handle: str
     request_id: str
     outcome: Outcome
 
 
-@dataclass(frozen=True)
+@value
 class Unanswered:
     """The command may or may not have been carried out; or certainly was not. Ask again."""
 
@@ -100,7 +100,7 @@ class Unanswered:
     reason: str
 
 
-@dataclass(frozen=True)
+@value
 class TimerDue:
     """A deadline of the machine has come."""
 
@@ -108,7 +108,7 @@ class TimerDue:
 # From the backend, the checks and the records: each answers one instruction.
 
 
-@dataclass(frozen=True)
+@value
 class Prepared:
     handle: str
     address: str = ""  # of the container, where it is known so early
@@ -116,7 +116,7 @@ class Prepared:
     image: ImageConfig = NO_IMAGE  # what its image says; nothing, where it has none
 
 
-@dataclass(frozen=True)
+@value
 class Recorded:
     """The record is on disk, durably."""
 
@@ -124,12 +124,12 @@ class Recorded:
     phase: Phase
 
 
-@dataclass(frozen=True)
+@value
 class Created:
     handle: str
 
 
-@dataclass(frozen=True)
+@value
 class Started:
     handle: str
     address: str
@@ -137,20 +137,20 @@ class Started:
     pid: int = 0
 
 
-@dataclass(frozen=True)
+@value
 class GrantExpired:
     """It was not started, because the lease ran out before it could be."""
 
     handle: str
 
 
-@dataclass(frozen=True)
+@value
 class Inspected:
     handle: str
     status: ContainerStatus | None  # None: the backend has nothing of it
 
 
-@dataclass(frozen=True)
+@value
 class Ended:
     """The program has ended, and its output is complete."""
 
@@ -159,23 +159,23 @@ class Ended:
     last_output: str = ""  # of a program that failed
 
 
-@dataclass(frozen=True)
+@value
 class ResultRead:
     handle: str
     content: bytes | None  # None: there is no such regular file
 
 
-@dataclass(frozen=True)
+@value
 class Destroyed:
     handle: str
 
 
-@dataclass(frozen=True)
+@value
 class Forgotten:
     handle: str
 
 
-@dataclass(frozen=True)
+@value
 class Probed:
     handle: str
     index: int
@@ -183,7 +183,7 @@ class Probed:
     lasts: bool = False  # no later probe on this cell will say otherwise
 
 
-@dataclass(frozen=True)
+@value
 class DiskOverrun:
     """It has written more than it may."""
 
@@ -191,7 +191,7 @@ class DiskOverrun:
     written_mb: int
 
 
-@dataclass(frozen=True)
+@value
 class CutOff:
     """Its cell does not reach the cluster, where another one may be using its data by now."""
 
@@ -211,7 +211,7 @@ class ContainerStep(StrEnum):
     FORGET = "forget"
 
 
-@dataclass(frozen=True)
+@value
 class StepFailed:
     """An instruction could not be carried out.
 

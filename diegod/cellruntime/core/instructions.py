@@ -1,19 +1,18 @@
 """What a cell may do: the vocabulary that goes out.
 
-The counterpart to instructions are events (`events.py`): each instruction is carried out by the
-executor as one task, and what comes of it is the next event (of a Signal only its failure).
+The counterpart to instructions are events (`events.py`): what comes of an instruction is the next
+event (of a Signal only its failure).
 """
-
-from dataclasses import dataclass
 
 from diegod.cellruntime.core.container_record import ContainerRecord
 from diegod.cellruntime.core.work import ContainerWork
 from diegod.contracts.backend import PortSpec
 from diegod.internal.v1.command_pb2 import Command
+from diegod.models.values import value
 from diegod.v1.definition_pb2 import Check
 
 
-@dataclass(frozen=True)
+@value
 class Submit:
     """Tell or ask the BBS. Answered by Answered or Unanswered."""
 
@@ -21,7 +20,7 @@ class Submit:
     command: Command
 
 
-@dataclass(frozen=True)
+@value
 class Prepare:
     work: ContainerWork
 
@@ -30,21 +29,21 @@ class Prepare:
         return self.work.handle
 
 
-@dataclass(frozen=True)
+@value
 class AbandonImage:
     """What is being prepared is not wanted any more: don't go on fetching its image for it."""
 
     handle: str
 
 
-@dataclass(frozen=True)
+@value
 class AbandonCommand:
     """What is being created is not wanted any more: end the command that runs before it."""
 
     handle: str
 
 
-@dataclass(frozen=True)
+@value
 class WriteRecord:
     """Put it on disk, durably, before anything else is done for this container."""
 
@@ -55,7 +54,7 @@ class WriteRecord:
         return self.record.handle
 
 
-@dataclass(frozen=True)
+@value
 class Create:
     work: ContainerWork
 
@@ -64,7 +63,7 @@ class Create:
         return self.work.handle
 
 
-@dataclass(frozen=True)
+@value
 class Start:
     """`under_lease`: only if the cell's lease is held at the very moment of the start."""
 
@@ -72,23 +71,23 @@ class Start:
     under_lease: bool
 
 
-@dataclass(frozen=True)
+@value
 class AwaitEnd:
     handle: str
 
 
-@dataclass(frozen=True)
+@value
 class Inspect:
     handle: str
 
 
-@dataclass(frozen=True)
+@value
 class Signal:
     handle: str
     signal: str
 
 
-@dataclass(frozen=True)
+@value
 class ReadResult:
     """The beginning of a file of the container, whose program has ended."""
 
@@ -97,21 +96,21 @@ class ReadResult:
     bytes_max: int
 
 
-@dataclass(frozen=True)
+@value
 class Destroy:
     """End whatever runs, keep the log, remove everything else."""
 
     handle: str
 
 
-@dataclass(frozen=True)
+@value
 class Forget:
     """Remove the record."""
 
     handle: str
 
 
-@dataclass(frozen=True)
+@value
 class Probe:
     handle: str
     index: int  # of the check

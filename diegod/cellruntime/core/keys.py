@@ -3,14 +3,14 @@
 A handle is never used twice: an attempt is a revision, and an instance guid is made from one.
 """
 
-from dataclasses import dataclass
+from diegod.models.values import value
 
 #: With prefix and attempt a handle stays below the 128 bytes of `ContainerSpec.handle`. A shortened
 #: guid is no danger: the attempt alone is unique in the cluster.
 _GUID_IN_HANDLE_MAX = 96
 
 
-@dataclass(frozen=True)
+@value
 class TaskKey:
     task_guid: str
     attempt: int
@@ -24,7 +24,7 @@ class TaskKey:
         return f"t-{self.task_guid[:_GUID_IN_HANDLE_MAX]}-{self.attempt}"
 
 
-@dataclass(frozen=True)
+@value
 class InstanceKey:
     process_guid: str
     index: int
@@ -39,7 +39,7 @@ class InstanceKey:
         return instance_handle(self.instance_guid)
 
 
-@dataclass(frozen=True)
+@value
 class StrayKey:
     """A container that the backend has and of which nothing else is known."""
 

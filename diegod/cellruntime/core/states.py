@@ -15,10 +15,11 @@ from diegod.cellruntime.core.keys import TaskKey
 from diegod.cellruntime.core.lifecycle import State
 from diegod.cellruntime.core.room_queue import RoomQueue
 from diegod.cellruntime.core.story import Note
+from diegod.models.values import value
 from diegod.v1.record_pb2 import HostFolder
 
 
-@dataclass(frozen=True)
+@value
 class Move:
     """One step in the life of a container, for whoever tells the story."""
 

@@ -4,9 +4,8 @@ Made from the moves of the machine and from a few events that move nothing. Ever
 says what was done or seen, and why. What becomes of the sentences is the agent's business.
 """
 
-from dataclasses import dataclass
-
 from diegod.cellruntime.core.lifecycle import State
+from diegod.models.values import value
 
 #: So often is said of one container that its readiness has changed; some change with each request.
 READINESS_CHANGES_MAX = 100
@@ -20,7 +19,7 @@ _PLAIN: dict[State, str] = {
 _ADOPTED = "adopted: it was running before the cell's agent was"
 
 
-@dataclass(frozen=True)
+@value
 class Note:
     handle: str
     text: str

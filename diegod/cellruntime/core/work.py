@@ -1,16 +1,15 @@
 """What is to be run: everything about a container that its specification is made from."""
 
-from dataclasses import dataclass
-
 from diegod.cellruntime.core.image_config import NO_IMAGE, ImageConfig
 from diegod.cellruntime.core.keys import InstanceKey, TaskKey
 from diegod.contracts.backend import PortSpec
+from diegod.models.values import value
 from diegod.v1.definition_pb2 import EgressRule, LrpDefinition, TaskDefinition
 
 Definition = TaskDefinition | LrpDefinition
 
 
-@dataclass(frozen=True)
+@value
 class ContainerWork:
     key: TaskKey | InstanceKey
     definition: Definition

@@ -10,16 +10,16 @@ def full():
     raise OSError(28, "No space left on device")
 
 
-async def test_what_waits_together_is_followed_by_one_flush_and_answered_after_it():
+async def test_what_waits_together_takes_one_way_to_a_thread():
     seen = []
-    calls = BatchedCalls(asyncio.to_thread, after_batch=lambda: seen.append("flush"))
 
-    async def write(number):
-        await calls.run(partial(seen.append, number))
-        assert "flush" in seen[seen.index(number) :]
+    async def in_thread(work):
+        seen.append("thread")
+        return await asyncio.to_thread(work)
 
-    await asyncio.gather(*map(write, range(BATCH_MAX + 1)))
-    assert seen == [*range(BATCH_MAX), "flush", BATCH_MAX, "flush"]
+    calls = BatchedCalls(in_thread)
+    await asyncio.gather(*(calls.run(partial(seen.append, n)) for n in range(BATCH_MAX + 1)))
+    assert seen == ["thread", *range(BATCH_MAX), "thread", BATCH_MAX]
 
 
 async def test_an_error_is_its_callers_alone():
@@ -28,8 +28,8 @@ async def test_an_error_is_its_callers_alone():
     assert [isinstance(end, OSError) for end in ends] == [False, True, False]
 
 
-async def test_a_flush_that_fails_fails_all_and_later_ones_are_still_answered():
-    calls = BatchedCalls(asyncio.to_thread, after_batch=full)
+async def test_the_want_of_a_thread_fails_all_and_later_ones_are_still_answered():
+    calls = BatchedCalls(lambda work: asyncio.to_thread(full))
     for _ in range(2):
         ends = await asyncio.gather(*map(calls.run, [int, int]), return_exceptions=True)
         assert [end.errno for end in ends] == [28, 28]

@@ -28,8 +28,10 @@ class Listener:
         self.heard.append((asyncio.get_running_loop().time(), len(commands)))
         return [Outcome()] * len(commands)
 
-    async def tell(self, handle, lines):
-        await self.submit(lines.splitlines())
+    async def tell(self, lines):
+        for each in lines.values():
+            await self.submit(each.splitlines())
+        return {}
 
 
 @pytest.mark.parametrize(

@@ -1,7 +1,6 @@
 """Instructions are carried out one by one, and whatever happens comes back as an event."""
 
 import asyncio
-from collections.abc import Sequence
 from dataclasses import replace
 
 import pytest
@@ -9,7 +8,6 @@ import pytest
 from diegod.cellruntime.backends import Backends
 from diegod.cellruntime.core import events as e
 from diegod.cellruntime.core import instructions as i
-from diegod.cellruntime.core.container_record import ContainerRecord, Phase
 from diegod.cellruntime.core.keys import TaskKey
 from diegod.cellruntime.core.states import CellFacts
 from diegod.cellruntime.core.work import ContainerWork
@@ -41,35 +39,14 @@ class Lease:
         return self.is_held
 
 
-class SlowRecords:
-    """The first write takes longest, as a thread may."""
-
-    def __init__(self) -> None:
-        self.done: list[str] = []
-        self.delay_s = 0.02
-
-    async def load(self) -> Sequence[ContainerRecord]:
-        return []
-
-    async def write(self, record: ContainerRecord) -> None:
-        delay_s, self.delay_s = self.delay_s, 0.0
-        await asyncio.sleep(delay_s)
-        self.done.append(record.phase)
-
-    async def remove(self, handle: str) -> None:
-        self.done.append("removed")
-
-
 class Cell:
     def __init__(self, script: Script | None = None, *, heavy_max: int = 8) -> None:
         self.host = FakeHost(lambda spec: script or Script())
         self.lease = Lease()
-        self.records = SlowRecords()
         self.check: object = None
         self.executor = Executor(
             backends=Backends({"": FakeBackend(OWNER, self.host)}),
             checks=dict.fromkeys(["command", "banner"], lambda check: self.check),  # type: ignore[dict-item,return-value]
-            records=self.records,
             directories=NoDirectories(),
             lease=self.lease,
             clock=SystemClock(),
@@ -141,32 +118,6 @@ async def test_any_other_error_is_not(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(FakeBackend, "prepare", broken)
     event = await cell.perform(i.Prepare(WORK))
     assert event == e.StepFailed(T, e.ContainerStep.PREPARE, "KeyError: 'netns'", definite=False)
-
-
-async def test_records_of_a_container_are_written_in_turn() -> None:
-    cell = Cell()
-    key = TaskKey("job", 7)
-    events = await asyncio.gather(
-        cell.perform(i.WriteRecord(ContainerRecord(T, key, Phase.STARTED))),
-        cell.perform(i.WriteRecord(ContainerRecord(T, key, Phase.ENDING))),
-        cell.perform(i.Forget(T)),
-    )
-    assert cell.records.done == ["started", "ending", "removed"]
-    recorded = (e.Recorded(T, Phase.STARTED), e.Recorded(T, Phase.ENDING))
-    assert tuple(events) == (*recorded, e.Forgotten(T))
-
-
-async def test_a_record_that_can_not_be_written_names_its_phase(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    async def full(self: object, record: ContainerRecord) -> None:
-        raise OSError(28, "No space left on device")
-
-    monkeypatch.setattr(SlowRecords, "write", full)
-    event = await Cell().perform(i.WriteRecord(ContainerRecord(T, TaskKey("job", 7), Phase.INTENT)))
-    assert isinstance(event, e.StepFailed)
-    assert (event.step, event.phase) == (e.ContainerStep.RECORD, Phase.INTENT)
-    assert "No space left" in event.reason
 
 
 async def test_only_so_many_are_made_at_a_time() -> None:

@@ -1,6 +1,5 @@
 """Crash-point records on disk."""
 
-import asyncio
 import json
 import os
 from collections.abc import Callable
@@ -63,6 +62,10 @@ def records(folder: Path) -> FileRecords:
     return FileRecords(folder, at_once)
 
 
+async def write(disk: FileRecords, *some: ContainerRecord) -> None:
+    await disk.change({each.handle: each for each in some})
+
+
 @pytest.mark.parametrize("record", [TASK, INSTANCE])
 def test_what_is_written_is_read(record: ContainerRecord) -> None:
     assert decode(encode(record)) == record
@@ -81,15 +84,15 @@ def test_a_record_of_an_agent_that_knew_no_results_is_read() -> None:
 async def test_the_last_record_of_each_container_is_loaded(tmp_path: Path) -> None:
     disk = records(tmp_path / "records")
     assert await disk.load() == []
-    await disk.write(TASK)
-    await disk.write(INSTANCE)
+    await write(disk, TASK)
+    await write(disk, INSTANCE)
     later = ContainerRecord(
         "l-i9", INSTANCE.key, Phase.ENDING, verdict=ContainerOutcome(OutcomeKind.CRASH, "gone")
     )
-    await disk.write(later)
+    await write(disk, later)
     assert await records(tmp_path / "records").load() == [later, TASK]
-    await disk.remove("l-i9")
-    await disk.remove("l-i9")
+    await disk.change({"l-i9": None})
+    await disk.change({"l-i9": None})
     assert await disk.load() == [TASK]
 
 
@@ -97,7 +100,7 @@ async def opened(folder: Path, *written: ContainerRecord) -> FileRecords:
     disk = records(folder)
     await disk.load()
     for record in written:
-        await disk.write(record)
+        await write(disk, record)
     return disk
 
 
@@ -130,8 +133,8 @@ async def test_the_log_does_not_grow_with_what_is_gone(tmp_path):
     disk = await opened(tmp_path, TASK)
     for first in range(100, 8_000, 200):
         some = [job(number, Phase.STARTED) for number in range(first, first + 200)]
-        await asyncio.gather(*map(disk.write, some))
-        await asyncio.gather(*(disk.remove(each.handle) for each in some))
+        await write(disk, *some)
+        await disk.change({each.handle: None for each in some})
     assert (tmp_path / "records.log").stat().st_size < 1.5 * GROWTH_BYTES
     assert await records(tmp_path).load() == [INSTANCE, TASK]
 
@@ -142,7 +145,7 @@ async def test_the_files_of_the_first_release_are_taken_over_once(tmp_path):
         (tmp_path / file.name).write_bytes(file.read_bytes())
     disk = records(tmp_path)
     assert await disk.load() == [INSTANCE, TASK]
-    await disk.remove(TASK.handle)
+    await disk.change({TASK.handle: None})
     assert await records(tmp_path).load() == [INSTANCE]
 
 
@@ -170,8 +173,17 @@ async def test_a_full_disk_is_an_error_and_keeps_the_old_record(
 
     monkeypatch.setattr("os.fsync", full)
     with pytest.raises(OSError, match="No space left"):
-        await disk.write(ContainerRecord("t-job-7", TASK.key, Phase.STARTED))
+        await write(disk, ContainerRecord("t-job-7", TASK.key, Phase.STARTED))
     assert await disk.load() == [TASK]
+
+
+async def test_a_full_disk_keeps_no_container_from_being_forgotten(tmp_path):
+    disk = await opened(tmp_path, TASK)
+    (tmp_path / "records.log").unlink()
+    (tmp_path / "records.log").symlink_to("/dev/full")
+    await disk.change({TASK.handle: None})
+    with pytest.raises(OSError, match=r"No space left|Invalid argument"):
+        await disk.change({TASK.handle: None, INSTANCE.handle: INSTANCE})
 
 
 async def test_file_and_folder_are_synced_before_it_is_said_to_be_written(
@@ -183,7 +195,7 @@ async def test_file_and_folder_are_synced_before_it_is_said_to_be_written(
     )
     disk = await opened(tmp_path, TASK)
     assert synced == ["records.log", tmp_path.name]
-    await asyncio.gather(*(disk.write(job(number, Phase.INTENT)) for number in range(100)))
+    await write(disk, *(job(number, Phase.INTENT) for number in range(100)))
     assert synced[2:] == ["records.log"], "one flush for all that wait together"
 
 

@@ -7,6 +7,7 @@ whatever it was doing, as a process does that is killed.
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Collection, Coroutine, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -103,11 +104,15 @@ class MemoryRecords:
         await self._points.point()
         return list(self._disk.values())
 
-    async def write(self, record: ContainerRecord) -> None:
-        await self._points.around(lambda: self._disk.update({record.handle: record}))
+    async def change(self, changes: Mapping[str, ContainerRecord | None]) -> None:
+        for handle, record in changes.items():
+            await self._points.around(partial(self._set, handle, record))
 
-    async def remove(self, handle: str) -> None:
-        await self._points.around(lambda: self._disk.pop(handle, None))
+    def _set(self, handle: str, record: ContainerRecord | None) -> None:
+        if record is None:
+            self._disk.pop(handle, None)
+        else:
+            self._disk[handle] = record
 
 
 class NoDirectories:
@@ -120,7 +125,8 @@ class NoDirectories:
 
     async def discard(self, handle: str) -> None: ...
 
-    async def tell(self, handle: str, lines: bytes) -> None: ...
+    async def tell(self, lines: Mapping[str, bytes]) -> Mapping[str, OSError]:
+        return {}
 
     async def last_lines(self, handle: str) -> str:
         return "boom"
