@@ -22,6 +22,7 @@ from diegod.v1.record_pb2 import Cell, Resources, Volume
 Whereabouts = Callable[[str], InstancesByCell]
 
 _NOWHERE = InstancesByCell({}, {})
+_NONE: Mapping[int, int] = {}  # one for all: it is looked into for each lot
 
 
 class Siblings:
@@ -30,7 +31,7 @@ class Siblings:
     __slots__ = ("in_zone", "on_cell", "outdated")
 
     def __init__(
-        self, on_cell: dict[int, int], outdated: dict[int, int], in_zone: list[int]
+        self, on_cell: dict[int, int], outdated: Mapping[int, int], in_zone: list[int]
     ) -> None:
         self.on_cell = on_cell  # of those that stay
         self.outdated = outdated  # they serve until their turn to be replaced; with crashes
@@ -219,7 +220,7 @@ class CellTable:
             self._instances_by_cell(process_guid) if process_guid else _NOWHERE
         )
         if not (staying or outdated or failing):  # as of most processes that begin
-            return Siblings({}, {}, [0] * self.zone_count)
+            return Siblings({}, _NONE, [0] * self.zone_count)
         if failing:  # such a cell counts as one with instances that will be replaced
             outdated = Counter(outdated) + Counter(failing)
         on_cell, in_zone = self._by_row(staying), [0] * self.zone_count

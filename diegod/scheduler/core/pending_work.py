@@ -8,13 +8,14 @@ priorities and domains take turns is said by `fair_turns`.
 
 from collections import defaultdict, deque
 from collections.abc import Iterable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from itertools import chain
 from typing import TypeAlias
 
 from diegod.contracts.strategy import HostFolderNeed, Work
 from diegod.models.defaults import DEFAULT_PRIORITY, value_of
 from diegod.models.timestamps import seconds
+from diegod.models.values import value
 from diegod.models.volume_places import VolumeNeed
 from diegod.scheduler.core.decision import process_key, task_key
 from diegod.scheduler.core.dependencies import gates, unmet
@@ -29,7 +30,7 @@ Turn: TypeAlias = tuple[int, int, float, int, list[str], str, str, int]
 _NO_TAGS: list[str] = []
 
 
-@dataclass(frozen=True, slots=True)
+@value
 class PendingWork:
     """One thing up for auction: the work, and the version of the row that asks for it."""
 

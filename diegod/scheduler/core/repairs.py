@@ -6,13 +6,14 @@ from dataclasses import dataclass, field
 from diegod.models.mass_loss import MassLoss
 from diegod.models.standstills import deadline
 from diegod.models.timestamps import seconds
+from diegod.models.values import value
 from diegod.scheduler.core.decision import Action, Decision, RowVersion
 from diegod.scheduler.core.limits import ConvergenceLimits
 from diegod.scheduler.core.snapshot import ClusterSnapshot, Key
 from diegod.v1.record_pb2 import Cell
 
 
-@dataclass(frozen=True)
+@value
 class Deadline:
     """Time alone makes this key worth looking at again."""
 

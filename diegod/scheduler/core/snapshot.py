@@ -149,11 +149,13 @@ class ClusterSnapshot:
             removed = change.verb == Change.REMOVED
             match change.WhichOneof("row"):
                 case "task":
-                    key = Key(TASK, change.task.task_guid)
-                    keys |= {key: None} | self._dependents.get(key, {})
-                    if self._may_bring_a_retry(change.task):
-                        keys[Key(SCHEDULE, change.task.schedule_name)] = None
-                    room_grew |= self._set_task(change.task, removed)
+                    task = change.task
+                    key = Key(TASK, task.task_guid)
+                    keys[key] = None
+                    keys.update(self._dependents.get(key, ()))
+                    if self._may_bring_a_retry(task):
+                        keys[Key(SCHEDULE, task.schedule_name)] = None
+                    room_grew |= self._set_task(task, removed)
                 case "actual_lrp":
                     keys[Key(PROCESS, change.actual_lrp.process_guid)] = None
                     room_grew |= self._set_instance(change.actual_lrp, removed)
@@ -456,17 +458,17 @@ class ClusterSnapshot:
         return True
 
     def _count(self, cell_id: str, row: Occupant, sign: int) -> None:
-        occupants = self._occupants.setdefault(cell_id, {})
-        _add(occupants, key_of(row), sign)
-        load = self._loads.setdefault(cell_id, CellLoad())
-        load.memory_mb += sign * row.needs.resources.memory_mb
-        load.disk_mb += sign * row.needs.resources.disk_mb
-        load.containers += sign * containers_of(row.needs)
-        load.starting += sign * is_starting(row)
-        self.starting_left += sign < 0 and is_starting(row)
-        load.tasks += sign * isinstance(row, Task)
-        kind = TASK if isinstance(row, Task) else "lrp"
-        _add(self.used_mb, (kind, row.domain), sign * row.needs.resources.memory_mb)
+        key, needs, starts = key_of(row), row.needs, is_starting(row)
+        memory_mb, is_task = needs.resources.memory_mb, key.kind == TASK
+        _add(self._occupants.setdefault(cell_id, {}), key, sign)
+        load = self._loads.get(cell_id) or self._loads.setdefault(cell_id, CellLoad())
+        load.memory_mb += sign * memory_mb
+        load.disk_mb += sign * needs.resources.disk_mb
+        load.containers += sign * containers_of(needs)
+        load.starting += sign * starts
+        self.starting_left += sign < 0 and starts
+        load.tasks += sign * is_task
+        _add(self.used_mb, (TASK if is_task else "lrp", row.domain), sign * memory_mb)
 
 
 def _add(counts: dict[_K, int], key: _K, sign: int) -> None:
