@@ -9,6 +9,11 @@ def stamp(at_ns: int) -> Timestamp:
     return Timestamp(seconds=at_ns // NS_PER_S, nanos=at_ns % NS_PER_S)
 
 
+def set_stamp(field: Timestamp, at_ns: int) -> None:
+    """In place: half the work of copying a `stamp`."""
+    field.seconds, field.nanos = divmod(at_ns, NS_PER_S)
+
+
 def nanoseconds(at: Timestamp) -> int:
     return at.seconds * NS_PER_S + at.nanos
 

@@ -6,7 +6,8 @@ dropped; it resumes from its last revision, and has slowed nobody.
 """
 
 import asyncio
-from collections.abc import Iterator, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from diegod.models.errors import DomainError, Reason
@@ -23,9 +24,8 @@ _GUIDS: Mapping[type, Sequence[str]] = {
     ActualLrp: ("process_guid", "instance_guid"),
 }
 
-#: What a key of an interest is of ("cell" or "guid"), and the key.
-_Channel = tuple[str, str]
-_EVERYTHING: _Channel = ("", "")
+#: What an interest has a key of.
+_CELL, _GUID, _NOTHING = "cell", "guid", ""
 
 
 @dataclass(frozen=True)
@@ -38,17 +38,17 @@ class Interest:
     guid: str = ""
 
     def matches(self, change: Change) -> bool:
-        kind = change.WhichOneof("row") or ""
+        kind = change.WhichOneof("row") or "task"
+        row = getattr(change, kind)
+        is_on_it = not self.cell_id or self.cell_id in (*cells_of(row), change.left_cell_id)
+        return is_on_it and self.matches_but_for_cell(kind, row)
+
+    def matches_but_for_cell(self, kind: str, row: object) -> bool:
         if self.kinds and kind not in self.kinds:
             return False
-        if not (self.domain or self.guid or self.cell_id):
-            return True
-        row = getattr(change, kind)
         if self.domain and getattr(row, "domain", self.domain) != self.domain:
             return False
-        if self.guid and self.guid not in _guids(row):
-            return False
-        return not self.cell_id or self.cell_id in (*cells_of(row), change.left_cell_id)
+        return not self.guid or self.guid in _guids(row)
 
 
 @dataclass(frozen=True)
@@ -91,7 +91,8 @@ class Feed:
     def __init__(self) -> None:
         self.revision = 0
         self._watchers: dict[FeedWatcher, None] = {}
-        self._channels: dict[_Channel, dict[FeedWatcher, None]] = {}
+        #: By what their key is of, and by the key. None is empty.
+        self._channels: dict[str, dict[str, dict[FeedWatcher, None]]] = {}
 
     def __len__(self) -> int:
         return len(self._watchers)
@@ -99,26 +100,30 @@ class Feed:
     def subscribe(self, interest: Interest) -> FeedWatcher:
         watcher = FeedWatcher(interest)
         self._watchers[watcher] = None
-        self._channels.setdefault(_channel_of(interest), {})[watcher] = None
+        of, key = _channel_of(interest)
+        self._channels.setdefault(of, {}).setdefault(key, {})[watcher] = None
         return watcher
 
     def unsubscribe(self, watcher: FeedWatcher) -> None:
         self._watchers.pop(watcher, None)
-        name = _channel_of(watcher.interest)
-        channel = self._channels.get(name, {})
+        of, key = _channel_of(watcher.interest)
+        by_key = self._channels.get(of, {})
+        channel = by_key.get(key, {})
         channel.pop(watcher, None)
         if not channel:
-            self._channels.pop(name, None)  # a guid is watched for a while, then never again
+            by_key.pop(key, None)  # a guid is watched for a while, then never again
+        if not by_key:
+            self._channels.pop(of, None)
 
     def publish(self, revision: int, changes: Sequence[Change]) -> None:
         """Tell everybody concerned; called once an entry, after its transaction is on disk."""
         self.revision = revision
         if not self._watchers:
             return
-        heard: dict[FeedWatcher, list[Change]] = {}
+        heard: defaultdict[FeedWatcher, list[Change]] = defaultdict(list)
         for change in changes:
             for watcher in self._concerned(change):
-                heard.setdefault(watcher, []).append(change)
+                heard[watcher].append(change)
         for watcher, its_changes in heard.items():
             self._tell(watcher, FeedEntry(revision, its_changes))
 
@@ -135,21 +140,27 @@ class Feed:
             watcher.entries.put_nowait(entry)
 
     def _concerned(self, change: Change) -> Iterator[FeedWatcher]:
-        row = getattr(change, change.WhichOneof("row") or "task")
-        names = [_EVERYTHING]
-        names += [("guid", guid) for guid in _guids(row)]
-        names += [("cell", cell_id) for cell_id in (*cells_of(row), change.left_cell_id) if cell_id]
-        for name in dict.fromkeys(names):
-            for watcher in self._channels.get(name, ()):
-                if watcher.interest.matches(change):
-                    yield watcher
+        kind = change.WhichOneof("row") or "task"
+        row = getattr(change, kind)
+        for of, by_key in self._channels.items():
+            for key in _keys_of(of, row, change):
+                for watcher in by_key.get(key, ()):
+                    if watcher.interest.matches_but_for_cell(kind, row):
+                        yield watcher
 
 
-def _channel_of(interest: Interest) -> _Channel:
+def _channel_of(interest: Interest) -> tuple[str, str]:
     """The one channel that carries everything this interest could match."""
     if interest.cell_id:
-        return "cell", interest.cell_id
-    return ("guid", interest.guid) if interest.guid else _EVERYTHING
+        return _CELL, interest.cell_id
+    return (_GUID, interest.guid) if interest.guid else (_NOTHING, "")
+
+
+def _keys_of(of: str, row: object, change: Change) -> Iterable[str]:
+    """Each once."""
+    if of == _NOTHING:
+        return ("",)
+    return dict.fromkeys((*cells_of(row), change.left_cell_id) if of == _CELL else _guids(row))
 
 
 def cells_of(row: object) -> tuple[str, ...]:

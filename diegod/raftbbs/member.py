@@ -178,11 +178,12 @@ class Member:
         applied; or UNKNOWN_OUTCOME."""
         if not self.leadership.leads:
             raise self.not_leader()
-        if reason := refusal(commands, self.load, self._limits):
+        submission = Submission(self._next(), commands)
+        if reason := refusal(submission.kinds, self.load, self._limits):
             raise DomainError(Reason.RESOURCE_EXHAUSTED, reason)
-        number, size = self._next(), sum(command.ByteSize() for command in commands)
+        number, size = submission.id, len(submission.encoded)
         began_at = asyncio.get_running_loop().time()
-        self._inbox.submissions.append(Submission(number, commands))
+        self._inbox.submissions.append(submission)
         self._queued_bytes += size
         try:
             return await self._answer(self._submitted, number)

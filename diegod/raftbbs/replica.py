@@ -113,25 +113,17 @@ class Replica:
     def _apply(
         self, state: StateWriter, command: Command, changes: list[Change], audits: AuditTrail
     ) -> Decision:
-        context = CommandContext(
-            revision=state.now.revision + 1,
-            at_ns=state.now.at_ns,
-            by=command.by,
-            cell_incarnation=command.cell_incarnation,
-            cause=command.cause,
-        )
+        now, by, cause = state.now, command.by, command.cause
+        context = CommandContext(now.revision + 1, now.at_ns, by, command.cell_incarnation, cause)
         decision = _decided(state, command, context)
         if isinstance(decision, Changed):
             provenance = Provenance(
-                revision=context.revision,
-                by=command.by,
-                cause=command.cause,
-                request_id=command.request_id,
+                revision=context.revision, by=by, cause=cause, request_id=command.request_id
             )
             if decision.records:
                 state.keep_records(decision.records, context.revision)
             changes.extend(state.record(decision.changes, provenance))
-            if command.WhichOneof("command") == "expire_task":
+            if command.HasField("expire_task"):
                 state.count_collected_task()
         elif isinstance(decision, NewMembers):
             state.record_members(decision.members)
@@ -166,7 +158,7 @@ def _outcome(decision: Decision) -> Outcome:
         return Outcome(revision=decision.revision)
     if isinstance(decision, FormatRaised):
         return Outcome()
-    outcome = Outcome(unchanged=not isinstance(decision, Changed))
-    getattr(outcome, KIND_OF[type(decision.row)]).CopyFrom(decision.row)
-    outcome.revision = decision.row.provenance.revision
+    row = decision.row
+    outcome = Outcome(revision=row.provenance.revision, unchanged=isinstance(decision, Unchanged))
+    getattr(outcome, KIND_OF[type(row)]).CopyFrom(row)
     return outcome

@@ -49,10 +49,15 @@ _ANSWERED_EARLY = frozenset({"desire_task", "start_task", "complete_task"})
 _NOBODY = 0  # as the number of a submission: nobody waits for what comes of it
 
 
-@dataclass(frozen=True)
 class Submission:
-    id: int
-    commands: Sequence[Command]
+    """Commands that go into one entry. They are looked at and encoded once, for all who ask."""
+
+    def __init__(self, id: int, commands: Sequence[Command]) -> None:  # noqa: A002 - the caller's
+        self.id = id
+        self.commands = commands
+        self.kinds = {command.WhichOneof("command") or "" for command in commands}
+        #: Messages that follow one another are one message: this is a part of a batch.
+        self.encoded = Batch(commands=commands).SerializeToString()
 
 
 @dataclass(frozen=True)
@@ -205,37 +210,37 @@ class Ticking:
             return []
         at_ns = self._clock.stamp() if leadership.leads else 0  # others propose in vain
         changes = [*self._promotions(leadership)]
-        commands, self._own = self._own, []
+        own, self._own = self._own, []
         submissions: list[Submission] = []
         size = 0
         while self._waiting and not _changes_members(self._waiting[0]):
-            following = sum(command.ByteSize() + 8 for command in self._waiting[0].commands)
+            following = len(self._waiting[0].encoded)
             if submissions and size + following > ENTRY_BYTES_MAX:
                 break
-            submission = self._waiting.pop(0)
-            submissions.append(submission)
-            commands.extend(submission.commands)
+            submissions.append(self._waiting.pop(0))
             size += following
-        if not commands and self._waiting:
+        has_commands = bool(own or submissions)
+        if not has_commands and self._waiting:
             changes.append(self._waiting.pop(0))
         # A standstill is written down as soon as it is over, also by an entry without commands.
         is_told = self._proposed or not self._clock.time.stood_still_since_ns
-        if not (commands or changes) and (is_told or not leadership.leads):
+        if not (has_commands or changes) and (is_told or not leadership.leads):
             return []
-        proposals = [self._proposal(at_ns, each.commands, [each]) for each in changes]
+        proposals = [self._proposal(at_ns, (), [each]) for each in changes]
         proposals = [replace(each, changes_members=True) for each in proposals]
-        if commands or not changes:
-            proposals.append(self._proposal(at_ns, commands, submissions))
+        if has_commands or not changes:
+            proposals.append(self._proposal(at_ns, own, submissions))
         return proposals
 
     def _proposal(
-        self, at_ns: int, commands: Sequence[Command], submissions: list[Submission]
+        self, at_ns: int, own: Sequence[Command], submissions: list[Submission]
     ) -> Proposal:
         self._number += 1
         self._proposed[self._number] = submissions
         since_ns = self._clock.time.stood_still_since_ns
-        batch = Batch(at_ns=at_ns, commands=commands, stood_still_since_ns=since_ns)
-        return Proposal(self._number, batch.SerializeToString())
+        batch = Batch(at_ns=at_ns, commands=own, stood_still_since_ns=since_ns)
+        parts = [batch.SerializeToString(), *(each.encoded for each in submissions)]
+        return Proposal(self._number, b"".join(parts))
 
     def _promotions(self, leadership: Leadership) -> Iterator[Submission]:
         """The first learner that has caught up is made a voter; nobody waits for the answer."""
@@ -327,14 +332,12 @@ class Ticking:
 
 
 def _is_answered_early(submissions: Sequence[Submission]) -> bool:
-    kinds = (command.WhichOneof("command") for each in submissions for command in each.commands)
-    return _ANSWERED_EARLY.issuperset(kinds)
+    return all(each.kinds <= _ANSWERED_EARLY for each in submissions)
 
 
 def _changes_members(submission: Submission) -> bool:
     """Whether it is a change of members, which is submitted alone."""
-    commands = submission.commands
-    return len(commands) == 1 and commands[0].WhichOneof("command") == "change_members"
+    return len(submission.commands) == 1 and "change_members" in submission.kinds
 
 
 def _must_wait(leadership: Leadership) -> bool:

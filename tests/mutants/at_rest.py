@@ -70,13 +70,13 @@ def _only_the_active(progress: Any, rekeying: Any) -> Any:
     return replace(made, key_names=(made.active_key,) if made.active_key else ())
 
 
-def _also_of_deletes(refusal: Any, commands: Any, load: Any, limits: Any) -> str:
-    said: str = refusal(commands, load, limits)
+def _also_of_deletes(refusal: Any, kinds: Any, load: Any, limits: Any) -> str:
+    said: str = refusal(kinds, load, limits)
     return said or ("there is no room" if short_of_disk(load, limits) else "")
 
 
-def _no_backlog(refusal: Any, commands: Any, load: Any, limits: Any) -> str:
-    return str(refusal(commands, replace(load, backlog_entries=0), limits))
+def _no_backlog(refusal: Any, kinds: Any, load: Any, limits: Any) -> str:
+    return str(refusal(kinds, replace(load, backlog_entries=0), limits))
 
 
 AT_REST = (

@@ -253,12 +253,11 @@ def raise_refusal(outcome: Outcome) -> None:
 
 def refuse_long_words(request: Any) -> None:
     """What becomes part of every row must stay small."""
-    limits = (("request_id", _REQUEST_ID_BYTES_MAX), ("cause", _CAUSE_BYTES_MAX))
-    problems = [
-        Problem(field, f"is longer than {limit} bytes")
-        for field, limit in limits
-        if len(getattr(request, field).encode()) > limit
-    ]
+    problems = []
+    if len(request.request_id.encode()) > _REQUEST_ID_BYTES_MAX:
+        problems.append(Problem("request_id", f"is longer than {_REQUEST_ID_BYTES_MAX} bytes"))
+    if len(request.cause.encode()) > _CAUSE_BYTES_MAX:
+        problems.append(Problem("cause", f"is longer than {_CAUSE_BYTES_MAX} bytes"))
     if problems:
         raise invalid(problems)
 

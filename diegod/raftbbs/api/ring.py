@@ -66,12 +66,13 @@ class RingService:
 
     async def submit(self, request: api.SubmitRequest, caller: Principal) -> api.SubmitReply:
         """Every command is carried out or refused by itself; many take several log entries."""
-        for command in request.commands:
-            command.by = str(caller)
+        commands, by = list(request.commands), str(caller)
+        for command in commands:
+            command.by = by
             refuse_long_words(command)
-            _refuse_large(command)
+        is_small = request.ByteSize() + 8 * len(commands) <= SUBMISSION_BYTES_MAX
         reply = api.SubmitReply()
-        for chunk in _chunks(request.commands):
+        for chunk in [commands] if is_small and commands else [*_chunks(commands)]:
             try:
                 reply.outcomes.extend(await self._access.member.submit(chunk))
             except DomainError as error:
@@ -145,6 +146,7 @@ def _chunks(commands: Sequence[Command]) -> Iterator[Sequence[Command]]:
     chunk: list[Command] = []
     size = 0
     for command in commands:
+        _refuse_large(command)
         following = command.ByteSize() + 8
         if chunk and size + following > SUBMISSION_BYTES_MAX:
             yield chunk

@@ -12,14 +12,15 @@ from diegod.raftbbs.store.counters import Counters
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal, Role
-from diegod.v1.definition_pb2 import EgressRule, LrpDefinition, TaskDefinition
+from diegod.v1.definition_pb2 import EgressRule, LrpDefinition
 from diegod.v1.event_pb2 import Standstill, WatchReply, WatchRequest
-from diegod.v1.record_pb2 import Change
+from diegod.v1.record_pb2 import Change, Task
 
 #: How often a watcher hears that there was nothing to hear.
 PROGRESS_S = 2.0
 #: Much less than a message may have: definitions that a cell gets are up to 256 KiB each.
 _REPLY_BYTES = 1024 * 1024
+_ENDED = (Task.COMPLETED, Task.RESOLVING)
 
 
 class EventService:
@@ -65,9 +66,12 @@ class EventService:
                 field, changes = "rows", _rows(state, interest, counters)
                 end = WatchReply(rows_end=True, revision=counters.revision)
             if request.from_revision or not request.changes_only:
-                complete = _completion(state, caller)
-                async for reply in _bundled(_matching(changes, interest), field, complete):
-                    yield reply
+                bundles = _Bundles(field, _completion(state, caller))
+                async for change in _matching(changes, interest):
+                    if (full := bundles.add(change)) is not None:
+                        yield full
+                if bundles.size:
+                    yield bundles.take()
             yield end
 
         async for reply in self._access.sent(told, WatchReply.ByteSize):
@@ -87,19 +91,20 @@ class EventService:
                 position = max(position, seen)
                 yield WatchReply(revision=position)
             elif entry.revision > position:
-                for reply in await self._told(entry, position, caller, standstills):
+                for reply in self._told(entry, position, caller, standstills):
                     standstills = list(reply.standstills) or standstills
                     yield reply
                 position = entry.revision
 
-    async def _told(
+    def _told(
         self, entry: FeedEntry, position: int, caller: Principal, known: list[Standstill]
     ) -> list[WatchReply]:
         """One entry, in as many replies as its size takes; the last one says its revision."""
         with self._access.state() as state:
+            bundles = _Bundles("changes", _completion(state, caller))
             news = _newer(entry.changes, position)
-            bundles = _bundled(news, "changes", _completion(state, caller))
-            replies = [reply async for reply in bundles] or [WatchReply()]
+            replies = [full for change in news if (full := bundles.add(change)) is not None]
+            replies.append(bundles.take())
             if (standstills := _standstills(state, caller)) != known:
                 replies[0].standstills.extend(standstills)
         replies[-1].revision = entry.revision
@@ -135,11 +140,10 @@ async def _matching(changes: Iterator[Change | None], interest: Interest) -> Asy
             yield change
 
 
-async def _newer(changes: Sequence[Change], revision: int) -> AsyncIterator[Change]:
-    """Of one entry, so without a pause: whoever tells it has a moment of the state open."""
-    for change in changes:
-        if change.revision > revision:
-            yield change
+def _newer(changes: Sequence[Change], revision: int) -> Sequence[Change]:
+    if changes and changes[0].revision > revision:  # they are in order
+        return changes
+    return [change for change in changes if change.revision > revision]
 
 
 def _rows(state: StateView, interest: Interest, counters: Counters) -> Iterator[Change | None]:
@@ -189,51 +193,62 @@ def _all_rows(
             yield task and Change(verb=Change.CREATED, task=task, revision=task.provenance.revision)
 
 
-async def _bundled(
-    changes: AsyncIterator[Change], field: str, complete: Callable[[Change], None]
-) -> AsyncIterator[WatchReply]:
+class _Bundles:
     """Replies that no connection finds too large. What is completed is the reader's own copy.
 
     Each reply of changes is a place to resume from, and ends with a whole revision: whoever is cut
     off behind it hears none of it again.
     """
-    reply, size, last = WatchReply(), 0, 0
-    async for change in changes:
-        if size >= _REPLY_BYTES and (field == "rows" or change.revision != last):
-            yield _resumable(reply)
-            reply, size = WatchReply(), 0
-        own = getattr(reply, field).add()
+
+    def __init__(self, field: str, complete: Callable[[Change], None] | None) -> None:
+        self._field = field
+        self._complete = complete
+        self._begin()
+
+    def add(self, change: Change) -> WatchReply | None:
+        """The reply before, if this change begins another."""
+        is_full = self.size >= _REPLY_BYTES and (
+            self._field == "rows" or change.revision != self._reply.changes[-1].revision
+        )
+        full = self.take() if is_full else None
+        own = self._add()
         own.CopyFrom(change)
-        complete(own)
-        size, last = size + own.ByteSize(), change.revision
-    if size:
-        yield _resumable(reply)
+        if self._complete is not None:
+            self._complete(own)
+        self.size += own.ByteSize()
+        return full
+
+    def take(self) -> WatchReply:
+        """What was added since the last one."""
+        reply = self._reply
+        if reply.changes:
+            reply.revision = reply.changes[-1].revision
+        self._begin()
+        return reply
+
+    def _begin(self) -> None:
+        self._reply, self.size = WatchReply(), 0
+        self._add: Callable[[], Change] = getattr(self._reply, self._field).add
 
 
-def _resumable(reply: WatchReply) -> WatchReply:
-    if reply.changes:
-        reply.revision = reply.changes[-1].revision
-    return reply
-
-
-def _completion(state: StateView, caller: Principal) -> Callable[[Change], None]:
+def _completion(state: StateView, caller: Principal) -> Callable[[Change], None] | None:
     """A cell gets the definitions of what is placed on it; nobody gets any other."""
     if caller.role is not Role.CELL:
-        return lambda change: None
-    egress_of = cache(partial(_egress, state))
-    return lambda change: _open_definition(state, change, caller.id, egress_of)
+        return None
+    return partial(_open_definition, state, caller.id, cache(partial(_egress, state)))
 
 
 def _open_definition(
-    state: StateView, change: Change, cell_id: str, egress_of: Callable[[str], Iterable[EgressRule]]
+    state: StateView, cell_id: str, egress_of: Callable[[str], Iterable[EgressRule]], change: Change
 ) -> None:
     """Filled into the row while it is on that cell."""
     kind = change.WhichOneof("row")
     if change.verb == Change.REMOVED:
         return
     if kind == "task" and cell_id in cells_of(task := change.task):
-        encoded = state.task_definition(task.task_guid)
-        task.definition.CopyFrom(TaskDefinition.FromString(encoded or b""))
+        if change.verb == Change.CHANGED and task.state in _ENDED:
+            return  # there is nothing left to be made of it
+        task.definition.ParseFromString(state.task_definition(task.task_guid) or b"")
         task.domain_egress_rules.extend(egress_of(task.domain))
     elif kind == "actual_lrp" and cell_id in cells_of(change.actual_lrp):
         actual = change.actual_lrp

@@ -10,6 +10,7 @@ from itertools import islice
 from typing import TypeVar
 
 from diegod.models.epochs import first_revision
+from diegod.models.timestamps import stamp
 from diegod.raftbbs.core.decision import Row
 from diegod.raftbbs.core.epochs import Opening, carried_over
 from diegod.raftbbs.raft.journal import (
@@ -185,7 +186,7 @@ class _Carrying:
         self._revision += carried is not None
         if carried is not None and self._is_told(carried):
             ledger = stories.StoryWriter(self._tables, self._transaction)
-            stories.tell(ledger, Change.CHANGED, carried, self._at_ns)
+            stories.tell(ledger, Change.CHANGED, carried, stamp(self._at_ns))
         return carried
 
     def _is_told(self, carried: Row) -> bool:

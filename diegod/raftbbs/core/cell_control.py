@@ -9,7 +9,7 @@ from collections.abc import Callable
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models import limits
 from diegod.models.errors import Reason
-from diegod.models.timestamps import NS_PER_S, stamp
+from diegod.models.timestamps import NS_PER_S, set_stamp, stamp
 from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed, removed
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.view import CommandContext, View
@@ -65,7 +65,7 @@ def _drain(cell: Cell, deadline_ms: int, context: CommandContext) -> Decision:
             f"deadline_ms is {deadline_ms}, at most {limits.DRAIN_DEADLINE_MS_MAX} are possible",
         )
     if not cell.HasField("drain"):
-        cell.drain.began_at.CopyFrom(stamp(context.at_ns))
+        set_stamp(cell.drain.began_at, context.at_ns)
     cell.drain.deadline_at.CopyFrom(stamp(context.at_ns + deadline_ms * _MS))
     cell.cordoned = True
     return changed(cell)

@@ -8,7 +8,7 @@ belong here: what is done to an LRP without a new definition (`control`).
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
-from diegod.models.timestamps import stamp
+from diegod.models.timestamps import set_stamp
 from diegod.raftbbs.core import routes, versions, virtual_addresses
 from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed, created, removed
 from diegod.raftbbs.core.formats import knows_health
@@ -130,7 +130,7 @@ def unexpected(row: DesiredLrp | None, process_guid: str, expected: int) -> Refu
 
 def _created(view: View, new: DesiredLrp, definition: bytes, context: CommandContext) -> Decision:
     new.definition_revision = context.revision
-    new.created_at.CopyFrom(stamp(context.at_ns))
+    set_stamp(new.created_at, context.at_ns)
     _only_as_desired(new)
     virtual_addresses.allot(view, new)
     new.scaled_revision = context.revision
@@ -148,7 +148,7 @@ def _in_its_place(
     _only_as_desired(new)
     new.virtual_address = old.virtual_address
     virtual_addresses.allot(view, new)
-    new.created_at.CopyFrom(stamp(context.at_ns))
+    set_stamp(new.created_at, context.at_ns)
     new.definition_revision = old.definition_revision if same else context.revision
     new.scaled_revision = context.revision
     new.version = old.version

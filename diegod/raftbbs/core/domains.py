@@ -1,7 +1,7 @@
 """The rules of domains: somebody vouches, for a time, that what is desired in one is complete."""
 
 from diegod.internal.v1 import command_pb2 as c
-from diegod.models.timestamps import NS_PER_S, stamp
+from diegod.models.timestamps import NS_PER_S, set_stamp, stamp
 from diegod.raftbbs.core.decision import Decision, changed, created, removed
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.view import CommandContext, View
@@ -30,7 +30,7 @@ def _keep_freshness(domain: Domain, old: Domain | None, context: CommandContext)
     """Of a domain that nobody has vouched for: stale, from this moment on."""
     if old is None:
         domain.ttl_s = 1
-        domain.fresh_until.CopyFrom(stamp(context.at_ns))
+        set_stamp(domain.fresh_until, context.at_ns)
         return
     domain.ttl_s = old.ttl_s
     if old.HasField("fresh_until"):

@@ -7,7 +7,7 @@ somebody finds that nothing does (`api.imported_images`). They are no rows: nobo
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
 from diegod.models.limits import IMPORTED_IMAGES_MAX
-from diegod.models.timestamps import stamp
+from diegod.models.timestamps import set_stamp
 from diegod.raftbbs.core.decision import Decision, RecordRemoved, RecordsKept, Refused
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.view import CommandContext, View
@@ -29,7 +29,7 @@ def keep(view: View, command: c.KeepImage, context: CommandContext) -> Decision:
                 "needs",
             )
         kept = ImportedImage(digest=given.digest, size=given.size, by=context.by)
-    kept.since.CopyFrom(stamp(context.at_ns))
+    set_stamp(kept.since, context.at_ns)
     kept.names.extend(name for name in given.names if name not in kept.names)
     kept.cell_ids.extend(each for each in given.cell_ids if each not in kept.cell_ids)
     others = [

@@ -8,7 +8,7 @@ from diegod.internal.v1 import command_pb2 as c
 from diegod.models.defaults import value_of
 from diegod.models.errors import Reason
 from diegod.models.retirement import is_wanted
-from diegod.models.timestamps import NS_PER_S, nanoseconds, stamp
+from diegod.models.timestamps import NS_PER_S, nanoseconds, set_stamp
 from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed, removed
 from diegod.raftbbs.core.formats import knows_health
 from diegod.raftbbs.core.guards import not_found
@@ -47,7 +47,7 @@ def claim(view: View, command: c.ClaimInstance, context: CommandContext) -> Deci
     row.cell_id = context.caller_id
     row.cell_incarnation = context.cell_incarnation
     row.zone = cell.zone if cell is not None else ""
-    row.since.CopyFrom(stamp(context.at_ns))
+    set_stamp(row.since, context.at_ns)
     return changed(row)
 
 
@@ -66,7 +66,7 @@ def start(view: View, command: c.StartInstance, context: CommandContext) -> Deci
         return Unchanged(row)
     if row.state != ActualLrp.RUNNING:
         row.state = ActualLrp.RUNNING
-        row.since.CopyFrom(stamp(context.at_ns))
+        set_stamp(row.since, context.at_ns)
     row.net_info.CopyFrom(command.net_info)
     row.routable = command.routable
     row.unhealthy_reason = shortened(command.unhealthy_reason)
@@ -121,7 +121,7 @@ def reject(view: View, command: c.RejectInstance, context: CommandContext) -> De
     row.crash_count += 1
     row.crash_reason = shortened(command.rejection_reason)
     row.state = ActualLrp.CRASHED
-    row.since.CopyFrom(stamp(context.at_ns))
+    set_stamp(row.since, context.at_ns)
     return changed(row, left_cell_id=leave_cell(row))
 
 
@@ -129,12 +129,12 @@ def _crashed(view: View, row: ActualLrp, reason: str, context: CommandContext) -
     was_running = row.state == ActualLrp.RUNNING
     forgiven = was_running and _ran_long_enough(view, row, context)
     if was_running and knows_health(view) and _was_taken_for_good(view, row, context):
-        row.failed_at.CopyFrom(stamp(context.at_ns))
+        set_stamp(row.failed_at, context.at_ns)
     row.crash_count = 1 if forgiven else row.crash_count + 1
     row.crash_reason = shortened(reason)
     row.state = ActualLrp.CRASHED
     row.stopping = False
-    row.since.CopyFrom(stamp(context.at_ns))
+    set_stamp(row.since, context.at_ns)
     return changed(row, left_cell_id=leave_cell(row))
 
 

@@ -7,7 +7,7 @@ what cells say (`instance_reports`).
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
-from diegod.models.timestamps import stamp
+from diegod.models.timestamps import set_stamp
 from diegod.raftbbs.core.decision import Decision, Refused, changed, created
 from diegod.raftbbs.core.desired_lrps import being_removed
 from diegod.raftbbs.core.guards import not_found, placeable_cell, stale_row
@@ -53,7 +53,7 @@ def place(view: View, command: c.PlaceInstance, context: CommandContext) -> Deci
     if refusal := _beside_another_writer(view, row, command.cell_id):
         return refusal
     row.placed_cell_id = command.cell_id
-    row.placed_at.CopyFrom(stamp(context.at_ns))
+    set_stamp(row.placed_at, context.at_ns)
     row.placement_error = ""
     row.placement_obstacle = PlacementObstacle.NO_OBSTACLE
     return changed(row)

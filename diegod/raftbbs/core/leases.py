@@ -35,9 +35,10 @@ class LeaseTable:
     def observe(self, changes: Iterable[Change], now: float) -> None:
         """Keep the table in step with rows that were changed just now."""
         for change in changes:
-            if change.WhichOneof("row") == "cell":
+            kind = change.WhichOneof("row")
+            if kind == "cell":
                 self._observe_cell(change.cell, now)
-            elif change.WhichOneof("row") == "lock":
+            elif kind == "lock":
                 self._observe_lock(change.lock, now)
 
     def rearm(self, cells: Iterable[Cell], locks: Iterable[Lock], now: float) -> None:

@@ -6,10 +6,8 @@ only new work no longer is; at the very end, only what makes room. Does not belo
 single request may contain (`models.admission`), and how big one entry is (`raftbbs.ticking`).
 """
 
-from collections.abc import Sequence
+from collections.abc import Set
 from dataclasses import dataclass
-
-from diegod.internal.v1.command_pb2 import Command
 
 MB = 1 << 20
 
@@ -58,13 +56,12 @@ class MemberLoad:
     store_room_bytes: int = 0
 
 
-def refusal(commands: Sequence[Command], load: MemberLoad, limits: LoadLimits) -> str:
-    """Why these commands are not taken now; "" when they are."""
+def refusal(kinds: Set[str], load: MemberLoad, limits: LoadLimits) -> str:
+    """Why commands of these kinds are not taken now; "" when they are."""
     if load.queued_writes >= limits.queued_writes:
         return f"{load.queued_writes} writes are waiting already: try later"
     if load.queued_bytes >= limits.queued_bytes:
         return f"writes of {load.queued_bytes // MB} MB are waiting already: try later"
-    kinds: set[str] = {command.WhichOneof("command") or "" for command in commands}
     if kinds <= MAKES_ROOM:
         return ""
     if load.backlog_entries >= limits.backlog_entries:
@@ -82,7 +79,7 @@ def short_of_room(load: MemberLoad, limits: LoadLimits) -> bool:
     return load.store_room_bytes < limits.store_room_bytes
 
 
-def _no_room(kinds: set[str], load: MemberLoad, limits: LoadLimits) -> str:
+def _no_room(kinds: Set[str], load: MemberLoad, limits: LoadLimits) -> str:
     is_refused = not kinds.isdisjoint(NEW_WORK) and short_of_room(load, limits)
     if not is_refused and load.store_room_bytes >= limits.store_room_bytes // 4:
         return ""
@@ -93,7 +90,7 @@ def _no_room(kinds: set[str], load: MemberLoad, limits: LoadLimits) -> str:
     )
 
 
-def _no_disk(kinds: set[str], load: MemberLoad, limits: LoadLimits) -> str:
+def _no_disk(kinds: Set[str], load: MemberLoad, limits: LoadLimits) -> str:
     is_refused = not kinds.isdisjoint(NEW_WORK) and short_of_disk(load, limits)
     if not is_refused and load.free_disk_bytes >= limits.free_disk_bytes // 4:
         return ""

@@ -4,7 +4,7 @@ A login is no row: nobody who watches, and no outcome, is told its password.
 """
 
 from diegod.internal.v1 import command_pb2 as c
-from diegod.models.timestamps import stamp
+from diegod.models.timestamps import set_stamp
 from diegod.raftbbs.core.decision import Decision, RecordRemoved, RecordsKept
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.view import CommandContext, View
@@ -13,7 +13,7 @@ from diegod.v1.registry_pb2 import RegistryLogin
 
 def save(view: View, command: c.SaveLogin, context: CommandContext) -> Decision:
     login = RegistryLogin(host=command.host, user=command.user, by=context.by)
-    login.since.CopyFrom(stamp(context.at_ns))
+    set_stamp(login.since, context.at_ns)
     stored = c.StoredLogin(login=login, password=command.password)
     return RecordsKept((stored,), context.revision)
 

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models import rollout_lifecycle
 from diegod.models.errors import Reason
-from diegod.models.timestamps import stamp
+from diegod.models.timestamps import set_stamp, stamp
 from diegod.raftbbs.core import routes, versions
 from diegod.raftbbs.core.decision import Changed, Decision, Refused, Unchanged, changed
 from diegod.raftbbs.core.desired_lrps import being_removed, unexpected
@@ -161,7 +161,7 @@ def _promote(asked: _ControlRequest) -> Decision:
 def _go_on(rollout: Rollout, context: CommandContext) -> None:
     rollout.state = Rollout.ROLLING
     rollout.reason = ""
-    rollout.began_at.CopyFrom(stamp(context.at_ns))
+    set_stamp(rollout.began_at, context.at_ns)
 
 
 def _not_under_way(desired: DesiredLrp, verb: str) -> Refused | None:

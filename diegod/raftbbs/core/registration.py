@@ -6,7 +6,7 @@ compare-and-set here, on the incarnation that the leader saw.
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
-from diegod.models.timestamps import stamp
+from diegod.models.timestamps import set_stamp
 from diegod.raftbbs.core.cell_control import keep_what_operators_said
 from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed, created
 from diegod.raftbbs.core.guards import not_found
@@ -28,7 +28,7 @@ def register_cell(view: View, command: c.RegisterCell, context: CommandContext) 
     last = old.incarnation if old is not None else view.removed_incarnation()
     cell.incarnation = last + 1
     keep_what_operators_said(cell, old)
-    cell.since.CopyFrom(stamp(context.at_ns))
+    set_stamp(cell.since, context.at_ns)
     return created(cell) if old is None else changed(cell)
 
 
@@ -65,5 +65,5 @@ def expire_cell(view: View, command: c.ExpireCell, context: CommandContext) -> D
         return Unchanged(cell)
     cell.state = Cell.MISSING
     cell.loss_accepted = False
-    cell.since.CopyFrom(stamp(context.at_ns))
+    set_stamp(cell.since, context.at_ns)
     return changed(cell)

@@ -5,13 +5,16 @@ desiring an equal task, cancelling what has ended, and granting the same attempt
 are all 'so already'.
 """
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Mapping
+from functools import cache
 from typing import Any
 
 from diegod.internal.v1.command_pb2 import Command
 from diegod.raftbbs.core.decision import Row
 from diegod.raftbbs.core.view import View
 from diegod.v1.record_pb2 import ActualLrp
+
+_LookUp = Callable[[View, Any], Row | None]
 
 
 def answered_before(view: View, kind: str, body: Any, command: Command) -> Row | None:
@@ -36,31 +39,39 @@ def _made_by(rows: Iterable[ActualLrp], command: Command) -> ActualLrp | None:
 
 
 def _row_of(view: View, kind: str, body: Any) -> Row | None:
-    if kind == "desire_task":
-        return None  # the same request desires an equal task, and that is so already
-    if kind == "desire_lrp":
-        return view.desired_lrp(body.desired_lrp.process_guid)
-    if kind == "register_cell":
-        return view.cell(body.cell.cell_id)
-    if kind == "control_cell":
-        return view.cell(body.cell_id)
-    if kind == "desire_schedule":
-        return view.task_schedule(body.schedule.name)
-    if kind == "acquire_lock":
-        return view.lock(body.name)
-    if kind in ("control_schedule", "fire_schedule", "skip_slots", "retry_slot"):
-        return view.task_schedule(body.name)
-    if kind == "upsert_domain":
-        return view.domain(body.domain)
-    if kind == "create_volume":
-        return view.volume(body.volume.name)
-    if kind == "remove_volume":
-        return view.volume(body.name)
-    fields = body.DESCRIPTOR.fields_by_name
+    look_up = _ROW_OF.get(kind) or _by_its_guid(body.DESCRIPTOR)
+    return look_up(view, body)
+
+
+def _none(view: View, body: Any) -> None:
+    """Of a command that is about no row."""
+
+
+def _schedule(view: View, body: Any) -> Row | None:
+    return view.task_schedule(body.name)
+
+
+_ROW_OF: Mapping[str, _LookUp] = {
+    "desire_task": _none,  # the same request desires an equal task, and that is so already
+    "desire_lrp": lambda view, body: view.desired_lrp(body.desired_lrp.process_guid),
+    "register_cell": lambda view, body: view.cell(body.cell.cell_id),
+    "control_cell": lambda view, body: view.cell(body.cell_id),
+    "desire_schedule": lambda view, body: view.task_schedule(body.schedule.name),
+    **dict.fromkeys(("control_schedule", "fire_schedule", "skip_slots", "retry_slot"), _schedule),
+    "acquire_lock": lambda view, body: view.lock(body.name),
+    "upsert_domain": lambda view, body: view.domain(body.domain),
+    "create_volume": lambda view, body: view.volume(body.volume.name),
+    "remove_volume": lambda view, body: view.volume(body.name),
+}
+
+
+@cache
+def _by_its_guid(descriptor: Any) -> _LookUp:
+    fields = descriptor.fields_by_name
     if "task_guid" in fields:
-        return view.task(body.task_guid)
+        return lambda view, body: view.task(body.task_guid)
     if "instance_guid" in fields:
-        return view.actual_lrp(body.instance_guid)
+        return lambda view, body: view.actual_lrp(body.instance_guid)
     if "process_guid" in fields:
-        return view.desired_lrp(body.process_guid)
-    return None
+        return lambda view, body: view.desired_lrp(body.process_guid)
+    return _none

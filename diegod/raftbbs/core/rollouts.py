@@ -6,7 +6,7 @@ from typing import TypeAlias
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models import rollout_lifecycle
 from diegod.models.errors import Reason
-from diegod.models.timestamps import stamp
+from diegod.models.timestamps import set_stamp
 from diegod.raftbbs.core import routes, versions
 from diegod.raftbbs.core.decision import Decision, Refused, changed
 from diegod.raftbbs.core.desired_lrps import being_removed
@@ -30,7 +30,7 @@ def finish(view: View, command: c.FinishRollout, context: CommandContext) -> Dec
     past = versions.history(view, desired)
     desired.rollout.state = Rollout.DONE
     if knows_health(view):
-        desired.rollout.finished_at.CopyFrom(stamp(context.at_ns))
+        set_stamp(desired.rollout.finished_at, context.at_ns)
     desired.rollout.stable_definition_revision = desired.definition_revision
     return changed(desired, versions=versions.with_outcome(past, desired, LrpVersion.STABLE))
 

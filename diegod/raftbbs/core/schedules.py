@@ -8,7 +8,7 @@ schedule that the brain saw, so two brains can't both make it.
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
 from diegod.models.limits import SCHEDULE_NAME_BYTES_MAX
-from diegod.models.timestamps import NS_PER_S, nanoseconds, stamp
+from diegod.models.timestamps import NS_PER_S, nanoseconds, set_stamp, stamp
 from diegod.raftbbs.core.decision import (
     Changed,
     Decision,
@@ -43,7 +43,7 @@ def desire(view: View, command: c.DesireSchedule, context: CommandContext) -> De
     if refusal:
         return refusal
     if old is None:
-        new.created_at.CopyFrom(stamp(context.at_ns))
+        set_stamp(new.created_at, context.at_ns)
         return _stored(Change.CREATED, new, command)
     if _is_same(view, command):
         return Unchanged(old)

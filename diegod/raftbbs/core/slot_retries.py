@@ -7,7 +7,7 @@ brain saw, so two brains can't both make it. When it is due is the brain's affai
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
 from diegod.models.schedule_retries import to_make_again
-from diegod.models.timestamps import nanoseconds, stamp
+from diegod.models.timestamps import nanoseconds, set_stamp
 from diegod.raftbbs.core.decision import Changed, Decision, Refused, RowChange, changed
 from diegod.raftbbs.core.schedules import note_skip, ticking
 from diegod.raftbbs.core.slot_tasks import slot_guid, step_guids, taken, tasks_of_slot
@@ -37,7 +37,7 @@ def retry(view: View, command: c.RetrySlot, context: CommandContext) -> Decision
         note_skip(schedule, slot_ns, why)
         return changed(schedule)
     tasks = [*tasks_of_slot(view, schedule, guids, slot_ns, context, made)]
-    schedule.last_retried_at.CopyFrom(stamp(context.at_ns))
+    set_stamp(schedule.last_retried_at, context.at_ns)
     schedule.last_task_guid = made[-1]
     schedule.last_task_guids[:] = guids.values()
     return Changed((*tasks, RowChange(Change.CHANGED, schedule)))

@@ -6,7 +6,7 @@ not even for another task of the same guid.
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
-from diegod.models.timestamps import stamp
+from diegod.models.timestamps import set_stamp
 from diegod.raftbbs.core.decision import Decision, Refused, changed
 from diegod.raftbbs.core.guards import placeable_cell
 from diegod.raftbbs.core.task_rows import clear_placement, failed, repairable, shortened
@@ -24,7 +24,7 @@ def place(view: View, command: c.PlaceTask, context: CommandContext) -> Decision
         return refusal
     task.placed_cell_id = command.cell_id
     task.attempt = context.revision
-    task.placed_at.CopyFrom(stamp(context.at_ns))
+    set_stamp(task.placed_at, context.at_ns)
     task.placement_error = ""
     task.placement_obstacle = PlacementObstacle.NO_OBSTACLE
     return changed(task)

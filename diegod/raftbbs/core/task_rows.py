@@ -2,7 +2,7 @@
 
 from diegod.models import limits, task_lifecycle
 from diegod.models.errors import Reason
-from diegod.models.timestamps import stamp
+from diegod.models.timestamps import set_stamp
 from diegod.raftbbs.core.decision import Changed, Refused, changed
 from diegod.raftbbs.core.guards import not_found, stale_row
 from diegod.raftbbs.core.view import CommandContext, View
@@ -56,7 +56,7 @@ def wrong_attempt(task: Task, attempt: int) -> Refused:
 def enter(task: Task, state: Task.State.ValueType, context: CommandContext) -> None:
     """Into this state, and since when."""
     if task.state != state:
-        task.since.CopyFrom(stamp(context.at_ns))
+        set_stamp(task.since, context.at_ns)
     task.state = state
 
 
@@ -84,7 +84,7 @@ def completed(context: CommandContext, task: Task) -> Changed:
     enter(task, Task.COMPLETED, context)
     task.placement_error = ""
     task.placement_obstacle = PlacementObstacle.NO_OBSTACLE
-    task.completed_at.CopyFrom(stamp(context.at_ns))
+    set_stamp(task.completed_at, context.at_ns)
     return changed(task)
 
 

@@ -6,7 +6,7 @@ A cell's commands name the attempt and are refused unless it is the current one 
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models import limits
-from diegod.models.timestamps import stamp
+from diegod.models.timestamps import set_stamp
 from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.task_rows import (
@@ -44,7 +44,7 @@ def start(view: View, command: c.StartTask, context: CommandContext) -> Decision
     task.cell_id = context.caller_id
     task.cell_incarnation = context.cell_incarnation
     task.fencing_token = context.revision
-    task.started_at.CopyFrom(stamp(context.at_ns))
+    set_stamp(task.started_at, context.at_ns)
     return changed(task)
 
 

@@ -11,7 +11,7 @@ from diegod.internal.v1 import command_pb2 as c
 from diegod.models import callbacks
 from diegod.models.errors import Reason
 from diegod.models.former_defaults import as_completed_now
-from diegod.models.timestamps import NS_PER_S, stamp
+from diegod.models.timestamps import NS_PER_S, set_stamp
 from diegod.raftbbs.core.decision import Changed, Decision, Refused, Unchanged, created, removed
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.task_rows import changed_to, failed, illegal, repairable
@@ -55,8 +55,8 @@ def pending(made_at_admission: Task, context: CommandContext) -> Task:
     task = Task()
     task.CopyFrom(made_at_admission)
     task.state = Task.PENDING
-    task.created_at.CopyFrom(stamp(context.at_ns))
-    task.since.CopyFrom(task.created_at)
+    set_stamp(task.created_at, context.at_ns)
+    set_stamp(task.since, context.at_ns)
     return task
 
 

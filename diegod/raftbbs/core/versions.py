@@ -8,7 +8,7 @@ rule hands the new and the changed ones to the store with the row.
 from collections.abc import Sequence
 from typing import Literal, TypeAlias
 
-from diegod.models.timestamps import stamp
+from diegod.models.timestamps import set_stamp
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.record_pb2 import DesiredLrp, LrpVersion, Rollout
 
@@ -75,7 +75,7 @@ def _begun(desired: DesiredLrp, context: CommandContext, copy_of: int) -> LrpVer
         copy_of=copy_of,
         scheduling=_scheduling(desired),
     )
-    begun.at.CopyFrom(stamp(context.at_ns))
+    set_stamp(begun.at, context.at_ns)
     return begun
 
 
@@ -112,7 +112,7 @@ def stable_before(desired: DesiredLrp) -> int:
 def begin_rollout(desired: DesiredLrp, stable: int, context: CommandContext) -> None:
     desired.rollout.Clear()
     desired.rollout.state = Rollout.ROLLING
-    desired.rollout.began_at.CopyFrom(stamp(context.at_ns))
+    set_stamp(desired.rollout.began_at, context.at_ns)
     desired.rollout.stable_definition_revision = stable
 
 

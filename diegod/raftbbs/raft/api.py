@@ -19,6 +19,7 @@ from typing import Protocol
 
 from diegod.internal.v1.command_pb2 import Members
 from diegod.internal.v1.raft_pb2 import RaftFrame
+from diegod.models.values import value
 from diegod.raftbbs.store.environment import ReadTransaction, WriteTransaction
 
 COMMAND_BYTES_MAX = 1 << 20
@@ -96,7 +97,7 @@ class LogLimits:
     learner_lag_entries: int = 1_000  # a learner that lacks no more is made a voter
 
 
-@dataclass(frozen=True, slots=True)
+@value
 class Proposal:
     """A payload for the log, and the caller's number for its answer."""
 
@@ -106,7 +107,7 @@ class Proposal:
     """It may change the record of members, so no other such proposal may be on its way."""
 
 
-@dataclass(frozen=True, slots=True)
+@value
 class ProposalAnswer:
     """What became of a proposal. Each is answered exactly once."""
 
@@ -117,7 +118,7 @@ class ProposalAnswer:
     detail: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@value
 class Applied:
     """An entry that was applied in this step, on this member."""
 
@@ -159,7 +160,7 @@ class FrameRefusal:
     reason: str
 
 
-@dataclass(frozen=True, slots=True)
+@value
 class Leadership:
     """What this member knows of the cluster at the end of a step."""
 

@@ -17,6 +17,7 @@ from dataclasses import dataclass
 from enum import Enum
 
 from diegod.internal.v1.raft_pb2 import RaftFrame, ReadIndexReply, ReadIndexRequest
+from diegod.models.values import value
 from diegod.raftbbs.raft import frames
 from diegod.raftbbs.raft.api import Confirmation, ReadAnswer
 from diegod.raftbbs.raft.peers import Peers
@@ -24,7 +25,7 @@ from diegod.raftbbs.raft.peers import Peers
 Send = Callable[[str, RaftFrame], bool]
 
 
-@dataclass(frozen=True, slots=True)
+@value
 class LeadershipView:
     """The engine's state at one point of a step."""
 

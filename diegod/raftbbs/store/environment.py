@@ -231,23 +231,30 @@ class WriteTransaction(ReadTransaction):
 
     def get(self, table: Table, key: bytes) -> bytes | None:
         place, read = table.place + key, self._read
-        if place not in read:
-            if len(read) >= _READS_KEPT:
-                read.clear()
-            stored = self.stored(table, key)
-            read[place] = None if stored is None else self._envelope_in(table).unwrap(place, stored)
-        return read[place]
+        if place in read:
+            return read[place]
+        if len(read) >= _READS_KEPT:
+            read.clear()
+        stored = self.stored(table, key)
+        found = None if stored is None else self._envelope_in(table).unwrap(place, stored)
+        read[place] = found
+        return found
 
     def put(self, table: Table, key: bytes, value: bytes, *, append: bool = False) -> None:
         """Set a key. `append` promises that the key is greater than all others: it is faster."""
         place = table.place + key
-        self.put_stored(table, key, self._envelope_in(table).wrap(place, value), append=append)
-        if self.digest is not None and table.hashed:
+        envelope = PLAIN_ENVELOPE if table.never_sealed else self._envelope
+        self._write(table, key, place, envelope.wrap(place, value), append)
+        if table.hashed and self.digest is not None:
             self.digest.update(place + _WRITTEN.pack(len(key), len(value)) + value)
 
     def put_stored(self, table: Table, key: bytes, stored: bytes, *, append: bool = False) -> None:
         """Set a key to a value that is in its envelope already."""
-        self._read.pop(table.place + key, None)
+        self._write(table, key, table.place + key, stored, append)
+
+    def _write(self, table: Table, key: bytes, place: bytes, stored: bytes, append: bool) -> None:
+        if place in self._read:
+            del self._read[place]
         if not 0 < len(key) <= KEY_BYTES_MAX:
             raise _illegal_key(key)
         try:

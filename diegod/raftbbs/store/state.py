@@ -316,7 +316,7 @@ class StateWriter(StateView):
     def _record(self, decided: RowChange, provenance: Provenance, ordinal: int) -> Change:
         row = decided.row
         row.provenance.CopyFrom(provenance)
-        stories.tell(self, decided.verb, row, self.now.at_ns)
+        stories.tell(self, decided.verb, row, self._at)
         if decided.verb == Change.REMOVED:
             self._remove(row)
             self._keep_guid(decided)

@@ -14,7 +14,6 @@ from typing import Protocol
 
 from google.protobuf.timestamp_pb2 import Timestamp
 
-from diegod.models.timestamps import stamp
 from diegod.raftbbs.core.decision import Row
 from diegod.raftbbs.store.environment import ReadTransaction, WriteTransaction
 from diegod.raftbbs.store.tables import Tables
@@ -77,7 +76,7 @@ def read(tables: Tables, transaction: ReadTransaction, row: Row) -> list[Transit
     return [Transition.FromString(value) for _, value in stored]
 
 
-def tell(state: StoryState, verb: Change.Verb.ValueType, row: Row, at_ns: int) -> None:
+def tell(state: StoryState, verb: Change.Verb.ValueType, row: Row, at: Timestamp) -> None:
     """Before the row is written: what becomes of it now, and how it began if nobody told yet."""
     prefix = prefix_of(row)
     is_new = verb == Change.CREATED
@@ -94,7 +93,7 @@ def tell(state: StoryState, verb: Change.Verb.ValueType, row: Row, at_ns: int) -
             transaction.put(table, prefix + _ORDINAL.pack(0), _closed(begun))
         last = 0
     ordinal = last + 1
-    now = transition_of(row, verb, stamp(at_ns))
+    now = transition_of(row, verb, at)
     transaction.put(table, prefix + _ORDINAL.pack(ordinal), _closed(now))
     if ordinal >= KEPT:
         transaction.delete(table, prefix + _ORDINAL.pack(ordinal - KEPT))

@@ -89,8 +89,9 @@ class NumberedRows(Generic[R]):
         return transaction.get(self.numbers, guid.encode()) if guid else None
 
     def get(self, transaction: ReadTransaction, guid: str) -> R | None:
-        number = self.number(transaction, guid)
-        return None if number is None else self.at(transaction, number)
+        number = transaction.get(self.numbers, guid.encode()) if guid else None
+        stored = None if number is None else transaction.get(self.rows, number)
+        return None if stored is None else self.message.FromString(stored)
 
     def at(self, transaction: ReadTransaction, number: bytes) -> R | None:
         stored = transaction.get(self.rows, number)

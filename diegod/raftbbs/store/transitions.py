@@ -14,11 +14,14 @@ from diegod.v1.record_pb2 import (
     Transition,
 )
 
+_TASK_STATES = {number: name for name, number in Task.State.items()}
+
 
 def transition_of(row: Row, verb: Change.Verb.ValueType, at: Timestamp) -> Transition:
     """The version of a row that came to be at this time, or what was removed then."""
     said = row.provenance
-    line = Transition(revision=said.revision, at=at, verb=verb, by=said.by, cause=said.cause)
+    line = Transition(revision=said.revision, verb=verb, by=said.by, cause=said.cause)
+    line.at.CopyFrom(at)
     match row:
         case Task():
             _of_task(row, line)
@@ -34,14 +37,18 @@ def transition_of(row: Row, verb: Change.Verb.ValueType, at: Timestamp) -> Trans
 
 
 def _of_task(task: Task, line: Transition) -> None:
-    line.state = Task.State.Name(task.state)
+    line.state = _TASK_STATES[task.state]
     line.cell_id = task.cell_id or task.placed_cell_id
     line.attempt = task.attempt
     if task.state == Task.PENDING:
         line.detail = task.placement_error or task.rejection_reason
     else:
-        unheard = "" if task.callback.delivered else task.callback.last_error
-        line.detail = task.failure_reason or unheard
+        line.detail = task.failure_reason or _unheard(task)
+
+
+def _unheard(task: Task) -> str:
+    is_unheard = task.HasField("callback") and not task.callback.delivered
+    return task.callback.last_error if is_unheard else ""
 
 
 def _of_desired(desired: DesiredLrp, line: Transition) -> None:

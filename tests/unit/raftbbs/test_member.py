@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from diegod.internal.v1.command_pb2 import (
+    Batch,
     Command,
     DeleteTask,
     DesireTask,
@@ -185,7 +186,7 @@ async def test_a_member_whose_store_is_nearly_full_says_how_to_enlarge_it(hand: 
 
 async def test_writes_that_were_answered_no_longer_count(hand: Hand) -> None:
     waiting = await _begun(hand.member.submit([_command()]))
-    assert hand.member.load.queued_bytes == _command().ByteSize()
+    assert hand.member.load.queued_bytes == Batch(commands=[_command()]).ByteSize()
     submissions = hand.member.take().submissions
     hand.deliver(outcomes=[(each.id, [Outcome()]) for each in submissions])
     await waiting
