@@ -224,10 +224,12 @@ def grant_expired(s: CellState, event: e.GrantExpired, now: float) -> None:
 def step_failed(s: CellState, container: Container, event: e.StepFailed) -> None:
     """A step on the way up: what is known never to have started may be placed anew.
 
-    Unless its program is at fault, with which no other cell would do better.
+    Unless its program is at fault, with which no other cell would do better. But only a task that
+    was granted can be said to have ended.
     """
     verdict = ContainerOutcome(OutcomeKind.REJECT, event.reason)
-    if event.step is e.ContainerStep.START or event.program_fault != Task.NONE:
+    can_end = not container.is_task or event.step is not e.ContainerStep.PREPARE
+    if event.step is e.ContainerStep.START or (event.program_fault != Task.NONE and can_end):
         verdict = _start_failed(container, event)
     ending.close(s, container, verdict, event.reason)
 

@@ -373,3 +373,13 @@ def test_a_program_that_is_not_there_fails_the_task_on_every_cell(step: e.Contai
     report = play.commands[-1].complete_task
     assert (report.failed, report.failure) == (True, Task.PROGRAM_NOT_FOUND)
     assert not report.outcome_unknown
+
+
+def test_a_task_without_a_program_is_rejected_as_long_as_it_has_no_grant() -> None:
+    """The BBS lets nothing end that it has not let begin: it would be placed again for ever."""
+    play = Play()
+    play.list_rows(task("PENDING"))
+    fault = Task.PROGRAM_NOT_FOUND
+    play.feed(e.StepFailed(T, e.ContainerStep.PREPARE, "says of no program", program_fault=fault))
+    play.feed(e.Destroyed(T))
+    assert play.commands[-1].reject_task.rejection_reason == "says of no program"
