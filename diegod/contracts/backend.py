@@ -258,7 +258,7 @@ class ContainerBackend(Protocol):
         """
 
     async def signal(self, handle: str, signal: str) -> None:
-        """Send TERM, KILL, … to the program; nothing happens if it has ended."""
+        """Send TERM, KILL, RTMIN+3, … to the program; nothing happens if it has ended."""
 
     async def destroy(self, handle: str) -> None:
         """End it and remove everything but its log, which is the cell's to keep or to remove."""

@@ -358,7 +358,7 @@ class RuncBackend:
                 await asyncio.sleep(_NOT_YET_PAUSE_S)
 
     async def signal(self, handle: str, signal: str) -> None:
-        number = beside.signal_number(signal)
+        number = signalling.signal_number(signal)
         process, directory = self._process(handle), self._records.directory(handle)
         if process is not None and directory is not None:
             await signalling.send(process, bundle_of(directory), number)

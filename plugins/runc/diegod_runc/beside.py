@@ -25,6 +25,7 @@ from diegod_runc.cgroups import Cgroups
 from diegod_runc.ending import end_cgroup
 from diegod_runc.execution import end_child
 from diegod_runc.runc import Runc, last_error, refusal
+from diegod_runc.signalling import signal_number
 
 #: Of its folder in the bundle, and of its control group.
 _PREFIX = "beside-"
@@ -143,14 +144,6 @@ async def end_strays(cgroups: Cgroups, owner: str) -> None:
         for name in cgroups.children(f"{owner}/{handle}"):
             if name.startswith(_PREFIX):
                 await end_cgroup(cgroups, f"{owner}/{handle}/{name}")
-
-
-def signal_number(name: str) -> signals.Signals:
-    """Of TERM as of SIGTERM. Raises BackendError."""
-    number = getattr(signals, f"SIG{name.removeprefix('SIG')}", None)
-    if not isinstance(number, signals.Signals):
-        raise BackendError(f"there is no signal {name!r}")
-    return number
 
 
 def _pid(own: Path) -> int:

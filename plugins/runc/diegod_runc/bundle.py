@@ -102,7 +102,7 @@ def process(spec: ContainerSpec, identity: ProcessUser, host: Host) -> dict[str,
         "terminal": spec.options.terminal,
         "user": _user(identity),
         "args": first_process.below_init(spec.argv) if _has_init(spec, host) else list(spec.argv),
-        "env": _environment(spec.env, identity.home),
+        "env": _environment(spec.env, identity.home, spec.hostname),
         "cwd": spec.working_dir or "/",
         "capabilities": rights.capabilities(spec.options, identity.uid, host.allowed),
         "rlimits": rights.rlimits(spec.options, host.allowed),
@@ -123,7 +123,7 @@ def max_pids(spec: ContainerSpec, host: Host) -> int:
 def with_environment(config: Mapping[str, Any], env: Mapping[str, str]) -> dict[str, Any]:
     """The same configuration for a program that is told something else."""
     before = dict(entry.split("=", 1) for entry in config["process"]["env"])
-    told = _environment(env, home=before["HOME"])
+    told = _environment(env, before["HOME"], config["hostname"])
     return {**config, "process": {**config["process"], "env": told}}
 
 
@@ -137,9 +137,9 @@ def exec_process(
     return {**main, "args": list(argv), "env": kept + added}
 
 
-def _environment(env: Mapping[str, str], home: str) -> list[str]:
+def _environment(env: Mapping[str, str], home: str, hostname: str) -> list[str]:
     """The program's environment: what the spec says, and what every program counts on."""
-    whole = {"PATH": DEFAULT_PATH, "HOME": home, **env}
+    whole = {"PATH": DEFAULT_PATH, "HOME": home, "HOSTNAME": hostname, **env}
     return [f"{name}={value}" for name, value in whole.items()]
 
 

@@ -15,7 +15,7 @@ from diegod.contracts.backend import BackendError
 
 from diegod_runc import etc, first_process
 from diegod_runc.processes import TOOL_ENVIRONMENT
-from diegod_runc.rights import names_of
+from diegod_runc.rights import ULIMITS, names_of
 
 #: Program -> the Debian package that has it.
 PACKAGES = {"runc": "runc", "conmon": "conmon", "nft": "nftables"}
@@ -24,6 +24,7 @@ _LINKS = Path("/sys/class/net")
 _ROUTES = Path("/proc/net/route")
 _MTU = 1500
 _SECCOMP = Path("/proc/sys/kernel/seccomp")
+_RLIMIT_LOCKS = 10  # the one that Python has no name for
 _NR_OPEN = Path("/proc/sys/fs/nr_open")
 #: What can be written into a rule of nft as it is.
 _NAME = re.compile(r"[\w.@-]+")
@@ -71,11 +72,15 @@ def has_seccomp() -> bool:
     return _SECCOMP.exists()
 
 
-def nofile_max() -> int:
-    """The most open files that we may grant: whoever may raise limits is bound by the kernel's."""
-    kernels = int(_text(_NR_OPEN) or 1 << 20)
-    hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    return kernels if hard == resource.RLIM_INFINITY or _may_raise_limits() else hard
+def ulimits_max() -> dict[str, int]:
+    """The most that we may grant, where there is a limit. Whoever may raise limits is bound by the
+    kernel's for open files alone."""
+    most = {"nofile": int(_text(_NR_OPEN) or 1 << 20)}
+    for name in () if _may_raise_limits() else ULIMITS:
+        number = getattr(resource, f"RLIMIT_{name.upper()}", _RLIMIT_LOCKS)
+        if (hard := resource.getrlimit(number)[1]) != resource.RLIM_INFINITY:
+            most[name] = hard
+    return most
 
 
 def capabilities() -> list[str]:

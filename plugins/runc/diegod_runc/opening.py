@@ -57,7 +57,7 @@ def _host(settings: RuncSettings, cgroups: Cgroups) -> bundle.Host:
         settings.allow_capabilities,
         settings.max_ulimits,
         settings.nofile,
-        host.nofile_max(),
+        host.ulimits_max(),
         host.capabilities(),
     )
     return bundle.Host(

@@ -20,7 +20,7 @@ CAPABILITIES = (
     *("WAKE_ALARM", "BLOCK_SUSPEND", "AUDIT_READ", "PERFMON", "BPF", "CHECKPOINT_RESTORE"),
 )
 #: Docker's default without MKNOD (no new device nodes) and NET_RAW (no forged packets to the
-#: neighbours on the bridge; ping works without it, see `network.py`).
+#: neighbours on the bridge; the ping of iputils works without it, see `namespaces.py`).
 DEFAULT_CAPABILITIES = (
     *("AUDIT_WRITE", "CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "KILL", "NET_BIND_SERVICE"),
     *("SETFCAP", "SETGID", "SETPCAP", "SETUID", "SYS_CHROOT"),
@@ -40,7 +40,8 @@ class Allowed:
     capabilities: Collection[str] = ()  # besides the default ones; ALL: every one
     ulimits: Mapping[str, int] = field(default_factory=dict)  # the highest value; others: no limit
     nofile: int = 16384  # where a definition says nothing
-    nofile_max: int = 1 << 20  # the most that the agent may give, whatever the settings say
+    #: The most that the agent may give, whatever the settings say.
+    own_ulimits: Mapping[str, int] = field(default_factory=lambda: {"nofile": 1 << 20})
     own: Collection[str] = CAPABILITIES  # the agent's: nobody gives what he does not have
 
 
@@ -89,16 +90,16 @@ def rlimits(options: ContainerOptions, allowed: Allowed) -> list[dict[str, objec
 
 
 def _highest(name: str, allowed: Allowed) -> int:
-    most = allowed.nofile_max if name == "nofile" else _UNLIMITED
-    return min(allowed.ulimits.get(name, _UNLIMITED), most)
+    return min(allowed.ulimits.get(name, _UNLIMITED), allowed.own_ulimits.get(name, _UNLIMITED))
 
 
 def _rlimit(name: str, value: int, allowed: Allowed) -> dict[str, object]:
     highest = _highest(name, allowed)
     if value > highest:
-        beyond_us = name == "nofile" and value > allowed.nofile_max
+        beyond_us = value > allowed.own_ulimits.get(name, _UNLIMITED)
         setting = f"[backends.runc] max_ulimits = {{ {name} = {value} }}"
-        cure = "LimitNOFILE of its unit, or sysctl fs.nr_open" if beyond_us else setting
+        of_host = ", or sysctl fs.nr_open" if name == "nofile" else ""
+        cure = f"Limit{name.upper()} of its unit{of_host}" if beyond_us else setting
         raise BackendError(
             f"ulimit {name} = {value} is more than this cell allows, which is {highest};"
             f" its owner can: {cure}"

@@ -20,9 +20,9 @@ from pathlib import Path
 from diegod.contracts.backend import BackendError, ContainerOptions
 from diegod.contracts.inside import StandardStreams
 
-from diegod_runc import beside
 from diegod_runc.conmon import Conmon, Files
 from diegod_runc.procfs import Process, readable
+from diegod_runc.signalling import signal_number
 
 _FILE = "input"
 #: What it says: nobody has come yet; it is being given; it had all that it wanted; only a part.
@@ -95,7 +95,7 @@ class Attached:
         return await asyncio.shield(self._over)
 
     async def signal(self, signal: str) -> None:
-        self._process.signal(beside.signal_number(signal))
+        self._process.signal(signal_number(signal))
 
     async def resized(self) -> None:
         if self._over is not None and not self._over.done():

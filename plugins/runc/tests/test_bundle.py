@@ -79,9 +79,13 @@ def test_user_and_groups(a_spec: MakeSpec) -> None:
     assert "HOME=/www" in made["process"]["env"]
 
 
-def test_the_spec_may_set_path_and_home(a_spec: MakeSpec) -> None:
-    spec = a_spec(Path("/data"), env={"PATH": "/opt/bin", "HOME": "/opt"})
-    assert config(spec, ROOT, PLACE, VERSION_1)["process"]["env"] == ["PATH=/opt/bin", "HOME=/opt"]
+def test_the_spec_may_set_path_home_and_hostname(a_spec: MakeSpec) -> None:
+    spec = a_spec(Path("/data"), env={"PATH": "/opt/bin", "HOME": "/opt", "HOSTNAME": "0.0.0.0"})
+    assert config(spec, ROOT, PLACE, VERSION_1)["process"]["env"] == [
+        "PATH=/opt/bin",
+        "HOME=/opt",
+        "HOSTNAME=0.0.0.0",
+    ]
 
 
 def test_memory_limit_is_also_the_limit_of_memory_and_swap() -> None:

@@ -72,6 +72,10 @@ def test_ulimits() -> None:
     with pytest.raises(BackendError, match=r"5001 is more .* which is 5000; .*max_ulimits"):
         limits(allowed, nofile=5001)
     with pytest.raises(BackendError, match=r"5001 is more .* LimitNOFILE of its unit"):
-        limits(Allowed(nofile_max=5000), nofile=5001)
-    for lower in (Allowed(nofile_max=50), Allowed(ulimits={"nofile": 50})):
+        limits(Allowed(own_ulimits={"nofile": 5000}), nofile=5001)
+    without_the_right = Allowed(own_ulimits={"memlock": 65536})
+    assert limits(without_the_right, memlock=-1)["RLIMIT_MEMLOCK"] == 65536
+    with pytest.raises(BackendError, match=r"LimitMEMLOCK of its unit$"):
+        limits(without_the_right, memlock=65537)
+    for lower in (Allowed(own_ulimits={"nofile": 50}), Allowed(ulimits={"nofile": 50})):
         assert limits(lower) == {"RLIMIT_NOFILE": 50}
