@@ -1,6 +1,8 @@
 """What an image says of its program, from its config document. Pure; whoever wrote it may lie."""
 
+import re
 from collections.abc import Callable, Iterator, Mapping
+from itertools import islice
 from typing import Any, TypeVar
 
 from diegod.cellruntime.images.image import ImageConfig, ImageHealthCheck
@@ -11,18 +13,34 @@ from diegod.models.limits import PORT_MAX
 T = TypeVar("T")
 
 _NS = 1_000_000_000
+_PORTS = re.compile(r"([0-9]{1,5})(?:-([0-9]{1,5}))?(?:/tcp)?", re.IGNORECASE)
+_EXPOSED_MAX = 100  # entries that are looked at, and ports of each
+#: As Linux numbers them.
+_SIGNALS = (
+    *("HUP", "INT", "QUIT", "ILL", "TRAP", "ABRT", "BUS", "FPE", "KILL", "USR1", "SEGV", "USR2"),
+    *("PIPE", "ALRM", "TERM", "STKFLT", "CHLD", "CONT", "STOP", "TSTP", "TTIN", "TTOU", "URG"),
+    *("XCPU", "XFSZ", "VTALRM", "PROF", "WINCH", "IO", "PWR", "SYS"),
+)
+_SIGNALS_BY_NUMBER = {
+    **{str(number): name for number, name in enumerate(_SIGNALS, 1)},
+    "34": "RTMIN",
+    **{str(34 + above): f"RTMIN+{above}" for above in range(1, 16)},
+    **{str(64 - below): f"RTMAX-{below}" for below in range(1, 15)},
+    "64": "RTMAX",
+}
 
 
 def read(document: bytes) -> ImageConfig:
     """Raises DamagedError. What is null or not there counts as not said."""
     config = _table(parsed(document, "config"), "config")
+    entry_point, working_dir = _words(config, "Entrypoint"), _text(config, "WorkingDir")
     return ImageConfig(
-        entry_point=_words(config, "Entrypoint"),
+        entry_point=() if entry_point == ("",) else entry_point,  # takes away that of its base
         arguments=_words(config, "Cmd"),
         environment=dict(_variables(_words(config, "Env"))),
-        working_dir=_text(config, "WorkingDir"),
+        working_dir=f"/{working_dir.removeprefix('/')}" if working_dir else "",
         user=_text(config, "User"),
-        stop_signal=_text(config, "StopSignal").removeprefix("SIG"),
+        stop_signal=_signal(_text(config, "StopSignal")),
         exposed_ports=tuple(sorted(set(_ports(_table(config, "ExposedPorts"))))),
         volumes=tuple(sorted(_table(config, "Volumes"))),
         health_check=_health_check(_table(config, "Healthcheck")),
@@ -64,14 +82,18 @@ def _variables(pairs: tuple[str, ...]) -> Iterator[tuple[str, str]]:
 
 
 def _ports(exposed: Mapping[str, Any]) -> Iterator[int]:
-    """Of TCP: `80`, `80/tcp`; ranges are written out by who builds."""
-    for name in exposed:
-        number, _, protocol = name.partition("/")
-        if protocol not in ("", "tcp"):
-            continue
-        if not (number.isascii() and number.isdigit() and 1 <= int(number[:6]) <= PORT_MAX):
-            raise _wrong("ExposedPorts")
-        yield int(number)
+    """Of TCP: `80`, `80/tcp`, `8000-8002`. No image is refused for what is only a hint."""
+    for name in islice(exposed, _EXPOSED_MAX):
+        if found := _PORTS.fullmatch(name):
+            first, last = int(found[1]), int(found[2] or found[1])
+            yield from range(max(first, 1), min(last, PORT_MAX) + 1)[:_EXPOSED_MAX]
+
+
+def _signal(said: str) -> str:
+    """By its name, whichever way it is written; what is no signal counts as not said."""
+    name = said.upper().removeprefix("SIG")
+    name = _SIGNALS_BY_NUMBER.get(name, name)
+    return name if name in _SIGNALS_BY_NUMBER.values() else ""
 
 
 def _table(fields: Mapping[str, Any], key: str) -> dict[str, Any]:

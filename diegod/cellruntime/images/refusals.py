@@ -15,6 +15,8 @@ from diegod.models.image_reference import RegistryImage
 _GIB = 1 << 30
 _WORDS_MAX = 300
 _MIRRORS = re.compile(r"\(Mirrors also failed: \[.*\]\): ")
+#: How skopeo tells of an answer that it can't read, by what it had asked for.
+_STATUS = r"(?:StatusCode:|HTTP status:|status code from registry|when fetching blob) "
 #: skopeo logs as `time="…" level=fatal msg="…"`.
 _FATAL = re.compile(r'level=fatal msg="((?:[^"\\]|\\.)*)"')
 
@@ -46,7 +48,7 @@ def _answer(text: str, fault: ImageFault, why: str, *, is_transient: bool = Fals
 
 #: skopeo tries again by itself, for a minute.
 _THROTTLED = _answer(
-    r"too ?many ?requests|StatusCode: 429",
+    rf"too ?many ?requests|{_STATUS}429",
     ImageFault.UNREACHABLE,
     "{host} has had too many requests for now: diegod registry login {host} raises the limit at"
     " some, a mirror avoids it ([cell.images] mirrors)",
@@ -70,7 +72,7 @@ _ANSWERS = (
     ),
     _THROTTLED,
     _answer(
-        r"unauthorized|denied|StatusCode: 403",
+        rf"unauthorized|denied|{_STATUS}40[13]",
         ImageFault.NOT_ALLOWED,
         "{host} does not show it to this cluster: diegod registry login {host}, or check the"
         " spelling, as many registries answer so for names that they don't have",
@@ -97,7 +99,7 @@ _ANSWERS = (
         "the cell's name servers know no {host}: check the spelling",
     ),
     _answer(
-        r"dial tcp|HTTP status: 5\d\d|StatusCode: 5\d\d|i/o timeout|connection reset|\bEOF\b",
+        rf"dial tcp|{_STATUS}5\d\d|i/o timeout|connection reset|\bEOF\b",
         ImageFault.UNREACHABLE,
         "{host} does not answer as it should: is it up, and can the cell reach it? A mirror"
         " helps meanwhile ([cell.images] mirrors)",
@@ -150,6 +152,8 @@ def _judged(words: str, answers: Iterable[_Answer], host: str = "") -> FailedTry
     for answer in answers:
         if answer.text.search(words):
             return _refused(answer, host)
+    if "digest did not match" in words.lower():
+        return damaged("a part of it is not what its digest says")
     return FailedTryError(ImageFault.DAMAGED, f"can't be read: {words}")
 
 

@@ -97,7 +97,7 @@ async def test_a_layer_that_is_not_what_its_digest_says(
     blobs[f"/blobs/{layer}"] = replace(blobs[f"/blobs/{layer}"], body=bytes(1000))
     with scripted(blobs) as liar:
         async with open_store() as store:
-            with pytest.raises(ImageError) as refused:
+            with pytest.raises(ImageError, match="is damaged") as refused:
                 await store.provide(f"docker://{liar.address}/app:app", "a")
     assert refused.value.fault is ImageFault.DAMAGED
     assert not left(tmp_path)

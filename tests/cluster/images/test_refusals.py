@@ -15,7 +15,7 @@ from diegod.models.image_reference import RegistryImage
 from tests.cluster.images.conftest import OpenStore
 from tests.images import registry as registries
 from tests.images.registry import Registry
-from tests.images.scripted import Answer, refusal, scripted
+from tests.images.scripted import Answer, answers_for, refusal, scripted
 
 #: Else skopeo waits longer from time to time, for a minute.
 AT_ONCE = {"Retry-After": "0"}
@@ -48,6 +48,22 @@ async def test_answers_of_registries(
         assert str(refused.value).startswith(f"docker://{registry.address}/app:1: ")
         assert refused.value.fault is fault
         assert len([path for path in registry.asked if path.endswith("/manifests/1")]) == tries
+
+
+@pytest.mark.parametrize("path", ["/v2/", "/blobs/"])
+@pytest.mark.parametrize(
+    ("status", "fault"), [(503, ImageFault.UNREACHABLE), (403, ImageFault.NOT_ALLOWED)]
+)
+async def test_an_answer_means_the_same_whatever_was_asked_for(
+    open_store, layout, path, status, fault
+):
+    _, answers = answers_for(layout, "app")
+    ill = [each for each in ("/v2/", *answers) if each.startswith(path)]
+    with scripted(answers | dict.fromkeys(ill, Answer(status, b"no", "text/plain"))) as registry:
+        async with open_store() as store:
+            with pytest.raises(ImageError) as refused:
+                await store.provide(f"docker://{registry.address}/app:app", "a")
+    assert refused.value.fault is fault, str(refused.value)
 
 
 async def test_a_registry_that_counts_requests_is_told_from_a_silent_one(tmp_path: Path) -> None:

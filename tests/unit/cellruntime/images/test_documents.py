@@ -95,6 +95,34 @@ def test_a_config_is_read_as_docker_does() -> None:
     )
 
 
+@pytest.mark.parametrize(
+    ("said", "meant"),
+    [
+        *(("10", "USR1"), ("sigquit", "QUIT"), ("SIGRTMIN+3", "RTMIN+3"), ("37", "RTMIN+3")),
+        *(("64", "RTMAX"), ("0", ""), ("65", ""), ("SIGNONSENSE", "")),
+    ],
+)
+def test_a_stop_signal_is_known_by_its_name(said, meant):
+    assert config(StopSignal=said).stop_signal == meant
+
+
+@pytest.mark.parametrize(
+    ("said", "meant"),
+    [
+        ("8000-8002/tcp", (8000, 8001, 8002)),
+        ("80/TCP", (80,)),
+        ("1-65535", tuple(range(1, 101))),
+        *((each, ()) for each in ("http", "99999", "0", "9-1", "5000-5010/udp")),
+    ],
+)
+def test_no_image_is_refused_for_the_ports_that_it_exposes(said, meant):
+    assert config(ExposedPorts={said: {}}).exposed_ports == meant
+
+
+def test_an_empty_entry_point_is_none_and_a_working_folder_begins_at_the_root():
+    assert config(Entrypoint=[""], WorkingDir="srv/app") == ImageConfig(working_dir="/srv/app")
+
+
 def test_what_is_null_is_not_said() -> None:
     assert config(Cmd=None, Env=None, Healthcheck=None, Volumes=None) == ImageConfig()
     assert image_config.read(b'{"config": null}') == ImageConfig()
@@ -112,8 +140,7 @@ def test_a_check_may_be_taken_away(test: list[str]) -> None:
         {"Cmd": ["a\0b"]},
         {"Env": [1]},
         {"User": 3},
-        {"ExposedPorts": {"http": {}}},
-        {"ExposedPorts": {"99999": {}}},
+        {"ExposedPorts": ["80"]},
         {"Healthcheck": {"Test": ["CMD"]}},
         {"Healthcheck": {"Test": ["CMD", "x"], "Interval": -1}},
     ],
