@@ -38,6 +38,9 @@ async def login(
     session: Session,
     host: HostArgument,
     user: Annotated[str, typer.Option("-u", "--user", "--username", metavar="USER")],
+    password_stdin: Annotated[
+        bool, typer.Option("--password-stdin", help="As in Docker; it is so without, too.")
+    ] = False,
 ) -> None:
     """Say who this cluster is to a registry: HOST[:PORT], docker.io for Docker's.
 

@@ -25,6 +25,8 @@ _PIECE_BYTES = 1 << 20
 _LINKS_MAX = 8
 _LAYERS_MAX = 512
 _GZIP, _ZSTD = b"\x1f\x8b", b"\x28\xb5\x2f\xfd"
+#: Programs for what Python may have been built without.
+_UNPACKERS = {_ZSTD: "zstd", b"\xfd7zXZ\x00": "xz", b"BZh9": "bzip2"}
 _MANIFEST = "application/vnd.oci.image.manifest.v1+json"
 _CONFIG = "application/vnd.oci.image.config.v1+json"
 _LAYER = "application/vnd.oci.image.layer.v1.tar"
@@ -77,6 +79,11 @@ def opened(source: IO[bytes], words: Sequence[str] = ()) -> Iterator[Sequence[Ar
             file = files.enter_context(tempfile.TemporaryFile())
             shutil.copyfileobj(source, file, _PIECE_BYTES)
             file.seek(0)
+        for magic, program in _UNPACKERS.items():
+            if _begins_with(file, magic):
+                raise ArchiveError(
+                    f"it is compressed with {program}: {program} -dc FILE | diegod image import -"
+                )
         if _begins_with(file, _GZIP):
             file = _decompressed(file, files.enter_context(tempfile.TemporaryFile()))
         try:

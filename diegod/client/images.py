@@ -1,8 +1,9 @@
 """Images: what a name means at its registry now, and what cells keep of them."""
 
-from collections.abc import AsyncIterator, Collection
+from collections.abc import AsyncIterator, Collection, Sequence
 
 from diegod.client.ports import Cluster, begun_within, time_to_desire
+from diegod.models.errors import DomainError, Reason
 from diegod.v1 import image_pb2
 
 _SERVICE = "diegod.v1.ImageService"
@@ -51,3 +52,17 @@ class ClusterImages:
         request = image_pb2.PullImageRequest(image=image, cell_id=cell_id)
         replies = self._cluster.stream(f"{_SERVICE}/Pull", request)
         return begun_within(replies, time_to_desire(self._timeout_s, [image]))
+
+    async def exposed_ports(self, image: str) -> Sequence[int]:
+        """Of TCP, as the image says, the lowest first. One cell fetches it for that.
+
+        Raises IMAGE_NOT_AVAILABLE where that cell can't have it.
+        """
+        request = image_pb2.PullImageRequest(image=image, one_cell=True)
+        replies = self._cluster.stream(f"{_SERVICE}/Pull", request)
+        last = image_pb2.PullImageReply()
+        async for reply in begun_within(replies, time_to_desire(self._timeout_s, [image])):
+            last = reply
+        if last.error:
+            raise DomainError(Reason.IMAGE_NOT_AVAILABLE, last.error)
+        return list(last.exposed_ports)

@@ -261,18 +261,22 @@ class PullImageRequest(_message.Message):
 
     IMAGE_FIELD_NUMBER: _builtins.int
     CELL_ID_FIELD_NUMBER: _builtins.int
+    ONE_CELL_FIELD_NUMBER: _builtins.int
     image: _builtins.str
     cell_id: _builtins.str
     """empty: all cells that fetch images"""
+    one_cell: _builtins.bool
+    """any one of them is enough: who asks wants to know what it says"""
     def __init__(
         self,
         *,
         image: _builtins.str = ...,
         cell_id: _builtins.str = ...,
+        one_cell: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "image", b"image"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "image", b"image", "one_cell", b"one_cell"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -290,6 +294,7 @@ class PullImageReply(_message.Message):
     ENDED_FIELD_NUMBER: _builtins.int
     ERROR_FIELD_NUMBER: _builtins.int
     DIGEST_FIELD_NUMBER: _builtins.int
+    EXPOSED_PORTS_FIELD_NUMBER: _builtins.int
     cell_id: _builtins.str
     bytes_done: _builtins.int
     bytes_total: _builtins.int
@@ -299,6 +304,10 @@ class PullImageReply(_message.Message):
     """why it can't be had there"""
     digest: _builtins.str
     """of what is there now"""
+    @_builtins.property
+    def exposed_ports(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
+        """of TCP, as it says (EXPOSE), the lowest first"""
+
     def __init__(
         self,
         *,
@@ -308,10 +317,11 @@ class PullImageReply(_message.Message):
         ended: _builtins.bool = ...,
         error: _builtins.str = ...,
         digest: _builtins.str = ...,
+        exposed_ports: _abc.Iterable[_builtins.int] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["bytes_done", b"bytes_done", "bytes_total", b"bytes_total", "cell_id", b"cell_id", "digest", b"digest", "ended", b"ended", "error", b"error"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["bytes_done", b"bytes_done", "bytes_total", b"bytes_total", "cell_id", b"cell_id", "digest", b"digest", "ended", b"ended", "error", b"error", "exposed_ports", b"exposed_ports"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

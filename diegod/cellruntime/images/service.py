@@ -96,7 +96,9 @@ class ImageService:
     def _end(self, pulling: "asyncio.Task[Image]") -> api.PullImageReply:
         reply = api.PullImageReply(cell_id=self._cell_id, ended=True)
         try:
-            reply.digest = pulling.result().digest
+            image = pulling.result()
+            reply.digest = image.digest
+            reply.exposed_ports.extend(image.config.exposed_ports)
         except BackendError as error:
             reply.error = str(error)
         return reply

@@ -37,7 +37,9 @@ GroupAddOption = Annotated[
 ]
 UserOption = Annotated[
     str,
-    typer.Option("--user", metavar="USER[:GROUP]", help="Instead of the image's: names or ids."),
+    typer.Option(
+        "-u", "--user", metavar="USER[:GROUP]", help="Instead of the image's: names or ids."
+    ),
 ]
 WorkdirOption = Annotated[
     str, typer.Option("-w", "--workdir", metavar="PATH", help="Where it starts.")

@@ -21,8 +21,8 @@ RootfsOption = Annotated[
 ]
 OtherRootfsOption = Annotated[str, typer.Option("--rootfs", metavar="ROOTFS", help=_INSTEAD)]
 EntryPointOption = Annotated[
-    str,
-    typer.Option("--entrypoint", metavar="PATH", help="Instead of the image's entry point."),
+    str | None,
+    typer.Option("--entrypoint", metavar="PATH", help="Instead of the image's; '' is none."),
 ]
 CommandArgument = Annotated[
     list[str] | None,
@@ -31,7 +31,7 @@ CommandArgument = Annotated[
 
 
 def set_program(
-    definition: Work, image: str, rootfs: str, entry_point: str, command: Sequence[str]
+    definition: Work, image: str, rootfs: str, entry_point: str | None, command: Sequence[str]
 ) -> None:
     """As Docker reads the same words. What is not given stays as it is in the definition."""
     if image and rootfs:
@@ -40,9 +40,13 @@ def set_program(
     if given:
         definition.rootfs = given
     if not is_image(definition.rootfs):
-        _set_plain(definition, entry_point, command)
+        _set_plain(definition, entry_point or "", command)
+    elif entry_point == "":
+        if not command:
+            raise CliError("--entrypoint '' leaves nothing to run: name a COMMAND", USAGE)
+        _set_plain(definition, "", command)
     elif command or entry_point or given:
-        definition.action.run.path = entry_point
+        definition.action.run.path = entry_point or ""
         definition.action.run.args[:] = command
 
 

@@ -8,6 +8,7 @@ import typer
 
 from diegod.cli.definition.plans import plan_lines, print_plans
 from diegod.cli.documents.apply import stored
+from diegod.cli.documents.exposed_ports import ask_images, keep_exposed, without_ports
 from diegod.cli.documents.kept_routes import keep_routes, taken_routes
 from diegod.cli.documents.kinds import ordered, plan_of
 from diegod.cli.documents.project_parts import (
@@ -84,7 +85,9 @@ async def deploy(
     built = build_images(project.builds)
     names = {build: name for build, (name, _) in built.items()}
     documents = ordered(assembled(project, names, prefix=prefix))
+    silent = without_ports(documents)
     async with session.client() as client:
+        await keep_exposed(client, silent)
         await keep_routes(client, documents)
         plans = [await plan_of(client, each) for each in documents]
         _refuse(plans, prefix)
@@ -102,6 +105,10 @@ async def deploy(
         await create_volumes(client, project, volumes, _CAUSE)
         await set_secrets(session, client, project, _CAUSE)
         await import_images(session, client, built.values(), _CAUSE)
+        changed = [
+            each for each, plan in zip(documents, plans, strict=True) if plan.changes_something
+        ]
+        await ask_images(session, client, [each for each in silent if each in changed])
         lrps = await stored(session, client, documents, _CAUSE)
         for guid in gone if remove_orphans else ():
             await client.lrps.remove(guid, cause=_CAUSE)

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterable, Sequence
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -15,6 +15,9 @@ from diegod.cli.terminal.verbs import verb
 from diegod.models.image_reference import from_flag, is_same_image, without_digest
 from diegod.specs.json_form import json_form
 from diegod.v1.image_pb2 import CachedImage, ImageUser, UnheardCell
+
+if TYPE_CHECKING:
+    from diegod.client import Client
 
 _MB = 1_000_000
 _DIGEST_SHOWN = 12
@@ -61,8 +64,8 @@ async def show(session: Session, image: ImageArgument, cell: CellOption = "") ->
     now = session.clock.wall()
     async with session.client() as client:
         reply = await client.images.cached(cell)
-    say_unheard(session, reply.unheard)
-    found = meant(image, reply.images)
+        say_unheard(session, reply.unheard)
+        found = meant(image, reply.images, await as_imported(client, image))
     if session.output not in (Output.TABLE, Output.WIDE):
         print_rows(session, image_view(now), found)
         return
@@ -81,7 +84,19 @@ async def show(session: Session, image: ImageArgument, cell: CellOption = "") ->
         )
 
 
-def meant(ref: str, images: Iterable[CachedImage]) -> Sequence[CachedImage]:
+async def as_imported(client: "Client", ref: str) -> str:
+    """What is to be said of it, if the cluster itself keeps an image of this name."""
+    rootfs = from_flag(ref)
+    for each in await client.imported_images.list():
+        if any(is_same_image(f"docker://{name}", rootfs) for name in each.names):
+            return (
+                f'"{one_line(ref)}" is imported, and kept on {", ".join(each.cell_ids)} until: '
+                f"diegod image forget {one_line(ref)}"
+            )
+    return ""
+
+
+def meant(ref: str, images: Iterable[CachedImage], imported: str = "") -> Sequence[CachedImage]:
     """Those of this name, whichever build; else of this digest. Raises CliError: none is."""
     listed = in_order(images)
     rootfs, digest = from_flag(ref), _DIGEST.fullmatch(ref)
@@ -92,6 +107,8 @@ def meant(ref: str, images: Iterable[CachedImage]) -> Sequence[CachedImage]:
     ]
     if not found and digest is not None:
         found = [each for each in listed if _hex(each).startswith(digest[1])]
+    if not found and imported:
+        raise CliError(f"no cell has unpacked it yet. {imported}", NOT_FOUND)
     if not found:
         raise CliError(f'no cell has the image "{one_line(ref)}". diegod image ls', NOT_FOUND)
     return found

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Sequence
 from diegod.cli.image.cached import (
     CellOption,
     ImageArgument,
+    as_imported,
     image_view,
     in_order,
     meant,
@@ -30,9 +31,12 @@ async def rm(session: Session, image: ImageArgument, cell: CellOption = "") -> i
     async with session.client() as client:
         listed = await client.images.cached(cell)
         say_unheard(session, listed.unheard)
-        digests = _digests(meant(image, listed.images))
+        imported = await as_imported(client, image)
+        digests = _digests(meant(image, listed.images, imported))
         reply = await client.images.remove_cached(digests, cell)
     status = _tell(session, reply)
+    if imported:
+        session.say(imported)
     if reply.in_use:
         raise CliError("what is in use stays. diegod image show tells all", REFUSED, _why(reply))
     return status

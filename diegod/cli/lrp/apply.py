@@ -70,6 +70,7 @@ from diegod.cli.lrp.route_flags import (
     RouteOption,
     RouteRmOption,
     change_routes,
+    lead_to_exposed_port,
     set_routes,
 )
 from diegod.cli.lrp.store import store, watched
@@ -101,7 +102,7 @@ async def run(
     check_failures: CheckFailuresOption = None,
     image: ImageOption = "",
     rootfs: RootfsOption = "",
-    entrypoint: EntryPointOption = "",
+    entrypoint: EntryPointOption = None,
     env: EnvOption = None,
     env_file: EnvFileOption = None,
     secret: SecretOption = None,
@@ -170,6 +171,7 @@ async def run(
     given = policy(max_in_flight, max_unavailable, canaries, min_healthy_ms, order, on_failure)
     if given != UpdatePolicy():
         definition.update.CopyFrom(given)
+    await lead_to_exposed_port(session, definition)
     admitted(definition)
     async with session.client() as client:
         stored = [await store(session, client, definition, at=None, cause="diegod lrp run")]
@@ -222,7 +224,7 @@ async def update(
     ] = None,
     image: ImageOption = "",
     rootfs: OtherRootfsOption = "",
-    entrypoint: EntryPointOption = "",
+    entrypoint: EntryPointOption = None,
     env: EnvOption = None,
     env_file: EnvFileOption = None,
     env_rm: Annotated[
@@ -281,6 +283,7 @@ async def update(
             policy(max_in_flight, max_unavailable, canaries, min_healthy_ms, order, on_failure)
         )
         _set_order(new.update, order, on_failure, max_unavailable)
+        await lead_to_exposed_port(session, new)
         admitted(new)
         revision = before.provenance.revision
         stored = await store(session, client, new, at=revision, cause="diegod lrp update")

@@ -6,6 +6,8 @@ from typing import Annotated
 import typer
 
 from diegod.cli.terminal.errors import USAGE, CliError
+from diegod.cli.terminal.session import Session
+from diegod.models.image_reference import is_image
 from diegod.models.routes import claims, http_claim
 from diegod.v1.definition_pb2 import LrpDefinition, PortMapping, Routes
 
@@ -49,9 +51,30 @@ def set_routes(into: LrpDefinition, routes: list[str] | None, publish: list[str]
     if not into.ports and into.HasField("routes"):
         named = [each.port for each in into.routes.http] + [each.port for each in into.routes.tcp]
         into.ports.extend(PortMapping(container_port=each) for each in dict.fromkeys(named) if each)
-    if not into.ports and into.HasField("routes"):
-        flag = "--route" if routes else "--publish"
-        raise CliError(f"{flag}: where does the program listen? Say it: --port 8080", USAGE)
+    if _leads_nowhere(into) and not is_image(into.rootfs):
+        raise _without_port(into)
+
+
+async def lead_to_exposed_port(session: Session, of: LrpDefinition) -> None:
+    """Routes of a definition without ports lead to the lowest one that its image exposes."""
+    if not _leads_nowhere(of):
+        return
+    session.say(f"no --port: fetching {of.rootfs}, to see which ones it exposes")
+    async with session.client() as client:
+        exposed = await client.images.exposed_ports(of.rootfs)
+    if not exposed:
+        raise _without_port(of)
+    of.ports.add(container_port=exposed[0])
+    session.say(f"it exposes {exposed[0]}")
+
+
+def _leads_nowhere(definition: LrpDefinition) -> bool:
+    return not definition.ports and definition.HasField("routes")
+
+
+def _without_port(definition: LrpDefinition) -> CliError:
+    flag = "--route" if definition.routes.http else "--publish"
+    return CliError(f"{flag}: where does the program listen? Say it: --port 8080", USAGE)
 
 
 def change_routes(
@@ -62,7 +85,7 @@ def change_routes(
     publish_rm: list[str] | None,
 ) -> None:
     """Those that are named come to what there is, or take the place of the same ones."""
-    given = LrpDefinition(ports=of.ports)
+    given = LrpDefinition(ports=of.ports, rootfs=of.rootfs)
     set_routes(given, routes, publish)
     for text in routes_rm or []:
         host, _, path = text.partition("/")

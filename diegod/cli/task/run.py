@@ -86,7 +86,7 @@ async def run(
     guid: Annotated[str, typer.Option("--guid", help="The task's name; else one is made.")] = "",
     image: ImageOption = "",
     rootfs: RootfsOption = "",
-    entrypoint: EntryPointOption = "",
+    entrypoint: EntryPointOption = None,
     env: EnvOption = None,
     env_file: EnvFileOption = None,
     secret: SecretOption = None,

@@ -60,6 +60,8 @@ class CachedImages:
         if problems := list(_problems(request)):
             raise invalid(problems)
         cells = await self._cells(request.cell_id)
+        if request.one_cell:
+            cells = [min(cells, key=lambda cell: (bool(cell.unhealthy_reason), cell.cordoned))]
         named = await self._names.resolve(api.ResolveImageRequest(image=request.image), caller)
         wanted = api.PullImageRequest(image=named.image)
         replies: asyncio.Queue[api.PullImageReply] = asyncio.Queue(maxsize=len(cells))

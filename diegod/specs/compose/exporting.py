@@ -9,7 +9,7 @@ from typing import Any
 from diegod.models.defaults import DEFAULT_DOMAIN, fill_defaults
 from diegod.models.image_reference import registry_image, without_digest
 from diegod.specs.compose.mounts import SECRET_KEY
-from diegod.specs.compose.project import PORTS_TAG, PROJECT_TAG, SERVICE_TAG
+from diegod.specs.compose.project import EXPOSED_TAG, PORTS_TAG, PROJECT_TAG, SERVICE_TAG
 from diegod.specs.definition_diff import differences
 from diegod.specs.yaml_nodes import dump
 from diegod.v1.definition_pb2 import Check, LrpDefinition, UpdatePolicy, VolumeMount
@@ -199,7 +199,7 @@ class _Exported:
 
     def labels(self) -> dict[str, str]:
         tags = self._given.metric_tags
-        own = (PROJECT_TAG, SERVICE_TAG, PORTS_TAG)
+        own = (PROJECT_TAG, SERVICE_TAG, PORTS_TAG, EXPOSED_TAG)
         return {name: tags[name] for name in sorted(tags) if name not in own}
 
     def deploy(self) -> dict[str, Any]:

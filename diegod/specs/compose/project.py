@@ -53,6 +53,8 @@ from diegod.v1.definition_pb2 import Dependency, LrpDefinition, TaskDefinition
 PROJECT_TAG, SERVICE_TAG = "compose.project", "compose.service"
 #: The ports of routers that the file itself asks for: another file may take them back.
 PORTS_TAG = "compose.ports"
+#: Of a service whose ports are those that its image exposes.
+EXPOSED_TAG = "compose.exposed"
 #: Of a volume that was never asked how large it is; nothing enforces it.
 VOLUME_MB = 1024
 

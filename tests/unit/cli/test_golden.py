@@ -15,6 +15,7 @@ from diegod.v1.cluster_pb2 import RekeyReply, RemoveMemberReply, TransferLeaders
 from diegod.v1.domain_pb2 import ListDomainsReply, UpsertDomainReply
 from diegod.v1.event_pb2 import WatchReply
 from diegod.v1.image_pb2 import ImageUser, ListCachedImagesReply
+from diegod.v1.imported_image_pb2 import ListImportedImagesReply
 from diegod.v1.lrp_pb2 import (
     ControlLrpReply,
     DesireLrpReply,
@@ -135,6 +136,7 @@ def answering(cluster: FakeCluster) -> FakeCluster:
         "TaskScheduleService/Dispatch": DispatchTaskReply(task=records.a_task("nightly-x")),
         "DomainService/List": ListDomainsReply(domains=[records.a_domain()]),
         "DomainService/Upsert": UpsertDomainReply(domain=records.a_domain().domain),
+        "ImportedImageService/List": ListImportedImagesReply(),
         "ImageService/ListCached": ListCachedImagesReply(
             images=[
                 records.a_cached_image("cell-2"),

@@ -5,6 +5,7 @@ import json
 import pytest
 
 from diegod.v1 import image_pb2 as api
+from diegod.v1.imported_image_pb2 import ListImportedImagesReply
 from tests.unit.cli.conftest import Run
 from tests.unit.cli.records import a_cached_image
 from tests.unit.client.fake_cluster import FakeCluster
@@ -18,6 +19,7 @@ def cells(cluster: FakeCluster) -> FakeCluster:
     other = api.CachedImage(cell_id="cell-1", digest=f"sha256:{'6' * 64}", size_bytes=1)
     silent = api.UnheardCell(cell_id="cell-3", reason="it is gone")
     cluster.calls = {
+        "ImportedImageService/List": ListImportedImagesReply(),
         "ImageService/ListCached": api.ListCachedImagesReply(
             images=[used, free, other], unheard=[silent]
         ),

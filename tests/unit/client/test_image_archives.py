@@ -116,6 +116,8 @@ _LOOP = archive({"manifest.json": [{"Config": "a", "Layers": []}]}, [("a", "b"),
         (layout(digest=digest(b"gone")), "lacks blobs/sha256"),
         (layout(digest=digest(CONFIG)), "no manifest"),
         (layout(annotations=[]), "no index"),
+        (b"\x28\xb5\x2f\xfd" + bytes(600), "zstd -dc FILE"),
+        (b"\xfd7zXZ\x00" + bytes(600), "xz -dc FILE"),
         (archive({"oci-layout": {}, "index.json": []}), "no index"),
     ],
 )

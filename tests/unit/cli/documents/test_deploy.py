@@ -11,6 +11,7 @@ import pytest
 from diegod.models.errors import DomainError, Reason
 from diegod.specs.compose.project import PORTS_TAG, PROJECT_TAG, SERVICE_TAG
 from diegod.v1.domain_pb2 import ListDomainsReply, UpsertDomainReply
+from diegod.v1.image_pb2 import PullImageReply
 from diegod.v1.imported_image_pb2 import ImportedImage, ListImportedImagesReply
 from diegod.v1.lrp_pb2 import DesireLrpReply, GetLrpReply, ListLrpsReply, RemoveLrpReply
 from diegod.v1.record_pb2 import Task
@@ -53,7 +54,10 @@ def shop(cluster: FakeCluster, home: Path) -> FakeCluster:
         "LrpService/Remove": RemoveLrpReply(),
         "TaskService/Desire": DesireTaskReply(task=Task(state=Task.PENDING)),
     }
-    cluster.streams = {"LrpService/List": [ListLrpsReply()]}
+    cluster.streams = {
+        "LrpService/List": [ListLrpsReply()],
+        "ImageService/Pull": [PullImageReply(ended=True)],
+    }
     return cluster
 
 
@@ -70,6 +74,24 @@ def test_all_that_the_file_needs_is_stored(shop: FakeCluster, run: Run) -> None:
     (task,) = shop.asked("TaskService/Desire")
     assert task.definition.task_guid.startswith("init-")
     assert "hush" not in result.err + result.text
+
+
+@pytest.mark.parametrize(
+    ("reply", "ports", "said"),
+    [
+        (PullImageReply(ended=True, exposed_ports=[80, 443]), [80, 443], "reach it at 80, 443"),
+        (PullImageReply(ended=True, error="no room"), [], "unless `expose` names them: no room"),
+    ],
+)
+def test_only_a_service_without_ports_has_those_of_its_image(shop, run, reply, ports, said):
+    shop.streams["ImageService/Pull"] = [reply]
+    assert run("deploy", "--dry-run").status == 0
+    assert shop.asked("ImageService/Pull") == []
+    result = run("deploy", "--detach")
+    assert (result.status, said in result.err) == (0, True), result.err
+    assert [each.image for each in shop.asked("ImageService/Pull")] == ["docker://app"]
+    stored = [each.definition.ports for each in shop.asked("LrpService/Desire")]
+    assert [[port.container_port for port in each] for each in stored] == [[6379], ports]
 
 
 def test_a_dry_run_stores_nothing(shop: FakeCluster, run: Run) -> None:

@@ -1,0 +1,63 @@
+"""Ports of a Compose project's services of which the file names none: those that their images
+expose. In Compose one service reaches another at any port, so few files say it."""
+
+import asyncio
+from collections.abc import Collection, Iterable
+from typing import TYPE_CHECKING
+
+from diegod.cli.lrp.group import present
+from diegod.cli.terminal.errors import one_line
+from diegod.cli.terminal.session import Session
+from diegod.models.errors import DomainError
+from diegod.models.image_reference import is_image
+from diegod.models.limits import PORTS_MAX
+from diegod.specs.apply_order import Document
+from diegod.specs.compose.project import EXPOSED_TAG
+from diegod.v1.definition_pb2 import LrpDefinition
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+
+def without_ports(documents: Iterable[Document]) -> list[LrpDefinition]:
+    lrps = (each for each in documents if isinstance(each, LrpDefinition))
+    return [each for each in lrps if not each.ports and is_image(each.rootfs)]
+
+
+async def keep_exposed(client: "Client", services: Iterable[LrpDefinition]) -> None:
+    """What their images said last time: a plan is made without fetching any."""
+    for each in services:
+        found = await present(client, each.process_guid)
+        if found and EXPOSED_TAG in (stored := found.desired_lrp.definition).metric_tags:
+            _expose(each, [port.container_port for port in stored.ports])
+
+
+async def ask_images(session: Session, client: "Client", services: Iterable[LrpDefinition]) -> None:
+    """An image that can't be had keeps no service from being stored: that tells why."""
+
+    async def ask(service: LrpDefinition) -> None:
+        name = service.process_guid
+        session.say(f"{name}: fetching its image, to see which ports it exposes")
+        try:
+            ports = (await client.images.exposed_ports(service.rootfs))[:PORTS_MAX]
+        except DomainError as error:
+            why = one_line(error.message)
+            session.say(f"{name}: has no ports unless `expose` names them: {why}")
+            return
+        _expose(service, ports)
+        if ports:
+            session.say(f"{name}: others reach it at {', '.join(map(str, ports))}")
+
+    await asyncio.gather(*map(ask, services))
+
+
+def _expose(service: LrpDefinition, ports: Collection[int]) -> None:
+    """These, and those that routes lead to."""
+    routed = [*(each.port for each in service.routes.http), *(e.port for e in service.routes.tcp)]
+    del service.ports[:]
+    for port in dict.fromkeys([*ports, *routed]):
+        service.ports.add(container_port=port)
+    if service.ports:
+        service.metric_tags[EXPOSED_TAG] = "image"
+    else:
+        service.metric_tags.pop(EXPOSED_TAG, None)
