@@ -238,6 +238,14 @@ class CellSettings:
         "with less it removes unused images, downloads and old output, then takes no new work",
     )
     max_containers: int = setting(250, rules.whole_number(1, 65_536), "at a time")
+    cpu_percent: int = setting(
+        0,
+        rules.whole_number(0, 2**32 - 1),
+        "the `cpu_percent` of all containers together, 100 a processor; 0: not counted",
+    )
+    max_pids: int = setting(
+        0, rules.whole_number(0, 2**32 - 1), "the `max_pids` of all together; 0: not counted"
+    )
     kept_output_mb: int = setting(
         2048, rules.whole_number(1, 2**32 - 1), "of containers that are gone; the oldest goes"
     )

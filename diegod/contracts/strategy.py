@@ -46,6 +46,9 @@ class Work:
     preferences: tuple[tuple[str, int], ...] = ()  # the same as wishes, with their weights
     max_per_cell: int = 0  # instances of its process; 0: any number
     max_per_zone: int = 0
+    cpu_percent: int = 0  # its limit; 0: it has none, and takes nothing of a cell's
+    pids: int = 0  # its limit of processes and threads
+    host_ports: tuple[int, ...] = ()  # those that it names
 
 
 @dataclass(frozen=True)
@@ -78,6 +81,11 @@ class CellColumns:
     volume_drivers: Sequence[Sequence[VolumeDriver]] = field(default_factory=tuple)
     #: What constraints ask for: "zone", "os", "arch", "tag.gpu".
     attributes: Sequence[Mapping[str, str]] = field(default_factory=tuple)
+    #: Plenty on a cell that does not count them; None: no cell does.
+    cpu_percent_free: Ints | None = None
+    pids_free: Ints | None = None
+    #: By row, the ports that work there has named; a cell without any may be left out.
+    host_ports_taken: Mapping[int, Sequence[int]] = field(default_factory=dict)
 
     def __len__(self) -> int:
         return len(self.cell_ids)

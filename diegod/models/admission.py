@@ -200,6 +200,10 @@ def _ports(lrp: definition_pb2.LrpDefinition) -> Iterator[Problem]:
     for number, mapping in enumerate(lrp.ports):
         yield from rules.port_name(f"ports[{number}].name", mapping.name)
         yield from rules.port(f"ports[{number}].container_port", mapping.container_port)
+        if mapping.host_port:
+            yield from rules.port(f"ports[{number}].host_port", mapping.host_port)
+            if any(other.host_port == mapping.host_port for other in lrp.ports[:number]):
+                yield Problem(f"ports[{number}].host_port", f"{mapping.host_port} is given twice")
     numbers = [mapping.container_port for mapping in lrp.ports]
     yield from rules.unique("ports", numbers, ".container_port")
     yield from rules.unique("ports", _port_names(lrp), ".name")

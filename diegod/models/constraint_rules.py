@@ -38,6 +38,8 @@ def asks_of_cells(definition: Message) -> bool:
         return any(asks_of_cells(task) for task in tasks)
     if not isinstance(definition, TaskDefinition | LrpDefinition):
         return False
+    if isinstance(definition, LrpDefinition) and any(each.host_port for each in definition.ports):
+        return True
     if not definition.HasField("placement"):
         return False
     asked = definition.placement

@@ -22,12 +22,13 @@ DEFAULT_STOP_SIGNAL = "TERM"
 IMAGE_COPIES = 2
 
 DEFAULT_DISK_MB = 256
+DEFAULT_MAX_PIDS = 1024
 DEFAULT_PRIORITY = 50
 _CONTAINER = {
     "memory_mb": 128,
     "disk_mb": DEFAULT_DISK_MB,
     "cpu_weight": 50,
-    "max_pids": 1024,
+    "max_pids": DEFAULT_MAX_PIDS,
 }
 DEFAULT_RETENTION_MS = 7 * DAY_MS
 _TASK = {

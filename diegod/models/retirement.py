@@ -42,10 +42,11 @@ def is_wanted(desired: DesiredLrp | None, index: int) -> bool:
 
 def starts_first(desired: DesiredLrp) -> bool:
     """Whether an instance and its replacement may run at the same time: never two on a cell for an
-    LRP that has one on each."""
+    LRP that has one on each, and a new one may need the very host port that an old one has."""
     update = desired.update
     is_rolling = update.strategy == UpdatePolicy.ROLLING and desired.mode != LrpDefinition.GLOBAL
-    return is_rolling and update.order == UpdatePolicy.START_FIRST and not writes_volume(desired)
+    is_alone = writes_volume(desired) or bool(desired.needs.host_ports)
+    return is_rolling and update.order == UpdatePolicy.START_FIRST and not is_alone
 
 
 def writes_volume(desired: DesiredLrp) -> bool:

@@ -4,7 +4,7 @@ The definition itself is stored encoded beside it. States, times and revisions a
 """
 
 from diegod.models.actions import disk_mb, memory_mb
-from diegod.models.defaults import DEFAULT_PRIORITY
+from diegod.models.defaults import DEFAULT_MAX_PIDS, DEFAULT_PRIORITY
 from diegod.models.image_reference import is_image
 from diegod.v1 import definition_pb2, record_pb2
 
@@ -87,6 +87,12 @@ def _needs(
     resources = needs.resources
     resources.memory_mb, resources.disk_mb = memory_mb(definition), disk_mb(definition)
     resources.containers = 1
+    if definition.HasField("container"):
+        resources.cpu_percent = definition.container.cpu_percent
+    if definition.max_pids != DEFAULT_MAX_PIDS:
+        resources.pids = definition.max_pids
+    if isinstance(definition, definition_pb2.LrpDefinition):
+        needs.host_ports.extend(each.host_port for each in definition.ports if each.host_port)
     if definition.placement_tags:
         needs.placement_tags.extend(sorted(definition.placement_tags))
     if definition.HasField("placement"):

@@ -281,6 +281,8 @@ def _described(settings: Settings) -> Cell:
             memory_mb=cell.memory_mb or _of_host(host_memory_mb()),
             disk_mb=cell.disk_mb or _of_host(shutil.disk_usage(data).free // _MIB),
             containers=cell.max_containers,
+            cpu_percent=cell.cpu_percent,
+            pids=cell.max_pids,
         ),
         placement_tags=cell.placement_tags,
         optional_placement_tags=cell.optional_placement_tags,

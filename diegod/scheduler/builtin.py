@@ -23,9 +23,12 @@ _FILTERS = {
     "host-folders": "the cell's settings give the work the host folders that it mounts",
     "volumes": "the data of the work is on the cell, or nowhere yet",
     "crowding": "the cell and its zone have fewer instances than the LRP allows",
+    "host-ports": "no other work on the cell has named the same host port",
     "memory": "the cell has the memory left",
     "disk": "the cell has the disk space left",
     "containers": "the cell has a container left",
+    "cpu": "the cell has the processor time left, where its settings bound that",
+    "pids": "the cell has the processes left, where its settings bound them",
 }
 
 

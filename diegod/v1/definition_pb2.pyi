@@ -1420,22 +1420,26 @@ class PortMapping(_message.Message):
     NAME_FIELD_NUMBER: _builtins.int
     CONTAINER_PORT_FIELD_NUMBER: _builtins.int
     UDP_FIELD_NUMBER: _builtins.int
+    HOST_PORT_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     """[a-z0-9_], unique; the container sees DIEGOD_PORT_<NAME>"""
     container_port: _builtins.int
     """1–65535: where the program listens"""
     udp: _builtins.bool
     """by UDP as well as by TCP"""
+    host_port: _builtins.int
+    """this port of its cell, so one instance a cell; left out: the cell chooses"""
     def __init__(
         self,
         *,
         name: _builtins.str = ...,
         container_port: _builtins.int = ...,
         udp: _builtins.bool = ...,
+        host_port: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["container_port", b"container_port", "name", b"name", "udp", b"udp"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["container_port", b"container_port", "host_port", b"host_port", "name", b"name", "udp", b"udp"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

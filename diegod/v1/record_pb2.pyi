@@ -99,19 +99,27 @@ class Resources(_message.Message):
     MEMORY_MB_FIELD_NUMBER: _builtins.int
     DISK_MB_FIELD_NUMBER: _builtins.int
     CONTAINERS_FIELD_NUMBER: _builtins.int
+    CPU_PERCENT_FIELD_NUMBER: _builtins.int
+    PIDS_FIELD_NUMBER: _builtins.int
     memory_mb: _builtins.int
     disk_mb: _builtins.int
     containers: _builtins.int
+    cpu_percent: _builtins.int
+    """of a cell: 0, it is not counted there; of work: 0, it has no limit"""
+    pids: _builtins.int
+    """of a cell: the same; of work: 0, the default of max_pids"""
     def __init__(
         self,
         *,
         memory_mb: _builtins.int = ...,
         disk_mb: _builtins.int = ...,
         containers: _builtins.int = ...,
+        cpu_percent: _builtins.int = ...,
+        pids: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["containers", b"containers", "disk_mb", b"disk_mb", "memory_mb", b"memory_mb"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["containers", b"containers", "cpu_percent", b"cpu_percent", "disk_mb", b"disk_mb", "memory_mb", b"memory_mb", "pids", b"pids"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -413,6 +421,7 @@ class PlacementNeeds(_message.Message):
     IMAGE_FIELD_NUMBER: _builtins.int
     HOST_FOLDERS_FIELD_NUMBER: _builtins.int
     VOLUMES_FIELD_NUMBER: _builtins.int
+    HOST_PORTS_FIELD_NUMBER: _builtins.int
     CONSTRAINTS_FIELD_NUMBER: _builtins.int
     PREFERENCES_FIELD_NUMBER: _builtins.int
     MAX_PER_CELL_FIELD_NUMBER: _builtins.int
@@ -440,6 +449,10 @@ class PlacementNeeds(_message.Message):
     @_builtins.property
     def volumes(self) -> _containers.RepeatedCompositeFieldContainer[Global___VolumeUse]: ...
     @_builtins.property
+    def host_ports(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
+        """those that it names; a cell has each of them once"""
+
+    @_builtins.property
     def constraints(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """as in `placement`, and so are the others"""
 
@@ -456,6 +469,7 @@ class PlacementNeeds(_message.Message):
         image: _builtins.str = ...,
         host_folders: _abc.Iterable[Global___HostFolderUse] | None = ...,
         volumes: _abc.Iterable[Global___VolumeUse] | None = ...,
+        host_ports: _abc.Iterable[_builtins.int] | None = ...,
         constraints: _abc.Iterable[_builtins.str] | None = ...,
         preferences: _abc.Iterable[_definition_pb2.Preference] | None = ...,
         max_per_cell: _builtins.int = ...,
@@ -465,7 +479,7 @@ class PlacementNeeds(_message.Message):
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_priority", b"_priority", "priority", b"priority", "resources", b"resources"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_priority", b"_priority", "cell_id", b"cell_id", "constraints", b"constraints", "host_folders", b"host_folders", "image", b"image", "max_per_cell", b"max_per_cell", "max_per_zone", b"max_per_zone", "placement_tags", b"placement_tags", "preempt", b"preempt", "preferences", b"preferences", "priority", b"priority", "resources", b"resources", "rootfs_provider", b"rootfs_provider", "strategy", b"strategy", "volumes", b"volumes"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_priority", b"_priority", "cell_id", b"cell_id", "constraints", b"constraints", "host_folders", b"host_folders", "host_ports", b"host_ports", "image", b"image", "max_per_cell", b"max_per_cell", "max_per_zone", b"max_per_zone", "placement_tags", b"placement_tags", "preempt", b"preempt", "preferences", b"preferences", "priority", b"priority", "resources", b"resources", "rootfs_provider", b"rootfs_provider", "strategy", b"strategy", "volumes", b"volumes"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__priority: _TypeAlias = _typing.Literal["priority"]  # noqa: Y015
     _WhichOneofArgType__priority: _TypeAlias = _typing.Literal["_priority", b"_priority"]  # noqa: Y015
@@ -1341,6 +1355,7 @@ class ActualLrp(_message.Message):
     DOMAIN_EGRESS_RULES_FIELD_NUMBER: _builtins.int
     MAKES_WAY_FOR_FIELD_NUMBER: _builtins.int
     FOR_BALANCE_FIELD_NUMBER: _builtins.int
+    CRASHED_ON_CELL_IDS_FIELD_NUMBER: _builtins.int
     process_guid: _builtins.str
     index: _builtins.int
     domain: _builtins.str
@@ -1398,6 +1413,10 @@ class ActualLrp(_message.Message):
     def domain_egress_rules(self) -> _containers.RepeatedCompositeFieldContainer[_definition_pb2.EgressRule]:
         """only for the cell it is placed on"""
 
+    @_builtins.property
+    def crashed_on_cell_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """where its last crashes in a row were, the latest last"""
+
     def __init__(
         self,
         *,
@@ -1432,10 +1451,11 @@ class ActualLrp(_message.Message):
         domain_egress_rules: _abc.Iterable[_definition_pb2.EgressRule] | None = ...,
         makes_way_for: _builtins.str = ...,
         for_balance: _builtins.bool = ...,
+        crashed_on_cell_ids: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["definition", b"definition", "failed_at", b"failed_at", "needs", b"needs", "net_info", b"net_info", "placed_at", b"placed_at", "provenance", b"provenance", "since", b"since"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["adopted_revision", b"adopted_revision", "cell_id", b"cell_id", "cell_incarnation", b"cell_incarnation", "crash_count", b"crash_count", "crash_reason", b"crash_reason", "definition", b"definition", "definition_revision", b"definition_revision", "domain", b"domain", "domain_egress_rules", b"domain_egress_rules", "failed_at", b"failed_at", "for_balance", b"for_balance", "index", b"index", "instance_guid", b"instance_guid", "last_cell_id", b"last_cell_id", "makes_way_for", b"makes_way_for", "needs", b"needs", "net_info", b"net_info", "placed_at", b"placed_at", "placed_cell_id", b"placed_cell_id", "placement_error", b"placement_error", "placement_obstacle", b"placement_obstacle", "presence", b"presence", "process_guid", b"process_guid", "provenance", b"provenance", "routable", b"routable", "since", b"since", "state", b"state", "stopping", b"stopping", "unhealthy_reason", b"unhealthy_reason", "unready_reason", b"unready_reason", "zone", b"zone"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["adopted_revision", b"adopted_revision", "cell_id", b"cell_id", "cell_incarnation", b"cell_incarnation", "crash_count", b"crash_count", "crash_reason", b"crash_reason", "crashed_on_cell_ids", b"crashed_on_cell_ids", "definition", b"definition", "definition_revision", b"definition_revision", "domain", b"domain", "domain_egress_rules", b"domain_egress_rules", "failed_at", b"failed_at", "for_balance", b"for_balance", "index", b"index", "instance_guid", b"instance_guid", "last_cell_id", b"last_cell_id", "makes_way_for", b"makes_way_for", "needs", b"needs", "net_info", b"net_info", "placed_at", b"placed_at", "placed_cell_id", b"placed_cell_id", "placement_error", b"placement_error", "placement_obstacle", b"placement_obstacle", "presence", b"presence", "process_guid", b"process_guid", "provenance", b"provenance", "routable", b"routable", "since", b"since", "state", b"state", "stopping", b"stopping", "unhealthy_reason", b"unhealthy_reason", "unready_reason", b"unready_reason", "zone", b"zone"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

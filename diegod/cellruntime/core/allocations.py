@@ -37,8 +37,10 @@ class Allocations:
         self._memory_mb = self._disk_mb = 0  # of all holdings
         #: Grows whenever there may be more room than before.
         self.frees = 0
-        #: host port -> its one holder; all and only the ports in `_holdings`.
+        #: host port -> its one holder; all and only the ports in `_holdings`: those of the
+        #: cell's range, and the others.
         self._port_holders: dict[int, str] = {}
+        self._named_holders: dict[int, str] = {}
 
     @property
     def holdings(self) -> Mapping[str, Holding]:
@@ -54,24 +56,27 @@ class Allocations:
         self._busy_ports = ports
         self.frees += 1
 
-    def has_room(self, memory_mb: int, disk_mb: int, ports: int) -> bool:
-        return self._shortage(memory_mb, disk_mb, ports) is None
+    def has_room(self, memory_mb: int, disk_mb: int, ports: int, named: Sequence[int] = ()) -> bool:
+        return not (self._refusal_of(named) or self._shortage(memory_mb, disk_mb, ports))
 
     def reserve(
-        self, holder: str, memory_mb: int, disk_mb: int, ports: int
+        self, holder: str, memory_mb: int, disk_mb: int, ports: int, named: Sequence[int] = ()
     ) -> tuple[int, ...] | Shortage:
-        """Host ports for a new holder, or why there is no room for it. All or nothing."""
-        if shortage := self._shortage(memory_mb, disk_mb, ports):
+        """Host ports for a new holder, or why there is no room for it. All or nothing.
+
+        `ports`: so many are chosen for it; it gets the `named` ones beside those.
+        """
+        if shortage := self._refusal_of(named) or self._shortage(memory_mb, disk_mb, ports):
             return shortage
         host_ports = tuple(self._take_port(holder) for _ in range(ports))
-        self._hold(holder, Holding(memory_mb, disk_mb, host_ports))
+        self.adopt(holder, memory_mb, disk_mb, (*host_ports, *named))
         return host_ports
 
     def adopt(self, holder: str, memory_mb: int, disk_mb: int, host_ports: Sequence[int]) -> None:
         """Enter what a container already holds, also where the cell has shrunk since."""
         self._hold(holder, Holding(memory_mb, disk_mb, tuple(host_ports)))
         for port in host_ports:
-            self._port_holders[port] = holder
+            self._holders_of(port)[port] = holder
 
     def release(self, holder: str) -> None:
         """Give everything back; nothing happens if it holds nothing."""
@@ -82,7 +87,20 @@ class Allocations:
         self._memory_mb -= holding.memory_mb
         self._disk_mb -= holding.disk_mb
         for port in holding.host_ports:
-            self._port_holders.pop(port, None)
+            self._holders_of(port).pop(port, None)
+
+    def _holders_of(self, port: int) -> dict[int, str]:
+        return self._port_holders if port in self._host_ports else self._named_holders
+
+    def _refusal_of(self, named: Sequence[int]) -> Shortage | None:
+        for port in named:
+            if port in self._host_ports:  # the brain can't know who has those
+                span = f"{self._host_ports[0]}-{self._host_ports[-1]}"
+                reason = f"host port {port} is among those that the cell chooses from ({span})"
+                return Shortage(f"{reason}: name another, or change cell.host_ports", False)
+            if port in self._named_holders:
+                return Shortage(f"no room on the cell (host port {port} is taken)")
+        return None
 
     def _hold(self, holder: str, holding: Holding) -> None:
         self._holdings[holder] = holding

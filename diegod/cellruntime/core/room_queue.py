@@ -12,7 +12,8 @@ from typing import NamedTuple
 class Needs(NamedTuple):
     memory_mb: int
     disk_mb: int
-    ports: int
+    ports: int  # that the cell chooses
+    named_ports: tuple[int, ...] = ()
 
 
 class RoomQueue:

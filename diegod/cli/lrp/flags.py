@@ -8,7 +8,12 @@ import typer
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.v1.definition_pb2 import Check, CheckDefinition, PortMapping
 
-PortOption = Annotated[list[str] | None, typer.Option("-p", "--port", metavar="PORT[/udp][:NAME]")]
+PortOption = Annotated[
+    list[str] | None,
+    typer.Option(
+        "-p", "--port", metavar="PORT[/udp][:NAME]", help="8080:80 fixes the port of the cell, too."
+    ),
+]
 CheckOption = Annotated[
     list[str] | None, typer.Option("--check", metavar="KIND:PORT[/PATH]", help="http, tcp or grpc.")
 ]
@@ -27,22 +32,28 @@ CheckFailuresOption = Annotated[
 
 _PORT = re.compile(r"([0-9]{1,9})(?:/(tcp|udp))?(?::(.+))?")
 #: HOST_PORT:CONTAINER_PORT, as container tools publish one.
-_PUBLISHED = re.compile(r"(?:[^:]*:)?[0-9]*:([0-9]{1,9}(?:/udp)?)(?:/tcp)?")
+_PUBLISHED = re.compile(r"(?:(.*):)?([0-9]{0,9}):([0-9]{1,9})(?:/(tcp|udp))?")
 _CHECK = re.compile(r"(http|tcp|grpc):([0-9]{1,9})(/.*)?")
 
 
 def port_mapping(text: str) -> PortMapping:
-    """`8080`, `8080:http`, `53/udp` or `53/udp:dns`."""
-    match = _PORT.fullmatch(text)
-    published = _PUBLISHED.fullmatch(text)
-    if published is not None:  # read as PORT:NAME, nothing would answer there
-        raise CliError(
-            f"--port: {text} is no port of a container and its name. The cell chooses the port "
-            f"of the host, and `diegod lrp ps` tells it: --port {published[1]}",
-            USAGE,
+    """`8080`, `8080:http`, `53/udp` or `53/udp:dns`; or `8080:80`, as Docker has it."""
+    if published := _PUBLISHED.fullmatch(text):
+        address, host_port, port, protocol = published.groups()
+        if address not in (None, "", "0.0.0.0"):  # noqa: S104 nothing is bound here
+            raise CliError(
+                f"--port: {text} names an address, and a port is open on all addresses of its "
+                f"cell: --port {host_port}:{port}",
+                USAGE,
+            )
+        return PortMapping(
+            container_port=int(port), host_port=int(host_port or 0), udp=protocol == "udp"
         )
+    match = _PORT.fullmatch(text)
     if match is None:
-        raise CliError(f'--port: "{text}" is not PORT, PORT:NAME or PORT/udp', USAGE)
+        raise CliError(
+            f'--port: "{text}" is not PORT, PORT:NAME, PORT/udp or HOST_PORT:PORT', USAGE
+        )
     return PortMapping(container_port=int(match[1]), name=match[3] or "", udp=match[2] == "udp")
 
 

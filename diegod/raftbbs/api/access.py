@@ -91,7 +91,11 @@ class Access:
         with self.state() as state:
             if state.cluster_format() >= _CONSTRAINTS_FROM_FORMAT:
                 return []
-        return [Problem("placement", "not every member of the cluster knows constraints yet")]
+        return [
+            Problem(
+                "placement", "not every member of the cluster knows constraints and host ports yet"
+            )
+        ]
 
     def _unresolved(self, definition: admission.Definition) -> list[Problem]:
         with self.state() as state:

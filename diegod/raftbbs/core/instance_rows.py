@@ -18,6 +18,7 @@ from diegod.v1.record_pb2 import ActualLrp, Cell, DesiredLrp
 
 _STATE_NAME = ActualLrp.State.Name
 _REASON_BYTES_MAX = 1024
+_CRASH_CELLS_MAX = 5
 #: Which refusal a cell hears when the state does not allow what it says.
 _CANNOT = {
     "claim_instance": Reason.ACTUAL_LRP_CANNOT_BE_CLAIMED,
@@ -63,7 +64,17 @@ def unclaimed_again(view: View, old: ActualLrp, context: CommandContext) -> Chan
     new.crash_reason = old.crash_reason
     new.placement_error = old.placement_error
     new.placement_obstacle = old.placement_obstacle
+    if old.crash_count and knows_health(view):
+        new.crashed_on_cell_ids.extend(_crash_cells(old))
     return renewed(old, new)
+
+
+def _crash_cells(old: ActualLrp) -> list[str]:
+    """No more than it has crashed in a row: after a long run the count begins anew."""
+    cell_ids = list(old.crashed_on_cell_ids)
+    if old.state == ActualLrp.CRASHED and old.last_cell_id:
+        cell_ids.append(old.last_cell_id)
+    return cell_ids[-min(old.crash_count, _CRASH_CELLS_MAX) :]
 
 
 def ordinary(view: View, process_guid: str, index: int) -> ActualLrp | None:

@@ -20,7 +20,14 @@ from diegod.contracts.strategy import (
 )
 from diegod.models.invisible import in_one_line
 from diegod.scheduler.core.cell_table import CellTable
-from diegod.scheduler.core.filters import BUILTIN, OF_CELLS, FixedFilter, RoomFilter, fulfilling
+from diegod.scheduler.core.filters import (
+    BUILTIN,
+    OF_CELLS,
+    FixedFilter,
+    HostPortsFilter,
+    RoomFilter,
+    fulfilling,
+)
 from diegod.scheduler.core.pending_work import PendingWork
 from diegod.scheduler.core.placement_plan import (
     Placement,
@@ -204,7 +211,9 @@ class Auction:
     def _rankings_of(self, name: str) -> Rankings | None:
         if name not in self._rankings:
             self._rankings[name] = None
-            if self.cells.cells and (strategy := self.rules.ranking.get(name)):
+            # A ranking knows of memory, disk and containers, and of no other room.
+            is_plain = self.cells.cells and not self.cells.facts.also_counted
+            if is_plain and (strategy := self.rules.ranking.get(name)):
                 filters = self.rules.filters
                 self._rankings[name] = Rankings(self.cells, strategy, filters, self._admitted)
         return self._rankings[name]
@@ -234,7 +243,8 @@ class Auction:
 
     def _obstacle(self, refused_by: Mapping[str, Mask]) -> PlacementObstacle.ValueType:
         """Whether a cell refused it that has no room for it, and nothing else against it."""
-        for_room = [n for n, each in self.rules.filters.items() if isinstance(each, RoomFilter)]
+        of_room = RoomFilter | HostPortsFilter
+        for_room = [n for n, each in self.rules.filters.items() if isinstance(each, of_room)]
         if any(refused_by[name].any() for name in for_room):
             return PlacementObstacle.NO_ROOM
         return PlacementObstacle.NO_SUITABLE_CELL

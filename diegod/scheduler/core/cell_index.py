@@ -33,6 +33,10 @@ class CellIndex:
         self.memory_mb_total = [total.memory_mb for total in totals]
         self.disk_mb_total = [total.disk_mb for total in totals]
         self.containers_total = [total.containers for total in totals]
+        #: What some cell has a bound on, beside these three.
+        self.also_counted = tuple(
+            name for name in ("cpu_percent", "pids") if any(getattr(t, name) for t in totals)
+        )
         self._answers: dict[Hashable, Mask] = {}
 
     def answer(self, key: Hashable) -> Mask | None:

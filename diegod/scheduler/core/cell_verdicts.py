@@ -14,7 +14,7 @@ from diegod.scheduler.core.auction import PlacementRules, run_auction, words_of
 from diegod.scheduler.core.cell_table import CellTable
 from diegod.scheduler.core.filters import DetailedFilter
 from diegod.scheduler.core.pending_work import PendingWork
-from diegod.scheduler.core.snapshot import CellLoad, InstancesByCell
+from diegod.scheduler.core.snapshot import CellLoad, InstancesByCell, without_ports
 from diegod.v1.record_pb2 import Cell, Volume
 
 #: What is asked before any filter: the auction only sees cells that are there.
@@ -241,4 +241,7 @@ def without(load: CellLoad, work: Work, *, is_starting: bool) -> CellLoad:
         containers=load.containers - work.containers,
         starting=load.starting - is_starting,
         tasks=load.tasks - (work.kind == "task"),
+        cpu_percent=load.cpu_percent - work.cpu_percent,
+        pids=load.pids - work.pids,
+        host_ports=without_ports(load.host_ports, work.host_ports),
     )

@@ -15,6 +15,7 @@ from diegod.scheduler.core.convergence import converge
 from diegod.scheduler.core.decision import process_key, task_key
 from diegod.scheduler.core.dependencies import gates, unmet
 from diegod.scheduler.core.domain_use import DomainUse
+from diegod.scheduler.core.failing_cells import may_blame_cells
 from diegod.scheduler.core.limits import ConvergenceLimits
 from diegod.scheduler.core.pending_work import PendingWork, pending_instance, pending_task
 from diegod.scheduler.core.snapshot import CellLoad, ClusterSnapshot, Key, Occupant, is_starting
@@ -86,7 +87,8 @@ def explain_instance(
     row, placement = rows[0], None
     waits_for = unmet(snapshot, gates(desired)) if desired else ""
     if row.state != ActualLrp.CRASHED:
-        placement = _placement(snapshot, row, pending_instance(row), rules, now)
+        work_item = pending_instance(row, blames_cells=may_blame_cells(snapshot, process_guid))
+        placement = _placement(snapshot, row, work_item, rules, now)
     elif desired is not None:
         restarts = restart(desired.crash_policy, row.crash_count, seconds(row.since), now)
         deadline = _earliest(deadline, restarts.at if isinstance(restarts, RestartAt) else None)

@@ -17,6 +17,8 @@ from diegod.models.host_folders import refusal
 from diegod.models.volume_places import driver_problem, place_of
 from diegod.v1.record_pb2 import HostFolderUse, VolumeDriver
 
+_UNITS = {"": "", "mb": " MB", "percent": " %"}
+
 
 @runtime_checkable
 class FixedFilter(PlacementFilter, Protocol):
@@ -193,6 +195,30 @@ class CrowdingFilter(_YesOrNo):
         return f"{cells.same_process_in_zone[row]} in zone {cells.zones[row]}"
 
 
+class HostPortsFilter(_YesOrNo):
+    """No other work on the cell may have named the same port."""
+
+    def alike_for(self, work: Work) -> Hashable:
+        return work.host_ports
+
+    def admits(self, cells: CellColumns, work: Work) -> Mask:
+        admitted = np.ones(len(cells), dtype=np.bool_)
+        for row in cells.host_ports_taken if work.host_ports else ():
+            admitted[row] = not self._taken(cells, row, work)
+        return admitted
+
+    def explain(self, cells: CellColumns, work: Work, refused: Mask) -> str:
+        row = int(np.argmax(refused))
+        return f"with a host port taken ({self._taken(cells, row, work)} on {cells.cell_ids[row]})"
+
+    def explain_one(self, cells: CellColumns, row: int, work: Work) -> str:
+        return f"has given host port {self._taken(cells, row, work)} away"
+
+    def _taken(self, cells: CellColumns, row: int, work: Work) -> int:
+        taken = cells.host_ports_taken.get(row, ())
+        return next((port for port in work.host_ports if port in taken), 0)
+
+
 def fulfilling(cells: CellColumns, constraint: str) -> Mask:
     """The cells on which it holds."""
     holds = parsed(constraint).holds
@@ -269,6 +295,8 @@ class RoomFilter:
         self._noun, _, self._unit = resource.partition("_")
 
     def admits(self, cells: CellColumns, work: Work) -> Mask:
+        if getattr(cells, self._free) is None:  # no cell counts it
+            return np.ones(len(cells), dtype=np.bool_)
         return self._free_of(cells) >= self.needed_by(work)
 
     def explain(self, cells: CellColumns, work: Work, refused: Mask) -> str:
@@ -290,7 +318,7 @@ class RoomFilter:
         return self.needed_by(work) - int(self._free_of(cells)[row])
 
     def _unit_text(self) -> str:
-        return f" {self._unit.upper()}" if self._unit else ""
+        return _UNITS[self._unit]
 
     def _free_of(self, cells: CellColumns) -> Ints:
         column: Ints = getattr(cells, self._free)
@@ -311,9 +339,12 @@ BUILTIN: dict[str, PlacementFilter] = {
     "host-folders": HostFoldersFilter(),
     "volumes": VolumesFilter(),
     "crowding": CrowdingFilter(),
+    "host-ports": HostPortsFilter(),
     "memory": RoomFilter("memory_mb"),
     "disk": RoomFilter("disk_mb"),
     "containers": RoomFilter("containers"),
+    "cpu": RoomFilter("cpu_percent"),
+    "pids": RoomFilter("pids"),
 }
 
 

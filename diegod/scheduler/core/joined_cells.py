@@ -41,6 +41,8 @@ class JoinedCells:
         cell_ids = [key.guid for key in keys if key.kind == CELL] if self._since else snapshot.cells
         for cell_id in cell_ids:
             cell = snapshot.cells.get(cell_id)
+            if cell is None:
+                self._since.pop(cell_id, None)
             if cell is None or cell.state != Cell.PRESENT:
                 continue
             since = seconds(cell.since)

@@ -20,8 +20,16 @@ from diegod.models.volume_places import VolumeNeed
 from diegod.scheduler.core.decision import process_key, task_key
 from diegod.scheduler.core.dependencies import gates, unmet
 from diegod.scheduler.core.domain_use import DomainUse
+from diegod.scheduler.core.failing_cells import keeps_failing, may_blame_cells, wishes_to_leave
 from diegod.scheduler.core.fair_turns import FairTurns
-from diegod.scheduler.core.snapshot import TASK, ClusterSnapshot, Key, containers_of, is_wanted
+from diegod.scheduler.core.snapshot import (
+    TASK,
+    ClusterSnapshot,
+    Key,
+    containers_of,
+    is_wanted,
+    pids_of,
+)
 from diegod.scheduler.core.task_repairs import start_deadline
 from diegod.v1.record_pb2 import ActualLrp, PlacementNeeds, Task
 
@@ -148,19 +156,28 @@ def pending_instances(snapshot: ClusterSnapshot, process_guid: str) -> list[Pend
     waits_for = unmet(snapshot, gates(desired)) if desired else ""
     making_way = snapshot.making_way.values()
     leaving = [(row.index, row.cell_id) for row in making_way if row.process_guid == process_guid]
+    rows = snapshot.unclaimed_of(process_guid)
+    blames = any(map(keeps_failing, rows)) and may_blame_cells(snapshot, process_guid)
     return [
-        pending_instance(row, waits_for, [cell_id for at, cell_id in leaving if at == row.index])
-        for row in snapshot.unclaimed_of(process_guid)
+        pending_instance(
+            row,
+            waits_for,
+            [cell_id for at, cell_id in leaving if at == row.index],
+            blames_cells=blames,
+        )
+        for row in rows
     ]
 
 
 def pending_instance(
-    row: ActualLrp, waits_for: str = "", leaving: Iterable[str] = ()
+    row: ActualLrp, waits_for: str = "", leaving: Iterable[str] = (), *, blames_cells: bool = False
 ) -> PendingWork:
     """`leaving`: cells that it makes room on; it goes to any other."""
     work = _work("lrp", row.process_guid, row.index, row.needs)
     if others := tuple(f"cell != {cell_id}" for cell_id in leaving):
         work = replace(work, constraints=work.constraints + others)
+    if blames_cells and keeps_failing(row):
+        work = replace(work, preferences=work.preferences + wishes_to_leave(row))
     return PendingWork(
         work,
         row.instance_guid,
@@ -194,6 +211,9 @@ def _work(kind: str, guid: str, index: int, needs: PlacementNeeds) -> Work:
         preferences=tuple((each.constraint, each.weight or 1) for each in needs.preferences),
         max_per_cell=needs.max_per_cell,
         max_per_zone=needs.max_per_zone,
+        cpu_percent=needs.resources.cpu_percent,
+        pids=pids_of(needs.resources),
+        host_ports=tuple(needs.host_ports),
     )
 
 

@@ -7,7 +7,7 @@ bit by bit, and more would have to move. Does not belong here: the moves themsel
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TypeAlias
 
 import numpy as np
@@ -19,14 +19,16 @@ from diegod.scheduler.core.auction import Auction, PlacementRules, run_auction
 from diegod.scheduler.core.cell_table import CellTable
 from diegod.scheduler.core.decision import Decision, process_key
 from diegod.scheduler.core.filters import RoomFilter
-from diegod.scheduler.core.pending_work import PendingWork, pending_instance
+from diegod.scheduler.core.pending_work import PendingWork, pending_instance, pending_task
 from diegod.scheduler.core.placement_plan import Placement, PlacementRefusal
 from diegod.scheduler.core.rebalancing import is_at_rest, may_move
-from diegod.scheduler.core.snapshot import PROCESS, ClusterSnapshot
+from diegod.scheduler.core.snapshot import PROCESS, ClusterSnapshot, pids_of
 from diegod.v1.record_pb2 import ActualLrp, PlacementObstacle
 
 #: Cells that are looked at for one work: those that lack least.
 _CELLS_TRIED = 20
+#: Kinds of work for which no room can be made: so many are passed over in one auction.
+_KINDS_TRIED = 10
 #: The cells as they are now, each time anew: with all that is on its way to them.
 Cells: TypeAlias = Callable[[], CellTable]
 
@@ -37,15 +39,21 @@ def preemption(
     rules: PlacementRules,
     cells: Cells,
 ) -> list[Decision]:
-    """What has to move for the first of these that has no room; the others have another turn."""
+    """What has to move for the first of these that room can be made for; others come later."""
     waited_for = {row.makes_way_for for row in snapshot.making_way.values()}
+    in_vain: set[tuple[int, Work]] = set()
     for refusal in refusals:
         work_item = refusal.work_item
         if not work_item.preempt or refusal.obstacle != PlacementObstacle.NO_ROOM:
             continue
-        if work_item.row_guid not in waited_for:
-            movers = _movers(snapshot, work_item, rules, cells)
+        kind = work_item.priority, replace(work_item.work, guid="", index=0)
+        if work_item.row_guid in waited_for or kind in in_vain:
+            continue
+        if movers := _movers(snapshot, work_item, rules, cells):
             return [step for row in movers for step in _steps(snapshot, row, work_item)]
+        in_vain.add(kind)
+        if len(in_vain) == _KINDS_TRIED:
+            break
     return []
 
 
@@ -55,10 +63,13 @@ def claims(snapshot: ClusterSnapshot, cells: CellTable) -> dict[str, int]:
     found: dict[str, int] = {}
     for mover in snapshot.making_way.values():
         guid, row = mover.makes_way_for, cells.row_of.get(mover.cell_id)
-        waiting = snapshot.pending.get(guid) or snapshot.unclaimed.get(guid)
-        if row is not None and waiting is not None and guid not in found:
+        if row is not None and snapshot.is_waiting(guid) and guid not in found:
             found[guid] = row
-            cells.hold(row, waiting.needs.resources)
+            task = snapshot.pending.get(guid)
+            waiting = (
+                pending_task(snapshot, task) if task else pending_instance(snapshot.unclaimed[guid])
+            )
+            cells.hold(row, waiting.work)
     return found
 
 
@@ -79,6 +90,8 @@ class _Lack:
     memory_mb: int
     disk_mb: int
     containers: int
+    cpu_percent: int
+    pids: int
 
     def without(self, row: ActualLrp) -> "_Lack":
         room = row.needs.resources
@@ -86,11 +99,13 @@ class _Lack:
             self.memory_mb - room.memory_mb,
             self.disk_mb - room.disk_mb,
             self.containers - (room.containers or 1),
+            self.cpu_percent - room.cpu_percent,
+            self.pids - pids_of(room),
         )
 
     @property
     def is_left(self) -> bool:
-        return max(self.memory_mb, self.disk_mb, self.containers) > 0
+        return max(self.memory_mb, self.disk_mb, self.containers, self.cpu_percent, self.pids) > 0
 
 
 def _movers(
@@ -152,6 +167,8 @@ def _lack(table: CellTable, row: int, work: Work) -> _Lack:
         work.memory_mb - rows.memory_mb_free[row],
         work.disk_mb - rows.disk_mb_free[row],
         work.containers - rows.containers_free[row],
+        table.rare.lack(row, "cpu_percent", work),
+        table.rare.lack(row, "pids", work),
     )
 
 

@@ -15,7 +15,13 @@ import numpy as np
 
 from diegod.contracts.strategy import CellColumns, Floats, Ints, Mask, PlacementFilter, Work
 from diegod.scheduler.core.cell_table import CellRows, CellTable, Siblings
-from diegod.scheduler.core.filters import BUILTIN, CrowdingFilter, FixedFilter, RoomFilter
+from diegod.scheduler.core.filters import (
+    BUILTIN,
+    CrowdingFilter,
+    FixedFilter,
+    HostPortsFilter,
+    RoomFilter,
+)
 from diegod.scheduler.core.next_cells import place_alike
 from diegod.scheduler.core.snapshot import TASK
 
@@ -292,14 +298,14 @@ def nobody(work: Work) -> Work:
 
 def can_rank(filters: Mapping[str, PlacementFilter]) -> bool:
     """Whether the answers of the filters only change as cells fill up."""
-    known = FixedFilter | RoomFilter | CrowdingFilter
+    known = FixedFilter | RoomFilter | CrowdingFilter | HostPortsFilter
     return all(isinstance(each, known) for each in filters.values())
 
 
 def is_alone(work: Work) -> bool:
-    """Whether it has to be asked of all cells each time: what is possible changes with siblings, or
-    with how full the cells are that it prefers."""
-    return bool(work.max_per_cell or work.max_per_zone or work.preferences)
+    """Whether it has to be asked of all cells each time: what is possible changes with siblings,
+    with the ports of others, or with how full the cells are that it prefers."""
+    return bool(work.max_per_cell or work.max_per_zone or work.preferences or work.host_ports)
 
 
 def likeness(filters: Mapping[str, PlacementFilter]) -> Callable[[Work], Hashable]:
@@ -330,4 +336,5 @@ def _looked_at(work: Work) -> Hashable:
         work.preferences,
         work.max_per_cell,
         work.max_per_zone,
+        work.host_ports,
     )

@@ -6,12 +6,14 @@ belong here: what the brain has decided but not yet seen happen (`in_flight`).
 """
 
 from bisect import insort
+from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from types import MappingProxyType
 from typing import NamedTuple, TypeAlias, TypeVar
 
 from diegod.models.brain_lock import BRAIN_LOCK
+from diegod.models.defaults import DEFAULT_MAX_PIDS
 from diegod.models.quotas import NOTHING, LrpUse, use_of
 from diegod.models.standstills import Standstill
 from diegod.models.timestamps import seconds
@@ -67,6 +69,9 @@ class CellLoad:
     containers: int = 0
     starting: int = 0
     tasks: int = 0
+    cpu_percent: int = 0
+    pids: int = 0
+    host_ports: tuple[int, ...] = ()  # that work has named; one may be here twice
 
 
 def key_of(row: Occupant) -> Key:
@@ -88,6 +93,14 @@ class InstancesByCell(NamedTuple):
 
 def containers_of(needs: PlacementNeeds) -> int:
     return needs.resources.containers or 1
+
+
+def pids_of(resources: Resources) -> int:
+    return resources.pids or DEFAULT_MAX_PIDS
+
+
+def without_ports(held: Sequence[int], ports: Iterable[int]) -> tuple[int, ...]:
+    return tuple((Counter(held) - Counter(ports)).elements())
 
 
 class ClusterSnapshot:
@@ -291,8 +304,9 @@ class ClusterSnapshot:
             if cell_id and row.presence == ActualLrp.ORDINARY and not row.stopping:
                 counts = staying if is_wanted(desired, row) else outdated
                 counts[cell_id] = counts.get(cell_id, 0) + 1
-            elif not cell_id and row.crash_count >= FAILING_FROM and row.last_cell_id:
-                failing[row.last_cell_id] = failing.get(row.last_cell_id, 0) + row.crash_count
+            elif not cell_id and row.crash_count >= FAILING_FROM:
+                for failed_on in filter(None, (*row.crashed_on_cell_ids, row.last_cell_id)):
+                    failing[failed_on] = failing.get(failed_on, 0) + 1
         return InstancesByCell(staying, outdated, failing)
 
     def _set_task(self, task: Task, removed: bool) -> bool:
@@ -346,7 +360,10 @@ class ClusterSnapshot:
         return room_grew and not _whereabouts(row)
 
     def _count_in_domain(self, row: ActualLrp, sign: int) -> None:
-        _add(self._in_domain.setdefault(row.domain, {}), row.process_guid, sign)
+        processes = self._in_domain.setdefault(row.domain, {})
+        _add(processes, row.process_guid, sign)
+        if not processes:
+            del self._in_domain[row.domain]
         if row.adopted_revision:
             _add(self._adopted, row.process_guid, sign)
 
@@ -399,7 +416,7 @@ class ClusterSnapshot:
             self._present_count -= 1
         elif old is not None and not old.loss_accepted:
             self.missing.remove((seconds(old.since), cell_id))
-        if old is None or old.incarnation != cell.incarnation:
+        if removed or old is None or old.incarnation != cell.incarnation:
             self.held_room.forget(cell_id)
         if removed:
             self._took_up_at.pop(cell_id, None)
@@ -459,16 +476,24 @@ class ClusterSnapshot:
 
     def _count(self, cell_id: str, row: Occupant, sign: int) -> None:
         key, needs, starts = key_of(row), row.needs, is_starting(row)
-        memory_mb, is_task = needs.resources.memory_mb, key.kind == TASK
-        _add(self._occupants.setdefault(cell_id, {}), key, sign)
+        room, is_task = needs.resources, key.kind == TASK
+        memory_mb, occupants = room.memory_mb, self._occupants.setdefault(cell_id, {})
+        _add(occupants, key, sign)
         load = self._loads.get(cell_id) or self._loads.setdefault(cell_id, CellLoad())
         load.memory_mb += sign * memory_mb
-        load.disk_mb += sign * needs.resources.disk_mb
-        load.containers += sign * containers_of(needs)
+        load.disk_mb += sign * room.disk_mb
+        load.containers += sign * (room.containers or 1)
+        load.cpu_percent += sign * room.cpu_percent
+        load.pids += sign * pids_of(room)
+        if ports := needs.host_ports:
+            held = load.host_ports
+            load.host_ports = (*held, *ports) if sign > 0 else without_ports(held, ports)
         load.starting += sign * starts
         self.starting_left += sign < 0 and starts
         load.tasks += sign * is_task
         _add(self.used_mb, (TASK if is_task else "lrp", row.domain), sign * memory_mb)
+        if not occupants:  # cells come and go
+            del self._occupants[cell_id], self._loads[cell_id]
 
 
 def _add(counts: dict[_K, int], key: _K, sign: int) -> None:

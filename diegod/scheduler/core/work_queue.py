@@ -14,7 +14,7 @@ from diegod.contracts.strategy import PlacementFilter, Work
 from diegod.scheduler.core.auction import Auction
 from diegod.scheduler.core.domain_use import DomainUse
 from diegod.scheduler.core.fair_turns import FairTurns
-from diegod.scheduler.core.filters import CrowdingFilter, FixedFilter, RoomFilter
+from diegod.scheduler.core.filters import CrowdingFilter, FixedFilter, HostPortsFilter, RoomFilter
 from diegod.scheduler.core.pending_work import (
     PendingWork,
     Turn,
@@ -111,7 +111,7 @@ class WorkQueue:
             yield
             line = self._lines[key]
             if (work_item := self._pop(line, view)) is not None:
-                result = _over_quota(work_item, view.use) or _placed(auction, work_item, view)
+                result = over_quota(work_item, view.use) or _placed(auction, work_item, view)
                 if isinstance(result, Placement):
                     placements.append(result)
                     turns.placed(work_item)
@@ -208,7 +208,7 @@ def _placed(
     return place_claimant(auction, work_item, claimed)
 
 
-def _over_quota(work_item: PendingWork, use: DomainUse) -> PlacementRefusal | None:
+def over_quota(work_item: PendingWork, use: DomainUse) -> PlacementRefusal | None:
     if not (why := use.waits(work_item)):
         return None
     return PlacementRefusal(work_item, why, PlacementObstacle.OVER_QUOTA)
@@ -231,7 +231,7 @@ def _likeness_to(each: PlacementFilter) -> Callable[[Work], Hashable]:
     looks at is not known: then no work is like any other."""
     if isinstance(each, RoomFilter):
         return each.needed_by
-    if isinstance(each, CrowdingFilter):
+    if isinstance(each, CrowdingFilter | HostPortsFilter):
         return each.alike_for
     if isinstance(each, FixedFilter):
         return each.fixed_for

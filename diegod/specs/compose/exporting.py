@@ -130,9 +130,12 @@ class _Exported:
         outside = {each.port: f"{each.external_port}:" for each in self._given.routes.tcp}
         found = []
         for each in self._given.ports:
-            found.append(f"{outside.get(each.container_port, '')}{each.container_port}")
+            fixed = f"{each.host_port}:" if each.host_port else ""
+            found.append(f"{outside.get(each.container_port, fixed)}{each.container_port}")
             if each.udp:
                 found.append(f"{each.container_port}/udp")
+            if fixed:
+                self.notes.append(f"host_port {each.host_port} is one of the routers in Compose")
         return found
 
     def healthcheck(self) -> dict[str, Any]:

@@ -12,7 +12,7 @@ def test_a_task_row_has_what_the_brain_reads_and_not_the_definition() -> None:
     row = task_row(a_full_task())
     assert (row.task_guid, row.domain, row.state) == ("nightly-report", "shop", Task.PENDING)
     assert row.needs == PlacementNeeds(
-        resources=Resources(memory_mb=64, disk_mb=0, containers=1),
+        resources=Resources(memory_mb=64, disk_mb=0, containers=1, pids=9),
         rootfs_provider="dir",
         placement_tags=["batch", "null"],
         strategy="binpack",

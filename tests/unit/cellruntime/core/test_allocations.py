@@ -76,3 +76,19 @@ def test_a_port_that_the_host_uses_is_left_out() -> None:
     refused = allocations.reserve("b", 1, 1, ports=1)
     assert isinstance(refused, Shortage)
     assert "host ports: 1 wanted, 0 free" in refused.reason
+
+
+def test_a_named_port_has_one_holder_and_takes_none_of_the_range() -> None:
+    books = allocations()
+    assert books.reserve("a", 1, 1, 0, [80]) == ()
+    assert books.reserve("b", 1, 1, 0, [81, 80]) == Shortage(
+        "no room on the cell (host port 80 is taken)"
+    )
+    assert books.reserve("c", 1, 1, len(PORTS), [81]) == tuple(PORTS)
+    books.release("a")
+    assert books.has_room(1, 1, 0, [80])
+
+
+def test_a_port_of_the_range_can_not_be_named() -> None:
+    refused = allocations().reserve("a", 1, 1, 0, [61001])
+    assert (refused.is_passing, "61000-61005" in refused.reason) == (False, True)

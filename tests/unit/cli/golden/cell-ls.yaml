@@ -9,6 +9,8 @@ cell:
     memory_mb: 6000
     disk_mb: 70000
     containers: 250
+    cpu_percent: 0
+    pids: 0
   rootfs_providers:
   - "preloaded:busybox"
   - dir
@@ -40,6 +42,8 @@ used:
   memory_mb: 512
   disk_mb: 1024
   containers: 4
+  cpu_percent: 0
+  pids: 0
 tasks: 1
 instances: 3
 ---
@@ -53,6 +57,8 @@ cell:
     memory_mb: 6000
     disk_mb: 70000
     containers: 250
+    cpu_percent: 0
+    pids: 0
   rootfs_providers:
   - "preloaded:busybox"
   - dir
@@ -84,5 +90,7 @@ used:
   memory_mb: 512
   disk_mb: 1024
   containers: 4
+  cpu_percent: 0
+  pids: 0
 tasks: 1
 instances: 3

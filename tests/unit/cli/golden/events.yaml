@@ -11,6 +11,8 @@ task:
       memory_mb: 64
       disk_mb: 0
       containers: 1
+      cpu_percent: 0
+      pids: 9
     rootfs_provider: dir
     placement_tags:
     - batch
@@ -20,6 +22,7 @@ task:
     image: ""
     host_folders: []
     volumes: []
+    host_ports: []
     constraints: []
     preferences: []
     max_per_cell: 0

@@ -36,6 +36,7 @@ definition:
   - name: http
     container_port: 8080
     udp: false
+    host_port: 0
   check_definition:
     checks:
     - tcp_check:

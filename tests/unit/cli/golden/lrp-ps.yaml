@@ -40,6 +40,7 @@ failed_at:
 domain_egress_rules: []
 makes_way_for: ""
 for_balance: false
+crashed_on_cell_ids: []
 ---
 process_guid: web
 index: 1
@@ -76,6 +77,7 @@ failed_at:
 domain_egress_rules: []
 makes_way_for: ""
 for_balance: false
+crashed_on_cell_ids: []
 ---
 process_guid: web
 index: 2
@@ -118,3 +120,4 @@ failed_at:
 domain_egress_rules: []
 makes_way_for: ""
 for_balance: false
+crashed_on_cell_ids: []

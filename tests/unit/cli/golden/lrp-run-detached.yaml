@@ -8,6 +8,8 @@ needs:
     memory_mb: 128
     disk_mb: 256
     containers: 1
+    cpu_percent: 0
+    pids: 0
   rootfs_provider: "preloaded:busybox"
   placement_tags: []
   strategy: ""
@@ -15,6 +17,7 @@ needs:
   image: ""
   host_folders: []
   volumes: []
+  host_ports: []
   constraints: []
   preferences: []
   max_per_cell: 0
@@ -62,6 +65,7 @@ definition:
   - name: http
     container_port: 8080
     udp: false
+    host_port: 0
   check_definition:
     checks:
     - tcp_check:
@@ -145,6 +149,7 @@ ports:
 - name: http
   container_port: 8080
   udp: false
+  host_port: 0
 virtual_address: ""
 routes:
   http:

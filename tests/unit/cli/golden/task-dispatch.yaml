@@ -7,6 +7,8 @@ needs:
     memory_mb: 64
     disk_mb: 0
     containers: 1
+    cpu_percent: 0
+    pids: 9
   rootfs_provider: dir
   placement_tags:
   - batch
@@ -16,6 +18,7 @@ needs:
   image: ""
   host_folders: []
   volumes: []
+  host_ports: []
   constraints: []
   preferences: []
   max_per_cell: 0

@@ -21,9 +21,9 @@ def test_a_check_of_a_grpc_server(text: str, service: str) -> None:
     assert (made.port, made.service) == (9000, service)
 
 
-@pytest.mark.parametrize("text", ["8080:80", "127.0.0.1:8080:80", "8080:80/tcp", ":80"])
+@pytest.mark.parametrize("text", ["127.0.0.1:8080:80", "[::1]:8080:80/tcp"])
 def test_a_published_port_is_refused_with_the_cure(text: str) -> None:
-    with pytest.raises(CliError, match=r": --port 80$") as refused:
+    with pytest.raises(CliError, match=r": --port 8080:80$") as refused:
         port_mapping(text)
     assert refused.value.status == 2
 
@@ -74,3 +74,16 @@ def test_routes_come_to_those_that_there_are_and_are_taken_back() -> None:
         change_routes(lrp, None, None, ["d.example.com"], None)
     change_routes(lrp, None, None, ["a.example.com", "c.example.com"], None)
     assert not lrp.HasField("routes")
+
+
+@pytest.mark.parametrize(
+    ("text", "host_port", "udp"),
+    [
+        ("8080:80", 8080, False),
+        ("0.0.0.0:8080:80/tcp", 8080, False),
+        ("53:80/udp", 53, True),
+        (":80", 0, False),
+    ],
+)
+def test_two_numbers_mean_what_they_do_in_docker(text, host_port, udp):
+    assert port_mapping(text) == PortMapping(container_port=80, host_port=host_port, udp=udp)

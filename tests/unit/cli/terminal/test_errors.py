@@ -102,7 +102,7 @@ def test_a_guid_that_nobody_has(
         (["task", "show"], "missing argument 'REF'. diegod task show -h tells more"),
         (["task", "ls", "--state", "gone"], '--state: "gone" is not one of PENDING, RUNNING, COMPLETED, RESOLVING'),
         (["task", "cancel"], "name the tasks, or a whole domain: diegod task cancel -d DOMAIN"),
-        (["lrp", "run", "web", "--port", "http", "x"], '--port: "http" is not PORT, PORT:NAME or PORT/udp'),
+        (["lrp", "run", "web", "--port", "http", "x"], '--port: "http" is not PORT, PORT:NAME, PORT/udp or HOST_PORT:PORT'),
         (["lrp", "run", "web", "--check", "udp:1", "x"], '--check: "udp:1" is not tcp:PORT, http:PORT[/PATH] or grpc:PORT[/SERVICE]'),
         (["lrp", "run", "web", "-m", "1t", "x"], '-m: "1t" is not an amount of memory, like 256 (MB) or 1g'),
         (["lrp", "logs", "web/x"], '"web/x" is neither NAME nor NAME/INDEX'),

@@ -51,7 +51,7 @@ def test_a_rootfs_is_offered_under_its_very_name(
 
 def test_only_filters_that_look_at_room_or_siblings_are_asked_for_every_lot() -> None:
     asked_again = [name for name, each in BUILTIN.items() if not isinstance(each, FixedFilter)]
-    assert asked_again == ["crowding", "memory", "disk", "containers"]
+    assert asked_again == ["crowding", "host-ports", "memory", "disk", "containers", "cpu", "pids"]
 
 
 def test_a_tag_that_no_cell_has_is_named() -> None:

@@ -108,3 +108,17 @@ def test_nobody_moves_where_a_filter_has_failed_since_the_auction() -> None:
     (plan,) = Brain(snapshot).round(everything=True)
     rules = replace(RULES, filters={**RULES.filters, "failing": Failing()})
     assert preemption(snapshot, plan.refusals, rules, lambda: CellTable.of(snapshot, NOW)) == []
+
+
+def test_work_that_can_never_fit_does_not_keep_others_from_having_room_made() -> None:
+    rows = [*lrp("a", "c1", 300), *lrp("b", "c1", 200), *lrp("d", "c2", 600)]
+    giant = urgent(50_000)
+    giant.task_guid, giant.needs.priority = "giant", 90
+    assert movers(a_snapshot(cell("c1"), cell("c2"), giant, urgent(650), *rows)) == ["b"]
+
+
+def test_room_is_made_in_processors_too() -> None:
+    small, rows, task = cell("c1"), lrp("a", "c1", 10), urgent(10)
+    small.capacity.cpu_percent = rows[1].needs.resources.cpu_percent = 100
+    task.needs.resources.cpu_percent, task.needs.cell_id = 50, "c1"
+    assert movers(a_snapshot(small, cell("c2"), task, *rows)) == ["a"]

@@ -19,8 +19,8 @@ def task_change(revision: int, state: int, placed: str = "", cell: str = "") -> 
 
 def test_a_task_takes_room_from_its_placement_to_its_end() -> None:
     snapshot = ClusterSnapshot()
-    free, starting = CellLoad(), CellLoad(128, 256, 1, starting=1, tasks=1)
-    running = CellLoad(128, 256, 1, starting=0, tasks=1)
+    free, starting = CellLoad(), CellLoad(128, 256, 1, starting=1, tasks=1, pids=1024)
+    running = CellLoad(128, 256, 1, starting=0, tasks=1, pids=1024)
     for change, expected in [
         (task_change(1, Task.PENDING), free),
         (task_change(2, Task.PENDING, placed="cell-1"), starting),

@@ -1,0 +1,30 @@
+"""An instance that crashes again and again on a cell tries the others.
+
+At first such a cell only comes after those that are as good (`snapshot.InstancesByCell`). That does
+not help where it is the emptiest, or the only one without a sibling, as a cell is on which nothing
+starts. So later the instance wishes to be anywhere else, whatever the strategy says.
+"""
+
+from diegod.models.limits import CONSTRAINTS_MAX, PREFERENCE_WEIGHT_MAX
+from diegod.scheduler.core.snapshot import FAILING_FROM, ClusterSnapshot
+from diegod.v1.record_pb2 import ActualLrp
+
+#: More than all that a definition can wish for.
+_WEIGHT = CONSTRAINTS_MAX * PREFERENCE_WEIGHT_MAX + 1
+
+
+def keeps_failing(row: ActualLrp) -> bool:
+    return row.crash_count > FAILING_FROM and bool(row.crashed_on_cell_ids)
+
+
+def may_blame_cells(snapshot: ClusterSnapshot, process_guid: str) -> bool:
+    """Not where all instances crash: the program is at fault, and they had better stay spread."""
+    rows = snapshot.rows_of(process_guid)
+    is_well = (row.state == ActualLrp.RUNNING and row.crash_count < FAILING_FROM for row in rows)
+    return len(rows) == 1 or any(is_well)
+
+
+def wishes_to_leave(row: ActualLrp) -> tuple[tuple[str, int], ...]:
+    """The later a crash, the more it weighs: once all cells were tried, they are tried in turn."""
+    places = {cell_id: place for place, cell_id in enumerate(row.crashed_on_cell_ids, 1)}
+    return tuple((f"cell != {cell_id}", place * _WEIGHT) for cell_id, place in places.items())

@@ -1,0 +1,55 @@
+"""Room that few cells count and few works ask for: processors, processes and named host ports.
+
+It is kept apart from memory, disk and containers, so that an auction without it pays nothing.
+"""
+
+from collections.abc import Sequence
+from types import MappingProxyType
+from typing import Any
+
+import numpy as np
+
+from diegod.contracts.strategy import Ints, Work
+from diegod.scheduler.core.cell_index import CellIndex, read_only
+from diegod.scheduler.core.snapshot import CellLoad, without_ports
+
+#: Free on a cell that does not count it.
+_PLENTY = 2**62
+
+
+class RareRoom:
+    """By row, while an auction goes on."""
+
+    def __init__(self, facts: CellIndex, loads: Sequence[CellLoad]) -> None:
+        self._ports = {row: load.host_ports for row, load in enumerate(loads) if load.host_ports}
+        self._free: dict[str, Ints] = {
+            name: np.array(
+                [
+                    (getattr(cell.capacity, name) or _PLENTY) - getattr(load, name)
+                    for cell, load in zip(facts.cells, loads, strict=True)
+                ],
+                dtype=np.int64,
+            )
+            for name in facts.also_counted
+        }
+
+    def columns(self) -> dict[str, Any]:
+        free = {f"{name}_free": read_only(column) for name, column in self._free.items()}
+        return {**free, "host_ports_taken": MappingProxyType(self._ports)}
+
+    def lack(self, row: int, name: str, work: Work) -> int:
+        """How much more of it the cell would need; 0 or less: it has enough."""
+        free = self._free.get(name)
+        return 0 if free is None else int(getattr(work, name) - free[row])
+
+    def take(self, row: int, work: Work) -> None:
+        for name, free in self._free.items():
+            free[row] -= getattr(work, name)
+        if work.host_ports:
+            self._ports[row] = (*self._ports.get(row, ()), *work.host_ports)
+
+    def give_back(self, row: int, work: Work) -> None:
+        for name, free in self._free.items():
+            free[row] += getattr(work, name)
+        if work.host_ports:
+            self._ports[row] = without_ports(self._ports.get(row, ()), work.host_ports)

@@ -1,0 +1,42 @@
+"""An LRP names the port of its cell, as `docker run -p` does."""
+
+import urllib.request
+
+from diegod.process.ports import free_ports
+from tests.cluster.dev import Dev
+from tests.cluster.test_lrps import ps, rm, web_spec
+from tests.cluster.waiting import until
+
+
+def answers(port: int) -> bool:
+    try:
+        with urllib.request.urlopen(f"http://127.0.0.1:{port}/", timeout=5) as reply:
+            return reply.status == 200
+    except OSError:
+        return False
+
+
+def test_it_answers_there_also_after_a_restart_and_keeps_others_off(dev: Dev) -> None:
+    (port,) = free_ports(1)
+
+    def apply(name: str, *words: str) -> None:
+        ports = [{"name": "http", "container_port": 8080, "host_port": port}]
+        spec = web_spec(dev, name, ports=ports, instances=1, placement={"cell_id": "cell-1"})
+        dev.run("lrp", "apply", "-", *words, given=spec.encode()).succeeded()
+
+    apply("fixed")
+    try:
+        until("it answers", lambda: answers(port))
+        dev.run("lrp", "restart", "fixed").succeeded()
+        until("the new one answers", lambda: answers(port))
+        apply("rival", "--detach")
+        taken = f"with a host port taken ({port} on cell-1)"
+        until(
+            "it is told why", lambda: any(taken in r["placement_error"] for r in ps(dev, "rival"))
+        )
+    finally:
+        rm(dev, "fixed")
+    try:
+        until("the other one has it", lambda: answers(port))
+    finally:
+        rm(dev, "rival")

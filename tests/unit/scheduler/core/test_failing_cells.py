@@ -1,0 +1,58 @@
+"""An instance leaves the cells on which it keeps crashing, unless its program is at fault."""
+
+from diegod.v1.record_pb2 import ActualLrp
+from tests.unit.scheduler.core.worlds import BrainWorld
+
+
+def with_cells(*memories_mb):
+    world = BrainWorld()
+    for number, memory_mb in enumerate(memories_mb):
+        world.people.cell(f"cell-{number}", memory_mb=memory_mb)
+    return world
+
+
+def crash_on(world, bad_cells, times):
+    """Where the instances run in the end."""
+    for _ in range(times):
+        world.settle_in_time()
+        for row in world.board.instances("web"):
+            if row.state == ActualLrp.RUNNING and row.cell_id in bad_cells:
+                world.people.crash(row)
+    world.settle_in_time()
+    return sorted(row.cell_id for row in world.board.instances("web"))
+
+
+def test_it_gets_past_two_empty_cells_on_which_nothing_runs():
+    world = with_cells(9000, 8000, 1000)
+    world.people.lrp("web", 1)
+    assert crash_on(world, {"cell-0", "cell-1"}, 4) == ["cell-2"]
+
+
+def test_it_rather_runs_beside_a_sibling():
+    world = with_cells(4096, 4096)
+    world.people.lrp("web", 2)
+    assert crash_on(world, {"cell-0"}, 4) == ["cell-1", "cell-1"]
+
+
+def test_the_only_cell_is_tried_again():
+    world = with_cells(4096)
+    world.people.lrp("web", 1)
+    assert crash_on(world, {"cell-0"}, 8) == ["cell-0"]
+    assert len(world.instance("web", 0).crashed_on_cell_ids) == 5
+
+
+def test_where_all_instances_crash_they_stay_spread():
+    world = with_cells(4096, 4096, 4096)
+    world.people.lrp("web", 3)
+    cells = {"cell-0", "cell-1", "cell-2"}
+    for _ in range(6):
+        assert crash_on(world, cells, 1) == sorted(cells)
+
+
+def test_after_a_long_run_earlier_crashes_are_forgotten():
+    world = with_cells(4096)
+    world.people.lrp("web", 1)
+    crash_on(world, {"cell-0"}, 3)
+    world.wait(3600)
+    crash_on(world, {"cell-0"}, 1)
+    assert list(world.instance("web", 0).crashed_on_cell_ids) == ["cell-0"]
