@@ -14,9 +14,10 @@ from diegod.v1.record_pb2 import Cell
 ATTRIBUTES = ("cell", "zone", "os", "os_version", "arch")
 TAG = "tag."
 
-_COMPARED = re.compile(r"([^\s=!<>]+)\s*(=|!=|>=|<=|>|<)\s*(\S+)")
+_COMPARED = re.compile(r"([^\s=!<>]+)\s*(==?|!=|>=|<=|>|<)\s*(\S+)")
 _LISTED = re.compile(r"(\S+)\s+(in|not in)\s+(\S.*)")
 _EXISTING = re.compile(r"(\S+)\s+(exists|not exists)")
+_BRACKETED = re.compile(r"\[(.+)\]|\((.+)\)", re.DOTALL)
 _VERSIONS = (">=", "<=", ">", "<")
 _FORMS = "zone = z1, !=, >=, <=, >, <, zone in z1, z2, not in, tag.gpu exists, not exists"
 
@@ -31,11 +32,12 @@ class Constraint(NamedTuple):
         value = attributes.get(self.attribute)
         if self.operator in ("exists", "not exists"):
             return (value is not None) == (self.operator == "exists")
-        if self.operator in ("=", "in"):
-            return value in self.values
-        if self.operator in ("!=", "not in"):
-            return value not in self.values
-        return value is not None and _is_in_order(value, self.operator, self.values[0])
+        if self.operator in _VERSIONS:
+            return value is not None and _is_in_order(value, self.operator, self.values[0])
+        is_among = value in self.values or (
+            value is not None and any(f"{self.attribute}={v}" in attributes for v in self.values)
+        )
+        return is_among == (self.operator in ("=", "in"))
 
 
 @lru_cache(maxsize=10_000)
@@ -45,10 +47,9 @@ def parsed(text: str) -> Constraint:
     if match := _EXISTING.fullmatch(words):
         found = Constraint(match[1], match[2], ())
     elif match := _LISTED.fullmatch(words):
-        values = tuple(value.strip() for value in match[3].split(","))
-        found = Constraint(match[1], match[2], values)
+        found = Constraint(match[1], match[2], _values(match[3]))
     elif match := _COMPARED.fullmatch(words):
-        found = Constraint(match[1], match[2], (match[3],))
+        found = Constraint(match[1], match[2].replace("==", "="), (_unquoted(match[3]),))
     else:
         raise ValueError(f'"{text}" is none of these: {_FORMS}')
     if not all(found.values):
@@ -63,13 +64,28 @@ def parsed(text: str) -> Constraint:
     return found
 
 
+def _values(listed: str) -> tuple[str, ...]:
+    """`a, b`, or as other tools have it: `(a b)`, `["a", "b"]`."""
+    if match := _BRACKETED.fullmatch(listed):
+        listed = match[1] or match[2] or ""
+    return tuple(_unquoted(word) for part in listed.split(",") for word in part.split() or [""])
+
+
+def _unquoted(word: str) -> str:
+    is_quoted = len(word) > 2 and word[0] == word[-1] and word[0] in "\"'"
+    return word[1:-1] if is_quoted else word
+
+
 def attributes_of(cell: Cell) -> Mapping[str, str]:
-    """A tag may have a value: `disk=ssd`."""
+    """A tag may have a value: `disk=ssd`. Of several the last is its value, and each other one is
+    an attribute of its own: `tag.disk=hdd`."""
     found = {"cell": cell.cell_id, "zone": cell.zone}
     found |= {"os": cell.os, "os_version": cell.os_version, "arch": cell.arch}
     found = {name: value for name, value in found.items() if value}
     for tag in (*cell.optional_placement_tags, *cell.placement_tags):
         name, _, value = tag.partition("=")
+        if (before := found.get(f"{TAG}{name}")) is not None:
+            found[f"{TAG}{name}={before}"] = ""
         found[f"{TAG}{name}"] = value
     return found
 

@@ -54,7 +54,7 @@ def test_it_holds_or_not(text: str, holds: bool) -> None:
     [
         ("", "is none of these"),
         ("zone", "is none of these"),
-        ("zone == z1", "is none of these"),
+        ("zone ~ z1", "is none of these"),
         ("zon = z1", "did you mean zone?"),
         ("colour = red", "tag.NAME"),
         ("tag. = red", "is no attribute"),
@@ -77,3 +77,20 @@ def test_every_problem_has_its_place() -> None:
         "placement.preferences[0].constraint",
         "placement.preferences[0].weight",
     ]
+
+
+@pytest.mark.parametrize("text", ["zone == z1", 'zone = "z1"', "zone=='z1'"])
+def test_equal_as_other_tools_write_it(text):
+    assert parsed(text) == parsed("zone = z1")
+
+
+@pytest.mark.parametrize("values", ["z1 z2", "(z1,z2)", '["z1", "z2"]', "[ z1, z2 ]"])
+def test_lists_as_other_tools_write_them(values):
+    assert parsed(f"zone in {values}") == parsed("zone in z1, z2")
+
+
+def test_a_tag_may_have_several_values():
+    attributes = attributes_of(Cell(optional_placement_tags=["disk=ssd", "disk=hdd"]))
+    asked = ["= ssd", "= hdd", "in ssd, x", "!= tape", "= tape", "!= ssd", "not in hdd"]
+    held = [parsed(f"tag.disk {each}").holds(attributes) for each in asked]
+    assert held == [True] * 4 + [False] * 3
