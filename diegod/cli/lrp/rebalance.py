@@ -1,4 +1,4 @@
-"""`diegod rebalance plan|run`: instances moved until the cells of each zone are equally full."""
+"""`diegod rebalance plan|run`: instances moved until the cells are equally full."""
 
 from typing import TYPE_CHECKING, Annotated
 
@@ -15,7 +15,9 @@ if TYPE_CHECKING:
     from diegod.client import Client
     from diegod.scheduler.core.rebalancing import InstanceMove, RebalancePlan
 
-app = command_group("Move instances until the cells of each zone are equally full.")
+app = command_group("Move instances until the cells are equally full.")
+
+_WHY_IT_STAYS = "stays: its strategy or constraints would put it back, or no cell is better for it"
 
 MovesOption = Annotated[
     int, typer.Option("--moves-max", metavar="N", min=1, help="At most so many; default 100.")
@@ -41,7 +43,7 @@ _VIEW: RecordView["InstanceMove"] = RecordView(
     ],
     name=lambda move: f"{move.process_guid}/{move.index}",
     form=_form,
-    nothing="nothing has to move",
+    nothing="nothing moves",
 )
 
 
@@ -52,7 +54,7 @@ async def plan(
     """Show which instances would move, and do nothing."""
     async with session.client() as client:
         found = await _planned(session, client, moves_max, tolerance)
-    _show(session, found)
+    _show(session, found, moves_max)
 
 
 @verb(app, "run")
@@ -65,7 +67,7 @@ async def run(
     """
     async with session.client() as client:
         found = await _planned(session, client, moves_max, tolerance)
-        _show(session, found)
+        _show(session, found, moves_max)
         for move in found.moves:
             await _make(session, client, move)
 
@@ -80,21 +82,26 @@ async def _planned(
     return rebalancing(snapshot, rules, session.clock.wall(), tolerance / 100, moves_max)
 
 
-def _show(session: Session, found: "RebalancePlan") -> None:
+def _show(session: Session, found: "RebalancePlan", moves_max: int) -> None:
     print_rows(session, _VIEW, found.moves)
+    before, after = found.imbalance_before, found.imbalance_after
+    summary = [
+        ("moves", f"{len(found.moves)}; {found.moves_min} at least are needed"),
+        (
+            "apart",
+            f"{found.crowded_before} LRPs have instances together that could be apart, "
+            f"{found.crowded_after} afterwards",
+        ),
+        ("imbalance", f"{before:.0%} of a cell's memory, {after:.0%} afterwards"),
+    ]
+    if len(found.moves) < found.moves_min:
+        is_cut = len(found.moves) == moves_max
+        summary.append(("the rest", "is beyond --moves-max" if is_cut else _WHY_IT_STAYS))
     if session.output in (Output.TABLE, Output.WIDE):
-        before, after = found.imbalance_before, found.imbalance_after
-        print_fields(
-            [
-                ("moves", f"{len(found.moves)}; {found.moves_min} at least are needed"),
-                (
-                    "apart",
-                    f"{found.crowded_before} LRPs have instances together that could be apart, "
-                    f"{found.crowded_after} afterwards",
-                ),
-                ("imbalance", f"{before:.0%} of a cell's memory, {after:.0%} afterwards"),
-            ]
-        )
+        print_fields(summary)
+    else:  # standard output has the moves alone
+        for name, text in summary:
+            session.say(f"{name}: {text}")
 
 
 async def _make(session: Session, client: "Client", move: "InstanceMove") -> None:

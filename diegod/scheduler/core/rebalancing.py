@@ -1,5 +1,5 @@
-"""Which instances to move so that each LRP is spread, and the cells of each zone are equally full:
-after cells came, or came back.
+"""Which instances to move so that each LRP is spread, and the cells are equally full: those of a
+zone, and those of all zones as far as that leaves each LRP spread. After cells came, or came back.
 
 A move is what `lrp retire` does: the replacement runs before the old instance ends, on the cell
 that the auction chooses for it. So the auction is asked, and only what it would do is planned. Does
@@ -39,7 +39,7 @@ class RebalancePlan:
     moves_min: int  # with fewer the same can't be reached, whoever moves what
     crowded_before: int  # LRPs with instances together that could be apart
     crowded_after: int
-    #: Between the fullest and the emptiest cell of a zone, as a share of their memory.
+    #: Between the fullest and the emptiest cell, as a share of their memory.
     imbalance_before: float
     imbalance_after: float
 
@@ -83,6 +83,9 @@ class _Planner:
             for row, cell in enumerate(self._cells.cells)
             if not cordon(cell) and not cell.unhealthy_reason and cell.capacity.memory_mb
         ]
+        self._open_in: dict[int, list[int]] = {}  # by zone
+        for row in self._open:
+            self._open_in.setdefault(self._cells.zone_of[row], []).append(row)
         self._tolerance = tolerance
         self._most_mb = self._levels()
         self._of_process: dict[str, list[ActualLrp]] = {}
@@ -96,20 +99,37 @@ class _Planner:
             sum(self._least_moves(row) for row in self._open),
             sum(self._least_moves_apart(guid) for guid in crowded),
         )
+        self._most_mb = self._levels(of_all_zones=True)
+        least_of_all_zones = sum(self._least_moves(row) for row in self._open)
         moves: list[InstanceMove] = []
         for guid in crowded:
             while len(moves) < moves_max and (move := self._move_apart(guid)) is not None:
                 yield
                 moves.append(move)
-        self._most_mb = self._levels()
-        for row in sorted(self._open, key=self._excess_mb, reverse=True):
-            while len(moves) < moves_max and self._excess_mb(row) > 0:
-                yield
-                if (move := self._move_from(row)) is None:
-                    break
-                moves.append(move)
+        if across := (yield from self._levelling(moves_max - len(moves), across_zones=True)):
+            least = max(least, least_of_all_zones)
+        moves += across
+        moves += yield from self._levelling(moves_max - len(moves), across_zones=False)
         after, still_crowded = self._imbalance(), (yield from self._crowded())
         return RebalancePlan(tuple(moves), least, len(crowded), len(still_crowded), before, after)
+
+    def _levelling(self, moves_max: int, *, across_zones: bool) -> Steps[list[InstanceMove]]:
+        self._most_mb = self._levels(of_all_zones=across_zones)
+        zone_of = self._cells.zone_of
+        rows = sorted(self._open, key=self._excess_mb, reverse=True)
+        if across_zones:  # only out of a zone that is fuller as a whole
+            excess_mb = {
+                zone: sum(map(self._excess_mb, its)) for zone, its in self._open_in.items()
+            }
+            rows = [row for row in rows if excess_mb[zone_of[row]] > 0]
+        moves: list[InstanceMove] = []
+        for row in rows:
+            while len(moves) < moves_max and self._excess_mb(row) > 0:
+                yield
+                if (move := self._move_from(row, across_zones=across_zones)) is None:
+                    break
+                moves.append(move)
+        return moves
 
     def _crowded(self) -> Steps[list[str]]:
         found: list[str] = []
@@ -132,13 +152,12 @@ class _Planner:
                 -row,
             ),
         )
-        zones = {zone_of[row] for row in self._open}
         in_zone = siblings.in_zone[zone_of[fullest]]
-        if any(siblings.in_zone[zone] < in_zone - 1 for zone in zones):
+        if any(siblings.in_zone[zone] < in_zone - 1 for zone in self._open_in):
             return fullest
         if on_cell[fullest] > 1 and any(
-            zone_of[row] == zone_of[fullest] and on_cell.get(row, 0) < on_cell[fullest] - 1
-            for row in self._open
+            on_cell.get(row, 0) < on_cell[fullest] - 1
+            for row in self._open_in.get(zone_of[fullest], ())
         ):
             return fullest
         return None
@@ -161,18 +180,30 @@ class _Planner:
     def _least_moves_apart(self, guid: str) -> int:
         """Out of the zones that have more than their share."""
         counts = self._cells.siblings(guid).in_zone
-        share = -(-sum(counts) // len({self._cells.zone_of[row] for row in self._open}))
+        share = -(-sum(counts) // len(self._open_in))
         return max(1, sum(max(0, count - share) for count in counts))
 
-    def _move_from(self, row: int) -> InstanceMove | None:
+    def _move_from(self, row: int, *, across_zones: bool) -> InstanceMove | None:
         """The smallest that is enough, or else the largest there is."""
         excess, candidates = self._excess_mb(row), self._movable.get(self._cells.cell_ids[row], [])
+        zone_of = self._cells.zone_of
+        if across_zones:
+            candidates = [each for each in candidates if self._may_leave_zone(each, zone_of[row])]
+
+        def is_better(to: int) -> bool:
+            return self._excess_mb(to) <= 0 and not (across_zones and zone_of[to] == zone_of[row])
+
         enough = [each for each in candidates if each.needs.resources.memory_mb >= excess]
         rest = [each for each in candidates if each.needs.resources.memory_mb < excess]
         for instance in [*enough, *reversed(rest)][:_TRIED_MAX]:
-            if move := self._moved(row, instance, lambda to: self._excess_mb(to) <= 0):
+            if move := self._moved(row, instance, is_better):
                 return move
         return None
+
+    def _may_leave_zone(self, instance: ActualLrp, zone: int) -> bool:
+        """For one with fewer of its LRP, which is then no less spread."""
+        in_zone = self._cells.siblings(instance.process_guid).in_zone
+        return any(in_zone[other] < in_zone[zone] for other in self._open_in)
 
     def _moved(
         self, row: int, instance: ActualLrp, is_better: Callable[[int], bool]
@@ -218,13 +249,15 @@ class _Planner:
         siblings.on_cell[row] = siblings.on_cell.get(row, 0) + more
         siblings.in_zone[self._cells.zone_of[row]] += more
 
-    def _levels(self) -> list[float]:
-        """How much of each cell may be used: as much as of its zone, and a little more."""
+    def _levels(self, *, of_all_zones: bool = False) -> list[float]:
+        """How much of each cell may be used: a little more than of its zone, or of all zones."""
         used, total = [0.0] * self._cells.zone_count, [0.0] * self._cells.zone_count
         for row in self._open:
             zone = self._cells.zone_of[row]
             used[zone] += self._used_mb(row)
             total[zone] += self._total_mb(row)
+        if of_all_zones:
+            used, total = [sum(used)] * len(used), [sum(total)] * len(total)
         return [
             self._total_mb(row) * (used[zone] / total[zone] + self._tolerance)
             if total[zone]
@@ -243,11 +276,8 @@ class _Planner:
         return count
 
     def _imbalance(self) -> float:
-        shares: dict[int, list[float]] = {}
-        for row in self._open:
-            share = self._used_mb(row) / self._total_mb(row)
-            shares.setdefault(self._cells.zone_of[row], []).append(share)
-        return max((max(each) - min(each) for each in shares.values()), default=0.0)
+        shares = [self._used_mb(row) / self._total_mb(row) for row in self._open]
+        return max(shares, default=0.0) - min(shares, default=0.0)
 
     def _excess_mb(self, row: int) -> float:
         return self._used_mb(row) - self._most_mb[row]

@@ -90,3 +90,19 @@ def test_of_two_that_are_crowded_alike_the_fuller_cell_gives_first() -> None:
     assert (
         sorted(move.from_cell_id for move in plan(world).moves) == ["cell-0"] * 2 + ["cell-1"] * 2
     )
+
+
+def test_a_new_zone_takes_its_share_of_lrps_with_one_instance() -> None:
+    world = grown(1, 1, 20, instances=1)
+    found = plan(world)
+    assert len(found.moves) == found.moves_min == 9
+    assert found.imbalance_after < 0.1 < found.imbalance_before
+    for move in found.moves:
+        world.people.retire(move.process_guid, move.index)
+        world.settle_in_time()
+        assert world.instance(move.process_guid, move.index).cell_id == move.to_cell_id
+    assert not plan(world).moves
+
+
+def test_a_small_zone_keeps_its_part_of_each_lrp() -> None:
+    assert not plan(grown(3, 0, 10)).moves
