@@ -8,20 +8,20 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from diegod.cli.record.brain_view import read_rows, read_settings
+from diegod.cli.record.brain_view import read_rows, read_settings, rules_of
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.render import print_fields, print_json, print_yaml
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import single, verb
+from diegod.world.text_files import TextError, bounded, decoded, read_bytes
 
 if TYPE_CHECKING:
-    from diegod.scheduler.simulation.description import Description
     from diegod.scheduler.simulation.outcome import Outcome
-    from diegod.v1.record_pb2 import BrainSettings
 
 app = single()
 
 _REASONS_SHOWN = 5
+_FILE_BYTES_MAX = 2**29
 
 
 @verb(app, "simulate")
@@ -52,7 +52,7 @@ async def simulate(
     from diegod.node.plugins import load_all_plugins
     from diegod.scheduler.placement_plugins import filters_of, strategies_of
     from diegod.scheduler.simulation import outcome
-    from diegod.scheduler.simulation.description import Description, DescriptionError, read
+    from diegod.scheduler.simulation.description import DescriptionError, read
     from diegod.scheduler.simulation.generated import generated
 
     plugins = load_all_plugins()
@@ -62,19 +62,23 @@ async def simulate(
         if generate is not None:
             described = generated(generate)
         else:
-            described = read(_document(file), strategies) if file else Description()
+            document = _document(file) if file else {}
+            described = read(document, strategies)
     except DescriptionError as error:
         raise CliError("this can't be simulated", USAGE, error.problems) from None
     if from_cluster:
-        if described.cells or described.running:
-            raise CliError("with --from-cluster, FILE has work and no cells", USAGE)
+        if isinstance(document, dict) and (
+            more := [k for k in document if k != "work" and document[k]]
+        ):
+            raise CliError(
+                f"with --from-cluster, FILE has work alone: take {', '.join(more)} out", USAGE
+            )
         async with session.client() as client:
             snapshot = await read_rows(client)
             brain = await read_settings(client)
-        described = _as_its_brain(brain, described)
-        filters = filters_of(plugins, session.clock, brain.ignored_filters)
+        rules = rules_of(brain)
         began = session.clock.monotonic()
-        found = outcome.of_cluster(snapshot, session.clock.wall(), described, strategies, filters)
+        found = outcome.of_cluster(snapshot, session.clock.wall(), described.work, rules)
     else:
         began = session.clock.monotonic()
         found = outcome.of_description(described, strategies, filters)
@@ -87,23 +91,25 @@ async def simulate(
 
 
 def _document(file: str) -> object:
-    text = sys.stdin.read() if file == "-" else Path(file).read_text(encoding="utf-8")
     try:
-        return json.loads(text)
-    except ValueError as error:
+        if file == "-":
+            content = bounded(sys.stdin.buffer.read(_FILE_BYTES_MAX + 1), _FILE_BYTES_MAX)
+        else:
+            content = read_bytes(Path(file), _FILE_BYTES_MAX)
+        return json.loads(decoded(content), object_pairs_hook=_each_key_once)
+    except TextError as error:
+        raise CliError(f"{file}:{error.line} {error.message}", USAGE) from None
+    except (ValueError, RecursionError) as error:
         raise CliError(f"{file} is not JSON ({error})", USAGE) from None
 
 
-def _as_its_brain(brain: "BrainSettings", described: "Description") -> "Description":
-    from dataclasses import replace
-
-    return replace(
-        described,
-        strategy=brain.strategy or described.strategy,
-        starting_weight=brain.starting_weight,
-        binpack_weight=brain.binpack_weight,
-        starting_max=brain.starting_max,
-    )
+def _each_key_once(pairs: list[tuple[str, object]]) -> dict[str, object]:
+    """Else the first would be lost without a word."""
+    found = dict(pairs)
+    if len(found) < len(pairs):
+        key, _ = Counter(key for key, _ in pairs).most_common(1)[0]
+        raise ValueError(f"an object has {json.dumps(key)} twice")
+    return found
 
 
 def _print(session: Session, found: "Outcome", seconds: float) -> None:

@@ -68,6 +68,7 @@ def read(document: object, strategies: Collection[str]) -> Description:
 
 
 _MISSING = object()
+_NO_OBJECT: Mapping[str, Any] = {}  # it is told that it is none, and not what it lacks
 _OF_ALL_WORK = (
     *("memory_mb", "disk_mb", "rootfs", "tags"),
     *("constraints", "max_per_cell", "max_per_zone"),
@@ -208,7 +209,7 @@ class _Reader:
     def _object(self, value: object, at: str, names: tuple[str, ...]) -> Mapping[str, Any]:
         if not isinstance(value, Mapping):
             self._add(at, "is not an object")
-            return {}
+            return _NO_OBJECT
         for name in value:
             if name not in names:
                 near = closest(name, names)
@@ -221,7 +222,7 @@ class _Reader:
     ) -> str:
         value = given.get(name, default)
         if value is _MISSING:
-            if given:
+            if given is not _NO_OBJECT:
                 self._add(_join(at, name), "is missing")
         elif not isinstance(value, str):
             self._add(_join(at, name), "is not a text")

@@ -1,17 +1,19 @@
 """What the auction comes to on a described cluster, or on the rows of a real one."""
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 
 from diegod.contracts.strategy import PlacementFilter, PlacementStrategy, Work
 from diegod.scheduler.builtin import with_weights
-from diegod.scheduler.core.auction import PlacementRules, run_auction
+from diegod.scheduler.core.auction import Auction, PlacementRules, run_auction
 from diegod.scheduler.core.cell_table import CellTable
+from diegod.scheduler.core.domain_use import DomainUse
 from diegod.scheduler.core.pending_work import PendingWork, ordered, pending_work
-from diegod.scheduler.core.placement_plan import PlacementPlan
-from diegod.scheduler.core.snapshot import CellLoad, ClusterSnapshot, InstancesByCell
+from diegod.scheduler.core.placement_plan import Placement, PlacementPlan
+from diegod.scheduler.core.snapshot import TASK, CellLoad, ClusterSnapshot, InstancesByCell
+from diegod.scheduler.core.work_queue import over_quota
 from diegod.scheduler.simulation.description import PLENTY_MB, Description
 from diegod.v1.record_pb2 import Cell, Resources
 
@@ -78,16 +80,28 @@ def of_description(
 
 
 def of_cluster(
-    snapshot: ClusterSnapshot,
-    now: float,
-    described: Description,
-    strategies: Mapping[str, PlacementStrategy],
-    filters: Mapping[str, PlacementFilter],
+    snapshot: ClusterSnapshot, now: float, more: Iterable[Work], rules: PlacementRules
 ) -> Outcome:
-    """What a brain that sees these rows would do now, if the described work waited too."""
-    table = CellTable.of(snapshot, now)
-    batch = ordered([*pending_work(snapshot, now), *map(_pending, described.work)])
-    return Outcome(run_auction(batch, table, _rules(described, strategies, filters)), table)
+    """What a brain that sees these rows would do now, if this work waited too. What is there
+    already is not placed again."""
+    new = [_pending(work) for work in more if not _is_there(snapshot, work)]
+    table, use = CellTable.of(snapshot, now), DomainUse(snapshot, rules.quota)
+    batch = ordered([*pending_work(snapshot, now), *new], DomainUse(snapshot, rules.quota))
+    auction, placements, refusals = Auction(table, rules), [], []
+    for work_item in batch:
+        result = over_quota(work_item, use) or auction.place(work_item)
+        if isinstance(result, Placement):
+            use.book(work_item)
+            placements.append(result)
+        else:
+            refusals.append(result)
+    return Outcome(PlacementPlan(placements, tuple(refusals)), table)
+
+
+def _is_there(snapshot: ClusterSnapshot, work: Work) -> bool:
+    if work.kind == TASK:
+        return work.guid in snapshot.tasks
+    return any(row.index == work.index for row in snapshot.rows_of(work.guid))
 
 
 def _rules(

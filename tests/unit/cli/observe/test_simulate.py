@@ -7,6 +7,7 @@ import pytest
 from typer.testing import CliRunner
 
 from diegod.cli.app import app
+from diegod.cli.terminal.errors import CliError
 
 DOCUMENT = {
     "cells": [{"cell_id": "a", "memory_mb": 1000}],
@@ -16,6 +17,8 @@ DOCUMENT = {
 
 def run(*words: str, given: str | None = None) -> tuple[int, str]:
     result = CliRunner().invoke(app, ["simulate", *words], input=given)
+    if isinstance(error := result.exception, CliError):
+        return error.status, repr(vars(error))
     return result.exit_code, result.output
 
 
@@ -45,3 +48,31 @@ def test_wrong_usage(words: tuple[str, ...]) -> None:
 
 def test_what_is_not_json() -> None:
     assert run("-", given="{")[0] != 0
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_a_file_as_windows_saves_it_means_the_same(tmp_path, encoding):
+    (tmp_path / "a.json").write_text(json.dumps(DOCUMENT, indent=1), encoding, newline="\r\n")
+    assert run(str(tmp_path / "a.json"), "-o", "name") == (0, "a\na\n")
+
+
+@pytest.mark.parametrize(
+    ("content", "said"),
+    [
+        (b'{"cells": [], "cells": []}', 'has "cells" twice'),
+        (b'{"cells": [{}]}', "cells[0].cell_id: is missing"),
+        (b'{"work": [{}]}', "work[0].process_guid: is missing"),
+        (b'{"cells": [{"cell_id": "\xe4"}]}', "not UTF-8"),
+        (b"[" * 100_000, "is not JSON"),
+    ],
+    ids=range(5),
+)
+def test_nothing_is_lost_without_a_word(tmp_path, content, said):
+    (tmp_path / "a.json").write_bytes(content)
+    status, output = run(str(tmp_path / "a.json"))
+    assert (status, said in output) == (2, True), output
+
+
+def test_a_real_cluster_has_its_own_strategy():
+    status, output = run("-", "--from-cluster", given='{"strategy": "binpack"}')
+    assert (status, "take strategy out" in output) == (2, True), output

@@ -1,6 +1,7 @@
 """The scenes by which people judge an auction, under the names that they use for them."""
 
 from collections import Counter
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -13,7 +14,9 @@ from diegod.scheduler.simulation.outcome import Outcome, of_cluster, of_descript
 from diegod.scheduler.simulation.picture import svg
 from diegod.scheduler.strategies.binpack import Binpack
 from diegod.scheduler.strategies.spread import Spread
-from tests.unit.scheduler.core.worlds import BrainWorld
+from diegod.v1.definition_pb2 import DomainQuota
+from diegod.v1.record_pb2 import PlacementObstacle
+from tests.unit.scheduler.core.worlds import RULES, BrainWorld
 
 STRATEGIES = {"spread": Spread(), "binpack": Binpack()}
 
@@ -97,9 +100,26 @@ def test_on_a_cluster_it_is_what_the_brain_then_does() -> None:
     world.people.lrp("api", 4)
     world.people.task("backup")
     world.converge()
-    found = of_cluster(_copy(world), world.board.now, read({}, STRATEGIES), STRATEGIES, BUILTIN)
+    found = of_cluster(_copy(world), world.board.now, (), RULES)
     assert found.plan.placements
     assert found.plan == world.auction()
+
+
+def test_on_a_cluster_quotas_hold_and_what_runs_is_not_placed_again() -> None:
+    world = BrainWorld()
+    world.people.cell("cell-1")
+    world.people.lrp("web", 2)
+    world.settle()
+    for guid in ("first", "second"):
+        world.people.task(guid)
+        world.wait(1)
+    more = read({"work": [{"process_guid": "web", "instances": 3}]}, STRATEGIES).work
+    rules = replace(RULES, quota=DomainQuota(memory_mb=3 * 128))
+    plan = of_cluster(_copy(world), world.board.now, more, rules).plan
+    assert sorted(each.work_item.title for each in plan.placements) == ["first", "web/2"]
+    assert [(each.work_item.title, each.obstacle) for each in plan.refusals] == [
+        ("second", PlacementObstacle.OVER_QUOTA)
+    ]
 
 
 def _copy(world: BrainWorld) -> ClusterSnapshot:
