@@ -84,7 +84,7 @@ class CellColumns:
     #: Plenty on a cell that does not count them; None: no cell does.
     cpu_percent_free: Ints | None = None
     pids_free: Ints | None = None
-    #: By row, the ports that work there has named; a cell without any may be left out.
+    #: For work that names ports: by row, those that others have named on the machine of the cell.
     host_ports_taken: Mapping[int, Sequence[int]] = field(default_factory=dict)
 
     def __len__(self) -> int:

@@ -21,12 +21,13 @@ def test_it_answers_there_also_after_a_restart_and_keeps_others_off(dev: Dev) ->
 
     def apply(name: str, *words: str) -> None:
         ports = [{"name": "http", "container_port": 8080, "host_port": port}]
-        spec = web_spec(dev, name, ports=ports, instances=1, placement={"cell_id": "cell-1"})
+        spec = web_spec(dev, name, ports=ports, instances=1)
         dev.run("lrp", "apply", "-", *words, given=spec.encode()).succeeded()
 
     apply("fixed")
     try:
         until("it answers", lambda: answers(port))
+        assert f"http:{port}→8080" in dev.run("lrp", "show", "fixed").out
         dev.run("lrp", "restart", "fixed").succeeded()
         until("the new one answers", lambda: answers(port))
         apply("rival", "--detach")

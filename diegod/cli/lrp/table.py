@@ -7,7 +7,7 @@ from diegod.cli.terminal.quantities import amount_mb
 from diegod.models.actions import text_of
 from diegod.models.routes import route_texts
 from diegod.models.services import ZONE, names
-from diegod.v1.definition_pb2 import Check
+from diegod.v1.definition_pb2 import Check, PortMapping
 from diegod.v1.record_pb2 import DesiredLrp
 
 
@@ -27,7 +27,7 @@ def lrp_fields(lrp: DesiredLrp) -> Iterator[tuple[str, str]]:
     )
     yield (
         "ports",
-        " ".join(f"{p.name}:{p.container_port}{'/udp' if p.udp else ''}" for p in definition.ports),
+        " ".join(map(_port, definition.ports)),
     )
     yield "service", _service(lrp)
     yield "routes", " ".join(route_texts(lrp.routes))
@@ -66,3 +66,8 @@ def _check(check: Check) -> str:
     if kind == "plugin_check":
         return check.plugin_check.name
     return f"command:{check.command_check.path}"
+
+
+def _port(port: PortMapping) -> str:
+    fixed = f"{port.host_port}→" if port.host_port else ""
+    return f"{port.name}:{fixed}{port.container_port}{'/udp' if port.udp else ''}"

@@ -49,6 +49,15 @@ class CellIndex:
         self._answers[key] = answer
 
     @cached_property
+    def neighbours(self) -> list[list[int]]:
+        """By row, the rows of the cells at its address, itself too: they have the same ports."""
+        rows_at: dict[str | int, list[int]] = {}
+        hosts = [cell.address.rpartition(":")[0] or row for row, cell in enumerate(self.cells)]
+        for row, host in enumerate(hosts):
+            rows_at.setdefault(host, []).append(row)
+        return [rows_at[host] for host in hosts]
+
+    @cached_property
     def columns(self) -> dict[str, object]:
         """For strategies and filters; only made when one asks."""
         cells = self.cells

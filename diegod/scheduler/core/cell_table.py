@@ -139,7 +139,7 @@ class CellTable:
                 in_zone = np.array(siblings.in_zone, dtype=np.int64)[self.facts.zone_numbers]
         return CellColumns(
             **self.facts.columns,  # type: ignore[arg-type]
-            **self.rare.columns(),
+            **self.rare.columns(work),
             volumes=self._volumes,
             **{name: read_only(each) for name, each in self._changing.items()},  # type: ignore[arg-type]
             same_process=read_only(on_cell),

@@ -4,7 +4,6 @@ It is kept apart from memory, disk and containers, so that an auction without it
 """
 
 from collections.abc import Sequence
-from types import MappingProxyType
 from typing import Any
 
 import numpy as np
@@ -21,6 +20,7 @@ class RareRoom:
     """By row, while an auction goes on."""
 
     def __init__(self, facts: CellIndex, loads: Sequence[CellLoad]) -> None:
+        self._facts = facts
         self._ports = {row: load.host_ports for row, load in enumerate(loads) if load.host_ports}
         self._free: dict[str, Ints] = {
             name: np.array(
@@ -33,9 +33,13 @@ class RareRoom:
             for name in facts.also_counted
         }
 
-    def columns(self) -> dict[str, Any]:
+    def columns(self, work: Work) -> dict[str, Any]:
         free = {f"{name}_free": read_only(column) for name, column in self._free.items()}
-        return {**free, "host_ports_taken": MappingProxyType(self._ports)}
+        taken: dict[int, tuple[int, ...]] = {}
+        for row, ports in self._ports.items() if work.host_ports else ():
+            for other in self._facts.neighbours[row]:
+                taken[other] = taken.get(other, ()) + ports
+        return {**free, "host_ports_taken": taken}
 
     def lack(self, row: int, name: str, work: Work) -> int:
         """How much more of it the cell would need; 0 or less: it has enough."""

@@ -64,3 +64,10 @@ def test_the_port_is_free_once_its_instance_is_gone():
     assert placed() == 0
     snapshot.apply_changes([rows.a_change(old, 9, Change.REMOVED)])
     assert placed() == 1
+
+
+def test_cells_of_one_machine_have_the_same_ports():
+    addresses = {"a": "10.0.0.1:1801", "b": "10.0.0.1:1802", "c": "10.0.0.2:1801"}
+    table = a_table([a_cell(cell_id, address=at) for cell_id, at in addresses.items()])
+    plan = run_auction([instance("web", n, host_ports=(80,)) for n in range(3)], table, RULES)
+    assert [each.cell_id for each in plan.placements] == ["a", "c"]
