@@ -10,6 +10,9 @@ from dataclasses import dataclass
 from diegod.models.values import value
 from diegod.v1.record_pb2 import Resources
 
+#: In place of a fixed host port: the cell chooses.
+ANY = 0
+
 
 @dataclass(frozen=True)
 class Shortage:
@@ -40,7 +43,7 @@ class Allocations:
         #: host port -> its one holder; all and only the ports in `_holdings`: those of the
         #: cell's range, and the others.
         self._port_holders: dict[int, str] = {}
-        self._named_holders: dict[int, str] = {}
+        self._fixed_holders: dict[int, str] = {}
 
     @property
     def holdings(self) -> Mapping[str, Holding]:
@@ -56,25 +59,25 @@ class Allocations:
         self._busy_ports = ports
         self.frees += 1
 
-    def has_room(self, memory_mb: int, disk_mb: int, ports: int, named: Sequence[int] = ()) -> bool:
-        return not (self._refusal_of(named) or self._shortage(memory_mb, disk_mb, ports))
+    def has_room(self, memory_mb: int, disk_mb: int, ports: Sequence[int]) -> bool:
+        return not (self._refusal_of(ports) or self._shortage(memory_mb, disk_mb, ports.count(ANY)))
 
     def reserve(
-        self, holder: str, memory_mb: int, disk_mb: int, ports: int, named: Sequence[int] = ()
+        self, holder: str, memory_mb: int, disk_mb: int, ports: Sequence[int]
     ) -> tuple[int, ...] | Shortage:
-        """Host ports for a new holder, or why there is no room for it. All or nothing.
-
-        `ports`: so many are chosen for it; it gets the `named` ones beside those.
-        """
-        if shortage := self._refusal_of(named) or self._shortage(memory_mb, disk_mb, ports):
-            return shortage
-        host_ports = tuple(self._take_port(holder) for _ in range(ports))
-        self.adopt(holder, memory_mb, disk_mb, (*host_ports, *named))
+        """A host port for each of `ports`, which is fixed or ANY; or why there is no room for the
+        new holder. All or nothing."""
+        if lack := self._refusal_of(ports) or self._shortage(memory_mb, disk_mb, ports.count(ANY)):
+            return lack
+        host_ports = tuple(self._take_port(holder) if port == ANY else port for port in ports)
+        self.adopt(holder, memory_mb, disk_mb, host_ports)
         return host_ports
 
     def adopt(self, holder: str, memory_mb: int, disk_mb: int, host_ports: Sequence[int]) -> None:
         """Enter what a container already holds, also where the cell has shrunk since."""
-        self._hold(holder, Holding(memory_mb, disk_mb, tuple(host_ports)))
+        self._holdings[holder] = Holding(memory_mb, disk_mb, tuple(host_ports))
+        self._memory_mb += memory_mb
+        self._disk_mb += disk_mb
         for port in host_ports:
             self._holders_of(port)[port] = holder
 
@@ -90,22 +93,17 @@ class Allocations:
             self._holders_of(port).pop(port, None)
 
     def _holders_of(self, port: int) -> dict[int, str]:
-        return self._port_holders if port in self._host_ports else self._named_holders
+        return self._port_holders if port in self._host_ports else self._fixed_holders
 
-    def _refusal_of(self, named: Sequence[int]) -> Shortage | None:
-        for port in named:
+    def _refusal_of(self, ports: Sequence[int]) -> Shortage | None:
+        for port in ports:
             if port in self._host_ports:  # the brain can't know who has those
                 span = f"{self._host_ports[0]}-{self._host_ports[-1]}"
                 reason = f"host port {port} is among those that the cell chooses from ({span})"
                 return Shortage(f"{reason}: name another, or change cell.host_ports", False)
-            if port in self._named_holders:
+            if port in self._fixed_holders:
                 return Shortage(f"no room on the cell (host port {port} is taken)")
         return None
-
-    def _hold(self, holder: str, holding: Holding) -> None:
-        self._holdings[holder] = holding
-        self._memory_mb += holding.memory_mb
-        self._disk_mb += holding.disk_mb
 
     def _shortage(self, memory_mb: int, disk_mb: int, ports: int) -> Shortage | None:
         capacity = self._capacity

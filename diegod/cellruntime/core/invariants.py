@@ -57,7 +57,7 @@ def _of_allocations(s: CellState) -> Iterator[str]:
             yield f"{handle} holds capacity, and is not here"
     for container in s.containers.values():
         held = holdings.get(container.handle)
-        if held and sorted(held.host_ports) != sorted(port.host_port for port in container.ports):
+        if held and held.host_ports != tuple(port.host_port for port in container.ports):
             yield f"{container.handle} uses other ports than it holds"
         is_here = container.start_issued and container.state is not State.GONE
         if is_here and container.ports and held is None:

@@ -12,8 +12,7 @@ from typing import NamedTuple
 class Needs(NamedTuple):
     memory_mb: int
     disk_mb: int
-    ports: int  # that the cell chooses
-    named_ports: tuple[int, ...] = ()
+    ports: tuple[int, ...]  # of the host; 0: the cell chooses
 
 
 class RoomQueue:

@@ -57,8 +57,8 @@ def admit(s: CellState, container: Container) -> None:
     definition = container.definition
     assert definition is not None
     mappings = definition.ports if isinstance(definition, LrpDefinition) else ()
-    named = tuple(mapping.host_port for mapping in mappings if mapping.host_port)
-    needs = Needs(memory_mb(definition), disk_mb(definition), len(mappings) - len(named), named)
+    ports = tuple(mapping.host_port for mapping in mappings)
+    needs = Needs(memory_mb(definition), disk_mb(definition), ports)
     reserved = s.allocations.reserve(container.handle, *needs)
     if isinstance(reserved, Shortage):
         if _somebody_leaves(s):
@@ -67,10 +67,9 @@ def admit(s: CellState, container: Container) -> None:
             ending.reject(s, container, reserved.reason, no_room=reserved.is_passing)
         return
     container.memory_mb, container.disk_mb = needs.memory_mb, needs.disk_mb
-    chosen = iter(reserved)
     container.ports = tuple(
-        PortSpec(each.name, each.container_port, each.host_port or next(chosen), each.udp)
-        for each in mappings
+        PortSpec(mapping.name, mapping.container_port, host_port, mapping.udp)
+        for mapping, host_port in zip(mappings, reserved, strict=True)
     )
     container.stop = _stop_rule(definition)
     container.result_file = tasks.result_file(definition)

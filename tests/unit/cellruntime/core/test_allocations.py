@@ -3,7 +3,7 @@
 import hypothesis.strategies as st
 from hypothesis import given
 
-from diegod.cellruntime.core.allocations import Allocations, Shortage
+from diegod.cellruntime.core.allocations import ANY, Allocations, Shortage
 from diegod.v1.record_pb2 import Resources
 
 PORTS = range(61000, 61006)
@@ -15,16 +15,16 @@ def allocations() -> Allocations:
 
 def test_a_port_just_given_back_is_the_last_to_be_used_again() -> None:
     books = allocations()
-    assert books.reserve("a", 1, 1, 2) == (61000, 61001)
+    assert books.reserve("a", 1, 1, [ANY] * 2) == (61000, 61001)
     books.release("a")
-    assert books.reserve("b", 1, 1, 2) == (61002, 61003)
-    assert books.reserve("c", 1, 1, 3) == (61004, 61005, 61000)
+    assert books.reserve("b", 1, 1, [ANY] * 2) == (61002, 61003)
+    assert books.reserve("c", 1, 1, [ANY] * 3) == (61004, 61005, 61000)
 
 
 def test_a_shortage_names_everything_that_lacks_and_takes_nothing() -> None:
     books = allocations()
-    books.reserve("a", 90, 10, 5)
-    shortage = books.reserve("b", 20, 10, 2)
+    books.reserve("a", 90, 10, [ANY] * 5)
+    shortage = books.reserve("b", 20, 10, [ANY] * 2)
     assert shortage == Shortage(
         "no room on the cell (memory_mb: 20 wanted, 10 free; host ports: 2 wanted, 1 free)"
     )
@@ -34,11 +34,11 @@ def test_a_shortage_names_everything_that_lacks_and_takes_nothing() -> None:
 def test_what_was_adopted_is_held_even_beyond_the_capacity() -> None:
     books = allocations()
     books.adopt("a", 500, 10, [61001, 70000])
-    assert books.reserve("b", 1, 1, 0) == Shortage(
+    assert books.reserve("b", 1, 1, []) == Shortage(
         "no room on the cell (memory_mb: 1 wanted, -400 free)"
     )
     books.release("a")
-    assert books.reserve("b", 1, 1, 6) == tuple(PORTS)
+    assert books.reserve("b", 1, 1, [ANY] * 6) == tuple(PORTS)
 
 
 STEPS = st.lists(st.tuples(st.sampled_from("abcdefgh"), st.integers(0, 60), st.integers(0, 3)))
@@ -60,7 +60,7 @@ def test_it_agrees_with_a_recount(steps: list[tuple[str, int, int]]) -> None:
             and len(taken) + ports <= len(PORTS)
             and len(mine) < 5
         )
-        reserved = books.reserve(holder, memory_mb, 0, ports)
+        reserved = books.reserve(holder, memory_mb, 0, [ANY] * ports)
         assert fits is not isinstance(reserved, Shortage)
         if not isinstance(reserved, Shortage):
             assert len(set(reserved)) == ports
@@ -72,23 +72,23 @@ def test_it_agrees_with_a_recount(steps: list[tuple[str, int, int]]) -> None:
 def test_a_port_that_the_host_uses_is_left_out() -> None:
     allocations = Allocations(Resources(memory_mb=10, disk_mb=10, containers=10), range(100, 103))
     allocations.note_busy_ports(frozenset({100, 102}))
-    assert allocations.reserve("a", 1, 1, ports=1) == (101,)
-    refused = allocations.reserve("b", 1, 1, ports=1)
+    assert allocations.reserve("a", 1, 1, [ANY]) == (101,)
+    refused = allocations.reserve("b", 1, 1, [ANY])
     assert isinstance(refused, Shortage)
     assert "host ports: 1 wanted, 0 free" in refused.reason
 
 
-def test_a_named_port_has_one_holder_and_takes_none_of_the_range() -> None:
+def test_a_fixed_port_has_one_holder_and_takes_none_of_the_range() -> None:
     books = allocations()
-    assert books.reserve("a", 1, 1, 0, [80]) == ()
-    assert books.reserve("b", 1, 1, 0, [81, 80]) == Shortage(
+    assert books.reserve("a", 1, 1, [80]) == (80,)
+    assert books.reserve("b", 1, 1, [81, 80]) == Shortage(
         "no room on the cell (host port 80 is taken)"
     )
-    assert books.reserve("c", 1, 1, len(PORTS), [81]) == tuple(PORTS)
+    assert books.reserve("c", 1, 1, [81, *[ANY] * len(PORTS)]) == (81, *PORTS)
     books.release("a")
-    assert books.has_room(1, 1, 0, [80])
+    assert books.has_room(1, 1, [80])
 
 
-def test_a_port_of_the_range_can_not_be_named() -> None:
-    refused = allocations().reserve("a", 1, 1, 0, [61001])
+def test_a_port_of_the_range_can_not_be_fixed() -> None:
+    refused = allocations().reserve("a", 1, 1, [61001])
     assert (refused.is_passing, "61000-61005" in refused.reason) == (False, True)

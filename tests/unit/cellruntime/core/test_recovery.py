@@ -153,7 +153,7 @@ def test_an_adopted_instance_that_was_not_running_yet_must_get_healthy() -> None
 def test_its_host_port_is_not_given_to_anybody_else() -> None:
     play = Play()
     play.feed(recovered(lrp_record(Phase.STARTED)))
-    used = [play.machine.state.allocations.reserve(f"l-{n}", 1, 1, 1) for n in range(3)]
+    used = [play.machine.state.allocations.reserve(f"l-{n}", 1, 1, [0]) for n in range(3)]
     assert used == [(61000,), (61001,), (61003,)]
 
 

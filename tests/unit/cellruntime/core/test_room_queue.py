@@ -26,7 +26,7 @@ def test_it_agrees_with_a_plain_list(steps: list[tuple[int, int, int]]) -> None:
             queue.remove(handle)
             del plain[handle]
         else:
-            queue.add(handle, Needs(needed, 0, 0))
+            queue.add(handle, Needs(needed, 0, ()))
             plain[handle] = needed
         fitting = [name for name, needs in plain.items() if needs <= room]
         assert queue.first(lambda needs, room=room: needs.memory_mb <= room) == next(
