@@ -212,7 +212,7 @@ class Auction:
         if name not in self._rankings:
             self._rankings[name] = None
             # A ranking knows of memory, disk and containers, and of no other room.
-            is_plain = self.cells.cells and not self.cells.facts.also_counted
+            is_plain = self.cells.cells and not self.cells.facts.bounded_extras
             if is_plain and (strategy := self.rules.ranking.get(name)):
                 filters = self.rules.filters
                 self._rankings[name] = Rankings(self.cells, strategy, filters, self._admitted)

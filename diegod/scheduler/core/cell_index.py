@@ -34,7 +34,7 @@ class CellIndex:
         self.disk_mb_total = [total.disk_mb for total in totals]
         self.containers_total = [total.containers for total in totals]
         #: What some cell has a bound on, beside these three.
-        self.also_counted = tuple(
+        self.bounded_extras = tuple(
             name for name in ("cpu_percent", "pids") if any(getattr(t, name) for t in totals)
         )
         self._answers: dict[Hashable, Mask] = {}

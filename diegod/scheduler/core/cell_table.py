@@ -15,7 +15,7 @@ import numpy as np
 
 from diegod.contracts.strategy import CellColumns, Ints, Work
 from diegod.scheduler.core.cell_index import CellIndex, read_only
-from diegod.scheduler.core.rare_room import RareRoom
+from diegod.scheduler.core.extra_resources import ExtraResources
 from diegod.scheduler.core.snapshot import TASK, CellLoad, ClusterSnapshot, InstancesByCell
 from diegod.v1.record_pb2 import Cell, Volume
 
@@ -96,7 +96,7 @@ class CellTable:
             tasks=[load.tasks for load in loads],
             index_in_zone=facts.index_in_zone,
         )
-        self.rare = RareRoom(facts, loads)
+        self.extras = ExtraResources(facts, loads)
         self.starting_count = sum(self.rows.starting)
         #: The row of each booking, in order, and how many there were on each row.
         self.bookings: list[int] = []
@@ -139,7 +139,7 @@ class CellTable:
                 in_zone = np.array(siblings.in_zone, dtype=np.int64)[self.facts.zone_numbers]
         return CellColumns(
             **self.facts.columns,  # type: ignore[arg-type]
-            **self.rare.columns(work),
+            **self.extras.columns(work),
             volumes=self._volumes,
             **{name: read_only(each) for name, each in self._changing.items()},  # type: ignore[arg-type]
             same_process=read_only(on_cell),
@@ -162,8 +162,8 @@ class CellTable:
         rows.memory_mb_free[row] -= work.memory_mb
         rows.disk_mb_free[row] -= work.disk_mb
         rows.containers_free[row] -= work.containers
-        if work.host_ports or self.facts.also_counted:
-            self.rare.take(row, work)
+        if work.host_ports or self.facts.bounded_extras:
+            self.extras.take(row, work)
         rows.starting[row] += 1
         self.starting_count += 1
         self._note_booking(row)
@@ -198,7 +198,7 @@ class CellTable:
         rows.memory_mb_free[row] += work.memory_mb
         rows.disk_mb_free[row] += work.disk_mb
         rows.containers_free[row] += work.containers
-        self.rare.give_back(row, work)
+        self.extras.give_back(row, work)
         self.bookings.append(row)  # its columns are out of date
 
     def hold(self, row: int, room: Work) -> None:
@@ -207,7 +207,7 @@ class CellTable:
         rows.memory_mb_free[row] -= room.memory_mb
         rows.disk_mb_free[row] -= room.disk_mb
         rows.containers_free[row] -= room.containers
-        self.rare.take(row, room)
+        self.extras.take(row, room)
         self._note_booking(row)
 
     def _note_booking(self, row: int) -> None:

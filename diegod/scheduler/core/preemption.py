@@ -46,7 +46,7 @@ def preemption(
         work_item = refusal.work_item
         if not work_item.preempt or refusal.obstacle != PlacementObstacle.NO_ROOM:
             continue
-        kind = work_item.priority, replace(work_item.work, guid="", index=0)
+        kind = work_item.priority, _likeness(work_item.work)
         if work_item.row_guid in waited_for or kind in in_vain:
             continue
         if movers := _movers(snapshot, work_item, rules, cells):
@@ -108,6 +108,12 @@ class _Lack:
         return max(self.memory_mb, self.disk_mb, self.containers, self.cpu_percent, self.pids) > 0
 
 
+def _likeness(work: Work) -> Work:
+    """Whose it is counts only where its siblings keep it off cells."""
+    has_limit = work.max_per_cell or work.max_per_zone
+    return replace(work, guid=work.guid if has_limit else "", index=0)
+
+
 def _movers(
     snapshot: ClusterSnapshot, work_item: PendingWork, rules: PlacementRules, cells: Cells
 ) -> Sequence[ActualLrp]:
@@ -167,8 +173,8 @@ def _lack(table: CellTable, row: int, work: Work) -> _Lack:
         work.memory_mb - rows.memory_mb_free[row],
         work.disk_mb - rows.disk_mb_free[row],
         work.containers - rows.containers_free[row],
-        table.rare.lack(row, "cpu_percent", work),
-        table.rare.lack(row, "pids", work),
+        table.extras.lack(row, "cpu_percent", work),
+        table.extras.lack(row, "pids", work),
     )
 
 

@@ -5,9 +5,11 @@ from typing import Any
 
 from diegod.internal.v1.command_pb2 import EvacuateInstance
 from diegod.scheduler.core.cell_table import CellTable
+from diegod.scheduler.core.pending_work import pending_instances
+from diegod.scheduler.core.placement_plan import PlacementRefusal
 from diegod.scheduler.core.preemption import preemption
 from diegod.scheduler.core.snapshot import ClusterSnapshot
-from diegod.v1.record_pb2 import ActualLrp, Resources, Rollout, Task
+from diegod.v1.record_pb2 import ActualLrp, PlacementObstacle, Resources, Rollout, Task
 from tests.unit.scheduler.core.auction_inputs import RULES
 from tests.unit.scheduler.core.rows import (
     NOW,
@@ -122,3 +124,19 @@ def test_room_is_made_in_processors_too() -> None:
     small.capacity.cpu_percent = rows[1].needs.resources.cpu_percent = 100
     task.needs.resources.cpu_percent, task.needs.cell_id = 50, "c1"
     assert movers(a_snapshot(small, cell("c2"), task, *rows)) == ["a"]
+
+
+def test_nor_does_an_lrp_of_the_same_size_that_its_own_limit_keeps_off_the_cell() -> None:
+    rows = [*lrp("a", "c1", 600), *lrp("full", "c1", 1, 90), *lrp("d", "c2", 400, 90)]
+    rows[2].instances = 2
+    waiting = [an_instance("full", 1, ActualLrp.UNCLAIMED), urgent(650)]
+    waiting[0].needs.CopyFrom(waiting[1].needs)
+    snapshot = a_snapshot(cell("c1"), cell("c2"), *rows, *waiting)
+    refusals = [
+        PlacementRefusal(replace(each, work=work), "", PlacementObstacle.NO_ROOM)
+        for each in pending_instances(snapshot, "full")
+        for guid in ("full", "other")
+        for work in [replace(each.work, guid=guid, max_per_cell=1)]
+    ]
+    evacuate, _ = preemption(snapshot, refusals, RULES, lambda: CellTable.of(snapshot, NOW))
+    assert snapshot.instances[evacuate.action.instance_guid].process_guid == "a"

@@ -1,4 +1,4 @@
-"""Room that few cells count and few works ask for: processors, processes and named host ports.
+"""What few cells bound and few works ask for: processors, processes and fixed host ports.
 
 It is kept apart from memory, disk and containers, so that an auction without it pays nothing.
 """
@@ -16,7 +16,7 @@ from diegod.scheduler.core.snapshot import CellLoad, without_ports
 _PLENTY = 2**62
 
 
-class RareRoom:
+class ExtraResources:
     """By row, while an auction goes on."""
 
     def __init__(self, facts: CellIndex, loads: Sequence[CellLoad]) -> None:
@@ -30,7 +30,7 @@ class RareRoom:
                 ],
                 dtype=np.int64,
             )
-            for name in facts.also_counted
+            for name in facts.bounded_extras
         }
 
     def columns(self, work: Work) -> dict[str, Any]:
