@@ -7,6 +7,7 @@ import sys
 import typing
 from collections.abc import Iterator
 from contextlib import contextmanager
+from importlib import import_module
 from types import ModuleType
 
 
@@ -21,7 +22,24 @@ def _instead(name: str, module: ModuleType | None) -> Iterator[None]:
     try:
         yield
     finally:
-        del sys.modules[name]
+        if sys.modules.get(name) is module:
+            sys.modules.pop(name, None)
+
+
+def _stand_in(name: str, **known: object) -> ModuleType:
+    """Has what is `known`. A later release of a library may ask for more: it gets that from the
+    real module."""
+    module = ModuleType(name)
+
+    def from_real_module(attribute: str) -> object:
+        if attribute.startswith("__"):  # Python's own questions, at each import
+            raise AttributeError(attribute)
+        if sys.modules.get(name) is module:
+            del sys.modules[name]
+        return getattr(import_module(name), attribute)
+
+    module.__dict__.update(known, __getattr__=from_real_module)
+    return module
 
 
 def _load_structlog() -> None:
@@ -37,14 +55,13 @@ def _load_protobuf() -> None:
     if api_implementation.Type() == "python":
         return
     name = "google.protobuf.internal.python_message"
-    with _instead(name, ModuleType(name)):
+    with _instead(name, _stand_in(name)):
         from google.protobuf.internal import builder  # noqa: F401
 
 
 def _load_grpc() -> None:
     """Without what typing has, and later versions of it will have."""
-    later = ModuleType("typing_extensions")
-    later.__dict__.update(Self=typing.Self, override=lambda method: method)
+    later = _stand_in("typing_extensions", Self=typing.Self, override=lambda method: method)
     with _instead("typing_extensions", later):
         import grpc.aio  # noqa: F401
 
