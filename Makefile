@@ -2,6 +2,7 @@
 # is there, needs no network. GNU make 3.81 is enough.
 #
 #   PYTHON=python3.12   the interpreter that .venv is made with (3.11 or newer)
+#   LIBRARIES=newest    .venv gets the libraries that pip gives to users today, not those of the lock
 #   DIEGOD_NO_APT=1     never install a Debian package
 #   ARGS='-k lease'     more arguments for the program behind the target
 #   SEEDS=1..500        the seeds that `make sim` runs; without it: new ones

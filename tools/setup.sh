@@ -7,6 +7,7 @@ set -eu
 cd "$(dirname "$0")/.."
 
 PYTHON=${PYTHON:-python3}
+LIBRARIES=${LIBRARIES:-locked}
 VENV=.venv
 
 fail() {
@@ -34,6 +35,7 @@ place() {
 
 contents() {
     cat requirements.lock pyproject.toml plugins/*/pyproject.toml | cksum
+    [ "$LIBRARIES" = locked ] || date +%F # there may be newer ones tomorrow
 }
 
 is_recorded() { # NAME VALUE
@@ -70,10 +72,19 @@ install_packages() {
     for project in plugins/*/pyproject.toml; do
         set -- "$@" --editable "${project%/pyproject.toml}"
     done
-    pip_install --no-deps --no-build-isolation "$@"
+    if [ "$LIBRARIES" = newest ]; then
+        echo "set-up: the newest releases that pyproject.toml allows, as pip gives them to users"
+        pip_install --upgrade --upgrade-strategy eager --no-build-isolation "$@"
+    else
+        pip_install --no-deps --no-build-isolation "$@"
+    fi
     contents >"$VENV/made-from-contents"
 }
 
+case "$LIBRARIES" in
+locked | newest) ;;
+*) fail "LIBRARIES is \"$LIBRARIES\"; say locked or newest" ;;
+esac
 check_python
 PYTHON=$(outer_python)
 is_recorded place "$(place)" || make_environment
