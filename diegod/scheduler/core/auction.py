@@ -83,7 +83,7 @@ def run_auction(
     placements = Placements(cells.facts, rules.default_strategy)
     refusals: list[PlacementRefusal] = []
     at = 0
-    for works in _runs(batch, rules):
+    for works in _runs(batch, cells, rules):
         begin = at
         while at < begin + len(works):
             alike = works[at - begin :]
@@ -100,12 +100,14 @@ def run_auction(
     return PlacementPlan(placements, tuple(refusals))
 
 
-def _runs(batch: Sequence[PendingWork], rules: PlacementRules) -> Iterator[list[Work]]:
+def _runs(
+    batch: Sequence[PendingWork], cells: CellTable, rules: PlacementRules
+) -> Iterator[list[Work]]:
     """The batch, cut where one work is not like the one before."""
     if not rules.ranking:
         yield from ([each.work] for each in batch)
         return
-    key_of = likeness(rules.filters)
+    key_of = likeness(rules.filters, cells.facts.bounded_extras)
     run: list[Work] = []
     key: Hashable = None
     strategy = waits_for = ""
@@ -211,9 +213,7 @@ class Auction:
     def _rankings_of(self, name: str) -> Rankings | None:
         if name not in self._rankings:
             self._rankings[name] = None
-            # A ranking knows of memory, disk and containers, and of no other room.
-            is_plain = self.cells.cells and not self.cells.facts.bounded_extras
-            if is_plain and (strategy := self.rules.ranking.get(name)):
+            if self.cells.cells and (strategy := self.rules.ranking.get(name)):
                 filters = self.rules.filters
                 self._rankings[name] = Rankings(self.cells, strategy, filters, self._admitted)
         return self._rankings[name]

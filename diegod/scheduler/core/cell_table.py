@@ -155,6 +155,7 @@ class CellTable:
             max(disk_mb, work.disk_mb),
             max(containers, work.containers),
         )
+        self.extras.expect(work)
 
     def book(self, row: int, work: Work) -> None:
         """The work is on its way to this cell."""
@@ -184,7 +185,8 @@ class CellTable:
                 self._changing[name] = self._changing[name] + times * step
                 getattr(self.rows, name)[:] = self._changing[name].tolist()
         self.booked[:] = map(add, self.booked, times.tolist())
-        is_short = np.zeros(len(times), dtype=np.bool_)
+        self.extras.take_alike(times, work)
+        is_short = np.zeros(len(times), dtype=np.bool_) | self.extras.is_short(slice(None))
         for name, asked in zip(_ROOM, self._asked_max, strict=True):
             is_short |= self._changing[name] < asked
         self.bookings_to_the_brim += np.flatnonzero(is_short & (times > 0)).tolist()
@@ -219,6 +221,7 @@ class CellTable:
             rows.memory_mb_free[row] < memory_mb
             or rows.disk_mb_free[row] < disk_mb
             or rows.containers_free[row] < containers
+            or (self.facts.bounded_extras and self.extras.is_short(row))
         ):
             self.bookings_to_the_brim.append(row)
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import numpy as np
 
-from diegod.contracts.strategy import Ints, Work
+from diegod.contracts.strategy import Ints, Mask, Work
 from diegod.scheduler.core.cell_index import CellIndex, read_only
 from diegod.scheduler.core.snapshot import CellLoad, without_ports
 
@@ -32,6 +32,7 @@ class ExtraResources:
             )
             for name in facts.bounded_extras
         }
+        self._asked_max = dict.fromkeys(self._free, 0)
 
     def columns(self, work: Work) -> dict[str, Any]:
         free = {f"{name}_free": read_only(column) for name, column in self._free.items()}
@@ -45,6 +46,29 @@ class ExtraResources:
         """How much more of it the cell would need; 0 or less: it has enough."""
         free = self._free.get(name)
         return 0 if free is None else int(getattr(work, name) - free[row])
+
+    def fits(self, row: int, work: Work) -> bool:
+        return all(free[row] >= getattr(work, name) for name, free in self._free.items())
+
+    def free_and_needed(self, work: Work) -> list[tuple[Ints, int]]:
+        return [(free, getattr(work, name)) for name, free in self._free.items()]
+
+    def expect(self, work: Work) -> None:
+        """Work like this may come again."""
+        for name, asked in self._asked_max.items():
+            self._asked_max[name] = max(asked, getattr(work, name))
+
+    def is_short(self, rows: int | slice) -> bool | Mask:
+        """Whether less is left there than some expected work asks for."""
+        is_short: bool | Mask = False
+        for name, free in self._free.items():
+            is_short = is_short | (free[rows] < self._asked_max[name])
+        return is_short
+
+    def take_alike(self, times: Ints, work: Work) -> None:
+        """On each cell so many works like this one, which name no ports."""
+        for name, free in self._free.items():
+            free -= times * getattr(work, name)
 
     def take(self, row: int, work: Work) -> None:
         for name, free in self._free.items():

@@ -30,7 +30,7 @@ def place_alike(
     """Books the first of these works, as many as have their cells foreseen. They are alike but for
     guid and index. The row of each, and how many cells were possible for it."""
     work = works[0]
-    lots = _lots_that_fit(columns, work, admitted)
+    lots = _lots_that_fit(cells, columns, work, admitted)
     turns = _foreseen(cells, columns, work, score, lots, len(works))
     if turns is None:
         return [], []
@@ -111,13 +111,14 @@ def _taken(works: Sequence[Work], cells: CellTable, turns: _Turns) -> list[int]:
     return taken
 
 
-def _lots_that_fit(columns: CellColumns, work: Work, admitted: Mask) -> Ints:
+def _lots_that_fit(cells: CellTable, columns: CellColumns, work: Work, admitted: Mask) -> Ints:
     """Into each cell."""
     lots = np.where(admitted, np.iinfo(np.int64).max, 0)
     for free, needed in (
         (columns.memory_mb_free, work.memory_mb),
         (columns.disk_mb_free, work.disk_mb),
         (columns.containers_free, work.containers),
+        *cells.extras.free_and_needed(work),
     ):
         if needed:
             lots = np.minimum(lots, free // needed)

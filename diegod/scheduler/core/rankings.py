@@ -9,6 +9,7 @@ not belong here: what a score is made of (`strategies`), and why work is refused
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import replace
 from heapq import heapify, heappop, heappush, heapreplace
+from operator import attrgetter
 from typing import Protocol, TypeAlias, runtime_checkable
 
 import numpy as np
@@ -72,12 +73,13 @@ class _Ranking:
         self._needs = work.memory_mb, work.disk_mb, work.containers
 
     def fits(self, row: int) -> bool:
-        rows = self._cells.rows
+        cells, rows = self._cells, self._cells.rows
         memory_mb, disk_mb, containers = self._needs
         return (
             rows.memory_mb_free[row] >= memory_mb
             and rows.disk_mb_free[row] >= disk_mb
             and rows.containers_free[row] >= containers
+            and (not cells.facts.bounded_extras or cells.extras.fits(row, self.work))
         )
 
     def close(self, row: int) -> None:
@@ -117,7 +119,7 @@ class Rankings:
         self._cells = cells
         self._strategy = strategy
         self._admitted = admitted
-        self._likeness = likeness(filters)
+        self._likeness = likeness(filters, cells.facts.bounded_extras)
         #: None: such work was seen once, and may be the only one.
         self._rankings: dict[Hashable, _Ranking | None] = {}
         self._crowded: set[str] = set()  # processes that have rankings of their own
@@ -308,16 +310,20 @@ def is_alone(work: Work) -> bool:
     return bool(work.max_per_cell or work.max_per_zone or work.preferences or work.host_ports)
 
 
-def likeness(filters: Mapping[str, PlacementFilter]) -> Callable[[Work], Hashable]:
+def likeness(
+    filters: Mapping[str, PlacementFilter], bounded_extras: Sequence[str]
+) -> Callable[[Work], Hashable]:
     """All that a ranking depends on, beside the cells."""
-    fixed = [
+    more: list[Callable[[Work], Hashable]] = [
         each.fixed_for
         for name, each in filters.items()
         if BUILTIN.get(name) is not each and isinstance(each, FixedFilter)
     ]
-    if not fixed:
+    if bounded_extras:
+        more.append(attrgetter(*bounded_extras))
+    if not more:
         return _looked_at
-    return lambda work: (_looked_at(work), *(each(work) for each in fixed))
+    return lambda work: (_looked_at(work), *[each(work) for each in more])
 
 
 def _looked_at(work: Work) -> Hashable:

@@ -122,6 +122,39 @@ def test_all_ways_come_to_the_same(
         assert told(run_auction(pending, table(cluster), quick)) == expected
 
 
+bounds = st.tuples(st.sampled_from([0, 250, 900]), st.sampled_from([0, 0, 500]))
+limits = st.tuples(st.sampled_from([0, 50, 100, 300]), st.sampled_from([0, 10, 200]))
+
+
+@settings(max_examples=200, deadline=None)
+@given(
+    st.lists(st.tuples(st.sampled_from("ab"), bounds, st.sampled_from([0, 300])), max_size=6),
+    st.lists(st.tuples(st.sampled_from(["lrp", "task"]), st.integers(1, 9), limits), max_size=8),
+    st.sampled_from(list(STRATEGIES)),
+)
+def test_all_ways_come_to_the_same_where_cells_bound_cpu_and_pids(cluster, batch, name):
+    cells = [a_cell(f"c{number}", zone) for number, (zone, _, _) in enumerate(cluster)]
+    for cell, (_, (cpu_percent, pids), _) in zip(cells, cluster, strict=True):
+        cell.capacity.cpu_percent, cell.capacity.pids = cpu_percent, pids
+    loads = [CellLoad(cpu_percent=used) for _, _, used in cluster]
+    pending = [
+        a_lot(kind, f"{kind}-{number}-{guid}", 0, 1, cpu_percent=cpu_percent, pids=pids)
+        for number, (kind, count, (cpu_percent, pids)) in enumerate(batch * 2)
+        for guid in range(count)
+    ]
+
+    def outcome(auction, strategy):
+        at = CellTable(cells, loads, lambda _: InstancesByCell({}, {}))
+        return told(auction(pending, at, PlacementRules({"s": strategy}, BUILTIN, "s")))
+
+    strategy = STRATEGIES[name]
+    expected = outcome(run_auction, General(strategy))
+    assert outcome(one_by_one, strategy) == expected
+    assert outcome(run_auction, strategy) == expected
+    with many(5):
+        assert outcome(run_auction, strategy) == expected
+
+
 def test_the_order_of_the_cells_makes_no_difference() -> None:
     cells = [a_cell(f"c{number}", "abc"[number % 3], 1000 + number % 2) for number in range(9)]
     pending = ordered(instance(f"p{guid}", index) for guid in range(9) for index in range(5))
