@@ -43,9 +43,11 @@ def machine_elsewhere(name: str, ours: str, theirs: str, port: int) -> Iterator[
             subprocess.run(command, check=True)
         server = [*inside, sys.executable, "-c", hello]
         with subprocess.Popen(server, stdout=subprocess.PIPE) as machine:
-            assert machine.stdout is not None
-            machine.stdout.readline()
-            yield
-            machine.kill()
+            try:
+                assert machine.stdout is not None
+                machine.stdout.readline()
+                yield
+            finally:
+                machine.kill()
     finally:
         subprocess.run(["ip", "netns", "delete", name], check=True)

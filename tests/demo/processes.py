@@ -8,6 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from diegod.world import linux
 from tests.demo.report import NotSeen
 
 _PROC = Path("/proc")
@@ -39,10 +40,10 @@ class Process:
 
     def signal(self, number: signal.Signals) -> None:
         with suppress(ProcessLookupError):
-            descriptor = os.pidfd_open(self.pid)
+            descriptor = linux.pidfd_open(self.pid)
             try:
                 if self.alive:  # only now the descriptor is known to be this very process
-                    signal.pidfd_send_signal(descriptor, number)
+                    linux.pidfd_send_signal(descriptor, number)
             finally:
                 os.close(descriptor)
 

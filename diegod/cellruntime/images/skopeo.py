@@ -13,6 +13,7 @@ from diegod.cellruntime.images.manifest import DOCUMENT_BYTES_MAX
 from diegod.cellruntime.images.platform import Platform
 from diegod.cellruntime.images.settings import ImageSettings, registries_conf
 from diegod.models.image_reference import RegistryImage
+from diegod.world import linux
 
 _POLICY = Path("/etc/containers/policy.json")
 _SILENT_S_MAX = 120.0  # it also waits for slow disks
@@ -163,7 +164,7 @@ def _auth_file(logins: Mapping[str, Login]) -> bytes:
 @contextmanager
 def _in_memory(content: bytes) -> Iterator[int]:
     """A file for one program; passwords never lie on a disk."""
-    descriptor = os.memfd_create("for skopeo")
+    descriptor = linux.memfd_create("for skopeo")
     try:
         os.write(descriptor, content)
         yield descriptor

@@ -19,6 +19,7 @@ from enum import Enum
 from pathlib import Path
 
 from diegod.contracts.backend import DEFAULT_PATH, BackendError
+from diegod.world import linux
 
 #: Program -> the Debian package that has it.
 PACKAGES = {"skopeo": "skopeo", "umoci": "umoci"}
@@ -78,7 +79,7 @@ async def run(argv: Sequence[str], bounds: Bounds, pass_fds: Sequence[int] = ())
     with tempfile.TemporaryFile() as output, tempfile.TemporaryFile() as complaint:
         outputs = (output.fileno(), complaint.fileno())
         child = _spawned([program, *argv[1:]], bounds, outputs, pass_fds)
-        ended = os.pidfd_open(child.pid)  # a child keeps its number until it was waited for
+        ended = linux.pidfd_open(child.pid)  # a child keeps its number until it was waited for
         try:
             stop = await _watched(child.pid, ended, bounds)
         finally:

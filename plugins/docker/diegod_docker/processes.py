@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from diegod.contracts.backend import BackendError
+from diegod.world import linux
 
 _PROC = Path("/proc")
 _PAUSE_S = 0.01
@@ -24,17 +25,17 @@ class ProcessInContainer:
     def signal(self, number: int) -> None:
         """Nothing happens when it is gone."""
         with suppress(ProcessLookupError):
-            descriptor = os.pidfd_open(self.pid)
+            descriptor = linux.pidfd_open(self.pid)
             try:
                 if find(self.pid) == self:  # only now the descriptor is known to be this process
-                    signal.pidfd_send_signal(descriptor, number)
+                    linux.pidfd_send_signal(descriptor, number)
             finally:
                 os.close(descriptor)
 
     async def gone(self) -> None:
         """Return once it has ended."""
         with suppress(ProcessLookupError):
-            descriptor = os.pidfd_open(self.pid)
+            descriptor = linux.pidfd_open(self.pid)
             try:
                 if find(self.pid) == self:
                     await readable(descriptor)

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from diegod.contracts.backend import DEFAULT_PATH, BackendError
+from diegod.world import linux
 
 from diegod_runc.procfs import readable
 
@@ -59,7 +60,7 @@ async def ended(child: "subprocess.Popen[bytes]") -> int:
     """The exit status of a child, once it has ended. Any number may wait."""
     if (status := child.poll()) is not None:
         return status
-    descriptor = os.pidfd_open(child.pid)  # a child keeps its number until it was waited for
+    descriptor = linux.pidfd_open(child.pid)  # a child keeps its number until it was waited for
     try:
         await readable(descriptor)
     finally:

@@ -2,11 +2,12 @@
 
 import asyncio
 import os
-import signal
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
+
+from diegod.world import linux
 
 from diegod_runc import small_files
 
@@ -42,17 +43,17 @@ class Process:
     def signal(self, number: int) -> None:
         """Send a signal; nothing happens when the process is gone."""
         with suppress(ProcessLookupError):
-            descriptor = os.pidfd_open(self.pid)
+            descriptor = linux.pidfd_open(self.pid)
             try:
                 if self.alive():  # only now the descriptor is known to be this very process
-                    signal.pidfd_send_signal(descriptor, number)
+                    linux.pidfd_send_signal(descriptor, number)
             finally:
                 os.close(descriptor)
 
     async def gone(self, *or_readable: int) -> None:
         """Return once it has ended, or one of these descriptors is readable."""
         try:
-            descriptor = os.pidfd_open(self.pid)
+            descriptor = linux.pidfd_open(self.pid)
         except ProcessLookupError:
             return
         try:
