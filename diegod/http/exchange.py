@@ -18,8 +18,8 @@ from http.client import (
 )
 from typing import BinaryIO
 
-from diegod.http.trust import host_trust
 from diegod.http.url import BadUrlError, HttpUrl
+from diegod.world.trust import host_trust
 
 REDIRECTS_MAX = 5
 #: Without a byte for so long a server is given up.

@@ -51,8 +51,10 @@ async def served() -> AsyncIterator[Ready]:
         _log.warning("health.not_served", address=path, reason=error.strerror or str(error))
         yield lambda health: None
         return
-    async with server:
+    try:
         yield known.append
+    finally:
+        server.close()  # `async with` would wait for whoever still asks, from Python 3.12 on
 
 
 def _of_process() -> Iterator[Figure]:

@@ -38,6 +38,7 @@ from diegod.security.files import CA_CERTIFICATE, PUBLIC, SECRET, read_file, wri
 from diegod.security.identity import Principal, Role, principal_from_certificate
 from diegod.security.trust import trust
 from diegod.world import Clock
+from diegod.world.trust import trusting
 
 #: How often a process says that its certificate ends.
 _REMIND_S = 86_400.0
@@ -140,7 +141,7 @@ def server_credentials(source: "IdentitySource") -> grpc.ServerCredentials:
 
 def client_context(identity: Identity) -> ssl.SSLContext:
     """What gRPC does in a client, for Python's `ssl`."""
-    context = ssl.create_default_context(cadata=identity.ca_pem.decode("ascii"))
+    context = trusting(identity.ca_pem.decode("ascii"))
     context.set_alpn_protocols(["h2"])
     # `ssl` reads files only, and ours may have changed since, or be such as it does not read.
     with TemporaryDirectory(prefix="diegod-tls-") as place:

@@ -19,6 +19,8 @@ from pathlib import Path
 from urllib.error import HTTPError
 from urllib.parse import urlsplit
 
+from diegod.world.trust import host_trust
+
 JOURNAL = "/run/systemd/journal/socket"
 _SYSLOG = "/dev/log"
 _SYSLOG_PORT = 514
@@ -147,7 +149,8 @@ class LokiHandler(_ToStderr):
         headers = {"Content-Type": "application/json"}
         request = urllib.request.Request(self._url, body, headers)  # noqa: S310 - an http URL
         try:
-            with urllib.request.urlopen(request, timeout=_ANSWER_S):  # noqa: S310
+            tls = host_trust() if request.type == "https" else None
+            with urllib.request.urlopen(request, timeout=_ANSWER_S, context=tls):  # noqa: S310
                 return True
         except HTTPError as error:
             return error.code == HTTPStatus.BAD_REQUEST  # too old, say: it never takes them

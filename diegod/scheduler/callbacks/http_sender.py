@@ -15,9 +15,9 @@ from dataclasses import dataclass
 from http.client import HTTPException, HTTPMessage, parse_headers
 
 from diegod.http.addresses import refusal
-from diegod.http.trust import host_trust
 from diegod.http.url import BadUrlError, HttpUrl
 from diegod.scheduler.core.callback_message import CallbackResponse
+from diegod.world.trust import host_trust
 
 REDIRECTS_MAX = 3  # redirects that a callback follows
 #: Of the status line and the headers together.

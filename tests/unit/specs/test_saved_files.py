@@ -105,7 +105,7 @@ def test_the_cause_is_named(text: str, found: str) -> None:
         ('{"a": ' + "[" * 100_000, "t.yaml:1 nested too deeply: more than 64 levels"),
         ('// a task\n{"a": 1}', "t.yaml:1 not JSON: it has no comments"),
         ('{"a": 1, // one\n}', "t.yaml:1 not JSON: it has no comments"),
-        ('{"a": 1}\n\n{"a": \n1,}', "t.yaml:4 not JSON: Expecting property name enclosed in"),
+        ('{"a": 1}\n\n{"a": \n1, b}', "t.yaml:4 not JSON: Expecting property name enclosed in"),
     ],
 )
 def test_json_is_read_by_the_rules_of_json(text: str, found: str) -> None:

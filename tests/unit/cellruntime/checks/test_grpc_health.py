@@ -1,6 +1,7 @@
 """The grpc check against a real server, with the health service that people use."""
 
 import asyncio
+import socket
 from collections.abc import AsyncIterator
 
 import grpc
@@ -65,9 +66,8 @@ async def test_what_speaks_no_grpc(says: bytes) -> None:
 
 
 async def test_silence_and_nobody() -> None:
-    async with await asyncio.start_server(lambda *_: None, "127.0.0.1", 0) as server:
-        port = server.sockets[0].getsockname()[1]
-        found = await probe(port, timeout_s=0.2)
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        found = await probe(silent.getsockname()[1], timeout_s=0.2)
     assert found == Unhealthy("no gRPC answer on port 8080 within 0.2 s")
     assert await probe(free_port()) == Unhealthy("connection refused on port 8080")
 

@@ -21,6 +21,7 @@ from diegod.scheduler.callbacks.http_sender import (
 )
 from diegod.scheduler.core.callback_message import CallbackResponse
 from diegod.testing.backend_bench import free_port
+from diegod.world.trust import trusting
 from tests.unit.security.certificates import LOOPBACK, careless_authority, dns
 
 OUTSIDE = "93.184.216.34"
@@ -153,10 +154,12 @@ class TestOneRequest:
         assert error in answer.error
 
     async def test_who_says_nothing_is_not_waited_for_longer_than_asked(self, site: Site) -> None:
-        site.answers, site.then = [b""], lambda writer: None
-        assert await post(site.url(), timeout_s=0.2) == CallbackResponse(
-            error="no answer within 0.2 s"
-        )
+        held: list[asyncio.StreamWriter] = []  # one that nobody has is closed
+        site.answers, site.then = [b""], held.append
+        answer = await post(site.url(), timeout_s=0.2)
+        for writer in held:
+            writer.close()
+        assert answer == CallbackResponse(error="no answer within 0.2 s")
 
     async def test_a_body_without_an_end_holds_nobody_up(self, site: Site) -> None:
         """Its status has been heard: the rest is taken in for a second and no longer."""
@@ -282,12 +285,11 @@ class TestTls:
         key.write_bytes(pair.key_pem)
         server_side = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         server_side.load_cert_chain(chain, key)
-        trusting = ssl.create_default_context(cadata=authority.certificate_pem.decode())
         site = Site()
         server = await asyncio.start_server(site.serve, "127.0.0.1", 0, ssl=server_side)
         async with server:
             site.port = server.sockets[0].getsockname()[1]
-            yield site, trusting
+            yield site, trusting(authority.certificate_pem.decode())
 
     async def test_the_certificate_is_for_the_name_though_an_address_is_dialled(
         self, secure: tuple[Site, ssl.SSLContext]

@@ -1,0 +1,19 @@
+"""Whom a client of TLS trusts, the same with each Python."""
+
+import ssl
+from functools import cache
+
+
+def trusting(authorities_pem: str | None = None) -> ssl.SSLContext:
+    """These authorities; None: those of this host."""
+    context = ssl.create_default_context(cadata=authorities_pem)
+    # From 3.13 on Python refuses chains without key identifiers, which many a homemade CA has and
+    # curl and gRPC take. Signatures, names and times are checked as ever.
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    return context
+
+
+@cache
+def host_trust() -> ssl.SSLContext:
+    """Read for the first HTTPS request: it takes longer than many a request, and a megabyte."""
+    return trusting()
