@@ -22,7 +22,8 @@ from tests.bench.report import row
 
 _RULES = PlacementRules({"spread": Spread()}, BUILTIN, "spread")
 _MEMORY_MB = (128, 256, 512, 1024)
-_RUNS = 3
+_NO_TAGS: frozenset[str] = frozenset()  # one for all, as in the brain
+_RUNS = 7
 
 
 async def run() -> Iterator[str]:
@@ -124,7 +125,7 @@ def _lrps(count: int, processes: int, *, constrained: int = 0) -> list[PendingWo
 
 def _tags(process: int, constrained: int) -> frozenset[str]:
     if not constrained or process % constrained:
-        return frozenset()
+        return _NO_TAGS
     return frozenset({"gpu"} if process % 2 else {"ssd"})
 
 

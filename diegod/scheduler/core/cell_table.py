@@ -127,6 +127,12 @@ class CellTable:
             found = self.known[process_guid] = self._find_siblings(process_guid)
         return found
 
+    def siblings_of(self, process_guids: Sequence[str]) -> list[Siblings]:
+        found = [*map(self.known.get, process_guids)]
+        return [
+            each or self.siblings(guid) for each, guid in zip(found, process_guids, strict=True)
+        ]
+
     def columns(self, work: Work) -> CellColumns:
         """What a strategy or filter is shown: the cells as they are now. A task has no siblings."""
         self._show_bookings()

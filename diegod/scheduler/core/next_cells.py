@@ -19,6 +19,8 @@ Score = Callable[[CellColumns, Work], Floats]
 
 #: The least that a sibling on a cell weighs: such a cell comes after all that are nearer than that.
 SIBLING_WEIGHT_MIN = 10.0
+#: So many times its share is foreseen for a zone. What that leaves over is foreseen anew.
+_SPARE = 1.1
 #: Before all turns: a cell may follow that was not looked at.
 _UNKNOWN = -1
 _NO_ROW = -1
@@ -81,14 +83,15 @@ class _Turns:
 
 def _taken(works: Sequence[Work], cells: CellTable, turns: _Turns) -> list[int]:
     """The row of each: the next one of the zones with the fewest siblings, unless one is there."""
-    known, zone_of = cells.known, cells.zone_of
+    zone_of = cells.zone_of
     row_of, lines = turns.row_of, turns.lines
     heads = [line[-1] for line in lines]
     other_zones = tuple(range(1, len(lines)))
     taken: list[int] = []
-    for work in works:
-        siblings = known.get(work.guid) or cells.siblings(work.guid)
-        in_zone, on_cell = siblings.in_zone, siblings.on_cell
+    # Short loops of their own: the processor then waits for many places in memory at a time.
+    of_each = cells.siblings_of([work.guid for work in works])
+    in_zones, on_cells = [each.in_zone for each in of_each], [each.on_cell for each in of_each]
+    for siblings, in_zone, on_cell in zip(of_each, in_zones, on_cells, strict=True):
         # Written out: `min` of pairs makes a tuple for each zone and lot.
         fewest, turn = in_zone[0], heads[0]
         for zone in other_zones:
@@ -145,7 +148,7 @@ def _possible(taken: list[int], lots: Ints) -> list[int]:
 def _foreseen(
     cells: CellTable, columns: CellColumns, work: Work, score: Score, lots: Ints, count: int
 ) -> _Turns | None:
-    """As many turns as so many lots may need, whatever their zones."""
+    """Of each zone the turns that its share of so many lots may need."""
     rows = np.flatnonzero(lots)
     most, zones = lots[rows], cells.facts.zone_numbers[rows]
     now, then = _later(
@@ -157,7 +160,8 @@ def _foreseen(
     level = np.zeros(cells.zone_count)
     for zone in range(cells.zone_count):
         if (there := zones == zone).any():
-            level[zone] = _level(now[there], step[there], count)
+            share = max(np.count_nonzero(there) / len(rows), 1 / cells.zone_count)
+            level[zone] = _level(now[there], step[there], count * min(1.0, share * _SPARE))
     times = np.minimum(((level[zones] - now) / step).clip(min=0).astype(np.int64) + 2, most)
     cell = np.repeat(np.arange(len(rows)), times)
     nth = np.arange(len(cell)) - np.repeat(np.cumsum(times) - times, times)
@@ -176,7 +180,7 @@ def _foreseen(
     return _Turns([*rows[cell].tolist(), _NO_ROW], scores[order], lines, known)
 
 
-def _level(now: Floats, step: Floats, count: int) -> float:
+def _level(now: Floats, step: Floats, count: float) -> float:
     """Up to which score the cells are filled by so many lots, as water would find its level."""
     order = np.argsort(now)
     widths = np.cumsum(1 / step[order])

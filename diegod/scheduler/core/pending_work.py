@@ -10,7 +10,7 @@ from collections import defaultdict, deque
 from collections.abc import Iterable
 from dataclasses import replace
 from itertools import chain
-from typing import TypeAlias
+from typing import Any, TypeAlias
 
 from diegod.contracts.strategy import HostFolderNeed, Work
 from diegod.models.defaults import DEFAULT_PRIORITY, value_of
@@ -36,6 +36,8 @@ from diegod.v1.record_pb2 import ActualLrp, PlacementNeeds, Task
 #: By this the auction goes; no two have the same.
 Turn: TypeAlias = tuple[int, int, float, int, list[str], str, str, int]
 _NO_TAGS: list[str] = []
+#: One for all work: an empty set is larger than the work itself.
+_NOTHING: frozenset[Any] = frozenset()
 
 
 @value
@@ -200,13 +202,10 @@ def _work(kind: str, guid: str, index: int, needs: PlacementNeeds) -> Work:
         disk_mb=needs.resources.disk_mb,
         containers=containers_of(needs),
         rootfs_provider=needs.rootfs_provider,
-        placement_tags=frozenset(needs.placement_tags),
+        placement_tags=frozenset(needs.placement_tags) if needs.placement_tags else _NOTHING,
         cell_id=needs.cell_id,
-        host_folders=host_folders_of(needs),
-        volumes=frozenset(
-            VolumeNeed(use.volume, (index or use.index) if use.per_instance else 0, use.domain)
-            for use in needs.volumes
-        ),
+        host_folders=host_folders_of(needs) if needs.host_folders else _NOTHING,
+        volumes=_volumes_of(needs, index) if needs.volumes else _NOTHING,
         constraints=tuple(needs.constraints),
         preferences=tuple((each.constraint, each.weight or 1) for each in needs.preferences),
         max_per_cell=needs.max_per_cell,
@@ -214,6 +213,13 @@ def _work(kind: str, guid: str, index: int, needs: PlacementNeeds) -> Work:
         cpu_percent=needs.resources.cpu_percent,
         pids=pids_of(needs.resources),
         host_ports=tuple(needs.host_ports),
+    )
+
+
+def _volumes_of(needs: PlacementNeeds, index: int) -> frozenset[VolumeNeed]:
+    return frozenset(
+        VolumeNeed(use.volume, (index or use.index) if use.per_instance else 0, use.domain)
+        for use in needs.volumes
     )
 
 
