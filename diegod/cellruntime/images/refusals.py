@@ -72,13 +72,13 @@ _ANSWERS = (
     ),
     _THROTTLED,
     _answer(
-        rf"unauthorized|denied|{_STATUS}40[13]",
+        rf"unauthorized|authentication required|denied|{_STATUS}40[13]",
         ImageFault.NOT_ALLOWED,
         "{host} does not show it to this cluster: diegod registry login {host}, or check the"
         " spelling, as many registries answer so for names that they don't have",
     ),
     _answer(
-        r"manifest unknown|name unknown|StatusCode: 404",
+        r"manifest unknown|name unknown|StatusCode: 404|unknown: .*not found",  # the last: Harbor
         ImageFault.NOT_FOUND,
         "{host} has no such image: check the spelling of name and tag",
     ),
@@ -111,7 +111,7 @@ _ANSWERS = (
 _FILE_ANSWERS = (
     *_ANSWERS[:3],
     _answer(
-        r"no such file or directory|not a directory",
+        r"no such file or directory|not a directory|archive file not found",
         ImageFault.NOT_FOUND,
         "there is no such file on the cell",
     ),

@@ -25,12 +25,16 @@ async def main(layout: Path, folder: Path) -> None:
             known = {registry.address: Login(registries.USER, registries.PASSWORD)}
             return known.get(host)
 
+        async def wrong_login(host: str) -> Login:
+            return Login(registries.USER, "not the password")
+
         credentials = f"--dest-creds={registries.USER}:{registries.PASSWORD}"
         name = registry.push(f"oci:{layout}:app", "app:1", credentials)
         trusting = ImageSettings(ca_dir=str(registry.ca_dir))
         for what, settings, logins in (
             ("without its CA", ImageSettings(), login),
             ("without a login", trusting, no_logins),
+            ("with a wrong one", trusting, wrong_login),
             ("with both", trusting, login),
         ):
             store = ImageStore(folder / what, settings, SystemClock(), asyncio.to_thread, logins)

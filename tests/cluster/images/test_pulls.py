@@ -184,6 +184,7 @@ def test_a_registry_with_tls_and_a_password(layout: Path, tmp_path: Path) -> Non
     assert done.stdout.splitlines() == [
         "without its CA: unreachable",
         "without a login: not allowed",
+        "with a wrong one: not allowed",
         "with both: bin kept new",
     ], done.stderr
 

@@ -19,6 +19,8 @@ from tests.images.scripted import Answer, answers_for, refusal, scripted
 
 #: Else skopeo waits longer from time to time, for a minute.
 AT_ONCE = {"Retry-After": "0"}
+#: With a code that the specification of registries does not have.
+OF_HARBOR = b'{"errors": [{"code": "NOT_FOUND", "message": "artifact shop/app:1 not found"}]}'
 
 
 @pytest.mark.parametrize(
@@ -27,6 +29,7 @@ AT_ONCE = {"Retry-After": "0"}
         (refusal(404, "MANIFEST_UNKNOWN"), ImageFault.NOT_FOUND, "spelling", 1),
         (refusal(404, "NAME_UNKNOWN"), ImageFault.NOT_FOUND, "spelling", 1),
         (Answer(404, b"nothing", "text/plain"), ImageFault.NOT_FOUND, "spelling", 1),
+        (Answer(404, OF_HARBOR, "application/json"), ImageFault.NOT_FOUND, "spelling", 1),
         (refusal(401, "UNAUTHORIZED"), ImageFault.NOT_ALLOWED, "registry login", 1),
         (refusal(403, "DENIED"), ImageFault.NOT_ALLOWED, "registry login", 1),
         (Answer(403, b"no", "text/plain"), ImageFault.NOT_ALLOWED, "registry login", 1),
