@@ -270,7 +270,8 @@ def runc_cell(stage: Stage, instead: str) -> list[str]:
     """A cell that sees something else in the place of runc: in a mount namespace of its own."""
     command = stage.with_settings(stage.cell, cell__backends=["runc"])
     stage.undo.callback(sweep, stage.site.terminal, stage.cell)
-    hide = f'mount --bind {instead} "$(command -v runc)" && exec "$@"'
+    # Each one: a cell takes the next that it can run.
+    hide = f'for one in $(which -a runc); do mount --bind {instead} "$one" || exit; done; exec "$@"'
     return ["unshare", "--mount", "sh", "-c", hide, "sh", str(PROGRAM), *command]
 
 

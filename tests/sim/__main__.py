@@ -16,6 +16,7 @@ from concurrent.futures import ProcessPoolExecutor
 from dataclasses import dataclass
 from hashlib import blake2b
 from itertools import islice
+from multiprocessing import get_context
 
 from tests.sim import bbs, bbs_faults, ring, ring_faults
 from tests.sim.simulation import Report
@@ -110,7 +111,8 @@ def _tell(report: Report) -> int:
 def _run(simulation: Simulation, seeds: range) -> int:
     began, cpu_before = time.monotonic(), _cpu_s()
     whole, lacking = Tally(), False
-    with ProcessPoolExecutor(min(len(seeds), os.cpu_count() or 1)) as pool:
+    forking = get_context("fork")  # so that what a test has changed holds there, too
+    with ProcessPoolExecutor(min(len(seeds), os.cpu_count() or 1), forking) as pool:
         reports = iter(pool.map(simulation.simulate, seeds, chunksize=1 + len(seeds) // 200))
         while block := _block(simulation, reports, whole):
             _print_block(simulation, block)
