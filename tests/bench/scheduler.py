@@ -33,6 +33,10 @@ async def run() -> Iterator[str]:
 def _measured() -> Iterator[str]:
     yield _of("8,200 mixed starts on 100 cells", _cells(100), _mixed(8_200))
     yield _of("100,000 of 10,000 processes on 1,000 cells", _cells(1_000), _lrps(100_000, 10_000))
+    bounded = _cells(1_000)
+    for cell in bounded:
+        cell.capacity.cpu_percent = 6_400
+    yield _of("  the same where they bound cpu_percent", bounded, _lrps(100_000, 10_000))
     yield _of(
         "250,000 of 40,000 on 1,000 unequal cells, a third constrained",
         _cells(1_000, is_unequal=True),
