@@ -19,7 +19,7 @@ from http.client import (
 from typing import BinaryIO
 
 from diegod.http.url import BadUrlError, HttpUrl
-from diegod.world.trust import host_trust
+from diegod.world.client_tls import host_trust
 
 REDIRECTS_MAX = 5
 #: Without a byte for so long a server is given up.

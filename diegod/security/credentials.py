@@ -38,7 +38,7 @@ from diegod.security.files import CA_CERTIFICATE, PUBLIC, SECRET, read_file, wri
 from diegod.security.identity import Principal, Role, principal_from_certificate
 from diegod.security.trust import trust
 from diegod.world import Clock
-from diegod.world.trust import trusting
+from diegod.world.client_tls import verifying_context
 
 #: How often a process says that its certificate ends.
 _REMIND_S = 86_400.0
@@ -141,7 +141,7 @@ def server_credentials(source: "IdentitySource") -> grpc.ServerCredentials:
 
 def client_context(identity: Identity) -> ssl.SSLContext:
     """What gRPC does in a client, for Python's `ssl`."""
-    context = trusting(identity.ca_pem.decode("ascii"))
+    context = verifying_context(identity.ca_pem.decode("ascii"))
     context.set_alpn_protocols(["h2"])
     # `ssl` reads files only, and ours may have changed since, or be such as it does not read.
     with TemporaryDirectory(prefix="diegod-tls-") as place:

@@ -19,7 +19,7 @@ from pathlib import Path
 from urllib.error import HTTPError
 from urllib.parse import urlsplit
 
-from diegod.world.trust import host_trust
+from diegod.world.client_tls import host_trust
 
 JOURNAL = "/run/systemd/journal/socket"
 _SYSLOG = "/dev/log"

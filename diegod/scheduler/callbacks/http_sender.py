@@ -17,7 +17,7 @@ from http.client import HTTPException, HTTPMessage, parse_headers
 from diegod.http.addresses import refusal
 from diegod.http.url import BadUrlError, HttpUrl
 from diegod.scheduler.core.callback_message import CallbackResponse
-from diegod.world.trust import host_trust
+from diegod.world.client_tls import host_trust
 
 REDIRECTS_MAX = 3  # redirects that a callback follows
 #: Of the status line and the headers together.

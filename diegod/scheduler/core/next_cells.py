@@ -20,7 +20,7 @@ Score = Callable[[CellColumns, Work], Floats]
 #: The least that a sibling on a cell weighs: such a cell comes after all that are nearer than that.
 SIBLING_WEIGHT_MIN = 10.0
 #: So many times its share is foreseen for a zone. What that leaves over is foreseen anew.
-_SPARE = 1.1
+_SHARE_FORESEEN = 1.1
 #: Before all turns: a cell may follow that was not looked at.
 _UNKNOWN = -1
 _NO_ROW = -1
@@ -161,7 +161,8 @@ def _foreseen(
     for zone in range(cells.zone_count):
         if (there := zones == zone).any():
             share = max(np.count_nonzero(there) / len(rows), 1 / cells.zone_count)
-            level[zone] = _level(now[there], step[there], count * min(1.0, share * _SPARE))
+            its_count = count * min(1.0, share * _SHARE_FORESEEN)
+            level[zone] = _level(now[there], step[there], its_count)
     times = np.minimum(((level[zones] - now) / step).clip(min=0).astype(np.int64) + 2, most)
     cell = np.repeat(np.arange(len(rows)), times)
     nth = np.arange(len(cell)) - np.repeat(np.cumsum(times) - times, times)

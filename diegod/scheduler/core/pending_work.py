@@ -37,7 +37,7 @@ from diegod.v1.record_pb2 import ActualLrp, PlacementNeeds, Task
 Turn: TypeAlias = tuple[int, int, float, int, list[str], str, str, int]
 _NO_TAGS: list[str] = []
 #: One for all work: an empty set is larger than the work itself.
-_NOTHING: frozenset[Any] = frozenset()
+_EMPTY_SET: frozenset[Any] = frozenset()
 
 
 @value
@@ -202,10 +202,10 @@ def _work(kind: str, guid: str, index: int, needs: PlacementNeeds) -> Work:
         disk_mb=needs.resources.disk_mb,
         containers=containers_of(needs),
         rootfs_provider=needs.rootfs_provider,
-        placement_tags=frozenset(needs.placement_tags) if needs.placement_tags else _NOTHING,
+        placement_tags=frozenset(needs.placement_tags) if needs.placement_tags else _EMPTY_SET,
         cell_id=needs.cell_id,
-        host_folders=host_folders_of(needs) if needs.host_folders else _NOTHING,
-        volumes=_volumes_of(needs, index) if needs.volumes else _NOTHING,
+        host_folders=host_folders_of(needs) if needs.host_folders else _EMPTY_SET,
+        volumes=_volumes_of(needs, index) if needs.volumes else _EMPTY_SET,
         constraints=tuple(needs.constraints),
         preferences=tuple((each.constraint, each.weight or 1) for each in needs.preferences),
         max_per_cell=needs.max_per_cell,

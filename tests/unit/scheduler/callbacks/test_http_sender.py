@@ -21,7 +21,7 @@ from diegod.scheduler.callbacks.http_sender import (
 )
 from diegod.scheduler.core.callback_message import CallbackResponse
 from diegod.testing.backend_bench import free_port
-from diegod.world.trust import trusting
+from diegod.world.client_tls import verifying_context
 from tests.unit.security.certificates import LOOPBACK, careless_authority, dns
 
 OUTSIDE = "93.184.216.34"
@@ -289,7 +289,7 @@ class TestTls:
         server = await asyncio.start_server(site.serve, "127.0.0.1", 0, ssl=server_side)
         async with server:
             site.port = server.sockets[0].getsockname()[1]
-            yield site, trusting(authority.certificate_pem.decode())
+            yield site, verifying_context(authority.certificate_pem.decode())
 
     async def test_the_certificate_is_for_the_name_though_an_address_is_dialled(
         self, secure: tuple[Site, ssl.SSLContext]

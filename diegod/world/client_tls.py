@@ -4,8 +4,8 @@ import ssl
 from functools import cache
 
 
-def trusting(authorities_pem: str | None = None) -> ssl.SSLContext:
-    """These authorities; None: those of this host."""
+def verifying_context(authorities_pem: str | None = None) -> ssl.SSLContext:
+    """Trusts these authorities; None: those of this host."""
     context = ssl.create_default_context(cadata=authorities_pem)
     # From 3.13 on Python refuses chains without key identifiers, which many a homemade CA has and
     # curl and gRPC take. Signatures, names and times are checked as ever.
@@ -16,4 +16,4 @@ def trusting(authorities_pem: str | None = None) -> ssl.SSLContext:
 @cache
 def host_trust() -> ssl.SSLContext:
     """Read for the first HTTPS request: it takes longer than many a request, and a megabyte."""
-    return trusting()
+    return verifying_context()
