@@ -184,14 +184,15 @@ class Processes:
         """Nodes that run another release of diegod than this one: where it is unpacked."""
 
     def start(self, *ids: str) -> None:
-        """Start nodes side by side; returns when all are ready."""
+        """Start nodes side by side; returns when all are ready, a cell with its lease."""
         sockets = {id_: self._start(self.site.nodes[id_]) for id_ in ids}
         for id_, ready in sockets.items():
             with ready:
                 self._await_ready(id_, ready)
 
     def _start(self, node: Node) -> socket.socket:
-        path = node.folder / "ready"
+        # Named as the supervisor's: to systemd a cell says "ready" before it takes work.
+        path = node.folder / "it.ready"
         path.unlink(missing_ok=True)
         ready = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
         ready.bind(str(path))

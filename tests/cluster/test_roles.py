@@ -131,7 +131,10 @@ def asked(node: Node, path: str) -> str:
 )
 def test_each_role_tells_how_it_is(ring: Ring, id_: str, figure: str) -> None:
     node = ring.site.nodes[id_]
-    assert asked(node, "/readyz") == "ok\n"
+    if node.role == "bbs":  # it has started before an election is over
+        until("it knows a leader", lambda: asked(node, "/readyz") == "ok\n")
+    else:
+        assert asked(node, "/readyz") == "ok\n"
     until("the figure", lambda: f"\ndiegod_{figure}" in asked(node, "/metrics"))
 
 
