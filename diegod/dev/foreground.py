@@ -6,6 +6,7 @@ import shutil
 import signal
 import sys
 from collections.abc import Callable
+from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -22,6 +23,7 @@ from diegod.dev import layout as layouts
 from diegod.dev.backends import choose
 from diegod.dev.cluster import DevCluster, serve_control
 from diegod.dev.layout import HOST, Layout
+from diegod.dev.ports import Reserve, reserving
 from diegod.dev.sweeping import sweep_cells
 from diegod.process import folder
 from diegod.process.folder import FolderInUse, HeldFolder
@@ -46,9 +48,9 @@ class DevOptions:
 async def run(options: DevOptions, clock: Clock, ids: Ids, say: Say) -> int:
     """Until Ctrl-C, SIGTERM or `diegod dev stop`. Raises StartError when it can't begin."""
     began = clock.monotonic()
-    held = _hold(options, clock)
-    try:
-        layout = await _prepared(options, clock, ids, say)
+    with ExitStack() as stack:
+        stack.callback(_hold(options, clock).release)
+        layout = await _prepared(options, stack.enter_context(reserving()), clock, ids, say)
         cluster = DevCluster(layout, clock, ids)
         interrupted = _on_signals(cluster.stopping)
         control = await serve_control(cluster)
@@ -65,8 +67,6 @@ async def run(options: DevOptions, clock: Clock, ids: Ids, say: Say) -> int:
         finally:
             control.close()
             await _stop(cluster, interrupted, say)
-    finally:
-        held.release()
     return 128 + signal.SIGINT if interrupted else DONE
 
 
@@ -95,21 +95,23 @@ def _hold(options: DevOptions, clock: Clock) -> HeldFolder:
         ) from None
 
 
-async def _prepared(options: DevOptions, clock: Clock, ids: Ids, say: Say) -> Layout:
+async def _prepared(
+    options: DevOptions, reserve: Reserve, clock: Clock, ids: Ids, say: Say
+) -> Layout:
     layout = layouts.load(options.directory)
     if layout is not None and options.fresh:
         await sweep_cells(layout)
         empty(options.directory)
         layout = None
     if layout is None:
-        layout = _created(options, clock, ids, say)
+        layout = _created(options, reserve, clock, ids, say)
     else:
-        layout = await _taken_up(layout, options, clock, say)
+        layout = await _taken_up(layout, options, reserve, clock, say)
     give_birth(layout, ids)
     return layout
 
 
-def _created(options: DevOptions, clock: Clock, ids: Ids, say: Say) -> Layout:
+def _created(options: DevOptions, reserve: Reserve, clock: Clock, ids: Ids, say: Say) -> Layout:
     return furnishing.create(
         options.name,
         options.directory,
@@ -118,10 +120,13 @@ def _created(options: DevOptions, clock: Clock, ids: Ids, say: Say) -> Layout:
         options.cells or 2,
         ids.new_id(),
         clock,
+        reserve,
     )
 
 
-async def _taken_up(layout: Layout, options: DevOptions, clock: Clock, say: Say) -> Layout:
+async def _taken_up(
+    layout: Layout, options: DevOptions, reserve: Reserve, clock: Clock, say: Say
+) -> Layout:
     backend = layout.backend if options.backend is None else _chosen(options.backend, say)
     if backend != layout.backend:  # its containers are of no use to the other one
         await sweep_cells(layout)
@@ -131,6 +136,7 @@ async def _taken_up(layout: Layout, options: DevOptions, clock: Clock, say: Say)
         cells=options.cells,
         backend=backend,
         clock=clock,
+        reserve=reserve,
     )
     say(f'dev cluster "{layout.name}" was here before: its data and containers are taken up')
     return layout

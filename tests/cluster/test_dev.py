@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 
 from diegod.dev import foreground, layout
+from diegod.dev.ports import reserving
 from diegod.world.background import find_program
 from tests.cluster.dev import (
     BEST_BACKEND,
@@ -171,6 +172,14 @@ def test_a_second_start_says_that_it_runs_and_how_to_use_it(dev: Dev) -> None:
         r'Use it: context "dev"\. Another beside it: diegod dev --name two\.\n',
         done.err,
     )
+
+
+@ONLY_EXEC
+def test_no_other_cluster_gets_its_ports(dev: Dev) -> None:
+    made = layout.load(dev.directory)
+    assert made is not None
+    with reserving() as reserve:
+        assert [part.name for part in made.parts if reserve(part.port)] == []
 
 
 @ONLY_EXEC

@@ -1,0 +1,90 @@
+"""The ports of a dev cluster, which are not those of another one that runs on this host.
+
+That a port is free says too little: a container's is mapped, and nobody listens on it; a part that
+was killed, or has not begun yet, will want its own. So a cluster reserves its ports while it runs.
+"""
+
+import hashlib
+import os
+import socket
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+
+from diegod.dev.layout import HOST, Layout, Part
+from diegod.process.ports import is_free, quiet_ports
+
+#: For containers: above the ports of outgoing connections; each cluster of a host has a range.
+_HOST_PORTS_A_CLUSTER = 500
+_RANGES = range(63_000, 65_500, _HOST_PORTS_A_CLUSTER)
+#: These come last: a cell of a real cluster has them by default.
+_MORE_RANGES = range(61_000, 63_000, _HOST_PORTS_A_CLUSTER)
+#: For our own servers: below the ports of outgoing connections.
+_BLOCK_PORTS = 100
+_BLOCKS = range(20_000, 32_000, _BLOCK_PORTS)
+
+#: Reserves the block that a port is in. False: another cluster has it.
+Reserve = Callable[[int], bool]
+
+
+def unreserved(port: int) -> bool:
+    """For a cluster that has the host to itself."""
+    return True
+
+
+@contextmanager
+def reserving() -> Iterator[Reserve]:
+    """By the name of an abstract socket, which only Linux has, and which ends with its process."""
+    held: dict[int, socket.socket] = {}
+
+    def reserve(port: int) -> bool:
+        block = port // _BLOCK_PORTS
+        if sys.platform != "linux" or block in held:
+            return True
+        name = socket.socket(socket.AF_UNIX)
+        try:
+            name.bind(f"\0diegod-dev-ports-{block}")
+        except OSError:
+            name.close()
+            return False
+        held[block] = name
+        return True
+
+    try:
+        yield reserve
+    finally:
+        for name in held.values():
+            name.close()
+
+
+def with_ports(layout: Layout, reserve: Reserve) -> Iterator[Part]:
+    """Each part keeps the ports that it has, unless somebody else has them by now."""
+    # By its folder, so that a new cluster seldom meets the containers of one that was killed.
+    digest = hashlib.sha256(os.fsencode(layout.directory)).digest()
+    taken = {port for part in layout.parts for port in (part.port, part.raft_port) if port}
+    free = quiet_ports(HOST, _BLOCKS[digest[1] % len(_BLOCKS)])
+    others = (port for port in free if port not in taken and reserve(port))
+
+    def usable(port: int) -> int:
+        return port if port and is_free(HOST, port) and reserve(port) else next(others)
+
+    cells = layout.of_role("cell")
+    first = _first_host_port(cells[0].host_ports, digest[0], reserve)
+    each = _HOST_PORTS_A_CLUSTER // len(cells)
+    for part in layout.parts:
+        part = replace(part, port=usable(part.port))
+        if part.role == "bbs":
+            part = replace(part, raft_port=usable(part.raft_port))
+        if part.role == "cell":
+            lowest = first + each * [cell.name for cell in cells].index(part.name)
+            part = replace(part, host_ports=f"{lowest}-{lowest + each - 1}")
+        yield part
+
+
+def _first_host_port(before: str, turn: int, reserve: Reserve) -> int:
+    """Of the range that it had, or of another. A tenth cluster has to share one."""
+    kept = [int(before.partition("-")[0])] if before else []
+    at = turn % len(_RANGES)
+    firsts: list[int] = [*kept, *_RANGES[at:], *_RANGES[:at], *_MORE_RANGES]
+    return next(filter(reserve, firsts), firsts[0])

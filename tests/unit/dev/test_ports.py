@@ -1,0 +1,79 @@
+"""Dev clusters that run side by side share no port, though their folders ask for the same."""
+
+from dataclasses import replace
+from pathlib import Path
+
+from diegod.config.schema import CellSettings
+from diegod.dev.layout import Layout, Part
+from diegod.dev.ports import reserving, with_ports
+from diegod.process.ports import free_ports
+
+PARTS = (Part("bbs-1", "bbs", 0), Part("cell-1", "cell", 0), Part("cell-2", "cell", 0))
+NEW = Layout("dev", Path("/somewhere/dev"), "runc", PARTS, "c0ffee")
+
+
+class Host:
+    """With reservations of its own: the real ones are for the clusters of other tests."""
+
+    def __init__(self):
+        self.holders = {}
+
+    def start(self, layout):
+        holder = object()
+        parts = with_ports(
+            layout, lambda port: self.holders.setdefault(port // 100, holder) is holder
+        )
+        return replace(layout, parts=tuple(parts))
+
+
+def of_containers(layout):
+    spans = (part.host_ports.split("-") for part in layout.of_role("cell"))
+    return [port for first, last in spans for port in range(int(first), int(last) + 1)]
+
+
+def of_servers(layout):
+    return [port for part in layout.parts for port in (part.port, part.raft_port) if port]
+
+
+def test_nine_clusters_share_no_port():
+    host = Host()
+    nine = [host.start(NEW) for _ in range(9)]
+    ports = [port for each in nine for port in (*of_servers(each), *of_containers(each))]
+    assert len(set(ports)) == len(ports) == 9 * (4 + 500)
+    assert max(ports) < 65_536
+
+
+def test_a_tenth_starts_all_the_same():
+    host = Host()
+    first, *_, tenth = (host.start(NEW) for _ in range(10))
+    assert of_containers(tenth) == of_containers(first)
+    assert set(of_servers(tenth)).isdisjoint(of_servers(first))
+
+
+def test_five_keep_clear_of_a_real_cell():
+    host = Host()
+    lowest = min(min(of_containers(host.start(NEW))) for _ in range(5))
+    assert lowest > CellSettings().host_ports.last
+
+
+def test_a_copy_moves_while_its_original_runs():
+    host = Host()
+    original = host.start(NEW)
+    copy = host.start(original)
+    assert set(of_containers(copy)).isdisjoint(of_containers(original))
+    assert set(of_servers(copy)).isdisjoint(of_servers(original))
+
+
+def test_the_next_start_has_the_same_range():
+    """Also where the range that its folder asks for has become free."""
+    host = Host()
+    *_, seventh = (host.start(NEW) for _ in range(7))
+    assert of_containers(Host().start(seventh)) == of_containers(seventh)
+
+
+def test_a_reservation_holds_until_its_end():
+    [port] = free_ports(1)  # in a block that no other test has
+    with reserving() as other:
+        with reserving() as reserve:
+            assert [reserve(port), reserve(port), other(port)] == [True, True, False]
+        assert other(port)
