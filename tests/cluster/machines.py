@@ -15,11 +15,11 @@ _READY = "ready"
 _FURNISH = """
 set -e
 mount --make-rprivate /
-mkdir -p /run/diegod-cgroup
-mount --rbind /sys/fs/cgroup /run/diegod-cgroup
-mount -t sysfs sysfs /sys
-mount --rbind /run/diegod-cgroup /sys/fs/cgroup
 mount -t tmpfs tmpfs /run
+mkdir /run/cgroups
+mount --rbind /sys/fs/cgroup /run/cgroups
+mount -t sysfs sysfs /sys
+mount --move /run/cgroups /sys/fs/cgroup
 ip link set lo up
 echo ready
 exec sleep infinity
