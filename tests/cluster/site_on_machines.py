@@ -2,6 +2,7 @@
 each other one.
 """
 
+import json
 import subprocess
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
@@ -37,11 +38,13 @@ class SiteOnMachines:
         return done.stdout
 
     def container_on(self, cell_id: str, guid: str) -> int:
-        """A process of this LRP there."""
-        wanted = {f"DIEGOD_PROCESS_GUID={guid}".encode(), f"DIEGOD_CELL_ID={cell_id}".encode()}
+        """A process of this LRP there. By its instance: other tests have the same names."""
+        rows = map(json.loads, self.run("lrp", "ps", "-o", "json", guid).splitlines())
+        [instance] = [row["instance_guid"] for row in rows if row["cell_id"] == cell_id]
+        wanted = f"INSTANCE_GUID={instance}".encode()
         for process in Path("/proc").glob("[0-9]*"):
             with suppress(OSError):
-                if wanted <= set((process / "environ").read_bytes().split(b"\0")):
+                if wanted in (process / "environ").read_bytes().split(b"\0"):
                     return int(process.name)
         raise AssertionError(f"no container of {guid} on {cell_id}")
 
