@@ -135,12 +135,12 @@ async def _serve(
     name, caller_rules = settings.cluster.name, assembled.caller_rules
     api = Server(who.server(), name, clock, forwarding, caller_rules=caller_rules)
     api.add(served_by("bbs"), assembled.api)
-    raft = Server(who.server(), name, clock, caller_rules=caller_rules)
+    callers = api.endings  # of both servers: a new certificate may be shown to one of them alone
+    raft = Server(who.server(), name, clock, caller_rules=caller_rules, endings=callers)
     raft.add(served_by("raft"), assembled.raft)
     try:
         await _listen(raft, settings.node.bind, settings.bbs.raft_port)
         await _listen(api, settings.node.bind, settings.bbs.port)
-        callers = (api.endings, raft.endings)
         ready(lambda: of_member(member, who.source, callers, settings.bbs.backup))
         _log.info("bbs.started", member_id=birth.member_id, port=settings.bbs.port)
         alarms = keep_alarms(member.noted_alarms, who.source, callers, clock, caller_rules)

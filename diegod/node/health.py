@@ -26,10 +26,10 @@ _HOUR_S = 3600.0
 Measure = Callable[[], Awaitable[Sequence[Measured]]]
 
 
-def of_certificates(source: IdentitySource, callers: Sequence[Endings] = ()) -> Iterator[Figure]:
+def of_certificates(source: IdentitySource, callers: Endings | None = None) -> Iterator[Figure]:
     """Of this process, and of the cells and brains that call it."""
     own = source.current
-    ends = {str(each): end for endings in callers for each, end in endings.known().items()}
+    ends = {str(each): end for each, end in callers.known().items()} if callers else {}
     ends[str(own.principal)] = own.not_after_s
     if own.ca_not_after_s < inf:
         ends["ca"] = own.ca_not_after_s
@@ -45,7 +45,7 @@ def of_certificates(source: IdentitySource, callers: Sequence[Endings] = ()) -> 
 def of_member(
     member: "Member",
     source: IdentitySource,
-    callers: Sequence[Endings],
+    callers: Endings,
     backup: BackupSettings,
 ) -> Health:
     """Ready is a member that knows a leader: only then can it answer reads and pass writes on."""

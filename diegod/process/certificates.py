@@ -4,7 +4,7 @@ Does not belong here: what a process logs about its own (`security.credentials.I
 """
 
 import asyncio
-from collections.abc import MutableMapping, Sequence
+from collections.abc import MutableMapping
 
 from diegod.rpc.caller_rules import CallerRules
 from diegod.security.credentials import IdentitySource, endings_of
@@ -18,7 +18,7 @@ _FINDER = "certificate of "
 async def keep_alarms(
     alarms: MutableMapping[str, str],
     source: IdentitySource,
-    callers: Sequence[Endings],
+    callers: Endings,
     clock: Clock,
     caller_rules: CallerRules,
 ) -> None:
@@ -34,14 +34,15 @@ async def keep_alarms(
 
 
 def _found(
-    source: IdentitySource, callers: Sequence[Endings], now: float, caller_rules: CallerRules
+    source: IdentitySource, callers: Endings, now: float, caller_rules: CallerRules
 ) -> dict[str, str]:
+    own = source.latest()
     found = {
         f"{_FINDER}{caller}": line
-        for endings in callers
-        for caller, line in endings.soon(now)
-        if not caller_rules.is_out(caller)
+        for caller, line in callers.soon(now)
+        # A member calls itself to have its certificate renewed, and not again with the new one.
+        if caller != own.principal and not caller_rules.is_out(caller)
     }
-    for number, line in enumerate(endings_of(source.latest(), now)):
+    for number, line in enumerate(endings_of(own, now)):
         found[f"{_FINDER}our own {number}"] = line
     return found

@@ -78,13 +78,14 @@ class Server:
         forwarding: LeaderForwarding | None = None,
         by_members_only: Callable[[], bool] = lambda: False,
         caller_rules: CallerRules | None = None,
+        endings: Endings | None = None,
     ) -> None:
         """`by_members_only`: users are to ask a member of the BBS, which knows what they may do."""
         self._caller_rules = caller_rules or CallerRules()
         self._credentials = credentials
         self._cluster = cluster
         self._clock = clock
-        self.endings = Endings()
+        self.endings = endings or Endings()
         self._forwarding = forwarding
         self._by_members_only = by_members_only
         self._server = grpc.aio.server(options=_OPTIONS)

@@ -6,6 +6,7 @@ Each begins with one that lives for seconds, and gets another: by an operator, o
 import asyncio
 import base64
 import os
+import re
 import shutil
 import time
 from collections.abc import Iterator
@@ -20,6 +21,7 @@ from tests.cluster.terminal import new_terminal
 
 LIFE_S, DAY_S = 30, 86_400
 NODES = {"bbs-1": Role.BBS, "brain-1": Role.BRAIN, "cell-1": Role.CELL}
+_WHOSE = re.compile(r"the certificate of (\S+) (?:ends in|has ended) ")
 
 
 class Renewing:
@@ -67,6 +69,8 @@ async def test_nothing_stops_when_the_first_certificates_end(
     for id_, role in NODES.items():
         renewing.put(role, id_, short=True)
         await asyncio.to_thread(processes.start, id_)
+        if role is Role.BBS:
+            await asyncio.sleep(1)  # it asks itself for a new one, with the old one
         if role is not Role.CELL:
             renewing.put(role, id_, short=False)
     renewing.put(Role.USER, "alice", short=True)
@@ -74,10 +78,12 @@ async def test_nothing_stops_when_the_first_certificates_end(
 
         async def ending() -> list[str]:
             alarms = (await client.bbs_status()).alarms
-            return [alarm.partition(" ends in ")[0] for alarm in alarms if " ends in " in alarm]
+            return [found[1] for alarm in alarms if (found := _WHOSE.match(alarm))]
 
+        # So the brain calls with its new one; by itself it does only twice a minute.
+        await client.tasks.run(rootfs="preloaded:busybox", argv=["true"])
         async with asyncio.timeout(LIFE_S):
-            while await ending() != ["the certificate of cell/cell-1"]:
+            while await ending() != ["cell/cell-1"]:
                 await asyncio.sleep(0.2)
         renewing.put(Role.CELL, "cell-1", short=False)
         renewing.put(Role.USER, "alice", short=False)
