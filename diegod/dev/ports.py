@@ -13,16 +13,16 @@ from contextlib import contextmanager
 from dataclasses import replace
 
 from diegod.dev.layout import HOST, Layout, Part
-from diegod.process.ports import is_free, quiet_ports
+from diegod.process.ports import hold_name, is_free, quiet_ports
 
 #: For containers: above the ports of outgoing connections; each cluster of a host has a range.
 _HOST_PORTS_A_CLUSTER = 500
-_RANGES = range(63_000, 65_500, _HOST_PORTS_A_CLUSTER)
+_HOST_RANGES = range(63_000, 65_500, _HOST_PORTS_A_CLUSTER)
 #: These come last: a cell of a real cluster has them by default.
-_MORE_RANGES = range(61_000, 63_000, _HOST_PORTS_A_CLUSTER)
+_LAST_HOST_RANGES = range(61_000, 63_000, _HOST_PORTS_A_CLUSTER)
 #: For our own servers: below the ports of outgoing connections.
 _BLOCK_PORTS = 100
-_BLOCKS = range(20_000, 32_000, _BLOCK_PORTS)
+_SERVER_BLOCKS = range(20_000, 32_000, _BLOCK_PORTS)
 
 #: Reserves the block that a port is in. False: another cluster has it.
 Reserve = Callable[[int], bool]
@@ -35,18 +35,14 @@ def unreserved(port: int) -> bool:
 
 @contextmanager
 def reserving() -> Iterator[Reserve]:
-    """By the name of an abstract socket, which only Linux has, and which ends with its process."""
+    """What is reserved is given back at the end. Only Linux has reservations."""
     held: dict[int, socket.socket] = {}
 
     def reserve(port: int) -> bool:
         block = port // _BLOCK_PORTS
         if sys.platform != "linux" or block in held:
             return True
-        name = socket.socket(socket.AF_UNIX)
-        try:
-            name.bind(f"\0diegod-dev-ports-{block}")
-        except OSError:
-            name.close()
+        if (name := hold_name(f"diegod-dev-ports-{block}")) is None:
             return False
         held[block] = name
         return True
@@ -63,7 +59,7 @@ def with_ports(layout: Layout, reserve: Reserve) -> Iterator[Part]:
     # By its folder, so that a new cluster seldom meets the containers of one that was killed.
     digest = hashlib.sha256(os.fsencode(layout.directory)).digest()
     taken = {port for part in layout.parts for port in (part.port, part.raft_port) if port}
-    free = quiet_ports(HOST, _BLOCKS[digest[1] % len(_BLOCKS)])
+    free = quiet_ports(HOST, _SERVER_BLOCKS[digest[1] % len(_SERVER_BLOCKS)])
     others = (port for port in free if port not in taken and reserve(port))
 
     def usable(port: int) -> int:
@@ -85,6 +81,6 @@ def with_ports(layout: Layout, reserve: Reserve) -> Iterator[Part]:
 def _first_host_port(before: str, turn: int, reserve: Reserve) -> int:
     """Of the range that it had, or of another. A tenth cluster has to share one."""
     kept = [int(before.partition("-")[0])] if before else []
-    at = turn % len(_RANGES)
-    firsts: list[int] = [*kept, *_RANGES[at:], *_RANGES[:at], *_MORE_RANGES]
+    at = turn % len(_HOST_RANGES)
+    firsts: list[int] = [*kept, *_HOST_RANGES[at:], *_HOST_RANGES[:at], *_LAST_HOST_RANGES]
     return next(filter(reserve, firsts), firsts[0])

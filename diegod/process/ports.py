@@ -113,16 +113,23 @@ def free_ports(count: int, host: str = "127.0.0.1") -> list[int]:
     raise OSError(f"no {count} of the ports {_FOR_ANYBODY[0]} to {_FOR_ANYBODY[-1]} are free")
 
 
+def hold_name(name: str) -> socket.socket | None:
+    """Until the socket is closed or its process ends; None: somebody has it. Linux only."""
+    held = socket.socket(socket.AF_UNIX)
+    try:
+        held.bind(f"\0{name}")
+    except OSError:
+        held.close()
+        return None
+    return held
+
+
 def _claim(block: int) -> bool:
-    """By the name of an abstract socket, which only Linux has, and which ends with its process."""
     if sys.platform != "linux" or block in _claims:
         return True
-    with socket.socket(socket.AF_UNIX) as name:
-        try:
-            name.bind(f"\0diegod-ports-{block}")
-        except OSError:
-            return False
-        _claims[block] = name.detach()
+    if (held := hold_name(f"diegod-ports-{block}")) is None:
+        return False
+    _claims[block] = held.detach()
     if len(_claims) > _CLAIMS_MAX:
         os.close(_claims.pop(next(iter(_claims))))
     return True
