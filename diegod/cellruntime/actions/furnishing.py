@@ -23,11 +23,11 @@ from diegod.cellruntime.actions.formats import format_of
 from diegod.cellruntime.actions.script import (
     Download,
     ScriptSettings,
-    bridged,
     downloads_of,
     script,
 )
 from diegod.cellruntime.actions.secret_headers import SecretHeaders
+from diegod.cellruntime.actions.shell_variables import bash_command, copies, with_copies
 from diegod.cellruntime.actions.static_programs import find_bash, find_busybox
 from diegod.cellruntime.actions.tree import ActionTree, owners_of, tree_of, users_of
 from diegod.cellruntime.core.container_record import StopRule
@@ -185,7 +185,7 @@ class ContainerActions:
         of_files = next(iter(programs)) if len(programs) == 1 else _ROOT
         if len(users) > 1:
             _check_rights(spec.options)
-        renamed = bridged(spec.env)
+        copied = copies(spec.env)
         here, box, bash = self._place(folder, can)
         around = ScriptSettings(
             here=here,
@@ -197,7 +197,8 @@ class ContainerActions:
             user=user,
             of_files=of_files,
             has_terminal=spec.options.terminal,
-            renamed=renamed,
+            copied=copied,
+            keep_home="HOME" in spec.env,
         )
         made = script(tree.action, tree.names, _downloaded(tree, folder), around)
         for name in (*made.pipes, ASK):
@@ -211,9 +212,13 @@ class ContainerActions:
         max_pids = spec.limits.max_pids and spec.limits.max_pids + _PROCESSES_EACH * count
         return replace(
             spec,
-            argv=(bash, f"{here}/{_SCRIPT}"),
-            env={renamed.get(name, name): value for name, value in spec.env.items()},
-            secret_variables=frozenset(renamed.get(name, name) for name in spec.secret_variables),
+            argv=bash_command(
+                (box, "env") if box else (_own("env"),), bash, f"{here}/{_SCRIPT}", copied
+            ),
+            env=with_copies(spec.env, copied),
+            secret_variables=spec.secret_variables.union(
+                copied[name] for name in spec.secret_variables if name in copied
+            ),
             user="" if user == _ROOT else user,
             working_dir="/",
             secret_files=[
@@ -231,7 +236,7 @@ class ContainerActions:
             return _IN_CONTAINER, f"{_IN_CONTAINER}/{_BUSYBOX}", f"{_IN_CONTAINER}/{_BASH}"
         if can.rootfs or os.name != "posix":
             raise BackendError("this cell can run programs, and perform no other actions")
-        return str(folder), "", _own_shell()
+        return str(folder), "", _own("bash")
 
     def _lend(self, place: Path, find: Callable[[], Path]) -> None:
         """One file for all containers of the cell, which its host may replace meanwhile."""
@@ -249,12 +254,12 @@ class ContainerActions:
                 shutil.copy(own, place)
 
 
-def _own_shell() -> str:
-    """Of the host, where programs run in its own file system."""
-    shell = shutil.which("bash")
-    if shell is None:
-        raise BackendError("actions other than run need bash on this cell: install it")
-    return shell
+def _own(name: str) -> str:
+    """A program of the host, for containers that run in the host's file system."""
+    program = shutil.which(name)
+    if program is None:
+        raise BackendError(f"actions other than run need {name} on this cell: install it")
+    return program
 
 
 def _made(directory: Path) -> Path:

@@ -1,16 +1,22 @@
 # What carries out a container's actions, for bash: other shells start programs in the background that
 # ignore INT and QUIT for ever. `script.py` writes the actions below it, a function each, and before it:
+#   given    commands that restore the container's environment, which this script's variables overwrite
 #   box      a busybox, or nothing where its programs are in PATH
 #   bash     what runs this
 #   here     a folder with the pipes by which ends are told, and with what was downloaded
 #   stop     the signal that asks the programs to end, and `grace`, after how many seconds KILL follows
 #   apart    "setsid", or nothing where programs share a terminal
+#   keep_home  not empty if the definition or the image sets HOME
+#   tools    directories with the programs that this script needs, if there is no busybox
 #
 # A signal goes to every program that runs. Each program has a process of this shell above it, and so
 # has each of several actions that run at a time: they pass signals on, and tell how it ended.
 
 set -f
 exec 3<&0 # what runs in the background would have no standard input
+
+search=$PATH # for the container's programs
+PATH=$PATH:$tools
 
 signals="HUP INT QUIT TERM USR1 USR2 WINCH"
 children= # the processes that signals are passed on to
@@ -125,7 +131,7 @@ find_program() { # NAME: as `found`
     case $1 in
     */*) found=$1 ;;
     *)
-        for folder in $PATH; do
+        for folder in $search; do
             if [ -f "${folder:-.}/$1" ] && [ -x "${folder:-.}/$1" ]; then
                 found=${folder:-.}/$1
                 break
@@ -145,8 +151,35 @@ find_program() { # NAME: as `found`
     fi
 }
 
+find_tool() { # NAME: as the array `tool`, which works whatever PATH is later
+    if [ -n "$box" ]; then
+        tool=("$box" "$1")
+    else
+        hash "$1" || exit 127
+        tool=("${BASH_CMDS[$1]}")
+    fi
+}
+
+# run_with USER COUNT WORD… ARGUMENT…: become the program that was `found`, in the container's
+# environment. The first COUNT words are arguments of `env`, which accepts every variable name.
+run_with() {
+    local user=$1 count=$2
+    shift 2
+    if [ "$count" -eq 0 ]; then
+        become "$user" "$found" "$@"
+    fi
+    local start=("$found")
+    if [[ $found == *=* && -n $box ]]; then # env would take it for a variable
+        start=("$box" start-stop-daemon -S -p "$here/none" -x "$found" --)
+    elif [[ $found == *=* ]]; then
+        find_tool nice
+        start=("${tool[@]}" -n 0 "$found")
+    fi
+    find_tool env
+    become "$user" "${tool[@]}" "${@:1:count}" "${start[@]}" "${@:count+1}"
+}
+
 become() { # USER PROGRAM ARGUMENT…
-    unset OLDPWD SHLVL
     local user=$1 first=$2
     shift 2
     if [ -n "$user" ]; then
@@ -154,13 +187,18 @@ become() { # USER PROGRAM ARGUMENT…
             say "there is no user ${user%%:*} in /etc/passwd, as each needs to be where there are several"
             exit 126
         fi
-        HOME=$(home_of "${user%%:*}")
-        export HOME
-        set -- $box start-stop-daemon -S -p "$here/none" -c "$user" -x "$first" -- "$@"
+        [ -n "$keep_home" ] || printf -v given '%s\nexport HOME=%q' "$given" "$(home_of "${user%%:*}")"
+        find_tool start-stop-daemon
+        set -- "${tool[@]}" -S -p "$here/none" -c "$user" -x "$first" -- "$@"
     else
         set -- "$first" "$@"
     fi
-    [ -z "$apart" ] || set -- $box setsid "$@"
+    if [ -n "$apart" ]; then
+        find_tool setsid
+        set -- "${tool[@]}" "$@"
+    fi
+    # Builtins restore the values, so no command line shows a secret.
+    eval "$given"
     exec "$@" 3<&- 4<&-
 }
 
@@ -181,6 +219,7 @@ unpack() { # USER FILE TO FORMAT NAME: a file that was downloaded
     if [ -n "$1" ] && [ ! -e "$3" ]; then # we are root, who may make it anywhere
         $box mkdir -p "$3" && $box chown "$1" "$3" || exit
     fi
+    given= # the container's variables are not meant for this shell
     become "$1" "$bash" -c "$unpacking" unpack "$box" "$here/$2" "$3" "$4" "$5"
 }
 

@@ -3,7 +3,6 @@
 Everything that a definition says is quoted: to the shell it is text.
 """
 
-import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from importlib.resources import files
@@ -11,12 +10,13 @@ from shlex import quote
 
 from diegod.cellruntime.core.image_config import ImageConfig
 from diegod.cellruntime.core.image_defaults import argv
+from diegod.contracts.backend import DEFAULT_PATH
 from diegod.models.actions import kind_of, text_of, within
 from diegod.v1.definition_pb2 import Action, DownloadAction, RunAction
 
-#: What a shell calls a variable. Others it drops from the environment, though programs know them.
-_VARIABLE = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
-_BRIDGE = "DIEGOD_VARIABLE_"
+#: The first lines, before any assignment. bash adds these three variables itself. `given` is
+#: exported if the container has a variable of that name, and may be too large for an environment.
+_SAVE_ENVIRONMENT = "export -n OLDPWD PWD SHLVL\ngiven=$(export -p)\nexport -n given"
 _NAME_CHARS_MAX = 60
 
 
@@ -41,19 +41,14 @@ class ScriptSettings:
     user: str  # whom the container runs as: others have to be changed to
     of_files: str  # whose downloads are that say nothing of it
     has_terminal: bool
-    renamed: Mapping[str, str] = field(default_factory=dict)  # from `bridged`
+    copied: Mapping[str, str] = field(default_factory=dict)  # from `shell_variables.copies`
+    keep_home: bool = False  # HOME is set explicitly, so it does not follow a program's user
 
 
 @dataclass
 class ActionScript:
     text: str
     pipes: list[str]  # the files by which ends are told
-
-
-def bridged(env: Mapping[str, str]) -> dict[str, str]:
-    """For each name that no shell passes on ("discovery.type"), one that it does."""
-    odd = [name for name in env if not _VARIABLE.fullmatch(name)]
-    return {name: f"{_BRIDGE}{number}" for number, name in enumerate(odd)}
 
 
 def downloads_of(action: Action) -> list[tuple[DownloadAction, bool]]:
@@ -100,13 +95,17 @@ class _Writer:
             "stop": "TERM" if kills else around.stop_signal,
             "grace": "0" if kills else f"{around.stop_timeout_s:g}",
             "apart": "" if around.has_terminal else "setsid",
+            "keep_home": "1" if around.keep_home else "",
+            "tools": DEFAULT_PATH,
         }
         head = "\n".join(f"{name}={quote(value)}" for name, value in settings.items())
         cases = "\n".join(
             f"    {n}) printf %s {quote(name)} ;;" for n, name in enumerate(self._names)
         )
         told = f"name_of() {{\n    case ${{1#do_}} in\n{cases}\n    esac\n}}"
-        text = "\n\n".join([head, runner, *self._functions, told, f"{begin}\nexit"])
+        text = "\n\n".join(
+            [_SAVE_ENVIRONMENT, head, runner, *self._functions, told, f"{begin}\nexit"]
+        )
         return ActionScript(text + "\n", self._pipes)
 
     def _write(self, action: Action, path: str) -> str:
@@ -150,25 +149,28 @@ class _Writer:
         name, *arguments = argv(run, image) or ("",)
         lines = [_words("enter", run.dir or image.working_dir or "/")]
         if "PATH" in run.env:
-            lines.append(f"PATH={quote(run.env['PATH'])}")
+            lines.append(f"search={quote(run.env['PATH'])}")
         lines.append(_words("find_program", name))
-        program = ' "$found"' + "".join(f" {quote(each)}" for each in arguments)
         changed = self._environment(run.env)
         switched = "" if user == self._around.user else user or "0:0"
-        lines.append(f"become {quote(switched)}{changed}{program}")
+        lines.append(
+            " ".join(
+                [_words("run_with", switched, str(len(changed))), *changed, *map(quote, arguments)]
+            )
+        )
         return "\n    ".join(lines)
 
-    def _environment(self, env: Mapping[str, str]) -> str:
-        """By the program `env`, which takes every name."""
-        renamed = self._around.renamed
-        if not env and not renamed:
-            return ""
-        removed = "".join(f" -u {name}" for name in renamed.values())
-        brought = "".join(
-            f' {quote(name)}="${bridge}"' for name, bridge in renamed.items() if name not in env
-        )
-        added = "".join(f" {quote(f'{name}={value}')}" for name, value in env.items())
-        return f" $box env{removed}{brought}{added}"
+    def _environment(self, env: Mapping[str, str]) -> list[str]:
+        """Arguments for `env`, as shell words; none if the environment needs no change."""
+        copied = self._around.copied
+        if not env and not copied:
+            return []
+        return [
+            *(word for copy in copied.values() for word in ("-u", copy)),
+            "--",
+            *(f'{quote(name)}="${copy}"' for name, copy in copied.items() if name not in env),
+            *(quote(f"{name}={value}") for name, value in env.items()),
+        ]
 
     def _download(self, number: int, download: DownloadAction) -> str:
         place, came = next(self._downloads)

@@ -56,7 +56,7 @@ def _environment(private: Path, root: Path, spec: ContainerSpec) -> Iterator[Mou
         raise BackendError("busybox is not in PATH: it gives programs their secret variables")
     secrets = {name: spec.env[name] for name in spec.secret_variables if name in spec.env}
     written = secret_files.write(
-        private / "environment", secret_environment.script(secrets).encode(), root, spec
+        private / "environment", secret_environment.script(secrets, spec.env).encode(), root, spec
     )
     yield Mount(secret_environment.SHELL, Path(shell).resolve(), read_only=True)
     yield Mount(secret_environment.VARIABLES, written, read_only=True)

@@ -12,16 +12,24 @@ from diegod.contracts.backend import BackendError
 
 #: Below /dev, in a file system in which no image has a say.
 SHELL, VARIABLES = "/dev/diegod/sh", "/dev/diegod/environment"
-#: By its path, since this shell would prefer what it has built in.
+#: By its path, since this shell would prefer what it has built in. VARIABLES may replace `start`.
 _BECOME = f"""\
+start() {{ exec "$@"; }}
 . {VARIABLES}
 case $1 in
-*/*) ;;
-*) found=$(which "$1") || {{ echo "$1: not found" >&2; exit 127; }}; shift; set -- "$found" "$@" ;;
+*/*) start "$@" ;;
 esac
-exec "$@"
+DIEGOD_PROGRAM=$(which "$1") || {{ echo "$1: not found" >&2; exit 127; }}
+shift
+start "$DIEGOD_PROGRAM" "$@"
 """
-_NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
+_IDENTIFIER = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
+_NAME = re.compile(r"[A-Za-z_.-][A-Za-z0-9_.-]*")
+#: The shell overwrites these.
+_SPECIAL = frozenset(
+    {"EPOCHREALTIME", "EPOCHSECONDS", "FUNCNAME", "IFS", "LINENO", "OPTIND", "PPID", "PWD"}
+    | {"RANDOM", "SHLVL"}
+)
 
 
 def given(argv: Sequence[str]) -> list[str]:
@@ -29,9 +37,17 @@ def given(argv: Sequence[str]) -> list[str]:
     return [SHELL, "-c", _BECOME, "sh", *argv]
 
 
-def script(secrets: Mapping[str, str]) -> str:
-    """What the shell reads."""
+def script(secrets: Mapping[str, str], env: Mapping[str, str] | None = None) -> str:
+    """What the shell reads. Variables that it would drop or overwrite are set by `env`."""
     for name in secrets:
         if not _NAME.fullmatch(name):
             raise BackendError(f"{name!r} can't be the name of a secret variable on this cell")
-    return "".join(f"export {name}={shlex.quote(secrets[name])}\n" for name in secrets)
+    lines = [f"export {name}={shlex.quote(secrets[name])}\n" for name in secrets if _is_safe(name)]
+    variables = {**(env or {}), **secrets}
+    if others := [f"{name}={value}" for name, value in variables.items() if not _is_safe(name)]:
+        lines.append(f'start() {{ exec -a env {SHELL} -- {shlex.join(others)} "$@"; }}\n')
+    return "".join(lines)
+
+
+def _is_safe(name: str) -> bool:
+    return bool(_IDENTIFIER.fullmatch(name)) and name not in _SPECIAL

@@ -1,6 +1,8 @@
 """What lies on the host for a container, and when a root file system has changed."""
 
 import os
+import shutil
+import subprocess
 from pathlib import Path
 from typing import Any
 
@@ -65,6 +67,24 @@ def test_secret_variables_are_not_told(root: Path) -> None:
     assert (root.parent / "private/environment").read_text() == "export PW='it'\"'\"'s'\n"
     with pytest.raises(BackendError, match="can't be the name"):
         secret_environment.script({"a b": ""})
+
+
+def test_variables_of_any_name_pass_the_shell_that_reads_the_secrets(root: Path) -> None:
+    names = ["discovery.type", "-ab", "found", "IFS", "PWD", "RANDOM", "db.password", "PW"]
+    env = {"PATH": os.environ["PATH"], **{name: f"{name}'s" for name in names}}
+    (root / "bin/printenv").hardlink_to(root / "bin/sh")
+    told = _furnished(root, "printenv", env=env, secret_variables=frozenset(names[-2:]))
+    shell, variables = root.parent / "sh", root.parent / "private/environment"
+    shell.symlink_to(str(shutil.which("busybox")))
+
+    def on_the_host(text: str) -> str:
+        text = text.replace(secret_environment.VARIABLES, str(variables))
+        return text.replace(secret_environment.SHELL, str(shell))
+
+    variables.chmod(0o600)
+    variables.write_text(on_the_host(variables.read_text()))
+    shown = subprocess.check_output([*map(on_the_host, told.argv)], env=told.env, text=True)
+    assert env.items() <= dict(line.split("=", 1) for line in shown.splitlines()).items()
 
 
 def test_a_program_may_come_with_a_mount(root: Path) -> None:

@@ -15,7 +15,8 @@ from google.protobuf.json_format import ParseDict
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from diegod.cellruntime.actions.script import Download, ScriptSettings, bridged, script
+from diegod.cellruntime.actions.script import Download, ScriptSettings, script
+from diegod.cellruntime.actions.shell_variables import bash_command, copies, with_copies
 from diegod.cellruntime.core.image_config import ImageConfig
 from diegod.cellruntime.exec.processes import members, process_table
 from diegod.v1.definition_pb2 import Action
@@ -35,13 +36,13 @@ class Stage:
 
     def start(self, action, downloads=(), env=None, **surroundings) -> "subprocess.Popen[str]":
         env = {"PATH": os.environ["PATH"], **(env or {})}
-        renamed = bridged(env)
+        copied = copies(env)
         given = {"stop_signal": "TERM", "stop_timeout_s": 1.0, "image": ImageConfig()}
         given |= {
             "user": "",
             "of_files": surroundings.get("user", ""),
             "has_terminal": False,
-            "renamed": renamed,
+            "copied": copied,
             **surroundings,
         }
         around = ScriptSettings(here=str(self.folder), box=self.box, bash=BASH, **given)
@@ -56,11 +57,11 @@ class Stage:
             text = text.replace(self.slow_before, f"$box sleep 0.5\n{self.slow_before}")
         (self.folder / "run").write_text(text)
         running = subprocess.Popen(
-            [BASH, str(self.folder / "run")],
+            bash_command(("env",), BASH, str(self.folder / "run"), copied),
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
-            env={renamed.get(name, name): value for name, value in env.items()},
+            env=with_copies(env, copied),
             text=True,
             start_new_session=True,
         )
