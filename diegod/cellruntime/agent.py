@@ -319,7 +319,8 @@ class Agent:
         """What the backend can do is known only now that it is open."""
         has_images = self._images is not None and self._backends.run_images
         fetched = self._images.schemes() if self._images and has_images else ()
-        self.row.offer([*self._backends.rootfs_providers(), *fetched], self._backends.isolation)
+        providers = [*self._backends.rootfs_providers(), *fetched]
+        self.row.offer(providers, self._backends.isolation, self._backends.exec_rootfs_providers())
         if self._upkeep is not None:
             await self._upkeep.begin()
 

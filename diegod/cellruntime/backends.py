@@ -47,6 +47,14 @@ class Backends:
         """Of all of them, each once."""
         return list(dict.fromkeys(one for some in self._providers.values() for one in some))
 
+    def exec_rootfs_providers(self) -> list[str]:
+        """Those that go to a backend whose programs run in the host's own file system."""
+        chosen: dict[str, str] = {}
+        for name, offered in self._providers.items():
+            for provider in offered:
+                chosen.setdefault(provider, name)
+        return [one for one, name in chosen.items() if not self._backends[name].capabilities.rootfs]
+
     @property
     def run_images(self) -> bool:
         """Whether one of them runs an image that the cell has unpacked."""

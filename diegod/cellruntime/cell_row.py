@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable
 import structlog
 
 from diegod.cellruntime.volumes import CellVolumes
+from diegod.models.features import CELL_FEATURES
 from diegod.models.timestamps import NS_PER_S, stamp
 from diegod.v1.record_pb2 import Cell, HostNotice
 from diegod.world import Clock
@@ -25,8 +26,12 @@ class CellRow:
         self._clock = clock
         self._register_anew = register_anew
 
-    def offer(self, rootfs_providers: Iterable[str], isolation: str) -> None:
-        """What the settings say wins."""
+    def offer(
+        self, rootfs_providers: Iterable[str], isolation: str, exec_providers: Iterable[str]
+    ) -> None:
+        """What the settings say wins. `exec_providers`: those that run without a container."""
+        self._cell.features[:] = sorted(CELL_FEATURES)
+        self._cell.exec_rootfs_providers[:] = exec_providers
         if not self._cell.rootfs_providers:
             self._cell.rootfs_providers.extend(dict.fromkeys(rootfs_providers))
         self._cell.isolation = self._cell.isolation or isolation

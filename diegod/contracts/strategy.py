@@ -11,8 +11,9 @@ from typing import NamedTuple, Protocol
 import numpy as np
 from numpy.typing import NDArray
 
+from diegod.models.host_access import HostAccess
 from diegod.models.volume_places import VolumeNeed
-from diegod.v1.record_pb2 import HostFolder, Volume, VolumeDriver
+from diegod.v1.record_pb2 import Cell, HostFolder, Volume, VolumeDriver
 
 Floats = NDArray[np.float64]
 Ints = NDArray[np.int64]
@@ -49,6 +50,8 @@ class Work:
     cpu_percent: int = 0  # its limit; 0: it has none, and takes nothing of a cell's
     pids: int = 0  # its limit of processes and threads
     host_ports: tuple[int, ...] = ()  # those that it names
+    features: tuple[str, ...] = ()  # that the cell's version must support
+    host_access: HostAccess | None = None  # None: an admin submitted it, or there are no users
 
 
 @dataclass(frozen=True)
@@ -86,6 +89,7 @@ class CellColumns:
     pids_free: Ints | None = None
     #: For work that names ports: by row, those that others have named on the machine of the cell.
     host_ports_taken: Mapping[int, Sequence[int]] = field(default_factory=dict)
+    records: Sequence[Cell] = field(default_factory=tuple)  # as the cells registered; read only
 
     def __len__(self) -> int:
         return len(self.cell_ids)

@@ -3,6 +3,7 @@
 The definition itself is stored encoded beside it. States, times and revisions are set by apply.
 """
 
+from diegod.models import features
 from diegod.models.actions import disk_mb, memory_mb
 from diegod.models.defaults import DEFAULT_MAX_PIDS, DEFAULT_PRIORITY
 from diegod.models.image_reference import is_image
@@ -104,6 +105,7 @@ def _needs(
     if definition.volume_mounts:
         needs.host_folders.extend(_host_folders(definition))
         needs.volumes.extend(_volumes(definition))
+    needs.features.extend(features.used_by(definition))
     return needs
 
 

@@ -21,6 +21,8 @@ _FILTERS = {
     "placement-tags": "the cell's required tags within the work's, within all of the cell's",
     "constraints": "what the work asks of cells holds there: zone, os, arch, tags",
     "host-folders": "the cell's settings give the work the host folders that it mounts",
+    "features": "the cell's version of diegod supports every field that the work uses",
+    "host-access": "the cell allows the domain its host path as rootfs, and the exec backend",
     "volumes": "the data of the work is on the cell, or nowhere yet",
     "crowding": "the cell and its zone have fewer instances than the LRP allows",
     "host-ports": "no other work on the cell has named the same host port",

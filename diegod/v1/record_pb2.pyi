@@ -428,6 +428,9 @@ class PlacementNeeds(_message.Message):
     MAX_PER_ZONE_FIELD_NUMBER: _builtins.int
     PRIORITY_FIELD_NUMBER: _builtins.int
     PREEMPT_FIELD_NUMBER: _builtins.int
+    FEATURES_FIELD_NUMBER: _builtins.int
+    RESTRICTED_DOMAIN_FIELD_NUMBER: _builtins.int
+    ROOTFS_PATH_FIELD_NUMBER: _builtins.int
     rootfs_provider: _builtins.str
     """the rootfs's scheme and, for preloaded, its name: "preloaded:busybox", "dir" """
     strategy: _builtins.str
@@ -440,6 +443,10 @@ class PlacementNeeds(_message.Message):
     priority: _builtins.int
     """left out: the default, as in rows of an earlier release"""
     preempt: _builtins.bool
+    restricted_domain: _builtins.str
+    """not submitted by an admin: it gets what the cell grants this domain"""
+    rootfs_path: _builtins.str
+    """with restricted_domain: the host path that its rootfs names"""
     @_builtins.property
     def resources(self) -> Global___Resources: ...
     @_builtins.property
@@ -458,6 +465,10 @@ class PlacementNeeds(_message.Message):
 
     @_builtins.property
     def preferences(self) -> _containers.RepeatedCompositeFieldContainer[_definition_pb2.Preference]: ...
+    @_builtins.property
+    def features(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """that a cell must support to run it"""
+
     def __init__(
         self,
         *,
@@ -476,10 +487,13 @@ class PlacementNeeds(_message.Message):
         max_per_zone: _builtins.int = ...,
         priority: _builtins.int | None = ...,
         preempt: _builtins.bool = ...,
+        features: _abc.Iterable[_builtins.str] | None = ...,
+        restricted_domain: _builtins.str = ...,
+        rootfs_path: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_priority", b"_priority", "priority", b"priority", "resources", b"resources"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_priority", b"_priority", "cell_id", b"cell_id", "constraints", b"constraints", "host_folders", b"host_folders", "host_ports", b"host_ports", "image", b"image", "max_per_cell", b"max_per_cell", "max_per_zone", b"max_per_zone", "placement_tags", b"placement_tags", "preempt", b"preempt", "preferences", b"preferences", "priority", b"priority", "resources", b"resources", "rootfs_provider", b"rootfs_provider", "strategy", b"strategy", "volumes", b"volumes"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_priority", b"_priority", "cell_id", b"cell_id", "constraints", b"constraints", "features", b"features", "host_folders", b"host_folders", "host_ports", b"host_ports", "image", b"image", "max_per_cell", b"max_per_cell", "max_per_zone", b"max_per_zone", "placement_tags", b"placement_tags", "preempt", b"preempt", "preferences", b"preferences", "priority", b"priority", "resources", b"resources", "restricted_domain", b"restricted_domain", "rootfs_path", b"rootfs_path", "rootfs_provider", b"rootfs_provider", "strategy", b"strategy", "volumes", b"volumes"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__priority: _TypeAlias = _typing.Literal["priority"]  # noqa: Y015
     _WhichOneofArgType__priority: _TypeAlias = _typing.Literal["_priority", b"_priority"]  # noqa: Y015
@@ -1506,6 +1520,10 @@ class Cell(_message.Message):
     OS_VERSION_FIELD_NUMBER: _builtins.int
     ARCH_FIELD_NUMBER: _builtins.int
     SHORT_OF_DISK_FIELD_NUMBER: _builtins.int
+    FEATURES_FIELD_NUMBER: _builtins.int
+    ROOTFS_PATHS_FIELD_NUMBER: _builtins.int
+    EXEC_ROOTFS_PROVIDERS_FIELD_NUMBER: _builtins.int
+    EXEC_DOMAINS_FIELD_NUMBER: _builtins.int
     cell_id: _builtins.str
     zone: _builtins.str
     state: Global___Cell.State.ValueType
@@ -1564,6 +1582,24 @@ class Cell(_message.Message):
     def volume_drivers(self) -> _containers.RepeatedCompositeFieldContainer[Global___VolumeDriver]:
         """what every cell has is not among them"""
 
+    @_builtins.property
+    def features(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """that its version of diegod supports; none: it is older than cluster format 4"""
+
+    @_builtins.property
+    def rootfs_paths(self) -> _containers.RepeatedCompositeFieldContainer[Global___HostFolder]:
+        """What work may use that an admin did not submit:
+        directories that a rootfs may be in
+        """
+
+    @_builtins.property
+    def exec_rootfs_providers(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """those of rootfs_providers that run without a container,"""
+
+    @_builtins.property
+    def exec_domains(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """and the domains that may use them; "*": all"""
+
     def __init__(
         self,
         *,
@@ -1593,10 +1629,14 @@ class Cell(_message.Message):
         os_version: _builtins.str = ...,
         arch: _builtins.str = ...,
         short_of_disk: _builtins.bool = ...,
+        features: _abc.Iterable[_builtins.str] | None = ...,
+        rootfs_paths: _abc.Iterable[Global___HostFolder] | None = ...,
+        exec_rootfs_providers: _abc.Iterable[_builtins.str] | None = ...,
+        exec_domains: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["capacity", b"capacity", "drain", b"drain", "leaving", b"leaving", "provenance", b"provenance", "since", b"since"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "arch", b"arch", "backend", b"backend", "capacity", b"capacity", "cell_id", b"cell_id", "cordoned", b"cordoned", "drain", b"drain", "host_folders", b"host_folders", "incarnation", b"incarnation", "isolation", b"isolation", "leaving", b"leaving", "loss_accepted", b"loss_accepted", "notices", b"notices", "optional_placement_tags", b"optional_placement_tags", "os", b"os", "os_version", b"os_version", "placement_tags", b"placement_tags", "provenance", b"provenance", "pulls", b"pulls", "rootfs_providers", b"rootfs_providers", "short_of_disk", b"short_of_disk", "since", b"since", "state", b"state", "unhealthy_reason", b"unhealthy_reason", "volume_drivers", b"volume_drivers", "zone", b"zone"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "arch", b"arch", "backend", b"backend", "capacity", b"capacity", "cell_id", b"cell_id", "cordoned", b"cordoned", "drain", b"drain", "exec_domains", b"exec_domains", "exec_rootfs_providers", b"exec_rootfs_providers", "features", b"features", "host_folders", b"host_folders", "incarnation", b"incarnation", "isolation", b"isolation", "leaving", b"leaving", "loss_accepted", b"loss_accepted", "notices", b"notices", "optional_placement_tags", b"optional_placement_tags", "os", b"os", "os_version", b"os_version", "placement_tags", b"placement_tags", "provenance", b"provenance", "pulls", b"pulls", "rootfs_paths", b"rootfs_paths", "rootfs_providers", b"rootfs_providers", "short_of_disk", b"short_of_disk", "since", b"since", "state", b"state", "unhealthy_reason", b"unhealthy_reason", "volume_drivers", b"volume_drivers", "zone", b"zone"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

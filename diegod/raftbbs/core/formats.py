@@ -13,6 +13,8 @@ is quarantined. So whatever a rule decides anew is decided only from a format on
         and an instance is placed beside its data only once no other of its index writes there; LRPs
         with ports have virtual addresses, and no two LRPs have the same route; machines join by
         tokens, and the CA's key may be kept
+    4   work is placed only on cells that support its features and grant it what it needs of the
+        host
 
 `if view.cluster_format() >= 3` asks for it within a rule, a row of `core.FROM_FORMAT` for a command
 as a whole. The leader raises the format once every member can read the next one. A cluster is born
@@ -28,6 +30,8 @@ from diegod.raftbbs.core.view import CommandContext, View
 
 FIRST_RELEASE = 2
 _HEALTH_FROM = 3
+#: The format from which names have owners and cells report features.
+OWNERS_FROM = 4
 
 
 def knows_health(view: View) -> bool:

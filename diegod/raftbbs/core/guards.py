@@ -1,9 +1,11 @@
 """Conditions that many rules share. Each returns a refusal, or None when the rule may go on."""
 
+from diegod.models import features, host_access
 from diegod.models.errors import Reason
 from diegod.raftbbs.core.decision import Refused
+from diegod.raftbbs.core.formats import OWNERS_FROM
 from diegod.raftbbs.core.view import CommandContext, View
-from diegod.v1.record_pb2 import Cell, Lock
+from diegod.v1.record_pb2 import Cell, Lock, PlacementNeeds
 
 
 def not_found(kind: str, guid: str) -> Refused:
@@ -43,6 +45,19 @@ def placeable_cell(view: View, cell_id: str, incarnation: int) -> Refused | None
     if cell.cordoned:
         return Refused(Reason.RESOURCE_CONFLICT, f"cell {cell_id} is cordoned")
     return None
+
+
+def unsuitable_cell(view: View, cell_id: str, needs: PlacementNeeds) -> Refused | None:
+    """Checked here as well as by the brain, because a brain of an earlier release does not."""
+    if not (needs.features or needs.restricted_domain) or view.cluster_format() < OWNERS_FROM:
+        return None
+    cell = view.cell(cell_id) or Cell()
+    why = features.lacking(features.of_cell(cell), needs.features) or host_access.refusal(
+        cell, needs.rootfs_provider, host_access.access_of(needs)
+    )
+    if not why:
+        return None
+    return Refused(Reason.RESOURCE_CONFLICT, f"cell {cell_id} {why}")
 
 
 def lock_held(lock: Lock | None, name: str, token: int, by: str) -> Refused | None:

@@ -10,7 +10,7 @@ from diegod.models.errors import Reason
 from diegod.models.timestamps import set_stamp
 from diegod.raftbbs.core.decision import Decision, Refused, changed, created
 from diegod.raftbbs.core.desired_lrps import being_removed
-from diegod.raftbbs.core.guards import not_found, placeable_cell, stale_row
+from diegod.raftbbs.core.guards import not_found, placeable_cell, stale_row, unsuitable_cell
 from diegod.raftbbs.core.instance_rows import (
     ordinary,
     repairable,
@@ -49,6 +49,8 @@ def place(view: View, command: c.PlaceInstance, context: CommandContext) -> Deci
     if refusal := _of_another_cell(view, row, command.cell_id):
         return refusal
     if refusal := placeable_cell(view, command.cell_id, command.cell_incarnation):
+        return refusal
+    if refusal := unsuitable_cell(view, command.cell_id, row.needs):
         return refusal
     if refusal := _beside_another_writer(view, row, command.cell_id):
         return refusal

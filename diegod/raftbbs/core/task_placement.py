@@ -8,7 +8,7 @@ from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
 from diegod.models.timestamps import set_stamp
 from diegod.raftbbs.core.decision import Decision, Refused, changed
-from diegod.raftbbs.core.guards import placeable_cell
+from diegod.raftbbs.core.guards import placeable_cell, unsuitable_cell
 from diegod.raftbbs.core.task_rows import clear_placement, failed, repairable, shortened
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.record_pb2 import PlacementObstacle, Task
@@ -21,6 +21,8 @@ def place(view: View, command: c.PlaceTask, context: CommandContext) -> Decision
     if refusal := _unplaceable(task, command.cell_id):
         return refusal
     if refusal := placeable_cell(view, command.cell_id, command.cell_incarnation):
+        return refusal
+    if refusal := unsuitable_cell(view, command.cell_id, task.needs):
         return refusal
     task.placed_cell_id = command.cell_id
     task.attempt = context.revision

@@ -7,7 +7,7 @@ from typing import Self
 HASH_BYTES = 32
 #: The latest format of a cluster that this version knows; `core.formats` says what each adds. The
 #: format of a store's own file (`identity`) is another thing, and changes more seldom.
-CLUSTER_FORMAT = 3
+CLUSTER_FORMAT = 4
 _COUNTERS = struct.Struct(">QqQQQI32sQ")
 
 

@@ -70,6 +70,7 @@ class CellIndex:
             "volume_drivers": tuple(tuple(c.volume_drivers) for c in cells),
             "attributes": _Attributes(cells),
             "host_folders": tuple(tuple(c.host_folders) for c in cells),
+            "records": tuple(cells),
             "unhealthy_reasons": tuple(c.unhealthy_reason for c in cells),
             "cordons": tuple(cordon(c) for c in cells),
             "memory_mb_total": read_only(np.array(self.memory_mb_total, dtype=np.int64)),

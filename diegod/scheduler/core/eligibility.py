@@ -8,6 +8,7 @@ from collections.abc import Sequence
 import numpy as np
 
 from diegod.contracts.strategy import Work
+from diegod.models.host_access import access_of
 from diegod.scheduler.core.cell_table import CellTable
 from diegod.scheduler.core.filters import BUILTIN
 from diegod.scheduler.core.pending_work import host_folders_of
@@ -15,7 +16,7 @@ from diegod.scheduler.core.snapshot import CellLoad, ClusterSnapshot, InstancesB
 from diegod.v1.record_pb2 import PlacementNeeds
 
 #: Those that ask what a cell is, as opposed to how it is at present.
-_FILTERS = ("rootfs", "placement-tags", "host-folders", "constraints")
+_FILTERS = ("rootfs", "placement-tags", "host-folders", "constraints", "features", "host-access")
 
 
 def eligible_cells(snapshot: ClusterSnapshot, needs: PlacementNeeds) -> Sequence[str]:
@@ -46,4 +47,6 @@ def _work(needs: PlacementNeeds) -> Work:
         placement_tags=frozenset(needs.placement_tags),
         host_folders=host_folders_of(needs),
         constraints=tuple(needs.constraints),
+        features=tuple(needs.features),
+        host_access=access_of(needs),
     )

@@ -12,6 +12,7 @@ from typing import Protocol, runtime_checkable
 import numpy as np
 
 from diegod.contracts.strategy import CellColumns, Ints, Mask, PlacementFilter, Work
+from diegod.models import features, host_access
 from diegod.models.constraints import parsed
 from diegod.models.host_folders import refusal
 from diegod.models.volume_places import driver_problem, place_of
@@ -246,6 +247,44 @@ class HostFoldersFilter(_YesOrNo):
         return next((found for use in uses if (found := refusal(offered, use))), "")
 
 
+class FeaturesFilter(_YesOrNo):
+    """The cell's version of diegod must support every feature that the work uses."""
+
+    def fixed_for(self, work: Work) -> Hashable:
+        return work.features
+
+    def admits(self, cells: CellColumns, work: Work) -> Mask:
+        if not work.features:
+            return np.ones(len(cells), dtype=np.bool_)
+        return _mask([not self.explain_one(cells, row, work) for row in range(len(cells))])
+
+    def explain(self, cells: CellColumns, work: Work, refused: Mask) -> str:
+        row = int(np.argmax(refused))
+        return f"too old ({cells.cell_ids[row]} {self.explain_one(cells, row, work)})"
+
+    def explain_one(self, cells: CellColumns, row: int, work: Work) -> str:
+        return features.lacking(features.of_cell(cells.records[row]), work.features)
+
+
+class HostAccessFilter(_YesOrNo):
+    """Work that an admin did not submit uses the host only as the cell's settings allow."""
+
+    def fixed_for(self, work: Work) -> Hashable:
+        return work.host_access and (work.host_access, work.rootfs_provider)
+
+    def admits(self, cells: CellColumns, work: Work) -> Mask:
+        if work.host_access is None:
+            return np.ones(len(cells), dtype=np.bool_)
+        return _mask([not self.explain_one(cells, row, work) for row in range(len(cells))])
+
+    def explain(self, cells: CellColumns, work: Work, refused: Mask) -> str:
+        row = int(np.argmax(refused))
+        return f"without host access ({cells.cell_ids[row]} {self.explain_one(cells, row, work)})"
+
+    def explain_one(self, cells: CellColumns, row: int, work: Work) -> str:
+        return host_access.refusal(cells.records[row], work.rootfs_provider, work.host_access)
+
+
 class VolumesFilter(_YesOrNo):
     """Work goes where its data is, and waits while that cell is away; or to any cell that has the
     driver which reaches it."""
@@ -337,6 +376,8 @@ BUILTIN: dict[str, PlacementFilter] = {
     "placement-tags": PlacementTagsFilter(),
     "constraints": ConstraintsFilter(),
     "host-folders": HostFoldersFilter(),
+    "features": FeaturesFilter(),
+    "host-access": HostAccessFilter(),
     "volumes": VolumesFilter(),
     "crowding": CrowdingFilter(),
     "host-ports": HostPortsFilter(),
@@ -350,7 +391,10 @@ BUILTIN: dict[str, PlacementFilter] = {
 
 #: Those that look at nothing but what is written in the rows of the cells.
 OF_CELLS = frozenset(
-    {"cell", "health", "cordon", "rootfs", "placement-tags", "constraints", "host-folders"}
+    {
+        *("cell", "health", "cordon", "rootfs", "placement-tags", "constraints", "host-folders"),
+        *("features", "host-access"),
+    }
 )
 
 

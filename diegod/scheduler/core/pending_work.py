@@ -14,6 +14,7 @@ from typing import Any, TypeAlias
 
 from diegod.contracts.strategy import HostFolderNeed, Work
 from diegod.models.defaults import DEFAULT_PRIORITY, value_of
+from diegod.models.host_access import access_of
 from diegod.models.timestamps import seconds
 from diegod.models.values import value
 from diegod.models.volume_places import VolumeNeed
@@ -213,6 +214,8 @@ def _work(kind: str, guid: str, index: int, needs: PlacementNeeds) -> Work:
         cpu_percent=needs.resources.cpu_percent,
         pids=pids_of(needs.resources),
         host_ports=tuple(needs.host_ports),
+        features=tuple(needs.features),
+        host_access=access_of(needs),
     )
 
 

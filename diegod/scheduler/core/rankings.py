@@ -343,4 +343,6 @@ def _looked_at(work: Work) -> Hashable:
         work.max_per_cell,
         work.max_per_zone,
         work.host_ports,
+        work.features,
+        work.host_access,
     )

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from diegod.contracts.strategy import PlacementFilter, PlacementStrategy, Work
+from diegod.models.features import CELL_FEATURES
 from diegod.scheduler.builtin import with_weights
 from diegod.scheduler.core.auction import Auction, PlacementRules, run_auction
 from diegod.scheduler.core.cell_table import CellTable
@@ -128,6 +129,7 @@ def _table(described: Description) -> CellTable:
             os=each.os,
             os_version=each.os_version,
             arch=each.arch,
+            features=CELL_FEATURES,
         )
         for each in described.cells
     ]

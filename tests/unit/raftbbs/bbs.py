@@ -9,6 +9,7 @@ from typing import Any
 
 from diegod.internal.v1.command_pb2 import AcquireLock, Command, Outcome, RegisterCell
 from diegod.models.errors import DomainError, Reason
+from diegod.models.features import CELL_FEATURES
 from diegod.raftbbs.api.access import Access
 from diegod.raftbbs.api.images import ImageNames
 from diegod.raftbbs.api.lrps import LrpService
@@ -135,6 +136,7 @@ class Bbs:
     async def with_cell(self, cell: Principal, address: str = "") -> None:
         capacity = Resources(memory_mb=1000, disk_mb=1000, containers=10)
         row = Cell(cell_id=cell.id, zone="z1", address=address, capacity=capacity)
+        row.features.extend(sorted(CELL_FEATURES))
         await self.done(cell, register_cell=RegisterCell(cell=row))
 
 

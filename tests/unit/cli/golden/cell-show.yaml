@@ -38,6 +38,10 @@ cell:
   os_version: ""
   arch: ""
   short_of_disk: false
+  features: []
+  rootfs_paths: []
+  exec_rootfs_providers: []
+  exec_domains: []
 used:
   memory_mb: 512
   disk_mb: 1024

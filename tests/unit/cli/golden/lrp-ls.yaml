@@ -24,6 +24,9 @@ needs:
   max_per_zone: 0
   priority:
   preempt: false
+  features: []
+  restricted_domain: ""
+  rootfs_path: ""
 crash_policy:
   immediate_restarts: 2
   backoff_ms: 30000

@@ -25,6 +25,10 @@ needs:
   max_per_zone: 0
   priority:
   preempt: false
+  features:
+  - container-options
+  restricted_domain: ""
+  rootfs_path: ""
 placed_cell_id: cell-1
 attempt: 40
 placed_at:

@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from diegod.internal.v1.command_pb2 import AdoptInstance, Batch, Command, Outcome, RaiseFormat
+from diegod.models.features import CELL_FEATURES
 from diegod.raftbbs.backup.rebirth import begin_epoch
 from diegod.raftbbs.core.epochs import RESTORED
 from diegod.raftbbs.replica import AppliedEntry, Replica
@@ -82,7 +83,7 @@ class ReplicaBoard:
     def with_cell(self, cell_id: str = "c1", zone: str = "z1") -> "ReplicaBoard":
         from diegod.internal.v1.command_pb2 import RegisterCell
 
-        cell = Cell(cell_id=cell_id, zone=zone)
+        cell = Cell(cell_id=cell_id, zone=zone, features=sorted(CELL_FEATURES))
         assert not self.say(f"cell/{cell_id}", register_cell=RegisterCell(cell=cell)).reason
         return self
 

@@ -3,6 +3,7 @@
 import pytest
 
 from diegod.contracts.strategy import HostFolderNeed
+from diegod.models.host_access import HostAccess
 from diegod.scheduler.core.filters import BUILTIN, FixedFilter
 from diegod.v1.record_pb2 import HostFolder
 from tests.unit.scheduler.core.auction_inputs import RULES, a_cell, a_table, task
@@ -72,3 +73,29 @@ def test_a_host_folder_is_what_a_cell_s_settings_name() -> None:
         assert each.admits(columns, work).tolist() == admitted
     why = "without a host folder (c-1 offers no host folder uploads)"
     assert each.explain(columns, work, ~each.admits(columns, work)) == why
+
+
+def test_work_goes_only_to_cells_whose_version_supports_its_features() -> None:
+    cells = [a_cell("c-1"), a_cell("c-2", os="linux"), a_cell("c-3", features=["secrets", "new"])]
+    columns, each = a_table(cells).columns(task("t").work), RULES.filters["features"]
+    for used, admitted in (
+        ((), [True, True, True]),
+        (("secrets",), [False, True, True]),
+        (("new", "secrets"), [False, False, True]),
+    ):
+        work = task("t", features=used).work
+        assert each.admits(columns, work).tolist() == admitted
+    assert "without new" in each.explain_one(columns, 1, work)
+
+
+def test_restricted_work_goes_only_to_cells_that_grant_what_it_uses_of_the_host() -> None:
+    on_host = {"features": ["host-access"], "exec_rootfs_providers": ["preloaded:busybox"]}
+    cells = [a_cell("c-1", **on_host), a_cell("c-2", **on_host, exec_domains=["ops"])]
+    columns, each = a_table(cells).columns(task("t").work), RULES.filters["host-access"]
+    for access, admitted in (
+        (None, [True, True]),
+        (HostAccess("ops"), [False, True]),
+        (HostAccess("blog"), [False, False]),
+    ):
+        work = task("t", host_access=access, rootfs_provider="preloaded:busybox").work
+        assert each.admits(columns, work).tolist() == admitted

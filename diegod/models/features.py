@@ -1,0 +1,108 @@
+"""Features: the parts of a definition that a node of an earlier release would silently ignore.
+
+Cells and routers report the features that they support. Work is placed only on a cell that supports
+every feature that it uses, and a router is sent only the routes that it can serve completely. A new
+field that a cell or a router must act on gets a row here. Pure.
+"""
+
+from collections.abc import Callable, Collection, Iterable, Mapping
+
+from diegod.v1.definition_pb2 import HttpRoute, LrpDefinition, Routes, TaskDefinition, TcpRoute
+from diegod.v1.record_pb2 import Cell
+
+Definition = TaskDefinition | LrpDefinition
+
+#: The cell applies the host restrictions of work that an admin did not submit (`host_access`).
+HOST_ACCESS = "host-access"
+
+#: Field of a task or LRP definition -> the feature that it needs whenever it is set.
+_OF_FIELD: Mapping[str, str] = {
+    "container": "container-options",
+    "secrets": "secrets",
+    "volume_mounts": "mounts",
+    "volume_mounted_files": "mounts",
+    "egress_rules": "egress-rules",
+    "setup": "action-trees",
+    "sidecars": "action-trees",
+    "run_before": "run-before",
+    "standard_input": "standard-input",
+    "terminal": "standard-input",
+}
+
+
+def _has_action_tree(definition: Definition) -> bool:
+    return definition.action.WhichOneof("action") not in (None, "run")
+
+
+def _has_port_options(definition: Definition) -> bool:
+    if not isinstance(definition, LrpDefinition):
+        return False
+    return any(port.host_port or port.udp for port in definition.ports)
+
+
+def _has_newer_checks(definition: Definition) -> bool:
+    if not isinstance(definition, LrpDefinition):
+        return False
+    defined = definition.check_definition
+    checks = (*defined.checks, *defined.startup_checks, *defined.readiness_checks)
+    return any(check.WhichOneof("check") in ("grpc_check", "plugin_check") for check in checks)
+
+
+#: Features that depend on what is inside a field.
+_OF_CONTENT: Mapping[str, Callable[[Definition], bool]] = {
+    "action-trees": _has_action_tree,
+    "port-options": _has_port_options,
+    "grpc-and-plugin-checks": _has_newer_checks,
+}
+
+#: Field of a route -> the feature that a router needs to serve a route that sets it.
+_OF_ROUTE_FIELD: Mapping[str, str] = {"proxy_protocol": "proxy-protocol"}
+
+#: What the nodes of this release report.
+CELL_FEATURES = frozenset({*_OF_FIELD.values(), *_OF_CONTENT, HOST_ACCESS})
+ROUTER_FEATURES = frozenset(_OF_ROUTE_FIELD.values())
+
+# Nodes of cluster format 3 report no features. These two sets never change.
+_CELL_OF_FORMAT_3 = frozenset(
+    {
+        *("container-options", "secrets", "mounts", "egress-rules", "action-trees"),
+        *("run-before", "standard-input", "port-options", "grpc-and-plugin-checks"),
+    }
+)
+_ROUTER_OF_FORMAT_3 = frozenset({"proxy-protocol"})
+
+
+def used_by(definition: Definition) -> list[str]:
+    """Return the features that a cell needs to run this work, sorted."""
+    names = (field.name for field, _ in definition.ListFields())
+    used = {_OF_FIELD[name] for name in names if name in _OF_FIELD}
+    used.update(feature for feature, is_used in _OF_CONTENT.items() if is_used(definition))
+    return sorted(used)
+
+
+def of_cell(cell: Cell) -> frozenset[str]:
+    """Return the features of a cell. One of format 3 reports its `os`; one of format 2 does not."""
+    if cell.features:
+        return frozenset(cell.features)
+    return _CELL_OF_FORMAT_3 if cell.os else frozenset()
+
+
+def lacking(supported: Collection[str], used: Iterable[str]) -> str:
+    """Return why a cell can't run work that uses these features, or "" if it can."""
+    missing = sorted(feature for feature in used if feature not in supported)
+    return f"runs a version of diegod without {', '.join(missing)}: upgrade it" if missing else ""
+
+
+def of_router(reported: Collection[str]) -> frozenset[str]:
+    """Return the features of a router that reported these."""
+    return frozenset(reported) or _ROUTER_OF_FORMAT_3
+
+
+def servable(routes: Routes, supported: Collection[str]) -> Routes:
+    """Return the routes that a router with these features serves completely."""
+
+    def is_servable(route: HttpRoute | TcpRoute) -> bool:
+        needed = (_OF_ROUTE_FIELD.get(field.name) for field, _ in route.ListFields())
+        return all(feature is None or feature in supported for feature in needed)
+
+    return Routes(http=filter(is_servable, routes.http), tcp=filter(is_servable, routes.tcp))

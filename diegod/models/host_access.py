@@ -1,0 +1,86 @@
+"""What work may use of a cell's host when a user other than an admin submitted it.
+
+Such work gets a root file system from a host path only below a directory that the cell lists for
+its domain, and runs as a plain process only on a cell that names its domain. The brain, the BBS and
+the cell all decide with this module. Pure: the cell resolves symbolic links
+(`cellruntime.host_access`).
+"""
+
+import posixpath
+from pathlib import PurePosixPath
+from typing import NamedTuple
+
+from diegod.models import features
+from diegod.models.image_reference import FILE_SCHEMES, SCHEMES
+from diegod.v1.record_pb2 import Cell, HostFolder, PlacementNeeds
+
+#: In `exec_domains`: every domain.
+ANY_DOMAIN = "*"
+_EXEC_BACKEND = "exec"
+
+
+class HostAccess(NamedTuple):
+    """The restriction of one task or instance."""
+
+    domain: str
+    rootfs_path: str = ""  # empty: its root file system is not a path of the host
+
+
+def access_of(needs: PlacementNeeds) -> HostAccess | None:
+    """Return the restriction that admission recorded, or None for unrestricted work."""
+    if not needs.restricted_domain:
+        return None
+    return HostAccess(needs.restricted_domain, needs.rootfs_path)
+
+
+def restrict(needs: PlacementNeeds, domain: str, rootfs: str) -> None:
+    """Record that a user other than an admin submitted this work."""
+    needs.restricted_domain, needs.rootfs_path = domain, host_path(rootfs)
+
+
+def host_path(rootfs: str) -> str:
+    """Return the path of the host that a `rootfs` names, or "" if it names none."""
+    scheme, _, rest = rootfs.partition(":")
+    if scheme == "dir":
+        return rest
+    # As skopeo reads it: a tag may follow the first colon.
+    return rest.partition(":")[0] if scheme in FILE_SCHEMES else ""
+
+
+def refusal(cell: Cell, rootfs_provider: str, access: HostAccess | None) -> str:
+    """Return why the cell does not run this work, or "" if it does."""
+    if access is None:
+        return ""
+    if _runs_on_host(cell, rootfs_provider) and not _names(cell, access.domain):
+        return (
+            f"would run it without a container, and does not list domain {access.domain} in "
+            "[cell] exec_domains"
+        )
+    if access.rootfs_path and not any(
+        is_within(access.rootfs_path, each.path) for each in listed_for(cell, access.domain)
+    ):
+        return (
+            f"does not list {access.rootfs_path} for domain {access.domain} in [cell.rootfs_paths]"
+        )
+    return ""
+
+
+def listed_for(cell: Cell, domain: str) -> list[HostFolder]:
+    """Return the directories from which work of this domain may take a root file system."""
+    return [each for each in cell.rootfs_paths if not each.domains or domain in each.domains]
+
+
+def is_within(path: str, directory: str) -> bool:
+    """Whether `path` is `directory` or below it, going by the text of both."""
+    return PurePosixPath(posixpath.normpath(path)).is_relative_to(posixpath.normpath(directory))
+
+
+def _names(cell: Cell, domain: str) -> bool:
+    return domain in cell.exec_domains or ANY_DOMAIN in cell.exec_domains
+
+
+def _runs_on_host(cell: Cell, rootfs_provider: str) -> bool:
+    if features.HOST_ACCESS in cell.features:
+        return rootfs_provider in cell.exec_rootfs_providers
+    # An older cell does not report which backend gets which rootfs. Images never go to exec.
+    return _EXEC_BACKEND in cell.backend.split(", ") and rootfs_provider not in SCHEMES
