@@ -7,7 +7,6 @@ the cell all decide with this module. Pure: the cell resolves symbolic links
 """
 
 import posixpath
-from pathlib import PurePosixPath
 from typing import NamedTuple
 
 from diegod.models import features
@@ -72,7 +71,8 @@ def listed_for(cell: Cell, domain: str) -> list[HostFolder]:
 
 def is_within(path: str, directory: str) -> bool:
     """Whether `path` is `directory` or below it, going by the text of both."""
-    return PurePosixPath(posixpath.normpath(path)).is_relative_to(posixpath.normpath(directory))
+    top = posixpath.normpath(directory).rstrip("/")
+    return f"{posixpath.normpath(path)}/".startswith(f"{top}/")
 
 
 def _names(cell: Cell, domain: str) -> bool:
