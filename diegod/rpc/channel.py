@@ -1,4 +1,4 @@
-"""gRPC channels: one per address, kept open, with mutual TLS.
+"""gRPC channels: one per address and another for transfers, kept open, with mutual TLS.
 
 gRPC's own retries are switched off: whether a call may be repeated is decided by `client.py`,
 which knows what an unknown outcome means.
@@ -15,13 +15,17 @@ from diegod.rpc.errors import error_of
 from diegod.rpc.headers import CALLER, FOLLOWS_LEADER
 from diegod.rpc.methods import BULK_BYTES_MAX, Method
 
+#: A stream to a frozen peer breaks after the sum of these two at most.
+PING_EVERY_S = 10.0
+PING_TIMEOUT_S = 5.0
+#: On a slow network a ping waits behind the megabytes that a transfer has queued.
+TRANSFER_PING_TIMEOUT_S = 60.0
+
 _OPTIONS = [
     ("grpc.enable_retries", 0),
     ("grpc.enable_http_proxy", 0),  # a proxy of the environment is not for cluster traffic
     ("grpc.max_receive_message_length", BULK_BYTES_MAX),
     ("grpc.max_send_message_length", BULK_BYTES_MAX),
-    ("grpc.keepalive_time_ms", 10_000),
-    ("grpc.keepalive_timeout_ms", 5_000),
     ("grpc.keepalive_permit_without_calls", 1),
     ("grpc.http2.max_pings_without_data", 0),
     # A member that comes back is to be found at once, not after gRPC's two minutes.
@@ -30,6 +34,23 @@ _OPTIONS = [
     # In spite of its name, how long one attempt to connect may take: three round trips and more.
     ("grpc.min_reconnect_backoff_ms", 5_000),
 ]
+
+
+def _options(*, is_transfer: bool) -> list[tuple[str, int]]:
+    """gRPC has two timeouts for a ping, and `keepalive_timeout_ms` alone has no effect."""
+    timeout_ms = int((TRANSFER_PING_TIMEOUT_S if is_transfer else PING_TIMEOUT_S) * 1000)
+    return [
+        *_OPTIONS,
+        ("grpc.keepalive_time_ms", int(PING_EVERY_S * 1000)),
+        ("grpc.keepalive_timeout_ms", timeout_ms),
+        ("grpc.http2.ping_timeout_ms", timeout_ms),
+    ]
+
+
+@dataclass(frozen=True)
+class _Target:
+    address: str
+    is_transfer: bool
 
 
 @dataclass
@@ -61,14 +82,14 @@ class GrpcDialer:
     ) -> None:
         self._credentials = credentials
         self._identity = identity
-        self._channels: dict[str, _Open] = {}
+        self._channels: dict[_Target, _Open] = {}
         self._replaced: set[grpc.aio.Channel] = set()
 
     async def call(
         self, address: str, method: Method, request: Any, timeout_s: float, caller: str = ""
     ) -> Any:
         """`caller`: the URI of whom a member passes this on for."""
-        async with self._channel(address) as channel:
+        async with self._channel(address, method) as channel:
             stub = channel.unary_unary(
                 method.path,
                 request_serializer=method.request.SerializeToString,
@@ -82,7 +103,7 @@ class GrpcDialer:
     async def stream(
         self, address: str, method: Method, request: Any, timeout_s: float | None
     ) -> AsyncIterator[Any]:
-        async with self._channel(address) as channel:
+        async with self._channel(address, method) as channel:
             stub = channel.unary_stream(
                 method.path,
                 request_serializer=method.request.SerializeToString,
@@ -101,7 +122,7 @@ class GrpcDialer:
         timeout_s: float | None,
         caller: str = "",
     ) -> AsyncIterator[Any]:
-        async with self._channel(address) as channel:
+        async with self._channel(address, method) as channel:
             stub = channel.stream_stream(
                 method.path,
                 request_serializer=method.request.SerializeToString,
@@ -119,13 +140,13 @@ class GrpcDialer:
         for channel in channels:
             await channel.close()
 
-    def _channel(self, address: str) -> "_Use":
-        return _Use(self, address)
+    def _channel(self, address: str, method: Method) -> "_Use":
+        return _Use(self, _Target(address, method.is_transfer))
 
-    async def begin_use(self, address: str) -> _Open:
+    async def begin_use(self, target: _Target) -> _Open:
         """A channel that stays open until `end_use`."""
-        before = self._channels.get(address)
-        used = self._current(address)
+        before = self._channels.get(target)
+        used = self._current(target)
         used.calls += 1
         try:
             if before is not None:
@@ -144,16 +165,17 @@ class GrpcDialer:
             self._replaced.discard(each.channel)
             await each.channel.close()
 
-    def _current(self, address: str) -> _Open:
-        identity, known = self._identity(), self._channels.get(address)
+    def _current(self, target: _Target) -> _Open:
+        identity, known = self._identity(), self._channels.get(target)
         if known is not None and known.identity is identity:
             return known
         if known is not None:
             known.replaced = True
             self._replaced.add(known.channel)
-        channel = grpc.aio.secure_channel(address, self._credentials(), options=_OPTIONS)
-        self._channels[address] = _Open(channel, identity)
-        return self._channels[address]
+        options = _options(is_transfer=target.is_transfer)
+        channel = grpc.aio.secure_channel(target.address, self._credentials(), options=options)
+        self._channels[target] = _Open(channel, identity)
+        return self._channels[target]
 
 
 class _Use:
@@ -163,13 +185,13 @@ class _Use:
     generator within it may be closed already.
     """
 
-    def __init__(self, dialer: GrpcDialer, address: str) -> None:
+    def __init__(self, dialer: GrpcDialer, target: _Target) -> None:
         self._dialer = dialer
-        self._address = address
+        self._target = target
         self._used: _Open | None = None
 
     async def __aenter__(self) -> grpc.aio.Channel:
-        self._used = await self._dialer.begin_use(self._address)
+        self._used = await self._dialer.begin_use(self._target)
         return self._used.channel
 
     async def __aexit__(

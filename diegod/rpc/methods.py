@@ -52,7 +52,8 @@ class Method:
     waits; None for streams without an end. `repeatable`: after an unknown outcome the same request
     may be sent again, because it only reads or carries a request id. `removes`: a repeat that finds
     nothing has found its own effect. `leader_only`: other members refuse it with the leader's
-    address. `served_by`: the role whose server has it.
+    address. `served_by`: the role whose server has it. `is_transfer`: a stream that moves a finite
+    amount of data, however long that takes (`stream_age.py`).
     """
 
     name: str  # diegod.v1.TaskService/Desire
@@ -67,6 +68,7 @@ class Method:
     reply_stream: bool = False
     request_bytes_max: int = REQUEST_BYTES_MAX
     served_by: str = "bbs"
+    is_transfer: bool = False
 
     @property
     def path(self) -> str:
@@ -145,7 +147,7 @@ _ROWS: Iterable[Method] = (
     Method(
         "diegod.internal.v1.VolumeCopyService/Read", volume_copy_pb2.ReadVolumeRequest,
         volume_copy_pb2.ReadVolumeReply, frozenset({"cell"}), None, repeatable=True,
-        reply_stream=True, served_by="cell",
+        reply_stream=True, served_by="cell", is_transfer=True,
     ),
     _write(f"{_LRP}/Desire", lrp_pb2.DesireLrpRequest, lrp_pb2.DesireLrpReply),
     _write(f"{_LRP}/Scale", lrp_pb2.ScaleLrpRequest, lrp_pb2.ScaleLrpReply),
@@ -199,6 +201,7 @@ _ROWS: Iterable[Method] = (
     Method(
         "diegod.v1.ImageService/Pull", image_pb2.PullImageRequest, image_pb2.PullImageReply,
         CLIENTS | MEMBERS, None, repeatable=True, reply_stream=True, served_by="bbs cell",
+        is_transfer=True,
     ),
     _write(f"{_REGISTRY}/Login", registry_pb2.LoginRequest, registry_pb2.LoginReply),
     _read(f"{_REGISTRY}/List", registry_pb2.ListLoginsRequest, registry_pb2.ListLoginsReply),
@@ -209,6 +212,7 @@ _ROWS: Iterable[Method] = (
         f"{_IMPORTED}/Send", imported_image_pb2.SendImageRequest,
         imported_image_pb2.SendImageReply, CLIENTS | MEMBERS, None, repeatable=True,
         request_stream=True, reply_stream=True, request_bytes_max=5 * MIB, served_by="bbs cell",
+        is_transfer=True,
     ),
     _write(
         f"{_IMPORTED}/Keep", imported_image_pb2.KeepImageRequest, imported_image_pb2.KeepImageReply
@@ -231,6 +235,7 @@ _ROWS: Iterable[Method] = (
     Method(
         "diegod.internal.v1.BlobService/Fetch", blob_pb2.FetchBlobRequest, blob_pb2.FetchBlobReply,
         frozenset({"cell"}), None, repeatable=True, reply_stream=True, served_by="cell",
+        is_transfer=True,
     ),
     _write(f"{_MACHINE}/CreateToken", machine_pb2.CreateTokenRequest, machine_pb2.CreateTokenReply),
     _read(f"{_MACHINE}/ListTokens", machine_pb2.ListTokensRequest, machine_pb2.ListTokensReply),
@@ -296,7 +301,7 @@ _ROWS: Iterable[Method] = (
     ),
     Method(
         f"{_CLUSTER}/SaveSnapshot", cluster_pb2.SaveSnapshotRequest, cluster_pb2.SaveSnapshotReply,
-        CLIENTS, None, repeatable=True, reply_stream=True,
+        CLIENTS, None, repeatable=True, reply_stream=True, is_transfer=True,
     ),
     Method(
         f"{_CLUSTER}/Compact", cluster_pb2.CompactRequest, cluster_pb2.CompactReply, CLIENTS, 10.0,

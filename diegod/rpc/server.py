@@ -4,7 +4,8 @@ Authentication is the handshake's (a certificate of our CA, or no connection); h
 becomes a principal, the principal is held against the method's row, and refusals become statuses.
 """
 
-from collections.abc import AsyncIterator, Callable, Iterable
+import asyncio
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable
 from dataclasses import dataclass
 from typing import Any, TypeAlias
 
@@ -20,6 +21,7 @@ from diegod.rpc.errors import code_of, details_of, text_of
 from diegod.rpc.forwarding import Headers, LeaderForwarding, spoken_for
 from diegod.rpc.handlers import Handler, Handlers
 from diegod.rpc.methods import BULK_BYTES_MAX, Method
+from diegod.rpc.stream_age import StreamTooOldError, limited_to, max_age_s
 from diegod.security.endings import Endings
 from diegod.security.errors import SecurityError
 from diegod.security.identity import (
@@ -34,12 +36,15 @@ _log = structlog.get_logger("rpc")
 
 _Context: TypeAlias = "grpc.aio.ServicerContext[Any, Any]"
 
+#: After this time new calls need a new connection, and so the certificates of that time.
+CONNECTION_AGE_S = 600.0
+
 _OPTIONS = [
     ("grpc.so_reuseport", 0),  # else two servers share a port without a word
     ("grpc.max_receive_message_length", BULK_BYTES_MAX),
     ("grpc.max_send_message_length", BULK_BYTES_MAX),
-    ("grpc.max_connection_age_ms", 600_000),  # then with the certificates of that time
-    ("grpc.max_connection_age_grace_ms", 60_000),
+    # A transfer may keep an old connection open, so dead clients are found by pings.
+    ("grpc.keepalive_time_ms", 600_000),
     ("grpc.http2.min_ping_interval_without_data_ms", 5_000),
     ("grpc.http2.max_ping_strikes", 2),
     ("grpc.keepalive_permit_without_calls", 1),
@@ -88,7 +93,8 @@ class Server:
         self.endings = endings or Endings()
         self._forwarding = forwarding
         self._by_members_only = by_members_only
-        self._server = grpc.aio.server(options=_OPTIONS)
+        age = ("grpc.max_connection_age_ms", int(CONNECTION_AGE_S * 1000))
+        self._server = grpc.aio.server(options=[*_OPTIONS, age])
         self._health = HealthServicer()
         health_pb2_grpc.add_HealthServicer_to_server(self._health, self._server)
         self._services: list[str] = []
@@ -152,7 +158,7 @@ def _grpc_handler(served: Served) -> Any:
 def _unary(served: Served) -> Any:
     async def behaviour(request: Any, context: _Context) -> Any:
         try:
-            caller = _admitted(served, request, context, _speaker(served, context))
+            caller = _admitted(served, request, context, _speaker(served, context)[0])
             forwarding, leader = served.forwarding, _leader_for(served, context)
             if forwarding and leader:
                 left_s = context.time_remaining()
@@ -165,9 +171,9 @@ def _unary(served: Served) -> Any:
 
 
 def _streaming(served: Served) -> Any:
-    async def behaviour(request: Any, context: _Context) -> AsyncIterator[Any]:
+    async def behaviour(request: Any, context: _Context) -> None:
         try:
-            speaker = _speaker(served, context)
+            speaker, expires_in_s = _speaker(served, context)
             caller = _admitted(served, request, context, speaker)
             if served.method.request_stream:
                 request = within_limit(served.method, request)
@@ -177,13 +183,27 @@ def _streaming(served: Served) -> Any:
                 if forwarding and leader
                 else served.handler(request, caller)
             )
-            with served.caller_rules.stream(speaker):
-                async for reply in replies:
-                    yield reply
+            age_s = max_age_s(served.method, CONNECTION_AGE_S, expires_in_s, context.peer())
+            with served.caller_rules.stream(speaker), limited_to(age_s):
+                await _write_all(replies, context)
+        except StreamTooOldError:  # without details: callers handle it as a lost connection
+            await context.abort(grpc.StatusCode.UNAVAILABLE, "the stream reached its maximum age")
         except DomainError as error:
             await _refuse(context, served.method, error)
 
     return behaviour
+
+
+async def _write_all(replies: AsyncIterator[Any], context: _Context) -> None:
+    """If gRPC did the writing, a stream that is cancelled while its caller does not read would end
+    without a status, and the caller would wait for ever."""
+    async for reply in replies:
+        try:
+            await context.write(reply)
+        except asyncio.CancelledError as cancelled:
+            if isinstance(replies, AsyncGenerator):
+                await replies.athrow(cancelled)  # the handler may know why, and raise that
+            raise
 
 
 def _leader_for(served: Served, context: _Context) -> str:
@@ -197,8 +217,8 @@ def _headers(context: _Context) -> Headers:
     return [(name, value) for name, value in context.invocation_metadata() or ()]
 
 
-def _speaker(served: Served, context: _Context) -> Principal:
-    """Whose certificate it is, if that is still good."""
+def _speaker(served: Served, context: _Context) -> tuple[Principal, float]:
+    """The owner of the certificate, if it is still valid, and the seconds until it expires."""
     cluster, clock = served.cluster, served.clock
     try:
         # A certificate may run out while its connection is open.
@@ -212,7 +232,7 @@ def _speaker(served: Served, context: _Context) -> Principal:
         )
     served.caller_rules.require(caller)
     served.endings.note(caller, ends_s)
-    return caller
+    return caller, ends_s - clock.wall()
 
 
 def _admitted(served: Served, request: Any, context: _Context, speaker: Principal) -> Principal:

@@ -1,0 +1,51 @@
+"""How long a server lets a stream run.
+
+A caller's certificate is verified only when it connects. So a server ends each stream after some
+minutes, and the caller resumes it on a new connection. A transfer cannot be resumed by every
+caller: it runs until it is complete, or until the caller's certificate expires.
+"""
+
+import asyncio
+from collections.abc import Iterator
+from contextlib import contextmanager
+from zlib import crc32
+
+from diegod.rpc.methods import Method
+
+#: Streams that started together, as after an election, must not all end together.
+_SPREAD = 0.1
+
+
+class StreamTooOldError(Exception):
+    """The stream has reached its maximum age."""
+
+
+def max_age_s(method: Method, connection_age_s: float, expires_in_s: float, peer: str) -> float:
+    """`expires_in_s`: the caller's certificate. `peer`: its address and port."""
+    if method.is_transfer:
+        return expires_in_s
+    share = crc32(peer.encode()) / (1 << 32)
+    return min(expires_in_s, connection_age_s * (1 + _SPREAD * share))
+
+
+@contextmanager
+def limited_to(age_s: float) -> Iterator[None]:
+    """Around a stream, in the task that carries it. Raises StreamTooOldError."""
+    task = asyncio.current_task()
+    assert task is not None
+    is_too_old = False
+
+    def end() -> None:
+        nonlocal is_too_old
+        is_too_old = True
+        task.cancel()
+
+    timer = asyncio.get_running_loop().call_later(age_s, end)
+    try:
+        yield
+    except asyncio.CancelledError:
+        if not is_too_old or task.uncancel():
+            raise
+        raise StreamTooOldError from None
+    finally:
+        timer.cancel()
