@@ -4,25 +4,32 @@
 
 Until the last step the volume is where it was; from then on the old cell deletes what it has.
 Nothing starts with it meanwhile (`raftbbs.core.volumes`), and nothing is read that a container may
-write to.
+write to. An interrupted copy resumes (`volume_archive.py`), unless this cell's agent restarts.
 """
 
 import asyncio
 import hashlib
 import shutil
-from collections.abc import AsyncIterator, Callable, Collection, Mapping
-from contextlib import suppress
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection, Iterable, Mapping
+from contextlib import aclosing, suppress
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, Self
 
 import structlog
 
 from diegod.cellruntime.ports import RunBlocking
+from diegod.cellruntime.volume_archive import CopyError, Extraction, packed, packed_bytes
 from diegod.cellruntime.volume_markers import Marker
 from diegod.cellruntime.volumes import CellVolumes, VolumeRecords, take_of
-from diegod.contracts.backend import DEFAULT_PATH, BackendError
-from diegod.internal.v1.volume_copy_pb2 import ReadVolumeReply, ReadVolumeRequest
+from diegod.contracts.backend import BackendError
+from diegod.internal.v1.volume_copy_pb2 import (
+    GetCopyProgressReply,
+    GetCopyProgressRequest,
+    ReadVolumeReply,
+    ReadVolumeRequest,
+)
 from diegod.models.errors import DomainError, Reason
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.methods import method
@@ -30,17 +37,28 @@ from diegod.security.identity import Principal
 from diegod.v1.record_pb2 import Volume, VolumeFolder
 
 READ = "diegod.internal.v1.VolumeCopyService/Read"
+GET_PROGRESS = "diegod.internal.v1.VolumeCopyService/GetProgress"
 _LOOK_EVERY_S = 2.0
-_PIECE_BYTES = 256 * 1024
 _NEW = "data.new"
-#: Owners by number, and all that a database may have set on its files.
-_OPTIONS = ("--numeric-owner", "--xattrs", "--xattrs-include=*", "--acls", "--sparse")
 
 _log = structlog.get_logger("volumes")
 
 
-class CopyError(Exception):
-    """It can't be copied now; the message is for a person."""
+@dataclass(frozen=True)
+class _Move:
+    name: str
+    index: int
+    revision: int  # that requested the move
+
+    @classmethod
+    def of(cls, volume: Volume, folder: VolumeFolder) -> Self:
+        return cls(volume.name, folder.index, folder.move)
+
+
+@dataclass
+class _Copy:
+    extraction: Extraction
+    total_bytes: int = 0  # 0: the other cell does not report it
 
 
 class VolumeCopies:
@@ -60,9 +78,10 @@ class VolumeCopies:
         self._dialer = dialer
         self._in_use = in_use
         self._run_blocking = run_blocking
+        self._copies: dict[_Move, _Copy] = {}  # in progress, or waiting to be resumed
 
-    def handlers(self) -> dict[str, Callable[..., AsyncIterator[Any]]]:
-        return {READ: self.read}
+    def handlers(self) -> dict[str, Callable[..., Any]]:
+        return {READ: self.read, GET_PROGRESS: self.get_progress}
 
     # What other cells take.
 
@@ -70,11 +89,12 @@ class VolumeCopies:
         self, request: ReadVolumeRequest, caller: Principal
     ) -> AsyncIterator[ReadVolumeReply]:
         data = await self._given_to(caller.id, request)
-        digest = hashlib.sha256()
-        async for piece in _packed(data):
-            digest.update(piece)
-            yield ReadVolumeReply(data=piece)
-        yield ReadVolumeReply(digest=digest.digest())
+        try:
+            async with aclosing(_replies(data, request)) as replies:
+                async for reply in replies:
+                    yield reply
+        except CopyError as error:
+            raise DomainError(Reason.RESOURCE_CONFLICT, str(error)) from None
 
     async def _given_to(self, cell_id: str, request: ReadVolumeRequest) -> Path:
         volumes = {volume.name: volume for volume in await self._records.list()}
@@ -99,22 +119,71 @@ class VolumeCopies:
 
     # What this cell takes.
 
+    async def get_progress(
+        self, request: GetCopyProgressRequest, caller: Principal
+    ) -> GetCopyProgressReply:
+        reply = GetCopyProgressReply()
+        for move, copy in self._copies.items():
+            reply.copies.add(
+                name=move.name,
+                index=move.index,
+                move=move.revision,
+                bytes_done=copy.extraction.received_bytes,
+                bytes_total=copy.total_bytes,
+            )
+        return reply
+
     async def keep(self) -> None:
         """For as long as the cell lives."""
-        while True:
-            await asyncio.sleep(_LOOK_EVERY_S)
-            try:
-                await self.look()
-            except DomainError as error:
-                if error.reason is not Reason.UNIMPLEMENTED:  # members of an earlier release
-                    _log.info("volumes.not_looked_at", why=error.message)
+        try:
+            while True:
+                await asyncio.sleep(_LOOK_EVERY_S)
+                try:
+                    await self.look()
+                except DomainError as error:
+                    if error.reason is not Reason.UNIMPLEMENTED:  # members of an earlier release
+                        _log.info("volumes.not_looked_at", why=error.message)
+        finally:
+            await self.close()
+
+    async def close(self) -> None:
+        """Gives up the copies that wait to be resumed."""
+        for move in list(self._copies):
+            await self._drop(move)
 
     async def look(self) -> None:
-        for status in await self._records.statuses():
+        statuses = await self._records.statuses()
+        for move in self._copies.keys() - self._moves(each.volume for each in statuses):
+            await self._drop(move)
+        for status in statuses:
             for folder in status.volume.folders:
                 if folder.moving_to == self._cell_id:
                     address = status.cell_addresses[folder.cell_id]
-                    await self._take(status.volume, folder, address)
+                    await self._take_while_wanted(status.volume, folder, address)
+
+    def _moves(self, volumes: Iterable[Volume]) -> set[_Move]:
+        """The moves to this cell."""
+        return {
+            _Move.of(volume, folder)
+            for volume in volumes
+            for folder in volume.folders
+            if folder.moving_to == self._cell_id and not volume.removing
+        }
+
+    async def _take_while_wanted(self, volume: Volume, folder: VolumeFolder, address: str) -> None:
+        """A copy may take hours, and the user may cancel the move meanwhile."""
+        move = _Move.of(volume, folder)
+        taking = asyncio.create_task(self._take(volume, folder, address))
+        try:
+            while not (await asyncio.wait([taking], timeout=_LOOK_EVERY_S))[0]:
+                with suppress(DomainError):  # the copy continues while the BBS is unreachable
+                    is_wanted = move in self._moves(await self._records.list())
+                    if not is_wanted and move in self._copies:
+                        return
+            taking.result()
+        finally:
+            taking.cancel()
+            await asyncio.gather(taking, return_exceptions=True)
 
     async def _take(self, volume: Volume, folder: VolumeFolder, address: str) -> None:
         marker = Marker.of(volume, folder.index, folder.folder_id, folder.move)
@@ -125,92 +194,69 @@ class VolumeCopies:
             take.problem = str(error)
             await self._records.take(take)
             return
-        take = take_of(folder_id, marker)
+        take, move = take_of(folder_id, marker), _Move.of(volume, folder)
         if not is_here:
             try:
-                data = await self._copied(volume.name, folder, address, place / _NEW)
-                await self._volumes.keep_copy(folder_id, marker, data)
+                await self._receive(move, folder.folder_id, address, place / _NEW)
+                await self._drop(move)
+                await self._volumes.keep_copy(folder_id, marker, place / _NEW)
+            except DomainError as error:  # the next attempt resumes the copy
+                take.problem = f"cell {folder.cell_id}: {error.message}"
             except (CopyError, OSError) as error:
+                await self._drop(move)
                 take.problem = str(error)
         await self._records.take(take)
         if not take.problem:
             _log.info("volume.copied", volume=volume.name, folder=folder_id)
 
-    async def _copied(self, name: str, folder: VolumeFolder, address: str, into: Path) -> Path:
-        await self._run_blocking(partial(_make_anew, into))
-        request = ReadVolumeRequest(name=name, folder_id=folder.folder_id)
+    async def _receive(self, move: _Move, folder_id: str, address: str, into: Path) -> None:
+        """Raises DomainError if the stream breaks, and CopyError if the copy must start again."""
+        request = ReadVolumeRequest(name=move.name, folder_id=folder_id)
+        if copy := self._copies.get(move):
+            request.offset = copy.extraction.received_bytes
+            request.digest = copy.extraction.digest
         replies = self._dialer.stream(address, method(READ), request, None)
-        try:
-            await _unpacked(into, replies)
-        except DomainError as error:
-            raise CopyError(f"cell {folder.cell_id}: {error.message}") from None
-        return into
-
-
-async def _packed(data: Path) -> AsyncIterator[bytes]:
-    tar = await _tar("--create", data, stdout=asyncio.subprocess.PIPE)
-    try:
-        assert tar.stdout is not None
-        while piece := await tar.stdout.read(_PIECE_BYTES):
-            yield piece
-        await _ended(tar)
-    except CopyError as error:
-        raise DomainError(Reason.RESOURCE_CONFLICT, str(error)) from None
-    finally:
-        await _let_go(tar)
-
-
-async def _unpacked(into: Path, replies: AsyncIterator[ReadVolumeReply]) -> None:
-    """Raises CopyError unless all of it is there, and on the disk."""
-    tar = await _tar("--extract", into, stdin=asyncio.subprocess.PIPE)
-    digest, said = hashlib.sha256(), b""
-    try:
-        assert tar.stdin is not None
+        first = await anext(replies, ReadVolumeReply())
+        if copy is None or not first.resumes:
+            if request.offset:  # the data has changed, or the other cell can't resume
+                _log.warning("volume.copy_restarted", volume=move.name, lost_bytes=request.offset)
+            await self._drop(move)
+            await self._run_blocking(partial(_make_anew, into))
+            copy = self._copies[move] = _Copy(await Extraction.start(into))
+        copy.total_bytes, digest = first.total_bytes, b""
+        await copy.extraction.add(first.data)
         async for reply in replies:
-            if reply.data:
-                digest.update(reply.data)
-                with suppress(ConnectionError):  # what it has to say comes with its end
-                    tar.stdin.write(reply.data)
-                    await tar.stdin.drain()
-            said = reply.digest or said
-        tar.stdin.close()
-        await _ended(tar)
-    finally:
-        await _let_go(tar)
-    if digest.digest() != said:
-        raise CopyError("not all of it has come")
-    await _ended(await _program("sync", "--file-system", str(into)))
+            await copy.extraction.add(reply.data)
+            digest = reply.digest
+        if not digest:
+            raise DomainError(Reason.UNAVAILABLE, "the stream ended before all data had arrived")
+        await copy.extraction.finish(digest)
+
+    async def _drop(self, move: _Move) -> None:
+        if copy := self._copies.pop(move, None):
+            await copy.extraction.close()
 
 
-async def _tar(verb: str, folder: Path, **streams: Any) -> asyncio.subprocess.Process:
-    kept = ("--preserve-permissions", "--same-owner") if verb == "--extract" else (".",)
-    words = (verb, "--file", "-", "--directory", str(folder), *_OPTIONS, *kept)
-    return await _program("tar", *words, **streams)
-
-
-async def _program(name: str, *words: str, **streams: Any) -> asyncio.subprocess.Process:
-    found = shutil.which(name) or shutil.which(name, path=DEFAULT_PATH)
-    if found is None:
-        raise CopyError(f"there is no {name} on this host")
-    return await asyncio.create_subprocess_exec(
-        found, *words, stderr=asyncio.subprocess.PIPE, start_new_session=True, **streams
-    )
-
-
-async def _ended(program: asyncio.subprocess.Process) -> None:
-    assert program.stderr is not None
-    said = (await program.stderr.read()).decode(errors="replace").strip().splitlines()
-    if await program.wait() != 0:
-        raise CopyError(said[0] if said else "tar ended without a word")
-
-
-async def _let_go(program: asyncio.subprocess.Process) -> None:
-    """Also its pipes, which would stay open with what nobody has read."""
-    with suppress(ProcessLookupError):
-        program.kill()
-    if program.stdin is not None:
-        program.stdin.close()
-    await program.communicate()
+async def _replies(data: Path, request: ReadVolumeRequest) -> AsyncGenerator[ReadVolumeReply, None]:
+    """From `request.offset`, or from the start if the receiver has other bytes than these."""
+    total_bytes = await packed_bytes(data)
+    for offset in (request.offset, 0):
+        digest = hashlib.sha256()
+        async with aclosing(packed(data)) as pieces:
+            left, rest = offset, b""
+            while left and (piece := await anext(pieces, b"")):
+                skipped, rest = piece[:left], piece[left:]
+                digest.update(skipped)
+                left -= len(skipped)
+            if offset and digest.digest() != request.digest:
+                continue
+            digest.update(rest)
+            yield ReadVolumeReply(data=rest, resumes=offset > 0, total_bytes=total_bytes)
+            async for piece in pieces:
+                digest.update(piece)
+                yield ReadVolumeReply(data=piece)
+        yield ReadVolumeReply(digest=digest.digest())
+        return
 
 
 def _make_anew(folder: Path) -> None:

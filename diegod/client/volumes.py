@@ -42,10 +42,11 @@ class Volumes:
         reply: volume_pb2.CreateVolumeReply = await self._call("Create", request)
         return reply.volume
 
-    async def list(self) -> list[volume_pb2.VolumeStatus]:
-        """All of them, with who uses them, as of one revision."""
+    async def list(self, *, with_moves: bool = False) -> list[volume_pb2.VolumeStatus]:
+        """All of them, with who uses them, as of one revision. `with_moves`: also the progress
+        of the copies that moves are making."""
         reply: volume_pb2.ListVolumesReply = await self._call(
-            "List", volume_pb2.ListVolumesRequest()
+            "List", volume_pb2.ListVolumesRequest(with_moves=with_moves)
         )
         return list(reply.volumes)
 

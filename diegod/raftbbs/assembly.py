@@ -199,7 +199,7 @@ def handlers(
         **TaskService(access, images).handlers(),
         **TaskScheduleService(access, images).handlers(),
         **DomainService(access).handlers(),
-        **VolumeService(access).handlers(),
+        **VolumeService(access, dialer).handlers(),
         **LrpService(access, images).handlers(),
         **CellService(access).handlers(),
         **EventService(access).handlers(),

@@ -149,6 +149,10 @@ _ROWS: Iterable[Method] = (
         volume_copy_pb2.ReadVolumeReply, frozenset({"cell"}), None, repeatable=True,
         reply_stream=True, served_by="cell", is_transfer=True,
     ),
+    Method(
+        "diegod.internal.v1.VolumeCopyService/GetProgress", volume_copy_pb2.GetCopyProgressRequest,
+        volume_copy_pb2.GetCopyProgressReply, MEMBERS, 5.0, repeatable=True, served_by="cell",
+    ),
     _write(f"{_LRP}/Desire", lrp_pb2.DesireLrpRequest, lrp_pb2.DesireLrpReply),
     _write(f"{_LRP}/Scale", lrp_pb2.ScaleLrpRequest, lrp_pb2.ScaleLrpReply),
     _write(f"{_LRP}/Remove", lrp_pb2.RemoveLrpRequest, lrp_pb2.RemoveLrpReply, removes=True),

@@ -109,15 +109,19 @@ class ListVolumesRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     STALE_FIELD_NUMBER: _builtins.int
+    WITH_MOVES_FIELD_NUMBER: _builtins.int
     stale: _builtins.bool
+    with_moves: _builtins.bool
+    """fill in VolumeStatus.moves, which takes a call to each cell that copies"""
     def __init__(
         self,
         *,
         stale: _builtins.bool = ...,
+        with_moves: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["stale", b"stale"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["stale", b"stale", "with_moves", b"with_moves"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -274,6 +278,7 @@ class VolumeStatus(_message.Message):
     TASKS_FIELD_NUMBER: _builtins.int
     ABSENT_CELLS_FIELD_NUMBER: _builtins.int
     CELL_ADDRESSES_FIELD_NUMBER: _builtins.int
+    MOVES_FIELD_NUMBER: _builtins.int
     @_builtins.property
     def volume(self) -> _record_pb2.Volume: ...
     @_builtins.property
@@ -292,6 +297,10 @@ class VolumeStatus(_message.Message):
     def cell_addresses(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
         """of cells that have its data, for the one that copies it"""
 
+    @_builtins.property
+    def moves(self) -> _containers.RepeatedCompositeFieldContainer[Global___VolumeMoveProgress]:
+        """copies in progress; only if `with_moves` was set"""
+
     def __init__(
         self,
         *,
@@ -300,11 +309,39 @@ class VolumeStatus(_message.Message):
         tasks: _abc.Iterable[_builtins.str] | None = ...,
         absent_cells: _abc.Iterable[_builtins.str] | None = ...,
         cell_addresses: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
+        moves: _abc.Iterable[Global___VolumeMoveProgress] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["volume", b"volume"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["absent_cells", b"absent_cells", "cell_addresses", b"cell_addresses", "lrps", b"lrps", "tasks", b"tasks", "volume", b"volume"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["absent_cells", b"absent_cells", "cell_addresses", b"cell_addresses", "lrps", b"lrps", "moves", b"moves", "tasks", b"tasks", "volume", b"volume"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___VolumeStatus: _TypeAlias = VolumeStatus  # noqa: Y015
+
+@_typing.final
+class VolumeMoveProgress(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    INDEX_FIELD_NUMBER: _builtins.int
+    BYTES_DONE_FIELD_NUMBER: _builtins.int
+    BYTES_TOTAL_FIELD_NUMBER: _builtins.int
+    index: _builtins.int
+    """of the instance, with `per_instance`; else 0"""
+    bytes_done: _builtins.int
+    bytes_total: _builtins.int
+    """0: unknown"""
+    def __init__(
+        self,
+        *,
+        index: _builtins.int = ...,
+        bytes_done: _builtins.int = ...,
+        bytes_total: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["bytes_done", b"bytes_done", "bytes_total", b"bytes_total", "index", b"index"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___VolumeMoveProgress: _TypeAlias = VolumeMoveProgress  # noqa: Y015

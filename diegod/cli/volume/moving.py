@@ -1,6 +1,7 @@
 """`diegod volume move`: the data goes to another cell, and what uses it follows."""
 
 import asyncio
+import sys
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Annotated
 
@@ -8,17 +9,19 @@ import typer
 
 from diegod.cli.terminal.asking import YesOption, is_agreed
 from diegod.cli.terminal.errors import FAILED, CliError
+from diegod.cli.terminal.meter import Meter
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.cli.volume.group import IndexOption, NameArgument, app, find
 from diegod.client.lrps import Verb
 from diegod.v1.record_pb2 import VolumeFolder
-from diegod.v1.volume_pb2 import VolumeStatus
+from diegod.v1.volume_pb2 import VolumeMoveProgress, VolumeStatus
 
 if TYPE_CHECKING:
     from diegod.client import Client
 
 _LOOK_EVERY_S = 0.5
+_MB = 1_000_000
 _CAUSE = "diegod volume move"
 
 
@@ -32,8 +35,8 @@ async def move(
 ) -> int:
     """Move the data of a volume to another cell. LRPs that use it are stopped meanwhile.
 
-    Asks first on a terminal. What is interrupted goes on by itself; to the cell where the data is,
-    it stays there after all.
+    On a terminal the command asks for confirmation first. It shows its progress, and an interrupted
+    copy resumes automatically. To cancel a move, name the cell that has the data.
     """
     async with session.client() as client:
         status = await find(client, name, _CAUSE)
@@ -68,26 +71,44 @@ async def _is_stopped(client: "Client", guid: str) -> bool:
 async def _until_moved(
     session: Session, client: "Client", name: str, cell: str, index: int
 ) -> None:
-    told = ""
-    while True:
-        status = await _status(client, name)
-        folder = _folder(status.volume.folders, index)
-        if folder is None or not folder.moving_to:
-            where = _cell_id(status, index)
-            if where != cell:
-                raise CliError(
-                    f"volume {name} stays on {where}: somebody has called it off", FAILED
+    told, tenths = "", 0
+    with Meter(session) as meter:
+        while True:
+            status = await _status(client, name)
+            folder = _folder(status.volume.folders, index)
+            if folder is None or not folder.moving_to:
+                break
+            if folder.move_problem not in ("", told):
+                told = folder.move_problem
+                meter.show("")
+                session.say(f"volume {name} waits: {told}")
+            for each in (each for each in status.moves if each.index == index):
+                line = f"volume {name}: {_copied(each)}"
+                before, tenths = (
+                    tenths,
+                    each.bytes_total and each.bytes_done * 10 // each.bytes_total,
                 )
-            session.say(f"volume {name} is on {cell}")
-            return
-        if folder.move_problem not in ("", told):
-            told = folder.move_problem
-            session.say(f"volume {name} waits: {told}")
-        await asyncio.sleep(_LOOK_EVERY_S)
+                if sys.stderr.isatty():
+                    meter.show(line)
+                elif tenths != before:  # a log gets ten lines
+                    session.say(line)
+            await asyncio.sleep(_LOOK_EVERY_S)
+    where = _cell_id(status, index)
+    if where != cell:
+        raise CliError(f"volume {name} stays on {where}: somebody has called it off", FAILED)
+    session.say(f"volume {name} is on {cell}")
+
+
+def _copied(progress: VolumeMoveProgress) -> str:
+    done, total = progress.bytes_done, progress.bytes_total
+    if not total:
+        return f"{done // _MB} MB copied"
+    return f"{done // _MB} of {max(1, total // _MB)} MB copied ({done * 100 // total} %)"
 
 
 async def _status(client: "Client", name: str) -> VolumeStatus:
-    found = [each for each in await client.volumes.list() if each.volume.name == name]
+    listed = await client.volumes.list(with_moves=True)
+    found = [each for each in listed if each.volume.name == name]
     if not found:
         raise CliError(f"volume {name} was removed meanwhile", FAILED)
     return found[0]

@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n$diegod/internal/v1/volume_copy.proto\x12\x12\x64iegod.internal.v1\"4\n\x11ReadVolumeRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x11\n\tfolder_id\x18\x02 \x01(\t\"/\n\x0fReadVolumeReply\x12\x0c\n\x04\x64\x61ta\x18\x01 \x01(\x0c\x12\x0e\n\x06\x64igest\x18\x02 \x01(\x0c\x32i\n\x11VolumeCopyService\x12T\n\x04Read\x12%.diegod.internal.v1.ReadVolumeRequest\x1a#.diegod.internal.v1.ReadVolumeReply0\x01\x42%Z#diegod/internal/v1;diegodinternalv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n$diegod/internal/v1/volume_copy.proto\x12\x12\x64iegod.internal.v1\"T\n\x11ReadVolumeRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x11\n\tfolder_id\x18\x02 \x01(\t\x12\x0e\n\x06offset\x18\x03 \x01(\x04\x12\x0e\n\x06\x64igest\x18\x04 \x01(\x0c\"U\n\x0fReadVolumeReply\x12\x0c\n\x04\x64\x61ta\x18\x01 \x01(\x0c\x12\x0e\n\x06\x64igest\x18\x02 \x01(\x0c\x12\x0f\n\x07resumes\x18\x03 \x01(\x08\x12\x13\n\x0btotal_bytes\x18\x04 \x01(\x04\"\x18\n\x16GetCopyProgressRequest\"H\n\x14GetCopyProgressReply\x12\x30\n\x06\x63opies\x18\x01 \x03(\x0b\x32 .diegod.internal.v1.CopyProgress\"b\n\x0c\x43opyProgress\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\r\n\x05index\x18\x02 \x01(\r\x12\x0c\n\x04move\x18\x03 \x01(\x04\x12\x12\n\nbytes_done\x18\x04 \x01(\x04\x12\x13\n\x0b\x62ytes_total\x18\x05 \x01(\x04\x32\xce\x01\n\x11VolumeCopyService\x12T\n\x04Read\x12%.diegod.internal.v1.ReadVolumeRequest\x1a#.diegod.internal.v1.ReadVolumeReply0\x01\x12\x63\n\x0bGetProgress\x12*.diegod.internal.v1.GetCopyProgressRequest\x1a(.diegod.internal.v1.GetCopyProgressReplyB%Z#diegod/internal/v1;diegodinternalv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -33,9 +33,15 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._loaded_options = None
   _globals['DESCRIPTOR']._serialized_options = b'Z#diegod/internal/v1;diegodinternalv1'
   _globals['_READVOLUMEREQUEST']._serialized_start=60
-  _globals['_READVOLUMEREQUEST']._serialized_end=112
-  _globals['_READVOLUMEREPLY']._serialized_start=114
-  _globals['_READVOLUMEREPLY']._serialized_end=161
-  _globals['_VOLUMECOPYSERVICE']._serialized_start=163
-  _globals['_VOLUMECOPYSERVICE']._serialized_end=268
+  _globals['_READVOLUMEREQUEST']._serialized_end=144
+  _globals['_READVOLUMEREPLY']._serialized_start=146
+  _globals['_READVOLUMEREPLY']._serialized_end=231
+  _globals['_GETCOPYPROGRESSREQUEST']._serialized_start=233
+  _globals['_GETCOPYPROGRESSREQUEST']._serialized_end=257
+  _globals['_GETCOPYPROGRESSREPLY']._serialized_start=259
+  _globals['_GETCOPYPROGRESSREPLY']._serialized_end=331
+  _globals['_COPYPROGRESS']._serialized_start=333
+  _globals['_COPYPROGRESS']._serialized_end=431
+  _globals['_VOLUMECOPYSERVICE']._serialized_start=434
+  _globals['_VOLUMECOPYSERVICE']._serialized_end=640
 # @@protoc_insertion_point(module_scope)

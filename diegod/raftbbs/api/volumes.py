@@ -9,7 +9,9 @@ from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.limits import DISK_MB_MAX
 from diegod.raftbbs.api.access import Access, invalid, unhurried
 from diegod.raftbbs.api.volume_drivers import remover, settle_driver
+from diegod.raftbbs.api.volume_moves import add_progress
 from diegod.raftbbs.store.state import StateView
+from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal, Role
 from diegod.v1 import volume_pb2 as api
@@ -21,8 +23,10 @@ _OPTIONS_MAX, _OPTION_CHARACTERS_MAX = 32, 1024
 
 
 class VolumeService:
-    def __init__(self, access: Access) -> None:
+    def __init__(self, access: Access, dialer: Dialer | None = None) -> None:
+        """`dialer`: queries cells for the progress of moves."""
         self._access = access
+        self._dialer = dialer
 
     def handlers(self) -> Handlers:
         return {
@@ -61,7 +65,10 @@ class VolumeService:
             found = (await _statuses(state)).values()
             if caller.role is Role.CELL:
                 _tell_addresses(state, found)
-            return api.ListVolumesReply(volumes=found, revision=state.counters().revision)
+            revision = state.counters().revision
+        if request.with_moves and self._dialer is not None:
+            await add_progress(self._access, self._dialer, found)
+        return api.ListVolumesReply(volumes=found, revision=revision)
 
     async def remove(
         self, request: api.RemoveVolumeRequest, caller: Principal
