@@ -8,18 +8,25 @@ waits, and the agent can end.
 import errno
 import shutil
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from functools import partial
-from pathlib import Path, PurePosixPath
+from pathlib import Path
 from typing import TypeVar
 
 from diegod.cellruntime.folder_size import used_mb
 from diegod.cellruntime.own_threads import OwnThreads
+from diegod.cellruntime.share_paths import DATA, VOLUME_MODE, ResolvedPath, resolve
 from diegod.contracts.volume import VolumeError, VolumeNotFound, VolumeOptionError, VolumeSpec
+from diegod.models.subfolders import OPTION, subfolder_problem
 
 T = TypeVar("T")
 
 _THREADS_MAX = 8
 _TRIES_MAX = 20
+
+
+class _RedirectedError(VolumeOptionError):
+    """The path of a volume follows a symbolic link that a container could have made."""
 
 
 class SharedFolderDriver:
@@ -45,7 +52,7 @@ class SharedFolderDriver:
 
     async def mount(self, spec: VolumeSpec) -> Path:
         """Mounted it is for all at once; so it is only looked for."""
-        place = self._place(spec)
+        place = await self._run(partial(self._place, spec))
         if not await self._run(place.is_dir):
             raise VolumeNotFound(f"there is no {place}: is the right file system mounted there?")
         return place
@@ -54,10 +61,12 @@ class SharedFolderDriver:
         """What is mounted has the volumes of others as well."""
 
     async def remove(self, spec: VolumeSpec) -> None:
-        await self._run(partial(_remove, self._place(spec)))
+        """A volume that was redirected has no data of its own: the link's target is left alone."""
+        with suppress(_RedirectedError):
+            await self._run(lambda: _remove(self._place(spec)))
 
     async def used_mb(self, spec: VolumeSpec) -> int:
-        return await used_mb(self._place(spec))
+        return await used_mb(await self._run(partial(self._place, spec)))
 
     async def _run(self, function: Callable[[], T]) -> T:
         try:
@@ -77,18 +86,36 @@ class SharedFolderDriver:
 
     def _make(self, spec: VolumeSpec) -> None:
         self._look()
-        place = self._place(spec)
-        if not place.parent.is_dir():
-            raise VolumeOptionError(f"subfolder: there is no folder {place.parent}")
-        place.mkdir(mode=0o700, exist_ok=True)
+        parent, given = self._parent(spec), spec.options.get(OPTION, "")
+        if parent.enters_volume:
+            raise VolumeOptionError(
+                f"{OPTION}: {given} is inside another volume: choose another directory"
+            )
+        if not parent.in_share:
+            raise VolumeOptionError(
+                f"{OPTION}: {given} leaves the share through a symbolic link: choose another one"
+            )
+        if not parent.path.is_dir():
+            raise VolumeOptionError(f"{OPTION}: there is no folder {self._path / given}")
+        (parent.path / spec.folder_id).mkdir(mode=VOLUME_MODE, exist_ok=True)
 
     def _place(self, spec: VolumeSpec) -> Path:
-        subfolder = PurePosixPath(spec.options.get("subfolder", ""))
-        if subfolder.is_absolute() or ".." in subfolder.parts or "\0" in str(subfolder):
-            raise VolumeOptionError(
-                f"subfolder: {subfolder} does not lead to a folder in the share"
+        """Of a volume that exists. It may be where `_make` would not put one, and stays usable."""
+        parent = self._parent(spec)
+        place = parent.path / spec.folder_id
+        was_replaced = parent.enters_volume and (place.is_symlink() or (place / DATA).is_symlink())
+        if parent.follows_link_in_volume or was_replaced:
+            raise _RedirectedError(
+                f"{OPTION}: {spec.options[OPTION]} follows a symbolic link inside another volume:"
+                " create a volume in another directory"
             )
-        return self._path / subfolder / spec.folder_id
+        return place
+
+    def _parent(self, spec: VolumeSpec) -> ResolvedPath:
+        subfolder = spec.options.get(OPTION, "")
+        if problem := subfolder_problem(subfolder):
+            raise VolumeOptionError(problem)
+        return resolve(self._path, subfolder)
 
 
 def _remove(place: Path) -> None:

@@ -36,6 +36,10 @@ def test_an_lrp_moves_with_its_data(dev: Dev) -> None:
     dev.run("cell", "uncordon", other).succeeded()
     shown = json.loads(dev.run("volume", "show", "rows", "-o", "json").succeeded().out)
     assert (shown["volume"]["driver"], shown["volume"]["shared"]) == ("shared_folder", True)
+    inside = f"subfolder={shown['volume']['folders'][0]['folder_id']}/data"
+    options = ("--size-mb", "8", "--driver", "shared_folder", "--option", inside)
+    intruder = dev.run("volume", "create", "intruder", *options)
+    assert (intruder.status != 0, "inside the volume rows" in intruder.err) == (True, True)
     dev.run("lrp", "rm", "-y", "db").succeeded()
     dev.run("volume", "rm", "-y", "rows").succeeded()
     until("its removal", lambda: "rows" not in dev.run("volume", "ls").out)
@@ -46,6 +50,8 @@ def test_what_no_driver_can_do_is_refused_with_the_reason(dev: Dev) -> None:
     for words, said in {
         ("--driver", "nfs"): "no cell has a volume driver nfs; there is local, shared_folder",
         ("--driver", "shared_folder", "--option", "size=1"): "has no option size: there is subf",
+        ("--driver", "shared_folder", "--option", "subfolder=../x"): "is not in the share",
+        ("--driver", "shared_folder", "--option", "subfolder=/etc"): "is not in the share",
         ("--driver", "shared_folder", "--cell", "cell-1"): "is on no cell",
         ("--option", "size=1"): "the volume driver local has no option size",
         ("--driver", "shared_folder", "--option", "size"): "not like KEY=VALUE",

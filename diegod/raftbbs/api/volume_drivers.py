@@ -5,7 +5,9 @@ not belong here: which cell work goes to because of it (`models.volume_places`).
 """
 
 from collections.abc import Collection, Mapping
+from pathlib import PurePosixPath
 
+from diegod.models import subfolders
 from diegod.models.errors import DomainError, Reason
 from diegod.models.volume_places import LOCAL, has_driver
 from diegod.raftbbs.store.state import StateView
@@ -34,6 +36,8 @@ def settle_driver(state: StateView, volume: Volume) -> None:
             raise _refused(
                 f"the volume driver {driver.name} has no option {option}: there is {what}"
             )
+    if driver.name == subfolders.DRIVER and subfolders.OPTION in volume.driver_options:
+        _check_subfolder(state, volume.driver_options[subfolders.OPTION])
     volume.shared = driver.shared
     cell = state.cell(volume.cell_id) if volume.cell_id else None
     if volume.cell_id and volume.shared:
@@ -42,6 +46,19 @@ def settle_driver(state: StateView, volume: Volume) -> None:
         )
     if cell is not None and not has_driver(cell.volume_drivers, driver.name):
         raise _refused(f"cell {cell.cell_id} has no volume driver {driver.name}")
+
+
+def _check_subfolder(state: StateView, subfolder: str) -> None:
+    """Only cells see symbolic links, so they check again."""
+    if problem := subfolders.subfolder_problem(subfolder):
+        raise _refused(problem)
+    parts = {*PurePosixPath(subfolder.lower()).parts}
+    for other in state.tables.volumes.scan(state.transaction):
+        if other.shared and any(folder.folder_id in parts for folder in other.folders):
+            raise _refused(
+                f"{subfolders.OPTION}: {subfolder} is inside the volume {other.name}:"
+                " choose another directory"
+            )
 
 
 def remover(state: StateView, volume: Volume) -> str:
