@@ -12,7 +12,7 @@ Address = IPv4Address | IPv6Address
 Network = IPv4Network | IPv6Network
 
 #: NAT64: the last four bytes are an IPv4 address.
-_NAT64 = IPv6Network("64:ff9b::/96")
+NAT64 = IPv6Network("64:ff9b::/96")
 #: Where a cloud answers that also answers at 169.254.169.254.
 _METADATA = (IPv6Address("fd00:ec2::254"),)
 
@@ -47,7 +47,7 @@ def _innermost(address: Address) -> Address:
     """An IPv4 address in the clothes of IPv6 is that IPv4 address."""
     if isinstance(address, IPv4Address):
         return address
-    if address in _NAT64:
+    if address in NAT64:
         return IPv4Address(int(address) & 0xFFFFFFFF)
     teredo = address.teredo[1] if address.teredo else None
     inner = address.ipv4_mapped or address.sixtofour or teredo or _compatible(address)

@@ -33,8 +33,8 @@ _USER_AGENT = "diegod"
 #: Everything else will not be better in a moment.
 _TRANSIENT = frozenset({408, 425, 429, 500, 502, 503, 504})
 
-#: Why an address is not asked; empty: it may be.
-Refusal = Callable[[str], str]
+#: Why an address and port must not be contacted; empty if they may be.
+Refusal = Callable[[str, int], str]
 Resolve = Callable[[str, int], Iterable[str]]
 
 
@@ -151,7 +151,7 @@ def _redirected(
 def _address(url: HttpUrl, refusal: Refusal, resolve: Resolve) -> str:
     """The first one that may be asked."""
     try:
-        refusals = {each: refusal(each) for each in resolve(url.host, url.port)}
+        refusals = {each: refusal(each, url.port) for each in resolve(url.host, url.port)}
     except (OSError, UnicodeError) as error:
         passes = getattr(error, "errno", None) == socket.EAI_AGAIN
         why = f"{url.host} has no address: {error}"

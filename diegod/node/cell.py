@@ -115,7 +115,7 @@ async def _serve(
     volume_copies = VolumeCopies(
         cell_id, volumes, volumes_of_bbs, dialer, lambda: agent.volumes_in_use(), _in_thread
     )
-    actions = make_actions(settings, data, clock, _in_thread, bbs)
+    actions = make_actions(settings, data, clock, _in_thread, bbs, lambda: agent.has_users)
     mesh = make_mesh(settings, bbs)
     services_here = CellServices(
         feed_of(bbs, mesh),
@@ -176,7 +176,7 @@ async def _serve(
             (images.make_room, actions.make_room, directories.make_room),
             agent.row.tell_of_disk,
         )
-        uploads = make_uploads(settings, data, agent, bbs)
+        uploads = make_uploads(settings, data, agent, bbs, lambda: agent.has_users)
         kept_on = (copies.keep, volume_copies.keep, uploads.keep, room.keep_watching, traffic.keep)
         keeping = asyncio.create_task(_keep_services(agent, kept_on))
         encrypting = asyncio.create_task(mesh.keep()) if mesh is not None else None

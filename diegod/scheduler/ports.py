@@ -7,6 +7,7 @@ from diegod.internal.v1.command_pb2 import Command, Outcome
 from diegod.internal.v1.ring_pb2 import RenewReply, RenewRequest
 from diegod.scheduler.core.alerting import MemberReport
 from diegod.scheduler.core.callback_message import CallbackResponse
+from diegod.v1.definition_pb2 import EgressRule
 from diegod.v1.event_pb2 import WatchReply, WatchRequest
 
 
@@ -44,6 +45,14 @@ class CallbackSender(Protocol):
     """How the end of a task is told to its callback URL."""
 
     async def post(
-        self, url: str, body: bytes, timeout_s: float, idempotency_key: str
+        self,
+        url: str,
+        body: bytes,
+        timeout_s: float,
+        idempotency_key: str,
+        domain_egress: Sequence[EgressRule] = (),
     ) -> CallbackResponse:
-        """One POST of a JSON document. Whatever goes wrong is an answer, never an exception."""
+        """One POST of a JSON document. Whatever goes wrong is an answer, never an exception.
+
+        `domain_egress`: the egress rules of the task's domain.
+        """

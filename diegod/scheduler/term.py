@@ -326,7 +326,7 @@ class Term:
         if outcome.reason == Reason.LOCK_COLLISION:
             raise LockLostError(outcome.message)
         self.in_flight.answered(decision, outcome, self._clock.monotonic())
-        self.callbacks.answered(decision, outcome)
+        self.callbacks.answered(decision, outcome, self._snapshot_watch.snapshot)
         if outcome.reason:
             log.info("command.refused", decision=str(decision), message=outcome.message)
         else:

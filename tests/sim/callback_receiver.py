@@ -42,7 +42,12 @@ class CallbackReceiver:
         return f"http://{HOST}/{guid}"
 
     async def post(
-        self, url: str, body: bytes, timeout_s: float, idempotency_key: str
+        self,
+        url: str,
+        body: bytes,
+        timeout_s: float,
+        idempotency_key: str,
+        domain_egress: object = (),
     ) -> CallbackResponse:
         """Implements `scheduler.ports.CallbackSender`."""
         guid = url.rpartition("/")[2]

@@ -6,6 +6,3 @@ and it is started, stopped and counted as every program is. What needs the netwo
 downloads are there before the container is made (`downloads`), and uploads are asked for
 (`uploads`).
 """
-
-#: How the owner of a cell lets both reach an inside address.
-INSIDE_CURE = "[cell.downloads] inside allows some"

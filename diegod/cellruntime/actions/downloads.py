@@ -12,17 +12,24 @@ import hashlib
 import json
 import os
 import ssl
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from io import FileIO
 from pathlib import Path
 from threading import Event, Lock
 
-from diegod.cellruntime.actions import INSIDE_CURE
+from diegod.cellruntime.actions.destinations import destinations
 from diegod.cellruntime.images.tools import free_bytes
-from diegod.http.addresses import Network, refusal_inside
-from diegod.http.exchange import HttpRequest, NotAnsweredError, asked, is_success, is_transient
-from diegod.v1.definition_pb2 import DownloadAction
+from diegod.http.addresses import Network
+from diegod.http.exchange import (
+    HttpRequest,
+    NotAnsweredError,
+    Refusal,
+    asked,
+    is_success,
+    is_transient,
+)
+from diegod.v1.definition_pb2 import DownloadAction, EgressRule
 from diegod.world import Clock
 
 #: Of one download: a server that sends a byte a second must not hold a container up for ever.
@@ -73,7 +80,12 @@ class DownloadCache:
         self._locks: dict[str, Lock] = {}
 
     def provide(
-        self, download: DownloadAction, domain: str, place: Path, given_up: Event | None = None
+        self,
+        download: DownloadAction,
+        domain: str,
+        place: Path,
+        given_up: Event | None = None,
+        domain_egress: Sequence[EgressRule] = (),
     ) -> None:
         """Give the file this second name. Several that want the same fetch it once.
 
@@ -85,14 +97,17 @@ class DownloadCache:
                 self._folder.mkdir(parents=True, exist_ok=True, mode=0o700)
                 kept = self._folder / f"{key}.file"
                 if not (kept.exists() and download.checksum_value and _is_right(kept, download)):
-                    self._fetch(download, kept, given_up or Event())
+                    refusal = destinations(self._allowed, domain_egress)
+                    self._fetch(download, kept, given_up or Event(), refusal)
                 os.utime(kept)
                 _link(kept, place)
                 self._make_room(kept)
             except OSError as error:
                 raise DownloadError(f"it can't be kept: {error.strerror or error}") from None
 
-    def _fetch(self, download: DownloadAction, kept: Path, given_up: Event) -> None:
+    def _fetch(
+        self, download: DownloadAction, kept: Path, given_up: Event, refusal: Refusal
+    ) -> None:
         url = getattr(download, "from")
         known = _version(kept) if kept.exists() else _Version("")
         condition = known.condition() if known.url == url and not download.checksum_value else {}
@@ -100,7 +115,7 @@ class DownloadCache:
         request = HttpRequest("GET", url, {**download.headers, **condition}, private=private)
         new = kept.with_suffix(".new")
         try:
-            with asked(request, self._refusal, self._tls) as response:
+            with asked(request, refusal, self._tls) as response:
                 if response.status == _NOT_MODIFIED and condition:
                     return
                 if not is_success(response):
@@ -114,6 +129,8 @@ class DownloadCache:
                 raise DownloadError(
                     f"{url}: its {algorithm} is {_digest(new, algorithm)}, not what was asked for"
                 )
+            # After a crash, the old ETag must not vouch for the new file.
+            kept.with_suffix(".json").unlink(missing_ok=True)
             new.replace(kept)
             kept.with_suffix(".json").write_text(json.dumps(asdict(version)))
         except NotAnsweredError as error:
@@ -140,9 +157,6 @@ class DownloadCache:
                 _write(file, part)
         if length is not None and size != length:  # which the library does not mind
             raise DownloadError(f"only {size} of {length} bytes have come", is_transient=True)
-
-    def _refusal(self, address: str) -> str:
-        return refusal_inside(address, self._allowed, INSIDE_CURE)
 
     def make_room(self, wanted_bytes: int) -> None:
         """Until so much of the disk is free. Containers keep what they have been given."""

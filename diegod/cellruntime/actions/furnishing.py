@@ -47,7 +47,7 @@ from diegod.contracts.backend import (
 from diegod.models.actions import kind_of, walk
 from diegod.models.defaults import DEFAULT_STOP_SIGNAL
 from diegod.models.errors import DomainError
-from diegod.v1.definition_pb2 import DownloadAction
+from diegod.v1.definition_pb2 import DownloadAction, EgressRule
 from diegod.world import Clock
 
 FOLDER = "actions"
@@ -79,8 +79,13 @@ class ContainerActions:
         clock: Clock,
         pauses_s: Sequence[float] = _PAUSES_S,
         secrets: SecretHeaders | None = None,
+        has_users: Callable[[], bool] = lambda: True,
     ) -> None:
-        """`secrets`: without them work that names any for its headers is refused."""
+        """`secrets`: without them work that names any for its headers is refused.
+
+        The egress rules of a domain apply to downloads only if the cluster `has_users`.
+        """
+        self._has_users = has_users
         self._secrets = secrets
         self._programs = programs
         self._downloads = downloads
@@ -108,7 +113,7 @@ class ContainerActions:
                 pauses_s = self._pauses_s[:1] if may_fail else self._pauses_s
                 with self._told(work, download):
                     whole = await self._with_secrets(work, download)
-                    await self._provide(whole, work.definition.domain, file, pauses_s)
+                    await self._provide(whole, work, file, pauses_s)
             except DownloadError as error:
                 why = f"download: {error}"
                 if not may_fail:
@@ -149,15 +154,16 @@ class ContainerActions:
             self._pulls.remove(pull)
 
     async def _provide(
-        self, download: DownloadAction, domain: str, file: Path, pauses_s: Sequence[float]
+        self, download: DownloadAction, work: ContainerWork, file: Path, pauses_s: Sequence[float]
     ) -> None:
         """Again after a pause, where that may help."""
         given_up = Event()
+        domain, rules = work.definition.domain, work.domain_egress if self._has_users() else ()
         try:
             for pause_s in (*pauses_s, None):
                 try:
                     return await self._threads.run(
-                        lambda: self._downloads.provide(download, domain, file, given_up)
+                        lambda: self._downloads.provide(download, domain, file, given_up, rules)
                     )
                 except DownloadError as error:
                     if pause_s is None or not error.is_transient:
@@ -204,7 +210,7 @@ class ContainerActions:
         for name in (*made.pipes, ASK):
             _make_pipe(folder / name)
         _write(folder / _SCRIPT, made.text)
-        _write_uploads(spec.directory / UPLOADS, tree)
+        _write_uploads(spec.directory / UPLOADS, tree, work.domain_egress)
         mounts = spec.options.mounts
         if here == _IN_CONTAINER:
             mounts = (*mounts, Mount(_IN_CONTAINER, folder, read_only=True))
@@ -325,7 +331,7 @@ def _write(path: Path, text: str) -> None:
     aside.replace(path)
 
 
-def _write_uploads(path: Path, tree: ActionTree) -> None:
+def _write_uploads(path: Path, tree: ActionTree, domain_egress: Sequence[EgressRule]) -> None:
     """For the agent, and the one after it: what a container asks for, it names by a number only."""
     uploads: list[Mapping[str, object]] = [
         {
@@ -334,6 +340,7 @@ def _write_uploads(path: Path, tree: ActionTree) -> None:
             "method": action.upload.method or "POST",
             "headers": dict(action.upload.headers),
             "secret_headers": [MessageToDict(each) for each in action.upload.secret_headers],
+            "domain_egress": [MessageToDict(each) for each in domain_egress],
         }
         for _, action in walk(tree.action)
         if kind_of(action) == "upload"

@@ -19,7 +19,7 @@ from typing import Any, BinaryIO, cast
 import structlog
 from google.protobuf.json_format import ParseDict
 
-from diegod.cellruntime.actions import INSIDE_CURE
+from diegod.cellruntime.actions.destinations import destinations
 from diegod.cellruntime.actions.furnishing import ASK, FOLDER, UPLOADS
 from diegod.cellruntime.actions.secret_headers import SecretHeaders
 from diegod.cellruntime.inside.files import begin_archiver
@@ -27,7 +27,7 @@ from diegod.cellruntime.inside.running import ReachableContainer, ReachableConta
 from diegod.cellruntime.own_threads import OwnThreads
 from diegod.contracts.backend import BackendError
 from diegod.contracts.inside import OpensFiles, StandardStreams
-from diegod.http.addresses import Network, refusal_inside
+from diegod.http.addresses import Network
 from diegod.http.exchange import (
     Body,
     HttpRequest,
@@ -37,7 +37,7 @@ from diegod.http.exchange import (
     is_transient,
 )
 from diegod.models.errors import DomainError
-from diegod.v1.definition_pb2 import SecretHeader
+from diegod.v1.definition_pb2 import EgressRule, SecretHeader
 
 #: Containers that began to run since the last look.
 _LOOK_EVERY_S = 0.5
@@ -50,7 +50,10 @@ _log = structlog.get_logger(__name__)
 
 
 class UploadService:
-    """`containers`: the folder of all their folders."""
+    """`containers`: the folder of all their folders.
+
+    The egress rules of a domain apply only if the cluster `has_users`.
+    """
 
     def __init__(
         self,
@@ -61,7 +64,9 @@ class UploadService:
         allowed: Iterable[Network] = (),
         tls: ssl.SSLContext | None = None,
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
+        has_users: Callable[[], bool] = lambda: True,
     ) -> None:
+        self._has_users = has_users
         self._containers = containers
         self._running = running
         self._secrets = secrets
@@ -197,14 +202,13 @@ class UploadService:
                 return "it is no file", False
             body = Body(cast(BinaryIO, content), member.size)
             request = HttpRequest(upload["method"], upload["to"], upload["headers"], body)
+            rules = upload.get("domain_egress", ()) if self._has_users() else ()
+            refusal = destinations(self._allowed, [ParseDict(each, EgressRule()) for each in rules])
             try:
-                with asked(request, self._refusal, self._tls) as response:
+                with asked(request, refusal, self._tls) as response:
                     if is_success(response):
                         return "", False
                     why = f"HTTP {response.status} {response.reason}".rstrip()
                     return why, is_transient(response)
             except NotAnsweredError as error:
                 return str(error), error.is_transient
-
-    def _refusal(self, address: str) -> str:
-        return refusal_inside(address, self._allowed, INSIDE_CURE)

@@ -19,7 +19,7 @@ from diegod.cellruntime.core.lifecycle import State
 from diegod.cellruntime.core.work import ContainerWork, Definition
 from diegod.contracts.backend import Exit, PortSpec
 from diegod.internal.v1.command_pb2 import Command
-from diegod.v1.definition_pb2 import Check
+from diegod.v1.definition_pb2 import Check, EgressRule
 from diegod.v1.record_pb2 import ActualLrp, Task
 
 Row = Task | ActualLrp
@@ -55,6 +55,8 @@ class Container:
     view: RowView = RowView.UNSEEN
     #: Of the newest row that carried one.
     definition: Definition | None = None
+    #: From the same row: the answer to a command carries neither.
+    domain_egress: tuple[EgressRule, ...] = ()
     memory_mb: int = 0
     disk_mb: int = 0
     ports: tuple[PortSpec, ...] = ()
@@ -135,7 +137,7 @@ class Container:
             self.address,
             self.fencing_token,
             self.image,
-            tuple(self.row.domain_egress_rules) if self.row is not None else (),
+            self.domain_egress,
         )
 
     def record(self, phase: Phase) -> ContainerRecord:
@@ -209,6 +211,7 @@ def note_row(container: Container, row: Row, revision: int, cell_id: str) -> boo
     container.view = view_of(row, container.key, cell_id)
     if row.HasField("definition"):
         container.definition = row.definition
+        container.domain_egress = tuple(row.domain_egress_rules)
     return True
 
 

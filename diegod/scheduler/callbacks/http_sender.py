@@ -15,8 +15,10 @@ from dataclasses import dataclass
 from http.client import HTTPException, HTTPMessage, parse_headers
 
 from diegod.http.addresses import refusal
+from diegod.http.domain_egress import egress_refusal
 from diegod.http.url import BadUrlError, HttpUrl
 from diegod.scheduler.core.callback_message import CallbackResponse
+from diegod.v1.definition_pb2 import EgressRule
 from diegod.world.client_tls import host_trust
 
 REDIRECTS_MAX = 3  # redirects that a callback follows
@@ -61,24 +63,35 @@ async def dialled(address: str, port: int, tls: ssl.SSLContext | None, host: str
 
 
 class HttpCallbackSender:
-    """`resolve` and `dial` are how it reaches the world; `tls` is whom it trusts there."""
+    """`resolve` and `dial` are how it reaches the world; `tls` is whom it trusts there.
+
+    The egress rules of a domain apply only if the cluster `has_users`.
+    """
 
     def __init__(
         self,
         tls: ssl.SSLContext | None = None,
         resolve: Resolve = resolved,
         dial: Dial = dialled,
+        has_users: Callable[[], bool] = lambda: True,
     ) -> None:
+        self._has_users = has_users
         self._tls = tls
         self._resolve = resolve
         self._dial = dial
 
     async def post(
-        self, url: str, body: bytes, timeout_s: float, idempotency_key: str
+        self,
+        url: str,
+        body: bytes,
+        timeout_s: float,
+        idempotency_key: str,
+        domain_egress: Sequence[EgressRule] = (),
     ) -> CallbackResponse:
+        rules = domain_egress if self._has_users() else ()
         try:
             async with asyncio.timeout(timeout_s):
-                return await self._post(HttpUrl.parse(url), body, idempotency_key)
+                return await self._post(HttpUrl.parse(url), body, idempotency_key, rules)
         except TimeoutError:
             return CallbackResponse(error=f"no answer within {timeout_s:g} s")
         except NotPostedError as error:
@@ -86,10 +99,13 @@ class HttpCallbackSender:
         except BadUrlError as error:
             return CallbackResponse(error=str(error), give_up=True)
 
-    async def _post(self, url: HttpUrl, body: bytes, key: str) -> CallbackResponse:
+    async def _post(
+        self, url: HttpUrl, body: bytes, key: str, rules: Sequence[EgressRule]
+    ) -> CallbackResponse:
         redirects = 0
         while True:
-            head = await self._ask(url, body, key, redirected=redirects > 0)
+            address = await self._address(url, rules, redirected=redirects > 0)
+            head = await self._ask(url, address, body, key)
             if head.status in _OTHER_REDIRECTS:
                 why = f"redirected with status {head.status}, which does not keep a POST"
                 return CallbackResponse(head.status, why)
@@ -103,8 +119,7 @@ class HttpCallbackSender:
                 return CallbackResponse(head.status, f"redirected: {error}")
             redirects += 1
 
-    async def _ask(self, url: HttpUrl, body: bytes, key: str, *, redirected: bool) -> _Head:
-        address = await self._address(url, redirected)
+    async def _ask(self, url: HttpUrl, address: str, body: bytes, key: str) -> _Head:
         writer: asyncio.StreamWriter | None = None
         try:
             tls = (self._tls or await asyncio.to_thread(host_trust)) if url.is_https else None
@@ -126,7 +141,7 @@ class HttpCallbackSender:
             if writer is not None:
                 writer.transport.abort()
 
-    async def _address(self, url: HttpUrl, redirected: bool) -> str:
+    async def _address(self, url: HttpUrl, rules: Sequence[EgressRule], *, redirected: bool) -> str:
         """The first one that may be posted to."""
         try:
             addresses = await self._resolve(url.host, url.port)
@@ -134,14 +149,14 @@ class HttpCallbackSender:
             why = f"{url.host} has no address: {error}"
             raise NotPostedError(why) from None
         refusals = {each: refusal(each, redirected=redirected) for each in addresses}
-        for address, why in refusals.items():
+        # An admin can change the rules, so their rejection is never final.
+        is_final = bool(refusals.get(url.host)) and not redirected
+        for address in refusals:
+            why = refusals[address] = refusals[address] or egress_refusal(rules, address, url.port)
             if not why:
                 return address
         why = ", ".join(refusals.values()) or "it has no address"
-        is_literal = url.host in refusals
-        raise NotPostedError(
-            f"{url.host} is not called: {why}", for_ever=is_literal and not redirected
-        )
+        raise NotPostedError(f"{url.host} is not called: {why}", for_ever=is_final)
 
 
 def _request(url: HttpUrl, length: int, key: str) -> bytes:

@@ -17,6 +17,7 @@ from diegod.scheduler.core.decision import Decision, RowVersion
 from diegod.scheduler.core.snapshot import ClusterSnapshot, Key
 from diegod.scheduler.core.task_repairs import RESOLVING_S
 from diegod.scheduler.ports import CallbackSender
+from diegod.v1.definition_pb2 import EgressRule
 from diegod.v1.record_pb2 import Task
 
 #: Callbacks that are posted at a time: a slow receiver must not take up the brain's sockets.
@@ -65,11 +66,13 @@ class Callbacks:
             del self._postponed[key]
         return keys
 
-    def answered(self, decision: Decision, outcome: Outcome) -> None:
+    def answered(self, decision: Decision, outcome: Outcome, snapshot: ClusterSnapshot) -> None:
         """A claim that was granted is posted; the row that it made says all there is to say."""
         action = decision.action
         if isinstance(action, ClaimCallback) and not outcome.reason:
-            posting = self._post(decision.about, outcome.task)
+            domain = snapshot.domains.get(outcome.task.domain)
+            rules = [*domain.egress_rules] if domain is not None else []
+            posting = self._post(decision.about, outcome.task, rules)
             self._posts[decision.about] = asyncio.create_task(posting)
 
     def to_tell(self, snapshot: ClusterSnapshot) -> list[Decision]:
@@ -86,21 +89,21 @@ class Callbacks:
             post.cancel()
         await asyncio.gather(*posts, return_exceptions=True)
 
-    async def _post(self, claim: RowVersion, task: Task) -> None:
+    async def _post(self, claim: RowVersion, task: Task, rules: Sequence[EgressRule]) -> None:
         try:
-            answer = await self._answer(task)
+            answer = await self._answer(task, rules)
         finally:
             self._posts.pop(claim, None)
         log.info("callback.posted", task=task.task_guid, status=answer.status, error=answer.error)
         self._to_tell[task.task_guid] = finish(task, answer)
         self._wake()
 
-    async def _answer(self, task: Task) -> CallbackResponse:
+    async def _answer(self, task: Task, rules: Sequence[EgressRule]) -> CallbackResponse:
         assert self._sender is not None
         try:
             async with asyncio.timeout(TIMEOUT_S):
                 return await self._sender.post(
-                    task.callback.url, body(task), TIMEOUT_S, idempotency_key(task)
+                    task.callback.url, body(task), TIMEOUT_S, idempotency_key(task), rules
                 )
         except TimeoutError:
             return CallbackResponse(error=f"no answer within {TIMEOUT_S:g} s")

@@ -6,9 +6,13 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from diegod.cellruntime.core.container import Container, note_row
+from diegod.cellruntime.core.keys import TaskKey
+from diegod.cellruntime.core.states import State
 from diegod.cellruntime.egress import reachable
 from diegod.models import admission
 from diegod.v1.definition_pb2 import EgressRule
+from diegod.v1.record_pb2 import Task
 from tests.unit.models.definitions import a_task
 
 DB = EgressRule(protocol="tcp", destinations=["10.20.0.0/16"], ports=["5432"])
@@ -100,3 +104,12 @@ def test_each_fault_has_its_place(rule, place, why) -> None:
     [found] = admission.problems(a_task(egress_rules=[rule]))
     assert found.path == f"egress_rules[0].{place}"
     assert why in found.message
+
+
+def test_the_rules_of_the_domain_outlast_the_answer_to_a_command() -> None:
+    """The container is created after the start grant, whose row has no definition and no rules."""
+    key, rule = TaskKey("job", 1), EgressRule(protocol="icmp")
+    container = Container(key.handle, key, next(iter(State)))
+    note_row(container, Task(definition=a_task(), domain_egress_rules=[rule]), 1, "c")
+    note_row(container, Task(state=Task.RUNNING), 2, "c")
+    assert container.work().domain_egress == (rule,)

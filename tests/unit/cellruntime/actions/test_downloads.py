@@ -179,3 +179,12 @@ def test_a_password_is_not_passed_on(cache: DownloadCache, origin: Origin, tmp_p
         cache, tmp_path, download(f"{origin.url}/to?{other}", headers={"Authorization": "secret"})
     )
     assert [asked.get("Authorization") for asked in origin.asked] == ["secret", None]
+
+
+def test_other_headers_or_another_url_under_one_key_get_their_own_file(
+    cache: DownloadCache, origin: Origin, tmp_path: Path
+) -> None:
+    fetch(cache, tmp_path, download(f"{origin.url}/x", cache_key="k", headers={"X-Key": "a"}))
+    fetch(cache, tmp_path, download(f"{origin.url}/x", cache_key="k", headers={"X-Key": "b"}))
+    fetch(cache, tmp_path, download(f"{origin.url}/y", cache_key="k", headers={"X-Key": "a"}))
+    assert ["If-None-Match" in asked for asked in origin.asked] == [False] * 3

@@ -18,7 +18,7 @@ from diegod.cellruntime.core.work import ContainerWork
 from diegod.cellruntime.pull_report import PullReport
 from diegod.contracts.backend import BackendError
 from diegod.internal.v1.command_pb2 import Command
-from diegod.v1.definition_pb2 import Action, DownloadAction, TaskDefinition
+from diegod.v1.definition_pb2 import Action, DownloadAction, EgressRule, TaskDefinition
 from diegod.world import SystemClock
 
 T = TypeVar("T")
@@ -32,6 +32,7 @@ class Origin:
     def __init__(self) -> None:
         self.statuses: list[int] = []
         self.asked = 0
+        self.location = ""
         self.may = threading.Event()
         self.may.set()
         origin = self
@@ -43,6 +44,7 @@ class Origin:
                 origin.asked += 1
                 origin.may.wait()
                 self.send_response(origin.statuses.pop(0) if origin.statuses else 200)
+                self.send_header("Location", origin.location)
                 self.send_header("Content-Length", "2")
                 self.end_headers()
                 self.wfile.write(b"ok")
@@ -153,3 +155,36 @@ async def test_silent_servers_hold_up_nothing_else_of_the_cell(
         assert await asyncio.wait_for(in_thread(lambda: "free"), 10) == "free"
         origin.may.set()
     assert origin.asked == MANY
+
+
+def limited(url: str, port: int) -> ContainerWork:
+    """In a domain that may reach one port of 127.0.0.1; its own container may reach nothing."""
+    rule = EgressRule(protocol="tcp", destinations=["127.0.0.1"], ports=[str(port)])
+    definition = work(url).definition
+    definition.egress_rules.add(protocol="icmp")
+    return ContainerWork(TaskKey("job", 7), definition, domain_egress=(rule,))
+
+
+async def test_the_rules_of_the_domain_apply_and_those_of_the_task_do_not(
+    actions: ContainerActions, origin: Origin, tmp_path: Path
+) -> None:
+    port = origin.server.server_port
+    with pytest.raises(BackendError, match=f"egress_rules do not allow 127.0.0.1, TCP port {port}"):
+        await actions.fetch(limited(f"http://localhost:{port}/x", port + 1), tmp_path)
+    assert origin.asked == 0
+    await actions.fetch(limited(f"http://localhost:{port}/x", port), tmp_path)
+    assert origin.asked == 1
+
+
+async def test_the_rules_of_the_domain_apply_to_a_redirect(
+    actions: ContainerActions, origin: Origin, tmp_path: Path
+) -> None:
+    other = Origin()
+    origin.statuses, origin.location = [302], other.url
+    try:
+        with pytest.raises(BackendError, match="egress_rules do not allow"):
+            await actions.fetch(limited(origin.url, origin.server.server_port), tmp_path)
+    finally:
+        other.server.shutdown()
+        other.server.server_close()
+    assert (origin.asked, other.asked) == (1, 0)

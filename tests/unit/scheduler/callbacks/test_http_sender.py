@@ -21,6 +21,7 @@ from diegod.scheduler.callbacks.http_sender import (
 )
 from diegod.scheduler.core.callback_message import CallbackResponse
 from diegod.testing.backend_bench import free_port
+from diegod.v1.definition_pb2 import EgressRule
 from diegod.world.client_tls import verifying_context
 from tests.unit.security.certificates import LOOPBACK, careless_authority, dns
 
@@ -316,3 +317,24 @@ class TestTls:
         site.answers = [status("307 Down", Location="http://a.example/")]
         answer = await post("https://a.example/x", Outside(site.port).sender(tls))
         assert answer == CallbackResponse(307, "redirected: from https to http://a.example/")
+
+
+class TestEgressRulesOfTheDomain:
+    RULES = (EgressRule(protocol="tcp", destinations=[OUTSIDE], ports=["80"]),)
+
+    async def test_only_an_address_that_they_allow_is_dialled(self, site: Site) -> None:
+        world = Outside(site.port)
+        world.names["hook.example"] = ["127.0.0.1", OUTSIDE]
+        answer = await world.sender().post("http://hook.example/", b"", 10, "k", self.RULES)
+        assert (answer, world.dialled) == (CallbackResponse(200), [OUTSIDE])
+
+    async def test_they_apply_to_a_redirect(self, site: Site) -> None:
+        world = Outside(site.port)
+        site.answers = [status("307 Moved", Location="http://other.example:81/"), OK]
+        answer = await world.sender().post("http://hook.example/", b"", 10, "k", self.RULES)
+        assert f"egress_rules do not allow {OUTSIDE}, TCP port 81" in answer.error
+        assert len(site.heads) == 1
+
+    async def test_they_do_not_apply_in_a_cluster_without_users(self, site: Site) -> None:
+        sender = HttpCallbackSender(has_users=lambda: False)
+        assert await sender.post(site.url(), b"", 10, "k", self.RULES) == CallbackResponse(200)

@@ -31,7 +31,12 @@ class Receiver:
         self.most_at_once = 0
 
     async def post(
-        self, url: str, body: bytes, timeout_s: float, idempotency_key: str
+        self,
+        url: str,
+        body: bytes,
+        timeout_s: float,
+        idempotency_key: str,
+        domain_egress: object = (),
     ) -> CallbackResponse:
         assert url == URL
         self.heard.append(json.loads(body))

@@ -1,0 +1,20 @@
+"""Where a cell may connect for a download or an upload. Pure."""
+
+from collections.abc import Sequence
+
+from diegod.http.addresses import Network, refusal_inside
+from diegod.http.domain_egress import egress_refusal
+from diegod.http.exchange import Refusal
+from diegod.v1.definition_pb2 import EgressRule
+
+_INSIDE_CURE = "[cell.downloads] inside allows some"
+
+
+def destinations(inside: Sequence[Network], domain_egress: Sequence[EgressRule]) -> Refusal:
+    """Both must allow an address: the cell's list of inside networks, and the domain's rules."""
+
+    def refusal(address: str, port: int) -> str:
+        by_cell = refusal_inside(address, inside, _INSIDE_CURE)
+        return by_cell or egress_refusal(domain_egress, address, port)
+
+    return refusal
