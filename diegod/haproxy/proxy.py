@@ -10,6 +10,7 @@ import structlog
 
 from diegod.haproxy import runtime
 from diegod.haproxy.state import (
+    OPTIONAL_LINES,
     ProxyLimits,
     ProxyState,
     commands,
@@ -17,6 +18,7 @@ from diegod.haproxy.state import (
     gone_servers,
     has_same_frame,
     map_text,
+    without_lines,
 )
 from diegod.haproxy.traffic import COMMAND, ProxyTally, read_counts
 from diegod.world import background
@@ -30,6 +32,10 @@ _CONTROL = "haproxy.sock"
 _TRIES = 5
 #: Two for each connection, and some for itself.
 _SPARE_FILES = 100
+#: Answers to `del server`. HAProxy 2.4 can't delete a server of the configuration file.
+_DELETED, _UNDELETABLE = ("Server deleted.", "No such server."), "Only servers added at runtime"
+#: A minimal configuration for `haproxy -c`, which opens no socket.
+_PROBE = "frontend probe\n    mode http\n    bind 127.0.0.1:1\n    {line}\n"
 
 _log = structlog.get_logger(__name__)
 
@@ -48,7 +54,8 @@ class Haproxy:
         self._threads = threads
         self._pid = 0
         self._state: ProxyState | None = None  # of the process that runs, as far as we know
-        self._leaving: list[tuple[str, str]] = []  # servers in maintenance, to be deleted
+        #: Backend and name of each server in maintenance -> whether HAProxy can delete it.
+        self._leaving: dict[tuple[str, str], bool] = {}
 
     def map_file(self, name: str) -> str:
         """The name of a map, as frames and `ProxyState.maps` have it."""
@@ -64,11 +71,15 @@ class Haproxy:
         known = self._state
         if known is not None and has_same_frame(known, state):
             try:
-                await runtime.tell(self._control, commands(known, state))
+                await runtime.tell(self._control, commands(known, state, self._leaving))
             except runtime.RuntimeRefusedError as error:
                 _log.info("haproxy.begins_anew", why=str(error))
             else:
-                self._leaving += gone_servers(known, state)
+                self._leaving = {
+                    (backend, server): is_deletable
+                    for (backend, server), is_deletable in self._leaving.items()
+                    if server not in state.backends[backend].servers
+                } | dict.fromkeys(gone_servers(known, state), True)
                 self._state = state
                 await self._delete_servers()
                 return
@@ -94,16 +105,30 @@ class Haproxy:
         self._control.unlink(missing_ok=True)
 
     async def _begin(self, state: ProxyState) -> None:
-        self._state, self._leaving = None, []
+        self._state, self._leaving = None, {}
         program = background.find_program(PROGRAM)
         if program is None:
             raise HaproxyError("haproxy is not in PATH. On Debian: apt-get install haproxy")
         self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         for file, entries in state.maps.items():
             Path(file).write_text(map_text(entries))
-        self._file.write_text(configuration(state, f"unix@{_CONTROL}", self._limits()))
+        rejected = await asyncio.to_thread(self._rejected_lines, program, state.frame)
+        accepted = without_lines(state, rejected)
+        self._file.write_text(configuration(accepted, f"unix@{_CONTROL}", self._limits()))
         await asyncio.to_thread(self._start, program)
         self._state = state
+
+    def _rejected_lines(self, program: str, frame: str) -> list[str]:
+        """The optional lines of this frame that the installed HAProxy does not accept."""
+        rejected, probe = [], self._folder / "probe.cfg"
+        for line in (each for each in OPTIONAL_LINES if each in frame):
+            probe.write_text(_PROBE.format(line=line))
+            try:
+                background.begin([program, "-c", "-f", str(probe)])
+            except background.BackgroundError as error:
+                _log.info("haproxy.option_left_out", option=line, why=str(error))
+                rejected.append(line)
+        return rejected
 
     def _start(self, program: str) -> None:
         """Who served before hands over its sockets, and ends with its last connection. If the new
@@ -136,12 +161,13 @@ class Haproxy:
 
     async def _delete_servers(self) -> None:
         """One that still has a connection is refused, and asked for again."""
-        if not self._leaving:
+        servers = [each for each, is_deletable in self._leaving.items() if is_deletable]
+        if not servers:
             return
-        asked = [f"del server {backend}/{server}" for backend, server in self._leaving]
+        asked = [f"del server {backend}/{server}" for backend, server in servers]
         answers = await runtime.ask(self._control, asked)
-        self._leaving = [
-            each
-            for each, (_, answer) in zip(self._leaving, answers, strict=True)
-            if answer not in ("Server deleted.", "No such server.")
-        ]
+        for server, (_, answer) in zip(servers, answers, strict=True):
+            if answer in _DELETED:
+                self._leaving.pop(server, None)
+            elif answer.startswith(_UNDELETABLE):
+                self._leaving[server] = False

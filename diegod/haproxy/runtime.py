@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import re
 import socket
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
@@ -10,8 +11,13 @@ from pathlib import Path
 _PROMPT = b"\n> "
 _ANSWER_S = 10.0
 _ANSWER_BYTES_MAX = 64 * 1024 * 1024
-#: Answers that are no refusals; most commands say nothing at all.
-_GOOD = ("", "New server registered.", "Server deleted.")
+#: HAProxy 2.4 accepts `add server` and `del server` only in this mode. Later versions allow it too.
+_OPENING = (b"prompt\n", b"experimental-mode on\n")
+#: The answers of HAProxy 2.4 to 3.4 that mean success. Most commands print nothing.
+_SUCCESS = re.compile(
+    r"|New server registered\."
+    r"|(IP changed from|port changed from|no need to change the addr|nothing changed).*"
+)
 
 
 class RuntimeRefusedError(Exception):
@@ -21,7 +27,7 @@ class RuntimeRefusedError(Exception):
 async def tell(control: Path, commands: Iterable[str]) -> None:
     """Carry out all commands in order. Raises RuntimeRefusedError at the first that is refused."""
     for command, answer in await ask(control, commands):
-        if answer not in _GOOD:
+        if not _SUCCESS.fullmatch(answer):
             raise RuntimeRefusedError(f"{command}: {answer}")
 
 
@@ -56,8 +62,9 @@ async def ask(control: Path, commands: Iterable[str]) -> Sequence[tuple[str, str
             with _short(control) as path:
                 reader, writer = await asyncio.open_unix_connection(path, limit=_ANSWER_BYTES_MAX)
             try:
-                writer.write(b"prompt\n")
-                await reader.readuntil(_PROMPT)
+                for opening in _OPENING:
+                    writer.write(opening)
+                    await reader.readuntil(_PROMPT)
                 for command in commands:
                     writer.write(command.encode() + b"\n")
                     said = await reader.readuntil(_PROMPT)

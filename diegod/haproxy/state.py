@@ -5,9 +5,15 @@ maps behind it. Servers and entries of maps change while it runs; everything els
 process, which gets the sockets of the one before. Does not belong here: who is a server of what.
 """
 
-from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, field, replace
 from ipaddress import IPv6Address, ip_address
+
+#: On a reload, an idle client connection stays open until it has received one more response.
+IDLE_CLOSE_ON_RESPONSE = "option idle-close-on-response"
+#: Lines that a frame works without, and that some supported versions reject. Patch releases of
+#: HAProxy gain options, so the installed program is tested for each line instead of its version.
+OPTIONAL_LINES = (IDLE_CLOSE_ON_RESPONSE,)
 
 
 @dataclass(frozen=True)
@@ -56,6 +62,11 @@ def configuration(state: ProxyState, control: str, limits: ProxyLimits) -> str:
     return "\n".join(lines) + "\n"
 
 
+def without_lines(state: ProxyState, lines: Collection[str]) -> ProxyState:
+    kept = (line for line in state.frame.splitlines() if line.strip() not in lines)
+    return replace(state, frame="\n".join(kept))
+
+
 def map_text(entries: Mapping[str, str]) -> str:
     return "".join(f"{key} {value}\n" for key, value in entries.items())
 
@@ -69,16 +80,22 @@ def has_same_frame(before: ProxyState, after: ProxyState) -> bool:
     )
 
 
-def commands(before: ProxyState, after: ProxyState) -> Iterator[str]:
+def commands(
+    before: ProxyState, after: ProxyState, in_maintenance: Collection[tuple[str, str]] = ()
+) -> Iterator[str]:
     """What to say at the runtime socket. Servers that have gone are in maintenance afterwards, and
-    can be deleted as soon as their connections have ended.
+    can be deleted as soon as their connections have ended. `in_maintenance`: backend and name of
+    those that are not deleted yet; one that returns is enabled again.
 
     New servers come first, and old ones go last: there is always one that answers.
     """
     for name, backend in after.backends.items():
         known = before.backends[name].servers
         for server, wanted in sorted(backend.servers.items(), key=lambda each: each[1].is_draining):
-            yield from _server_changes(f"{name}/{server}", known.get(server), wanted, backend)
+            if (name, server) in in_maintenance:
+                yield from _server_return(f"{name}/{server}", wanted)
+            else:
+                yield from _server_changes(f"{name}/{server}", known.get(server), wanted, backend)
     for file, entries in after.maps.items():
         yield from _map_changes(file, before.maps[file], entries)
     for name, server in gone_servers(before, after):
@@ -120,6 +137,12 @@ def _server_changes(
         yield f"set server {name} addr {after.address} port {after.port}"
     if before.is_draining != after.is_draining:
         yield f"set server {name} weight {0 if after.is_draining else 1}"
+
+
+def _server_return(name: str, server: ProxyServer) -> Iterator[str]:
+    yield f"set server {name} addr {server.address} port {server.port}"
+    yield f"set server {name} weight {0 if server.is_draining else 1}"
+    yield f"enable server {name}"
 
 
 def _map_changes(file: str, before: Mapping[str, str], after: Mapping[str, str]) -> Iterator[str]:

@@ -9,7 +9,13 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from diegod.contracts.routes import RouteTable, ServicePort, TcpRoute
-from diegod.haproxy.state import ProxyBackend, ProxyServer, ProxyState, place
+from diegod.haproxy.state import (
+    IDLE_CLOSE_ON_RESPONSE,
+    ProxyBackend,
+    ProxyServer,
+    ProxyState,
+    place,
+)
 
 #: How long a program may take for an answer, and a client for reading it.
 _DEFAULTS = """
@@ -123,7 +129,7 @@ def _http_frontend(doors: HttpDoors, map_file: str, acme_thumbprint: str) -> lis
     return [
         *lines,
         *([_CHALLENGE % acme_thumbprint] if acme_thumbprint else []),
-        "    option idle-close-on-response",
+        f"    {IDLE_CLOSE_ON_RESPONSE}",
         f"    http-request del-header X-Forwarded-For{known}",
         f"    http-request del-header X-Forwarded-Proto{known}",
         "    option forwardfor",
@@ -131,7 +137,8 @@ def _http_frontend(doors: HttpDoors, map_file: str, acme_thumbprint: str) -> lis
         "    http-request set-header X-Forwarded-Proto http"
         " unless { req.hdr(X-Forwarded-Proto) -m found }",
         "    http-request set-var(txn.path) path",
-        "    http-request set-var(txn.host) req.hdr(host),host_only,lower",
+        # Removes the port, as `host_only` does in versions after 2.4.
+        """    http-request set-var(txn.host) 'req.hdr(host),regsub(":[0-9]*$",""),lower'""",
         f"    http-request set-var(txn.to) var(txn.host),concat(,txn.path,/),{look}",
         "    http-request set-var(txn.to) "
         f'\'var(txn.host),regsub("^[^.]+","*"),concat(,txn.path,/),{look}\' unless {found}',

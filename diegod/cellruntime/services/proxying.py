@@ -135,7 +135,7 @@ def _frame(doors: Doors, files: MapFiles, slot_count: int) -> str:
         lines += [
             "frontend network",
             *(f"    bind {address}:{doors.network_port}" for address in doors.network_addresses),
-            "    tcp-request connection set-var(sess.port) dst_port",
+            "    tcp-request session set-var(sess.port) dst_port",
             f"    tcp-request content set-var(txn.instance) {key},map_str({files.instances})",
             f"    tcp-request content set-dst var(txn.instance),field(1,|) if {one}",
             f"    tcp-request content set-dst-port var(txn.instance),field(2,|) if {one}",

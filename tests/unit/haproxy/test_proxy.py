@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from diegod.haproxy import runtime
 from diegod.haproxy.proxy import PROGRAM, Haproxy, HaproxyError
 from diegod.haproxy.state import ProxyBackend, ProxyServer, ProxyState
 from diegod.testing.backend_bench import free_port
@@ -180,3 +181,46 @@ def test_one_that_is_slow_to_give_its_sockets_away_loses_nothing(folder: Path) -
             assert await asyncio.gather(*waiting) == ["a"] * 4
 
     asyncio.run(run())
+
+
+async def test_every_runtime_command_works_without_a_reload(folder: Path) -> None:
+    """A rejected command falls back to a reload, which hides it from the other tests."""
+    async with AsyncExitStack() as stack:
+        one, two = await answer("one", stack), await answer("two", stack)
+        port, proxy = free_port(), Haproxy(folder)
+        file = proxy.map_file("routes")
+        mapped = frame(port).replace("default_backend web", f"use_backend %[src,map_str({file})]")
+
+        async def apply(servers: dict[str, ProxyServer], routes: dict[str, str]) -> None:
+            await proxy.apply(
+                ProxyState(mapped, {"web": ProxyBackend(servers, LINES)}, {file: routes})
+            )
+
+        await apply({"first": two}, {"127.0.0.1": "none", "gone": "web"})
+        pids = background.running(PROGRAM, folder / "haproxy.cfg")
+        routes = {"127.0.0.1": "web", "new": "web"}
+        await apply({"a": one, "b": replace(two, is_draining=True)}, routes)
+        assert await asked(port) == "one"
+        await apply({"a": replace(one, address="127.0.0.2")}, routes)
+        await apply({"a": two}, routes)
+        assert await asked(port) == "two"
+        await apply({"a": replace(two, is_draining=True), "c": one}, routes)
+        assert await asked(port) == "one"
+        assert background.running(PROGRAM, folder / "haproxy.cfg") == pids
+        await proxy.keep_running()
+        [(_, listed)] = await runtime.ask(folder / "haproxy.sock", ["show servers state web"])
+        names = {line.split()[3] for line in listed.splitlines()[2:]}
+        assert names - {"first"} == {"a", "c"}  # 2.4 can't delete a server of its file
+
+
+async def test_an_optional_line_that_this_version_rejects_is_left_out(
+    folder: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    known, unknown = "option clitcpka", "option of-a-later-version"
+    monkeypatch.setattr("diegod.haproxy.proxy.OPTIONAL_LINES", (known, unknown))
+    async with AsyncExitStack() as stack:
+        port, backend = free_port(), ProxyBackend({"a": await answer("a", stack)}, LINES)
+        state = ProxyState(f"{frame(port)}\n {known}\n {unknown}", {"web": backend})
+        await Haproxy(folder).apply(state)
+        assert await asked(port) == "a"
+        assert known in (folder / "haproxy.cfg").read_text()
