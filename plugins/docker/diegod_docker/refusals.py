@@ -10,10 +10,17 @@ from diegod.contracts.backend import BackendError, ProgramNotExecutable, Program
 
 _NAME = r'exec: "(?P<name>(?:[^"\\]|\\.)*)": '
 _MISSING = re.compile(
-    f"{_NAME}.*?(?P<why>no such file or directory|executable file not found in \\$PATH)"
+    f"{_NAME}.*?(?P<why>no such file or directory|not a directory"
+    r"|executable file not found in \$PATH)"
 )
-_PROGRAM = re.compile(f"{_NAME}(?P<why>.+?)(?:: unknown)?$")
-_PORT = re.compile(r"(?:Bind for |listen \w+ )\S+?:(?P<port>\d+)\b.*(?:allocated|in use)")
+#: Any other reason, such as an I/O error, is not known to be the program's fault.
+_PROGRAM = re.compile(f"{_NAME}.*?(?P<why>permission denied|is a directory|exec format error)")
+_IN_USE = re.compile(r"port is already allocated|address already in use")
+#: The host port. Docker 27 and 28 print `for HOST:PORT:CONTAINER:PORT/tcp`, 29 `HOST:PORT/tcp`.
+_PORT = re.compile(
+    r"(?:Bind for|listen \w+|failed to bind (?:host )?port(?: for)?) "
+    r"(?:\[[^]]*\]|[\d.]*|::):(?P<port>\d+)"
+)
 _USER = re.compile(r"unable to find (?P<what>user|group) (?P<name>[^:]+): .*")
 
 
@@ -42,6 +49,7 @@ def explained(said: str) -> BackendError:
         return ProgramNotExecutable(f"{match['name']} can't be run: {match['why']}")
     if match := _USER.search(said):
         return BackendError(f"there is no {match['what']} {match['name']} in the root file system")
-    if match := _PORT.search(said):
-        return BackendError(f"port {match['port']} of this host is taken by something else")
+    if _IN_USE.search(said):
+        port = f"port {match['port']}" if (match := _PORT.search(said)) else "a port"
+        return BackendError(f"{port} of this host is already in use")
     return BackendError(f"Docker refuses: {said}")

@@ -6,6 +6,8 @@ from diegod.contracts.backend import BackendError, ProgramNotExecutable, Program
 from diegod_docker.refusals import explained, message_of
 
 _RUNC = "OCI runtime create failed: runc create failed: unable to start container process: "
+_CONNECTIVITY = "driver failed programming external connectivity on endpoint a (b): "
+_IN_USE = "of this host is already in use"
 
 
 @pytest.mark.parametrize(
@@ -36,13 +38,31 @@ _RUNC = "OCI runtime create failed: runc create failed: unable to start containe
             "driver failed programming external connectivity on endpoint a (b):"
             " Bind for 0.0.0.0:61001 failed: port is already allocated",
             BackendError,
-            "port 61001 of this host is taken by something else",
+            "port 61001 of this host is already in use",
         ),
         (
             "driver failed programming external connectivity on endpoint a (b): Error starting"
             " userland proxy: listen tcp4 0.0.0.0:80: bind: address already in use",
             BackendError,
-            "port 80 of this host is taken by something else",
+            "port 80 of this host is already in use",
+        ),
+        *(
+            (f"{_CONNECTIVITY}{text}: address already in use", BackendError, f"{port} {_IN_USE}")
+            for text, port in (
+                ("failed to bind port 0.0.0.0:80/tcp: listen tcp4 0.0.0.0:80: bind", "port 80"),
+                ("failed to bind host port for 0.0.0.0:61001:172.17.0.2:8080/tcp", "port 61001"),
+                ("failed to bind host port for [::]:61001:172.17.0.2:8080/tcp", "port 61001"),
+                ("failed to bind host port for 127.0.0.1::172.17.0.15:8080/tcp", "a port"),
+                ("failed to bind host port 0.0.0.0:53/udp", "port 53"),
+                ("failed to listen on TCP socket", "a port"),
+            )
+        ),
+        *(
+            (text, BackendError, f"Docker refuses: {text}")
+            for text in (
+                "failed to bind host port 10.0.0.9:8000/tcp: cannot assign requested address",
+                f'{_RUNC}exec: "/bin/x": stat /bin/x: input/output error: unknown',
+            )
         ),
         ("no space left on device", BackendError, "Docker refuses: no space left on device"),
     ],

@@ -25,14 +25,19 @@ from diegod_runc import processes
 from diegod_runc.procfs import Process
 
 _INIT = "runc:[2:INIT]"  # the name of a container's first process until its program is run
-_NOISE = re.compile(r"^(runc \w+ failed: |unable to start container process: |exec failed: )+")
-#: runc's words for a program that is not there; for all others it is there and can't be run.
+_NOISE = re.compile(
+    r"^(runc \w+ failed: |unable to start container process: |exec failed: "
+    r"|error during container init: )+"  # from runc 1.2 on
+)
+#: runc's texts for a program that is missing, and for one that can't be run. Any other text, such
+#: as an I/O error, is not known to be the program's fault.
 _NOT_FOUND = (
     "executable file not found in $PATH",
     "no such file or directory",
     "not a directory",
 )
-_NO_PROGRAM = re.compile(r'^exec: "(?P<program>.*)": (stat [^:]*: )?(?P<why>.*)$')
+_NOT_EXECUTABLE = ("permission denied", "is a directory", "exec format error")
+_NO_PROGRAM = re.compile(r'^exec: "(?P<program>.*)": (stat .*: )?(?P<why>.*)$')
 
 
 @dataclass(frozen=True)
@@ -137,9 +142,10 @@ def refusal(message: str) -> BackendError:
     """What runc said, as an error for a person that also tells what is wrong with the program."""
     line = for_people(message)
     program = _NO_PROGRAM.match(_plain(message))
-    if program is None:
-        return BackendError(line)
-    return (ProgramNotFound if program["why"] in _NOT_FOUND else ProgramNotExecutable)(line)
+    why = program["why"] if program else ""
+    if why in _NOT_FOUND:
+        return ProgramNotFound(line)
+    return ProgramNotExecutable(line) if why in _NOT_EXECUTABLE else BackendError(line)
 
 
 def last_error(log: Path) -> str:

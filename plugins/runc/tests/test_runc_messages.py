@@ -52,6 +52,11 @@ def test_last_error_of_a_log(tmp_path: Path) -> None:
         ('exec: "nope": executable file not found in $PATH', ProgramNotFound),
         ('exec: "/etc/passwd": permission denied', ProgramNotExecutable),
         ('exec: "/etc": is a directory', ProgramNotExecutable),
+        ('error during container init: exec: "/x": stat /x: not a directory', ProgramNotFound),
+        ('error during container init: exec: "/etc": is a directory', ProgramNotExecutable),
+        ('exec: "/a:b": stat /a:b: no such file or directory', ProgramNotFound),
+        ('exec: "/bin/x": stat /bin/x: input/output error', BackendError),
+        ('exec: "/bin/x": a text of a later version', BackendError),
         ("cgroup: no such file or directory", BackendError),
     ],
 )
