@@ -330,6 +330,11 @@ class ServiceNetwork:
     name_servers: Sequence[str] = ()  # whom they are to ask; empty: whom the host asks
 
 
+#: DNS queries over UDP that a backend lets one container send to `ServicePorts.name_port` each
+#: second, and as one burst. The DNS server has capacity for all of them to go unanswered.
+DNS_QUERIES_PER_S_MAX = 1000
+
+
 @dataclass(frozen=True)
 class ServicePorts:
     """What listens at the host's address in the containers' network."""

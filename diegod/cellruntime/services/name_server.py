@@ -11,12 +11,16 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from diegod.contracts.backend import DNS_QUERIES_PER_S_MAX
 from diegod.models.services import ZONE
 from diegod.world import background
 
 PROGRAM = "dnsmasq"
 #: For how long others may remember an answer.
 _TTL_S = 5
+#: dnsmasq rejects every outside name while this many forwarded queries are unanswered (150 by
+#: default). It counts each for 10 s, so one container at its limit holds at most 11 seconds' worth.
+_FORWARDED_MAX = 16 * DNS_QUERIES_PER_S_MAX
 
 
 @dataclass
@@ -81,6 +85,7 @@ class NameServer:
                 f"addn-hosts={self.folder / 'names'}",
                 f"servers-file={self.folder / 'names.local'}",
                 f"local-ttl={_TTL_S}",
+                f"dns-forward-max={_FORWARDED_MAX}",
                 *([f"user={user}", "group="] if os.geteuid() == 0 else []),
                 *(["no-resolv", *servers] if servers else []),
                 "",

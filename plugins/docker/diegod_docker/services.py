@@ -12,7 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 from textwrap import dedent
 
-from diegod.contracts.backend import DEFAULT_PATH, BackendError, ServicePorts
+from diegod.contracts.backend import DEFAULT_PATH, DNS_QUERIES_PER_S_MAX, BackendError, ServicePorts
 from diegod.models.services import ZONE
 
 from diegod_docker.names import DockerNames
@@ -68,19 +68,22 @@ class ServiceRules:
 
     async def _list(self) -> str:
         try:
-            return await _nft(f"list table {self._table}\n")
+            return await _nft(f"list table {self._table}\n", "--terse")  # no set elements
         except BackendError:
             return ""
 
     def _text(self, ports: ServicePorts) -> str:
         """`passing`: what is no TCP would leave by the default route. `to_host`: the two ports are
-        for this host and these containers alone."""
+        for this host and these containers alone, and one container can't fill the DNS server."""
         bridge = f'"{self._network.bridge}"'
         to_service = f"iifname {bridge} ip daddr {ports.network}"
         to_gateway = f"ip daddr {self._network.gateway} meta l4proto {{ tcp, udp }} th dport"
         both = f"{{ {ports.proxy_port}, {ports.name_port} }}"
+        queries = f"iifname {bridge} udp dport {ports.name_port}"
+        rate = f"{DNS_QUERIES_PER_S_MAX}/second burst {DNS_QUERIES_PER_S_MAX} packets"
         return dedent(f"""\
             table {self._table} {{
+              set dns_clients {{ type ipv4_addr; flags dynamic, timeout; timeout 10s; }}
               chain arriving {{
                 type nat hook prerouting priority -101;
                 {to_service} meta l4proto tcp redirect to :{ports.proxy_port}
@@ -93,6 +96,7 @@ class ServiceRules:
               chain to_host {{
                 type filter hook input priority 0;
                 {to_gateway} {both} iifname != {{ {bridge}, "lo" }} drop
+                {queries} update @dns_clients {{ ip saddr limit rate over {rate} }} drop
               }}
             }}
             """)
@@ -107,14 +111,14 @@ def search_domains(resolv_conf: str) -> list[str]:
     return [ZONE, *(each for each in found if each not in (ZONE, "."))]
 
 
-async def _nft(commands: str) -> str:
+async def _nft(commands: str, *options: str) -> str:
     program = shutil.which("nft") or shutil.which("nft", path=DEFAULT_PATH)
     if program is None:
         raise BackendError("nft is not in PATH. On Debian: apt-get install nftables")
     try:
         done = await asyncio.to_thread(
             subprocess.run,
-            [program, "-f", "-"],
+            [program, *options, "-f", "-"],
             input=commands,
             capture_output=True,
             text=True,

@@ -10,6 +10,7 @@ from diegod.contracts.backend import BackendError, ContainerOptions, Exit, Mount
 from diegod.testing.backend_bench import WITNESS, Bench, output
 from plugins.docker.tests.conftest import MakeBackend
 from plugins.docker.tests.dockerd import Dockerd
+from tests.dns_flood import check_one_container_is_limited
 
 from diegod_docker.backend import DockerBackend
 from diegod_docker.engine import DockerEngine
@@ -137,3 +138,7 @@ async def test_a_container_that_never_pauses_is_heard_by_the_next_agent(bench: B
     assert (await bench.in_time(heir.wait(spec.handle))).exit == Exit(0)
     numbers = [int(line.split()[1]) for line in output(spec).splitlines()]
     assert numbers == [*range(1, 30_001)] * 2
+
+
+async def test_one_container_can_not_flood_the_dns_server(bench: Bench) -> None:
+    await check_one_container_is_limited(bench, await bench.agent())

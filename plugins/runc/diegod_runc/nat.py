@@ -12,7 +12,13 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network
 from textwrap import dedent
 
-from diegod.contracts.backend import BackendError, DatagramPort, Destination, ServicePorts
+from diegod.contracts.backend import (
+    DNS_QUERIES_PER_S_MAX,
+    BackendError,
+    DatagramPort,
+    Destination,
+    ServicePorts,
+)
 
 from diegod_runc import processes
 
@@ -66,6 +72,7 @@ class Rules:
                 type ipv4_addr . inet_proto . ipv4_addr . inet_service; flags interval;
                 {_set_of(_ranges(limits, self.unless_named) if self.unless_named else ())}
               }}
+              set dns_clients {{ type ipv4_addr; flags dynamic, timeout; timeout 10s; }}
               chain early {{
                 type filter hook prerouting priority -300;
                 iifname "{self.bridge}" ip daddr 127.0.0.0/8 drop
@@ -107,6 +114,7 @@ class Rules:
               }}
               chain to_host {{
                 type filter hook input priority 0;
+                {self._dns_limit()}
                 {self._services_inside()}
                 {self._host_rules()}
               }}
@@ -140,6 +148,14 @@ class Rules:
         if self.services is None:
             return ""
         return f'iifname "{self.bridge}" ip daddr {self.services.network} reject'
+
+    def _dns_limit(self) -> str:
+        """One container's queries can't fill the DNS server that all of them share."""
+        if self.services is None:
+            return ""
+        queries = f'iifname "{self.bridge}" udp dport {self.services.name_port}'
+        rate = f"{DNS_QUERIES_PER_S_MAX}/second burst {DNS_QUERIES_PER_S_MAX} packets"
+        return f"{queries} update @dns_clients {{ ip saddr limit rate over {rate} }} drop"
 
     def _services_inside(self) -> str:
         """For this host and its containers alone."""

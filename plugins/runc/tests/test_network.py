@@ -20,6 +20,7 @@ from diegod.contracts.backend import (
     PortSpec,
 )
 from diegod.testing.backend_bench import NEIGHBOUR, OWNER, WITNESS, Bench, free_port, output
+from tests.dns_flood import check_one_container_is_limited
 from tests.elsewhere import machine_elsewhere, run_apart
 
 from diegod_runc import netlink, uplinks
@@ -391,3 +392,7 @@ def test_the_way_outside_is_found() -> None:
         assert kernel.link_with("127.0.0.1") == "lo"
         assert kernel.link_with("203.0.113.9") == ""
         assert kernel.way_to("127.0.0.1") == "lo"
+
+
+async def test_one_container_can_not_flood_the_dns_server(bench: Bench) -> None:
+    await check_one_container_is_limited(bench, await bench.agent())

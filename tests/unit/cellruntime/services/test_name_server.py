@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from diegod.cellruntime.services.name_server import PROGRAM, NameServer
+from diegod.contracts.backend import DNS_QUERIES_PER_S_MAX
 from diegod.process.ports import free_ports
 from diegod.world import background
 from tests.cluster.waiting import until
@@ -27,13 +28,16 @@ def names(tmp_path: Path) -> Iterator[NameServer]:
         made.end()
 
 
+def query(name: str, kind: int = A) -> bytes:
+    labels = b"".join(bytes([len(label)]) + label.encode() for label in name.split("."))
+    return struct.pack(">6H", 7, 0x100, 1, 0, 0, 0) + labels + struct.pack(">BHH", 0, kind, 1)
+
+
 def answer(names: NameServer, name: str, kind: int = A) -> str | None:
     """An address; "" where there is none of this kind; None without an answer."""
-    labels = b"".join(bytes([len(label)]) + label.encode() for label in name.split("."))
-    query = struct.pack(">6H", 7, 0x100, 1, 0, 0, 0) + labels + struct.pack(">BHH", 0, kind, 1)
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as asking:
         asking.settimeout(0.5)
-        asking.sendto(query, (names.addresses[0], names.port))
+        asking.sendto(query(name, kind), (names.addresses[0], names.port))
         try:
             said = asking.recv(512)
         except OSError:
@@ -56,3 +60,24 @@ def test_names_come_and_go(names: NameServer) -> None:
     names.end()
     assert names.keep_running()
     until("it is back", lambda: answer(names, "db.internal") == "240.0.16.0")
+
+
+def test_unanswered_queries_of_one_client_leave_room_for_others(tmp_path: Path) -> None:
+    """The upstream server answers nothing. Every query must still reach it."""
+    with (
+        socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as upstream,
+        socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as client,
+    ):
+        upstream.bind(("127.0.0.1", 0))
+        upstream.settimeout(5)
+        forwarder = f"127.0.0.1#{upstream.getsockname()[1]}"
+        names = NameServer(tmp_path, ["127.0.0.1"], free_ports(1)[0], (forwarder,))
+        try:
+            names.know("")
+            for number in range(2 * DNS_QUERIES_PER_S_MAX):
+                client.sendto(query(f"n{number}.silent.test"), ("127.0.0.1", names.port))
+                assert b"silent" in upstream.recv(512)
+            assert answer(names, "other.test") is None
+            assert b"other" in upstream.recv(512)
+        finally:
+            names.end()
