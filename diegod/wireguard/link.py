@@ -17,7 +17,6 @@ TOOL, IN_USERSPACE = "wg", "wireguard-go"
 _MTU = 1500
 _MTU_MIN = 576
 _DISCARD_PORT = 9
-_LINKS = Path("/sys/class/net")
 #: Of a socket: the largest packet that the route to its peer takes.
 _PATH_MTU = {socket.AF_INET: (socket.IPPROTO_IP, 14), socket.AF_INET6: (socket.IPPROTO_IPV6, 24)}
 
@@ -56,7 +55,7 @@ class WireguardLink:
         return private
 
     def is_up(self) -> bool:
-        return (_LINKS / self._name).exists()
+        return _exists(self._name)
 
     def sync(self, peers: Sequence[Peer]) -> None:
         """Make the interface what it is to be, without a pause for connections that go through it.
@@ -115,7 +114,7 @@ class WireguardLink:
 def remove(name: str) -> None:
     """The interface, and whoever serves it."""
     background.end(IN_USERSPACE, Path(name))
-    if (_LINKS / name).exists() and (ip := background.find_program("ip")):
+    if _exists(name) and (ip := background.find_program("ip")):
         with suppress(WireguardError):
             _run([ip, "link", "delete", name])
 
@@ -129,6 +128,11 @@ def mtu(peers: Iterable[Peer]) -> int:
             probe.connect((peer.ip, peer.port))  # by UDP nothing is sent for that
             found.append(probe.getsockopt(*_PATH_MTU[family]))
     return max(_MTU_MIN, min(found) - OVERHEAD_BYTES)
+
+
+def _exists(name: str) -> bool:
+    """Asks the kernel: under `nsenter --net`, /sys/class/net shows another network namespace."""
+    return any(found == name for _, found in socket.if_nameindex())
 
 
 def _program(name: str) -> str:

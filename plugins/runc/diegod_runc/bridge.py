@@ -11,7 +11,6 @@ from diegod_runc import addresses, netlink
 from diegod_runc.addresses import Subnet
 from diegod_runc.names import BRIDGE_PREFIX, Names
 
-_LINKS = Path("/sys/class/net")
 _CONF4, _CONF6 = Path("/proc/sys/net/ipv4/conf"), Path("/proc/sys/net/ipv6/conf")
 
 
@@ -73,13 +72,13 @@ def plug_cables(names: Names) -> None:
 
 def exists(short: str) -> bool:
     """Whether an owner, by its short id, has a bridge on this host."""
-    return (_LINKS / f"{BRIDGE_PREFIX}{short}").exists()
+    return netlink.has_link(f"{BRIDGE_PREFIX}{short}")
 
 
 def links(names: Names) -> list[str]:
     """The bridge and all cables of this owner, the bridge first."""
     ours = (names.bridge, names.veth_prefix)
-    return sorted(link.name for link in _LINKS.iterdir() if link.name.startswith(ours))
+    return sorted(name for _, name in socket.if_nameindex() if name.startswith(ours))
 
 
 def remove_links(names: Names) -> None:

@@ -3,7 +3,8 @@
 All owners of a host need it, also those with run folders of their own, so this has one folder for
 the whole host. Each owner leaves a mark beside a note of how the setting was found, and the last to
 leave puts it back. A restart of the machine empties the folder as it does the setting. Every step
-is under one lock file.
+is under one lock file. The setting belongs to a network namespace, so a cell outside the host's
+namespace uses a directory of its own.
 """
 
 import fcntl
@@ -16,16 +17,24 @@ from typing import TextIO
 _FOLDER = Path("/run/diegod/ip_forward")
 _LOCK = "lock"
 _SETTING = Path("/proc/sys/net/ipv4/ip_forward")
+#: The kernel has it only in the initial network namespace.
+_HOST_ONLY_SETTING = Path("/proc/sys/net/core/netdev_max_backlog")
+
+
+def _directory_of_namespace() -> Path:
+    if _HOST_ONLY_SETTING.exists():
+        return _FOLDER
+    return _FOLDER.with_name(f"{_FOLDER.name}-{os.stat('/proc/self/ns/net').st_ino}")
 
 
 class Forwarding:
     """`lives` tells whether an owner, by its short id, is still there: some never say goodbye."""
 
     def __init__(
-        self, lives: Callable[[str], bool], folder: Path = _FOLDER, setting: Path = _SETTING
+        self, lives: Callable[[str], bool], folder: Path | None = None, setting: Path = _SETTING
     ) -> None:
         self._lives = lives
-        self._folder = folder
+        self._folder = folder or _directory_of_namespace()
         self._setting = setting
 
     def need(self, owner: str) -> bool:
@@ -36,6 +45,7 @@ class Forwarding:
             if self._setting.read_text().strip() == "0":
                 found_off.touch()
                 self._setting.write_text("1")
+            self._adopt_mark_of_host_directory(owner)
             self._mark(owner).touch()
             return found_off.exists()
 
@@ -44,6 +54,9 @@ class Forwarding:
 
     def leave(self, owner: str) -> None:
         """The owner doesn't need it any more. With the last one the folder goes."""
+        for mark in list(self._folder.parent.glob(f"{_FOLDER.name}-*/owner-{owner}")):
+            if mark.parent != self._folder:
+                Forwarding(self._lives, mark.parent)._forget(owner)
         with self._locked():
             self._mark(owner).unlink(missing_ok=True)
             if self._needed():
@@ -53,6 +66,22 @@ class Forwarding:
                 self._setting.write_text("0")
                 found_off.unlink()
             self._remove_folder()
+
+    def _adopt_mark_of_host_directory(self, owner: str) -> None:
+        """Older releases used the host's directory in every namespace."""
+        host = Forwarding(self._lives, self._folder.with_name(_FOLDER.name))
+        if host._folder != self._folder and host._mark(owner).exists():
+            if (host._folder / "was-0").exists():
+                (self._folder / "was-0").touch()
+            host._forget(owner)
+
+    def _forget(self, owner: str) -> None:
+        """Remove a mark without changing the setting, which is that of another namespace."""
+        with self._locked():
+            self._mark(owner).unlink(missing_ok=True)
+            if not any(self._folder.glob("owner-*")):
+                (self._folder / "was-0").unlink(missing_ok=True)
+                self._remove_folder()
 
     def _remove_folder(self) -> None:
         """Under the lock, which goes with it; the folder above may be somebody's."""

@@ -13,14 +13,13 @@ from pathlib import Path
 
 from diegod.contracts.backend import BackendError
 
-from diegod_runc import etc, first_process
+from diegod_runc import etc, first_process, netlink
 from diegod_runc.processes import TOOL_ENVIRONMENT
 from diegod_runc.rights import ULIMITS, names_of
 
 #: Program -> the Debian package that has it.
 PACKAGES = {"runc": "runc", "conmon": "conmon", "nft": "nftables"}
 
-_LINKS = Path("/sys/class/net")
 _ROUTES = Path("/proc/net/route")
 _MTU = 1500
 _SECCOMP = Path("/proc/sys/kernel/seccomp")
@@ -106,18 +105,18 @@ def resolver(name_servers: Sequence[str] = ()) -> str:
 def links() -> list[str]:
     """The interfaces by which this host reaches others: neither loopback, nor bridges and cables
     of containers, whoever made them."""
+    default = _way_out()
     return sorted(
         link.name
-        for link in _LINKS.iterdir()
-        if _NAME.fullmatch(link.name) and ((link / "device").exists() or link.name == _way_out())
+        for link in _all_links()
+        if _NAME.fullmatch(link.name) and (link.is_device or link.name == default)
     )
 
 
 def mtu() -> int:
     """The largest packet that leaves this host whole: containers must not send larger ones."""
-    with suppress(OSError, ValueError):
-        return int((_LINKS / _way_out() / "mtu").read_text())
-    return _MTU
+    with netlink.Netlink() as kernel:
+        return kernel.mtu(_way_out()) or _MTU
 
 
 def is_listening(port: int) -> bool:
@@ -129,6 +128,11 @@ def is_listening(port: int) -> bool:
         except OSError as error:
             return error.errno == errno.EADDRINUSE
     return False
+
+
+def _all_links() -> list[netlink.Link]:
+    with netlink.Netlink() as kernel:
+        return kernel.links()
 
 
 def _way_out() -> str:

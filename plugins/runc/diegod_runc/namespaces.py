@@ -15,7 +15,6 @@ from diegod_runc.addresses import Subnet
 from diegod_runc.host import mtu
 from diegod_runc.names import Names
 
-_LINKS = "/sys/class/net"
 _LOOPBACK_INDEX = 1  # in every namespace
 _THIS = Path("/proc/thread-self/ns/net")
 
@@ -80,7 +79,7 @@ class Namespaces:
         syscalls.bind(_THIS, name)
 
     def _has_cable(self, slot: int) -> bool:
-        return os.access(f"{_LINKS}/{self._names.veth(slot)}", os.F_OK)
+        return netlink.has_link(self._names.veth(slot))
 
 
 def slots_on(names: Names) -> list[int]:

@@ -12,9 +12,10 @@ from ipaddress import IPv4Network
 from typing import NamedTuple
 
 _NEWLINK, _DELLINK, _NEWADDR, _GETADDR, _NEWROUTE, _GETROUTE = 16, 17, 20, 22, 24, 26
+_GETLINK = 18
 _REQUEST, _ACK, _DUMP, _EXCL, _CREATE = 0x1, 0x4, 0x300, 0x200, 0x400
 _ERROR, _DONE = 2, 3
-_UP = 1
+_UP, _LOOPBACK = 1, 8
 _MAIN_TABLE, _STATIC_ROUTE, _UNICAST_ROUTE = 254, 4, 1
 
 _HEADER = struct.Struct("=IHHII")  # length, type, flags, sequence, port
@@ -26,7 +27,7 @@ _NUMBER = struct.Struct("=I")
 
 # Types of attributes, named as in the kernel's headers.
 _IFLA_ADDRESS, _IFLA_IFNAME, _IFLA_MTU, _IFLA_MASTER = 1, 3, 4, 10
-_IFLA_LINKINFO, _IFLA_NET_NS_FD = 18, 28
+_IFLA_LINKINFO, _IFLA_NET_NS_FD, _IFLA_PARENT_DEV_NAME = 18, 28, 56
 _IFLA_INFO_KIND, _IFLA_INFO_DATA, _IFLA_INFO_SLAVE_KIND, _IFLA_INFO_SLAVE_DATA = 1, 2, 4, 5
 _VETH_INFO_PEER, _IFLA_BRPORT_MODE = 1, 4
 _IFA_ADDRESS, _IFA_LOCAL = 1, 2
@@ -41,6 +42,19 @@ class NetlinkRequest(NamedTuple):
     def packed(self, more_flags: int = 0) -> bytes:
         flags = _REQUEST | self.flags | more_flags
         return _HEADER.pack(_HEADER.size + len(self.body), self.kind, flags, 0, 0) + self.body
+
+
+class Link(NamedTuple):
+    name: str
+    is_device: bool  # a network card, real or emulated; not loopback, a bridge, a veth or a tunnel
+
+
+def has_link(name: str) -> bool:
+    """In the calling thread's network namespace. /sys/class/net shows the namespace that it was
+    mounted in, which is another one under `nsenter --net`. `if_nametoindex` runs modprobe for each
+    name that it does not find."""
+    with Netlink() as kernel:
+        return kernel.mtu(name) > 0
 
 
 def up(index: int) -> NetlinkRequest:
@@ -121,6 +135,26 @@ class Netlink:
                     refused = refused or _refusal(body)
         if refused is not None:
             raise refused
+
+    def links(self) -> list[Link]:
+        found = []
+        for body in self._dump(_GETLINK, _LINK.pack(0, 0, 0)):
+            _, flags, _ = _LINK.unpack_from(body)
+            fields = _attributes(body, _LINK)
+            # Virtual links have a kind. Linux reports the parent device from 5.14 on.
+            has_kind = _IFLA_INFO_KIND in dict(parts(fields.get(_IFLA_LINKINFO, b""), _ATTRIBUTE))
+            is_device = _IFLA_PARENT_DEV_NAME in fields or not (has_kind or flags & _LOOPBACK)
+            name = os.fsdecode(fields[_IFLA_IFNAME].rstrip(b"\0"))
+            found.append(Link(name, is_device))
+        return found
+
+    def mtu(self, name: str) -> int:
+        """0 if there is no such interface."""
+        self._socket.send(NetlinkRequest(_GETLINK, 0, _link(name)).packed())
+        for kind, body in self._received():
+            if kind == _NEWLINK:
+                return int(_NUMBER.unpack(_attributes(body, _LINK)[_IFLA_MTU])[0])
+        return 0
 
     def routes(self) -> list[IPv4Network]:
         """Where packets may go from here by any table, without default routes."""

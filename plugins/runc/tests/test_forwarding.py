@@ -86,3 +86,25 @@ def test_who_waited_for_the_lock_while_the_folder_went_makes_it_anew(
         list(pool.map(come_and_go, range(4)))
     assert setting.read_text() == "0"
     assert not (tmp_path / "run").exists()
+
+
+def test_a_sweep_from_outside_removes_the_marks_of_another_namespace(tmp_path: Path) -> None:
+    """The cell was killed with its namespace, where forwarding was off. The host's stays on."""
+    inner, outer, run = tmp_path / "inner", tmp_path / "outer", tmp_path / "run"
+    inner.write_text("0")
+    outer.write_text("1")
+    Forwarding(lambda _: True, run / "ip_forward-4026", inner).need("cell")
+    Forwarding(lambda _: False, run / "ip_forward", outer).leave("cell")
+    assert outer.read_text() == "1"
+    assert not run.exists()
+
+
+def test_a_cell_in_another_namespace_keeps_its_state_over_an_upgrade(tmp_path: Path) -> None:
+    inner, run = tmp_path / "inner", tmp_path / "run"
+    inner.write_text("0")
+    Forwarding(lambda _: True, run / "ip_forward", inner).need("cell")
+    upgraded = Forwarding(lambda _: True, run / "ip_forward-4026", inner)
+    assert upgraded.need("cell")
+    upgraded.leave("cell")
+    assert inner.read_text() == "0"
+    assert not run.exists()

@@ -35,7 +35,7 @@ def traces(names: Names, tmp_path: Path) -> dict[str, list[str]]:
     tables = subprocess.run(["nft", "list", "tables"], capture_output=True, check=True, text=True)
     mounts = (line.split()[4] for line in Path("/proc/self/mountinfo").read_text().splitlines())
     ours = (str(tmp_path), str(names.run_dir))
-    marks = Path("/run/diegod/ip_forward").glob(f"owner-{names.short}")
+    marks = Path("/run/diegod").glob(f"ip_forward*/owner-{names.short}")
     return {
         "links": [name for name in os.listdir("/sys/class/net") if names.short in name],
         "tables": [line for line in tables.stdout.splitlines() if names.short in line],
