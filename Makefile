@@ -3,6 +3,8 @@
 #
 #   PYTHON=python3.12   the interpreter that .venv is made with (3.11 or newer)
 #   LIBRARIES=newest    .venv gets the libraries that pip gives to users today, not those of the lock
+#   LIBRARIES=lowest    .venv gets the lowest version of each library that pyproject.toml allows
+#   PROGRAMS=oldest     `make test-programs` uses the oldest supported programs instead of the newest
 #   DIEGOD_NO_APT=1     never install a Debian package
 #   ARGS='-k lease'     more arguments for the program behind the target
 #   SEEDS=1..500        the seeds that `make sim` runs; without it: new ones
@@ -34,6 +36,7 @@ MUTANTS ?=
 WORKERS ?= 4
 PART ?=
 ENGINE ?=
+PROGRAMS ?= newest
 
 RUN := .venv/bin/python -m
 
@@ -44,13 +47,14 @@ export PYTHON
 export DIEGOD_TEST_PART := $(PART)
 export PATH := $(ENGINE:%=%:)$(CURDIR)/.cache/bin:$(PATH):/usr/local/sbin:/usr/sbin:/sbin
 
-.PHONY: help demo test test-long test-docker test-windows test-packages test-vm lint types sim fuzz mutants chaos storm powercuts soak steady bench bench-bbs docs reference packages clean environment machine
+.PHONY: help demo test test-long test-docker test-programs test-windows test-packages test-vm lint types sim fuzz mutants chaos storm powercuts soak steady bench bench-bbs docs reference packages clean environment machine
 
 help:
 	@echo "make demo    a cluster, real containers, and everything that can fail failing, in front of you"
 	@echo "make test    the tests, in minutes; says what was skipped and why"
 	@echo "make test-long  the others: simulations, faults in real clusters, the pages of the manual"
 	@echo "make test-docker  the docker backend against a Docker Engine of its own, all of it"
+	@echo "make test-programs  the tests of outside programs, with their newest versions (PROGRAMS=oldest)"
 	@echo "make test-windows  a cell with Windows containers, on a real Windows Python under Wine"
 	@echo "make test-packages  the Debian package, built and installed into a copy of this machine"
 	@echo "make test-vm  a reboot, a power cut and cgroup v2, in an emulated Debian; half an hour"
@@ -95,6 +99,18 @@ test-long: machine
 
 test-docker: machine
 	@$(call tests,-p tests.conftest plugins/docker/tests)
+
+# The tests that run outside programs. With ARGS it runs what they name.
+USING_PROGRAMS = plugins/runc/tests plugins/docker/tests tests/unit/haproxy tests/unit/router \
+	tests/unit/cellruntime/services tests/unit/cellruntime/images tests/unit/wireguard \
+	tests/repo/test_programs.py \
+	$(patsubst %,tests/cluster/test_%.py,actions compose database images imported_images \
+		image_configs inside routes services service_machines volumes)
+
+test-programs: machine
+	@$(RUN) tools.programs $(PROGRAMS)
+	@PATH="$(CURDIR)/.cache/programs/$(PROGRAMS)/bin:$$PATH"; \
+		$(call tests,-p tests.conftest $(if $(ARGS),,$(USING_PROGRAMS)))
 
 # One process: all of it uses the same Windows.
 test-windows: machine

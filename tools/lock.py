@@ -4,6 +4,7 @@ Run it after a dependency changed in some pyproject.toml, on a machine that has 
 
     .venv/bin/python tools/lock.py             what is pinned stays, the rest is resolved
     .venv/bin/python tools/lock.py --upgrade   everything is resolved anew
+    .venv/bin/python tools/lock.py --lowest    prints the lowest allowed versions instead
 
 The lock names no package index and no path, so it is the same file on every machine, and plain
 pip installs it. Our own distributions are left out: pip takes no hash for a folder.
@@ -28,6 +29,9 @@ HEADER = """\
 
 
 def main(arguments: list[str]) -> int:
+    if "--lowest" in arguments:
+        print("\n".join(lowest_pins(ROOT)))
+        return 0
     pins = resolve(direct_requirements(ROOT), upgrade="--upgrade" in arguments)
     LOCK.write_text(HEADER + pins, encoding="utf-8")
     print(f"{LOCK.name}: {pins.count('==')} packages")
@@ -38,6 +42,22 @@ def direct_requirements(root: Path) -> list[str]:
     """What the projects ask for, sorted, without what they ask of one another."""
     asked = {line for path in project_files(root) for line in _requirements(_project(path))}
     return sorted(line for line in asked if not is_ours(line))
+
+
+def lowest_pins(root: Path) -> list[str]:
+    """Each library that users install, pinned to its lower bound. Raises ValueError without one."""
+    pins = set()
+    for path in project_files(root):
+        project = _project(path)["project"]
+        extras = project.get("optional-dependencies", {}).values()
+        for line in (*project["dependencies"], *(each for extra in extras for each in extra)):
+            if is_ours(line):
+                continue
+            bound = re.match(r"([\w.-]+)[>=]=([\w.]+)", line)
+            if bound is None:
+                raise ValueError(f"{path}: {line} needs a lower bound, as in NAME>=1.2")
+            pins.add(f"{bound[1]}=={bound[2]}")
+    return sorted(pins)
 
 
 def project_files(root: Path) -> list[Path]:

@@ -35,7 +35,8 @@ place() {
 
 contents() {
     cat requirements.lock pyproject.toml plugins/*/pyproject.toml | cksum
-    [ "$LIBRARIES" = locked ] || date +%F # there may be newer ones tomorrow
+    [ "$LIBRARIES" != lowest ] || echo lowest
+    [ "$LIBRARIES" != newest ] || date +%F # there may be newer ones tomorrow
 }
 
 is_recorded() { # NAME VALUE
@@ -78,12 +79,17 @@ install_packages() {
     else
         pip_install --no-deps --no-build-isolation "$@"
     fi
+    if [ "$LIBRARIES" = lowest ]; then
+        echo "set-up: the lowest releases that pyproject.toml allows"
+        "$VENV/bin/python" tools/lock.py --lowest >"$VENV/lowest.txt"
+        pip_install --no-build-isolation --requirement "$VENV/lowest.txt"
+    fi
     contents >"$VENV/made-from-contents"
 }
 
 case "$LIBRARIES" in
-locked | newest) ;;
-*) fail "LIBRARIES is \"$LIBRARIES\"; say locked or newest" ;;
+locked | newest | lowest) ;;
+*) fail "LIBRARIES is \"$LIBRARIES\"; use locked, newest or lowest" ;;
 esac
 check_python
 PYTHON=$(outer_python)

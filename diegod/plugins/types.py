@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from diegod.contracts.backend import Capabilities, ContainerBackend, Finding, Owner
 from diegod.contracts.check import HealthCheck
+from diegod.contracts.programs import OutsideProgram
 
 if TYPE_CHECKING:
     from diegod.contracts.routes import RouteEmitter
@@ -45,6 +46,7 @@ class BackendPlugin:
     platforms: tuple[str, ...] = ()  # values of sys.platform; none: every platform
     unavailable: str = ""  # why nobody can use it, on any platform: "not in this release"
     problems: Callable[[], Sequence[Finding]] | None = None  # what this host lacks for it
+    programs: Sequence[OutsideProgram] = ()  # `diegod doctor` checks their versions
 
 
 @dataclass(frozen=True)

@@ -1,6 +1,6 @@
-"""`diegod doctor`: what this host lacks for each backend, each with what cures it.
+"""`diegod doctor`: reports what this host lacks and which programs are too old, each with its fix.
 
-What a backend needs is the backend's to know: its plugin is asked. Nothing is changed.
+Each backend's plugin reports its own needs. The command changes nothing.
 """
 
 import platform
@@ -12,6 +12,7 @@ from diegod.cli.terminal.errors import FAILED
 from diegod.cli.terminal.render import Column, RecordView, print_rows
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import single, verb
+from diegod.contracts.programs import OutsideProgram, Support, Version, version_text
 
 app = single()
 
@@ -19,7 +20,7 @@ app = single()
 @dataclass(frozen=True)
 class Row:
     check: str
-    state: str  # ok, note, LACKING
+    state: str  # ok, note, unknown, LACKING
     finding: str
     why: str = ""
     cure: str = ""
@@ -43,9 +44,12 @@ _VIEW: RecordView[Row] = RecordView(
 
 @verb(app, "doctor")
 def doctor(session: Session) -> int:
-    """Tell what this host lacks for running containers, and what cures it; 1 if anything does."""
+    """Check this host and its programs' versions, and print fixes; exit 1 if a check fails."""
+    from diegod.node.programs import PROGRAMS
+
     system = Row("system", "ok", f"{platform.system()} {platform.release()}")
-    rows = [system, *_backends(), *_images(), *_services()]
+    checked = [system, *_backends(), *_images(), *_services(), *_versions(PROGRAMS)]
+    rows = list(dict.fromkeys(checked))  # two backends may declare the same program
     print_rows(session, _VIEW, rows)
     lacking = [row for row in rows if row.state == "LACKING"]
     session.say(f"{len(lacking)} lacking" if lacking else "this host has everything")
@@ -89,16 +93,47 @@ def _is_ready(rows: Sequence[Row]) -> bool:
 
 
 def _asked(check: str, name: str) -> Iterator[Row]:
-    """What the backend itself finds; it is ready when nothing of that hinders it."""
+    """The backend's own findings, then the versions of its programs."""
     from diegod.node.plugins import load_all_plugins
 
-    ask = load_all_plugins().backends[name].problems
-    findings = ask() if ask is not None else ()
-    if not any(finding.hinders for finding in findings):
+    backend = load_all_plugins().backends[name]
+    findings = backend.problems() if backend.problems is not None else ()
+    versions = [*_versions(backend.programs)]
+    if _is_ready(versions) and not any(finding.hinders for finding in findings):
         yield Row(check, "ok", "ready")
     for finding in findings:
         state = "LACKING" if finding.hinders else "note"
         yield Row(check, state, finding.what, finding.why, finding.cure)
+    yield from versions
+
+
+def _versions(programs: Sequence[OutsideProgram]) -> Iterator[Row]:
+    """One row for each installed program. The other checks report the missing ones."""
+    from diegod.node.programs import read_version
+    from diegod.world.background import find_program
+
+    for program in programs:
+        if path := find_program(program.name):
+            yield _version_row(program, path, read_version(program, path))
+
+
+def _version_row(program: OutsideProgram, path: str, version: Version | None) -> Row:
+    check, shown = f"program {program.name}", version_text(version or ())
+    why = f"{path} is used for {program.purpose}"
+    match program.support(version):
+        case Support.SUPPORTED:
+            return Row(check, "ok", shown)
+        case Support.TOO_OLD:
+            finding = f"{shown} is older than {program.oldest}, the oldest supported version"
+            fix = f"install {program.name} {program.oldest} or newer (package {program.package})"
+            return Row(check, "LACKING", finding, why, fix)
+        case Support.UNTESTED:
+            finding = f"{shown} is newer than {program.newest}, the newest tested version"
+            return Row(check, "note", finding, why)
+        case Support.UNKNOWN:
+            command = " ".join((program.name, *program.version_arguments))
+            finding = f"`{command}` prints no version; {program.oldest} or newer is needed"
+            return Row(check, "unknown", finding, why)
 
 
 def _images() -> Iterator[Row]:

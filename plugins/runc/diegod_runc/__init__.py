@@ -21,6 +21,7 @@ def _problems() -> Sequence[Finding]:
 
 @hookimpl
 def diegod_backends() -> Iterator[BackendPlugin]:
+    from diegod_runc.programs import PROGRAMS
     from diegod_runc.settings import SCHEMA
 
     yield BackendPlugin(
@@ -31,4 +32,5 @@ def diegod_backends() -> Iterator[BackendPlugin]:
         settings_schema=SCHEMA,
         platforms=("linux",),
         problems=_problems,
+        programs=PROGRAMS,
     )

@@ -2,11 +2,13 @@
 
 import json
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
 from diegod.cellruntime.images import tools
 from diegod.contracts.backend import Finding
+from diegod.contracts.programs import OutsideProgram
 from diegod.node import plugins
 from diegod.plugins import BackendPlugin
 from diegod.plugins.registry import Source, judged, registry
@@ -39,7 +41,7 @@ def test_doctor_names_what_is_missing_and_its_cure(
     monkeypatch.setattr(plugins, "load_all_plugins", lambda: found)
     monkeypatch.setattr(tools, "missing", lambda: ["umoci"])
     monkeypatch.setattr(
-        background, "find_program", lambda name: name if name == "dnsmasq" else None
+        background, "find_program", lambda name: "/bin/true" if name == "dnsmasq" else None
     )
     result = run("doctor", "-o", "json")
     assert result.status == status
@@ -52,6 +54,7 @@ def test_doctor_names_what_is_missing_and_its_cure(
         (f"backend {other}", "note", "a better one"),
         ("images", "note", "apt-get install --no-install-recommends --no-remove umoci"),
         ("services", "note", "apt-get install --no-install-recommends --no-remove haproxy"),
+        ("program dnsmasq", "unknown", ""),
     ]
 
 
@@ -64,3 +67,64 @@ def test_only_plain_processes_are_not_everything(run: Run, monkeypatch: pytest.M
     row, *_ = [json.loads(line) for line in result.text.splitlines()][1:]
     assert (row["check"], row["state"]) == ("backend runc", "LACKING")
     assert "diegod-runc" in row["cure"]
+
+
+def doctor_with(
+    run: Run, monkeypatch: pytest.MonkeyPatch, directory: Path, script: str, name: str
+) -> tuple[int, dict[str, dict[str, str]]]:
+    """Status and rows on a host whose only program is this script. A backend declares `acme`."""
+    (directory / name).write_text(script)
+    (directory / name).chmod(0o755)
+    acme = OutsideProgram("acme", "containers", "acme-tools", "1.2", "2", "acme ")
+    backend = BackendPlugin(
+        "b0", 1, lambda owner, folder, settings: FakeBackend(owner, FakeHost()), programs=[acme]
+    )
+    found = registry([judged(backend, Source("acme", "1.0", "acme.py"), "linux")])
+    monkeypatch.setattr(plugins, "load_all_plugins", lambda: found)
+    monkeypatch.setattr(background, "find_program", {name: str(directory / name)}.get)
+    result = run("doctor", "-o", "json")
+    return result.status, {row["check"]: row for row in map(json.loads, result.text.splitlines())}
+
+
+@pytest.mark.parametrize(
+    ("script", "state", "finding", "status"),
+    [
+        ("echo HA-Proxy version 2.2.9-2+deb11u6 2023/12/23", "LACKING", "2.2.9 is older than", 1),
+        ("echo HAProxy version 2.4.24-0ubuntu0.22.04.1 2023/10/31", "ok", "2.4.24", 0),
+        ("echo HAProxy version 2.10.1 >&2", "ok", "2.10.1", 0),
+        ("echo HAProxy version 30.0-dev1", "note", "30.0 is newer than", 0),
+        ("echo HAProxy version dev 2026/01/02", "unknown", "`haproxy -v` prints no version", 0),
+        ("printf '\\377\\376'; exit 1", "unknown", "2.4 or newer is needed", 0),
+    ],
+)
+def test_only_a_program_that_is_too_old_fails(
+    script: str,
+    state: str,
+    finding: str,
+    status: int,
+    run: Run,
+    monkeypatch: pytest.MonkeyPatch,
+    tmp_path: Path,
+) -> None:
+    exited, rows = doctor_with(run, monkeypatch, tmp_path, f"#!/bin/sh\n{script}\n", "haproxy")
+    row = rows["program haproxy"]
+    assert (exited, row["state"]) == (status, state)
+    assert finding in row["finding"]
+    assert row["cure"] == ("install haproxy 2.4 or newer (package haproxy)" if status else "")
+
+
+@pytest.mark.parametrize("script", ["not a program", "#!/bin/sh\nexec sleep 60\n"])
+def test_a_program_that_can_not_run_or_hangs_is_unknown(
+    script: str, run: Run, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    monkeypatch.setattr("diegod.node.programs._VERSION_TIMEOUT_S", 0.1)
+    status, rows = doctor_with(run, monkeypatch, tmp_path, script, "haproxy")
+    assert (status, rows["program haproxy"]["state"]) == (0, "unknown")
+
+
+def test_a_backend_whose_program_is_too_old_is_not_ready(
+    run: Run, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    status, rows = doctor_with(run, monkeypatch, tmp_path, "#!/bin/sh\necho acme 1.1.9\n", "acme")
+    assert (status, rows["program acme"]["state"]) == (1, "LACKING")
+    assert "backend b0" not in rows

@@ -1,0 +1,72 @@
+"""The generated configurations use only what the oldest supported HAProxy knows.
+
+`make test` runs one version of HAProxy, which accepts more than the oldest. Before you add a word
+here, find it in doc/configuration.txt of that oldest version. A line that the proxy can work
+without belongs in `OPTIONAL_LINES`.
+"""
+
+import re
+
+from diegod.cellruntime.services.proxying import Doors, MapFiles, Proxying
+from diegod.contracts.routes import HttpRoute, RouteTable, RouteTarget, ServicePort, TcpRoute
+from diegod.haproxy.state import (
+    OPTIONAL_LINES,
+    ProxyLimits,
+    ProxyState,
+    configuration,
+    without_lines,
+)
+from diegod.models.service_directory import ServiceDirectory
+from diegod.node.programs import PROGRAMS
+from diegod.router.haproxy_state import HttpDoors, port_name, proxy_state
+
+CHECKED_AGAINST = "2.4"
+DIRECTIVES = {
+    *("global", "maxconn", "nbthread", "no strict-limits", "stats socket", "uid", "gid"),
+    *("defaults", "frontend", "backend", "mode", "bind", "server", "balance random", "retries"),
+    *("default_backend", "use_backend", "http-reuse always"),
+    *("retry-on conn-failure empty-response", "option redispatch", "option forwardfor"),
+    *("option clitcpka", "option srvtcpka", "option http-server-close"),
+    *("timeout connect", "timeout client", "timeout server", "timeout tunnel"),
+    *("timeout client-fin", "timeout server-fin", "timeout http-request"),
+    *("timeout http-keep-alive", "http-request return", "http-request set-var"),
+    *("http-request del-header", "http-request set-header", "tcp-request session set-var"),
+    *("tcp-request content set-var", "tcp-request content reject"),
+    *("tcp-request content set-dst", "tcp-request content set-dst-port"),
+}
+CONVERTERS = {"concat", "field", "lower", "map_beg", "map_str", "regsub"}
+
+
+def generated_lines() -> list[str]:
+    """Of a router and of a cell, each with every feature switched on."""
+    web = ServicePort("web", "default", "http", 80, (RouteTarget("a", 0, "127.0.0.1", 1),))
+    routes = RouteTable(
+        http=(HttpRoute("a.test", "/", web),),
+        tcp=(TcpRoute(25, web, proxy_protocol=True),),
+        acme_thumbprint="x",
+    )
+    doors = HttpDoors("127.0.0.1", 80, 443, "/certificates", True, ("127.0.0.0/8",))
+    states: list[ProxyState] = [
+        proxy_state(routes, doors, {port_name(web): 0}, 1, "/map"),
+        Proxying(MapFiles("/a", "/b"), str).state(
+            ServiceDirectory(), {}, 1, Doors(("127.0.0.1",), 9999, "127.0.0.2")
+        ),
+    ]
+    limits = ProxyLimits(1, 1, 65534)
+    texts = [configuration(without_lines(each, OPTIONAL_LINES), "s", limits) for each in states]
+    return [line.strip() for text in texts for line in text.splitlines() if line.strip()]
+
+
+def test_the_lists_are_those_of_the_oldest_supported_version() -> None:
+    assert [each.oldest for each in PROGRAMS if each.name == "haproxy"] == [CHECKED_AGAINST]
+
+
+def test_the_oldest_version_knows_every_directive() -> None:
+    known = re.compile(f"({'|'.join(DIRECTIVES)})($|[ (])")
+    assert [line for line in generated_lines() if not known.match(line)] == []
+
+
+def test_the_oldest_version_knows_every_converter() -> None:
+    rules = [line for line in generated_lines() if not line.startswith("bind")]
+    without_arguments = re.sub(r"\([^()]*\)", "", "\n".join(rules))
+    assert set(re.findall(r",([a-z_0-9]+)", without_arguments)) == CONVERTERS
