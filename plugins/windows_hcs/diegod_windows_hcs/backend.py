@@ -132,13 +132,14 @@ class HcsBackend:
         storage = vmcompute.mount(own.layer.absolute(), [each.absolute() for each in chain])
         mounts.make_new(storage.volume, spec.options.mounts)
         network = computenetwork.network(self._settings.network)
-        address = computenetwork.attach(system_id, network, spec.ports)
+        address = computenetwork.attach(system_id, network, spec.ports, own.write_network_ids)
         layered = [list(layer) for layer in storage.layers]
         own.save(HcsRecord(spec.handle, self._boot_id, storage.volume, layered, address))
 
     def _undo(self, system_id: str, own: HcsFiles) -> None:
         computecore.terminate(system_id, self._timeout_s)
-        computenetwork.detach(system_id)
+        computenetwork.detach(_network_ids(system_id, own))
+        own.forget_network_ids()
         vmcompute.remove(own.layer.absolute())
 
     async def create(self, spec: ContainerSpec) -> None:
@@ -154,7 +155,7 @@ class HcsBackend:
         storage = documents.Storage(
             record.volume, [documents.Layer(*layer) for layer in record.layers]
         )
-        namespace = networks.ids_of(system_id).namespace
+        namespace = _network_ids(system_id, own).namespace
         processors = os.cpu_count() or 1
         document = documents.system(spec, self._index.owner, storage, namespace, processors)
         computecore.create(system_id, document, self._timeout_s)
@@ -326,6 +327,12 @@ class HcsBackend:
                 continue
             found[handle] = documents.usage(told)
         return found
+
+
+def _network_ids(system_id: str, own: HcsFiles) -> networks.NetworkIds:
+    """The recorded GUIDs, or else those that were requested."""
+    recorded = own.network_ids
+    return networks.NetworkIds(*recorded) if recorded else networks.ids_of(system_id)
 
 
 def _seen(own: HcsFiles, known: ContainerStatus) -> ContainerStatus | None:

@@ -1,7 +1,8 @@
 """The documents that the Host Compute Network service takes and gives. Pure.
 
-Each container has a namespace of its own with one endpoint in a NAT network of the host. Their ids
-are made of the container's, so that whoever comes after a crash finds them without a record.
+Each container has a namespace of its own with one endpoint in a NAT network of the host. The GUIDs
+that we request derive from the container's id, so they can be found after a crash without a record.
+hcsshim never relies on a requested GUID, so we too use and record those that Windows reports.
 """
 
 import hashlib
@@ -67,6 +68,11 @@ def joining(endpoint_id: str) -> Document:
         "RequestType": "Add",
         "Settings": {"EndpointId": endpoint_id},
     }
+
+
+def reported_id(properties: Mapping[str, Any], requested: str) -> str:
+    """The GUID of a namespace or an endpoint."""
+    return str(properties.get("ID") or requested).strip("{}").lower()
 
 
 def address(properties: Mapping[str, Any]) -> str:

@@ -1,6 +1,7 @@
 """What is on disk about one container, written so that a crash can't halve it.
 
     <container's folder>/hcs/container.json  what it is made of and what runs in it
+                            /network.json    the GUIDs of its network namespace and endpoint
                             /starter         who may start its program: written once, by the first
                             /program.json    the program, once it runs
                             /refusal.json    why it could not be run
@@ -70,6 +71,17 @@ class HcsFiles:
 
     def save(self, record: HcsRecord) -> None:
         write(self.folder / "container.json", asdict(record))
+
+    @property
+    def network_ids(self) -> Sequence[str]:
+        """Those of namespace and endpoint, as Windows reported them; empty before it did."""
+        return list((read(self.folder / "network.json") or {}).get("ids", ()))
+
+    def write_network_ids(self, ids: Sequence[str]) -> None:
+        write(self.folder / "network.json", {"ids": list(ids)})
+
+    def forget_network_ids(self) -> None:
+        (self.folder / "network.json").unlink(missing_ok=True)
 
     def claim_start(self, who: str) -> str:
         """Who may start the program: `who`, unless somebody was here before. Atomic."""

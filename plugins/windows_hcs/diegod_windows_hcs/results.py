@@ -57,6 +57,8 @@ _NO_USER = frozenset({0x80070525, 0x80070534, 0x8007052E, 0x8007051F})
 
 #: Whoever asked for something has heard nothing of it: it may happen, or have happened.
 UNKNOWN = frozenset({0x80370109, 0x8037010A, 0x80370117, OPERATION_TIMEOUT, 0x8037011E})
+#: ERROR_NOT_READY and ERROR_DEVICE_NOT_CONNECTED: a layer's disk is not attached yet.
+DISK_NOT_READY = frozenset({0x80070015, 0x8007048F})
 #: What was to be removed, and is not there.
 ABSENT = frozenset({SYSTEM_NOT_FOUND, ELEMENT_NOT_FOUND, 0x80070002, 0x803B0001, 0x803B0002})
 #: What was to be ended, and has ended.

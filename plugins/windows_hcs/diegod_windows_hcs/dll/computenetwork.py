@@ -29,6 +29,7 @@ _dll = load(
         "HcnOpenNetwork": (HRESULT, [_POINTER, _POINTER, _POINTER]),
         "HcnCloseNetwork": (HRESULT, [HANDLE]),
         "HcnCreateNamespace": (HRESULT, [_POINTER, TEXT, _POINTER, _POINTER]),
+        "HcnQueryNamespaceProperties": (HRESULT, [HANDLE, TEXT, _POINTER, _POINTER]),
         "HcnModifyNamespace": (HRESULT, [HANDLE, TEXT, _POINTER]),
         "HcnDeleteNamespace": (HRESULT, [_POINTER, _POINTER]),
         "HcnCloseNamespace": (HRESULT, [HANDLE]),
@@ -63,8 +64,16 @@ def network(name: str) -> str:
     return str(ids[0])
 
 
-def attach(system_id: str, network_id: str, ports: Sequence[PortSpec]) -> str:
-    """Give a container that is to be made an address and its ports; returns the address."""
+def attach(
+    system_id: str,
+    network_id: str,
+    ports: Sequence[PortSpec],
+    record: Callable[[networks.NetworkIds], None],
+) -> str:
+    """Give a container that is to be made an address and its ports; returns the address.
+
+    `record` gets the GUIDs as soon as Windows reports each, so that `detach` can find them.
+    """
     ids = networks.ids_of(system_id)
     within, opened, endpoint = HANDLE(), HANDLE(), HANDLE()
     try:
@@ -75,6 +84,9 @@ def attach(system_id: str, network_id: str, ports: Sequence[PortSpec]) -> str:
             text_of(networks.namespace()),
             ctypes.byref(within),
         )
+        properties = _properties("a network namespace", _dll.HcnQueryNamespaceProperties, within)
+        ids = ids._replace(namespace=networks.reported_id(properties, ids.namespace))
+        record(ids)
         _call(
             f"network {network_id}",
             _dll.HcnOpenNetwork,
@@ -89,9 +101,12 @@ def attach(system_id: str, network_id: str, ports: Sequence[PortSpec]) -> str:
             text_of(networks.endpoint(system_id, network_id, ports)),
             ctypes.byref(endpoint),
         )
+        properties = _properties("an address", _dll.HcnQueryEndpointProperties, endpoint)
+        ids = ids._replace(endpoint=networks.reported_id(properties, ids.endpoint))
+        record(ids)
         joining = text_of(networks.joining(ids.endpoint))
         _call("joining the network", _dll.HcnModifyNamespace, within, joining)
-        return networks.address(_properties(endpoint))
+        return networks.address(properties)
     finally:
         for close, handle in (
             (_dll.HcnCloseEndpoint, endpoint),
@@ -102,17 +117,16 @@ def attach(system_id: str, network_id: str, ports: Sequence[PortSpec]) -> str:
                 close(handle)
 
 
-def _properties(endpoint: HANDLE) -> Mapping[str, Any]:
+def _properties(what: str, function: Callable[..., int], handle: HANDLE) -> Mapping[str, Any]:
     told = GIVEN_TEXT()
     query = text_of(networks.query())
-    _call("an address", _dll.HcnQueryEndpointProperties, endpoint, query, ctypes.byref(told))
+    _call(what, function, handle, query, ctypes.byref(told))
     properties: Mapping[str, Any] = json.loads(taken(told, _ole32.CoTaskMemFree) or "{}")
     return properties
 
 
-def detach(system_id: str) -> None:
+def detach(ids: networks.NetworkIds) -> None:
     """Take back what `attach` gave, or has given in part."""
-    ids = networks.ids_of(system_id)
     for what, delete, number in (
         ("an address", _dll.HcnDeleteEndpoint, ids.endpoint),
         ("a network namespace", _dll.HcnDeleteNamespace, ids.namespace),

@@ -5,6 +5,7 @@ and containerd make theirs by the same functions, in the same order.
 """
 
 import ctypes
+import threading
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -12,11 +13,15 @@ from typing import Any
 
 from diegod_windows_hcs.dll.library import HRESULT, TEXT, Guid, check, load
 from diegod_windows_hcs.documents import Layer, Storage
-from diegod_windows_hcs.results import HostServiceError
+from diegod_windows_hcs.patience import pause
+from diegod_windows_hcs.results import DISK_NOT_READY, HostServiceError
 
 _POINTER = ctypes.c_void_p
 _FILTER_DRIVER = 1
 _PATH_CHARS = 260
+#: As in hcsshim: parallel calls of PrepareLayer time out, and under load a disk may not be ready.
+_preparing = threading.Lock()
+_MOUNT_TRIES, _MOUNT_PAUSE_S = 5, 0.1
 
 
 class _Driver(ctypes.Structure):
@@ -59,13 +64,30 @@ def mount(own: Path, folders: Sequence[Path]) -> Storage:
     """Make the container's own layer above those of its image, and mount all of them as one."""
     below = _described(folders)
     _call("making layer", _dll.CreateSandboxLayer, own, None, below, len(below))
-    _call("activating layer", _dll.ActivateLayer, own)
-    _call("mounting layer", _dll.PrepareLayer, own, below, len(below))
+    for tries_left in reversed(range(_MOUNT_TRIES)):
+        try:
+            _activate_and_prepare(own, below)
+            break
+        except HostServiceError as error:
+            if error.code not in DISK_NOT_READY or not tries_left:
+                raise
+        pause(_MOUNT_PAUSE_S)
     length, text = ctypes.c_size_t(_PATH_CHARS), ctypes.create_unicode_buffer(_PATH_CHARS)
     _call("finding layer", _dll.GetLayerMountPath, own, ctypes.byref(length), text)
     volume = text.value if text.value.endswith("\\") else text.value + "\\"
     layers = [Layer(each.id.text, str(folder)) for each, folder in zip(below, folders, strict=True)]
     return Storage(volume, layers)
+
+
+def _activate_and_prepare(own: Path, below: Any) -> None:
+    _call("activating layer", _dll.ActivateLayer, own)
+    try:
+        with _preparing:
+            _call("mounting layer", _dll.PrepareLayer, own, below, len(below))
+    except HostServiceError:
+        with suppress(HostServiceError):  # the first error is the one to report
+            _call("deactivating layer", _dll.DeactivateLayer, own)
+        raise
 
 
 def remove(own: Path) -> None:

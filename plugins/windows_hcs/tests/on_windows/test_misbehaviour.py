@@ -15,6 +15,7 @@ from typing import Any
 
 import pytest
 import pytest_asyncio
+from diegod_windows_hcs import networks
 from diegod_windows_hcs.backend import HcsBackend
 from diegod_windows_hcs.dll import kernel
 from diegod_windows_hcs.doctor import problems
@@ -204,3 +205,41 @@ async def test_an_agent_that_is_killed_while_it_starts_a_program(
 
 def test_the_doctor_finds_nothing_here() -> None:
     assert problems() == []
+
+
+@pytest.mark.parametrize(
+    ("code", "failures", "succeeds"),
+    [(0x80070015, 4, True), (0x8007048F, 1, True), (0x80070015, 5, False), (0x80070005, 1, False)],
+)
+async def test_mounting_is_tried_five_times_while_the_disk_is_not_ready(
+    bench: Bench, backend: HcsBackend, code: int, failures: int, succeeds: bool
+) -> None:
+    spec = bench.spec("sh", "-c", "echo up")
+    layer = str(HcsFiles(spec.directory).layer.absolute())
+    assert ask("Rule", "PrepareLayer", layer, str(failures), f"{code:x}", "0").startswith("0")
+    if not succeeds:
+        with pytest.raises(BackendError, match=f"mounting layer.*{code:08X}"):
+            await backend.prepare(spec)
+    await backend.prepare(spec)
+
+
+async def test_layers_are_mounted_one_at_a_time(bench: Bench, backend: HcsBackend) -> None:
+    specs = [bench.spec("sh", "-c", "echo up") for _ in range(3)]
+    layers = [str(HcsFiles(spec.directory).layer.absolute()) for spec in specs]
+    for layer in layers:
+        assert ask("Rule", "PrepareLayer", layer, "1", "0", "0.5").startswith("0")
+    await asyncio.gather(*map(backend.prepare, specs))
+    assert ask("MostAtOnce", "PrepareLayer", *layers) == "0\x1f1"
+
+
+async def test_the_guids_that_windows_reports_are_used(bench: Bench, backend: HcsBackend) -> None:
+    spec = bench.spec("sh", "-c", "echo up")
+    for requested in networks.ids_of(backend._index.system_id(spec.handle)):
+        assert ask("ReplaceId", requested).startswith("0")
+    await backend.prepare(spec)
+    actual = HcsFiles(spec.directory).network_ids
+    assert len(actual) == 2
+    assert all(each in ask("Left") for each in actual)
+    await backend.create(spec)
+    await (await bench.agent()).destroy(spec.handle)
+    assert not any(each in ask("Left") for each in actual)

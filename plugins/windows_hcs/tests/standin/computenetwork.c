@@ -47,6 +47,10 @@ HRESULT WINAPI HcnCloseNetwork(HCN_NETWORK network) { return let_go(network); }
 HRESULT WINAPI HcnCreateNamespace(REFGUID id, PCWSTR settings, PHCN_NAMESPACE within, PWSTR *why) {
     return tell("CreateNamespace", text_of(id), strdup(""), utf8(settings), within, NULL, why);
 }
+HRESULT WINAPI HcnQueryNamespaceProperties(HCN_NAMESPACE within, PCWSTR query, PWSTR *properties,
+                                           PWSTR *why) {
+    return tell("Namespace", strdup(within), strdup(""), utf8(query), NULL, properties, why);
+}
 HRESULT WINAPI HcnModifyNamespace(HCN_NAMESPACE within, PCWSTR settings, PWSTR *why) {
     return tell("ModifyNamespace", strdup(within), strdup(""), utf8(settings), NULL, NULL, why);
 }

@@ -19,6 +19,7 @@ import sys
 import threading
 import time
 import traceback
+import uuid
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -104,6 +105,8 @@ namespaces: set[str] = set()
 endpoints: dict[str, Endpoint] = {}
 mounted: dict[str, list[str]] = {}
 rules: list[Rule] = []
+delays: list[tuple[str, str, float, float]] = []  # verb, about, start, end
+replaced_ids: dict[str, str] = {}
 lock = threading.RLock()
 starting = threading.Lock()  # or a program would inherit the pipes of another
 
@@ -341,14 +344,29 @@ def open_network(name: str, _more: str, _settings: str) -> None:
 
 def create_namespace(name: str, _more: str, settings: str) -> None:
     document("HostComputeNamespace", settings)
-    if name.lower() in namespaces:
+    if actual_id(name) in namespaces:
         raise Refusal(EXISTS)
-    namespaces.add(name.lower())
+    namespaces.add(actual_id(name))
+
+
+def namespace(name: str, _more: str, query: str) -> str:
+    document("HostComputeQuery", query)
+    return json.dumps({"ID": actual_id(name).upper(), "Type": "Host"})
+
+
+def replace_id(requested: str) -> None:
+    """Whatever is created with this GUID gets another one, which only its properties show."""
+    replaced_ids[requested.lower()] = str(uuid.uuid4())
+
+
+def actual_id(requested: str) -> str:
+    """The DLL's handles are the requested GUIDs."""
+    return replaced_ids.get(requested.lower(), requested.lower())
 
 
 def modify_namespace(name: str, _more: str, settings: str) -> None:
     told = document("ModifyNamespaceSettingRequest", settings)
-    endpoints[told["Settings"]["EndpointId"]].namespace = name.lower()
+    endpoints[told["Settings"]["EndpointId"]].namespace = actual_id(name)
 
 
 def delete_namespace(name: str, _more: str, _settings: str) -> None:
@@ -360,12 +378,12 @@ def delete_namespace(name: str, _more: str, _settings: str) -> None:
 def create_endpoint(name: str, _network: str, settings: str) -> None:
     told = document("HostComputeEndpoint", settings)
     with lock:
-        if name.lower() in endpoints:
+        if actual_id(name) in endpoints:
             raise Refusal(EXISTS)
         taken = {each.address for each in endpoints.values()}
         address = next(a for a in (f"127.78.0.{n}" for n in range(2, 255)) if a not in taken)
         made = Endpoint(told["Name"], address, [])
-        endpoints[name.lower()] = made
+        endpoints[actual_id(name)] = made
     for policy in told["Policies"]:
         mapped = policy["Settings"]
         try:
@@ -400,8 +418,8 @@ def _pump(source: socket.socket, sink: socket.socket) -> None:
 
 def endpoint(name: str, _more: str, query: str) -> str:
     document("HostComputeQuery", query)
-    found = endpoints[name.lower()]
-    return json.dumps({"ID": name, "IpConfigurations": [{"IpAddress": found.address}]})
+    found = endpoints[actual_id(name)]
+    return json.dumps({"ID": actual_id(name), "IpConfigurations": [{"IpAddress": found.address}]})
 
 
 def delete_endpoint(name: str, _more: str, _settings: str) -> None:
@@ -462,6 +480,12 @@ def rule(verb: str, about: str, times: str, code: str, delay_s: str) -> None:
     rules.append(Rule(verb, about, int(times), int(code, 16), float(delay_s)))
 
 
+def most_at_once(verb: str, *about: str) -> str:
+    """How many of these delayed calls were in progress at the same time."""
+    spans = [(start, end) for each, what, start, end in delays if each == verb and what in about]
+    return str(max(sum(start <= at < end for start, end in spans) for at, _ in spans))
+
+
 def left() -> str:
     """What nobody has removed."""
     return json.dumps([*systems, *namespaces, *endpoints, *mounted])
@@ -489,6 +513,7 @@ VERBS: dict[str, Callable[..., Any]] = {
     "Networks": networks,
     "OpenNetwork": open_network,
     "CreateNamespace": create_namespace,
+    "Namespace": namespace,
     "ModifyNamespace": modify_namespace,
     "DeleteNamespace": delete_namespace,
     "CreateEndpoint": create_endpoint,
@@ -502,6 +527,8 @@ VERBS: dict[str, Callable[..., Any]] = {
     "DeactivateLayer": activate_layer,
     "DestroyLayer": destroy_layer,
     "Rule": rule,
+    "ReplaceId": replace_id,
+    "MostAtOnce": most_at_once,
     "Left": left,
     "Stop": stop,
 }
@@ -511,7 +538,9 @@ def answer(verb: str, *fields: str) -> str:
     for each in rules:
         if each.verb == verb and each.times > 0 and any(each.about in field for field in fields):
             each.times -= 1
+            began = time.monotonic()
             time.sleep(each.delay_s)
+            delays.append((verb, each.about, began, time.monotonic()))
             if each.code:
                 raise Refusal(each.code, "as it was told to")
     told = VERBS[verb](*fields)
