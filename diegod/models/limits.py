@@ -106,4 +106,10 @@ SETTINGS_FILE_BYTES_MAX = KIB * KIB  # `diegod.toml`
 ENVIRONMENT_FILE_BYTES_MAX = KIB * KIB  # a file for `--env-file`
 #: Values in a spec file: a few repeated anchors can stand for billions.
 DOCUMENT_VALUES_MAX = 200_000
+#: A spec file or a Compose project, with each alias, variable and referenced file expanded.
+EXPANDED_BYTES_MAX = 128 * KIB * KIB
+#: Values that aliases, `extends` and `include` repeat, in one spec file or Compose project.
+REPEATED_VALUES_MAX = 2_000_000
+#: The values of one environment file, with their variables expanded.
+EXPANDED_ENVIRONMENT_BYTES_MAX = 16 * KIB * KIB
 DOCUMENT_DEPTH_MAX = 64  # lists and mappings within one another, in a spec file

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 
 from diegod.models import field_rules, limits
 from diegod.models.invisible import first_invisible
+from diegod.specs.expansion import size_of
 
 _BETWEEN = re.compile(r"(?:\s+|#[^\n]*)*")
 _NAME = re.compile(r"(?:export[ \t]+)?([^\s=:#'\"]*)[ \t]*(?:([=:])[ \t]*|(?=#|\n|\Z))")
@@ -59,6 +60,7 @@ class _Reader:
         self._at = 0
         self._line, self._counted = 1, 0
         self._unset: list[str] = []  # named by the present statement
+        self._size = 0  # of all values so far
         self.variables: dict[str, str] = {}
 
     def read(self) -> Iterator[EnvProblem]:
@@ -72,6 +74,12 @@ class _Reader:
             for name in dict.fromkeys(self._unset):
                 yield EnvProblem(line, _taken_as_empty(name), refused=False)
             self._unset.clear()
+            if self._size > limits.EXPANDED_ENVIRONMENT_BYTES_MAX:
+                allowed = f"{limits.EXPANDED_ENVIRONMENT_BYTES_MAX // 2**20} MiB"
+                yield EnvProblem(
+                    line, f"the values expand to more than {allowed}, which is the limit"
+                )
+                return
 
     def expanded(self, text: str) -> tuple[str, list[str]]:
         found = self._expanded(text)
@@ -92,6 +100,7 @@ class _Reader:
             value = self._own[name]
         else:
             value = self._value()
+        self._size += size_of(value)
         if problem := next(field_rules.environment_value("", name, value), None):
             raise _ValueError(f"{name}: {problem.message}")
         self.variables[name] = value

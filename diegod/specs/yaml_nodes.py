@@ -8,6 +8,7 @@ is built that is larger or deeper than is allowed.
 import io
 import re
 from collections.abc import Iterator
+from dataclasses import dataclass
 from typing import Any
 
 from ruamel.yaml import YAML
@@ -18,6 +19,7 @@ from ruamel.yaml.scanner import Scanner
 
 from diegod.models import limits
 from diegod.models.invisible import first_invisible, name_of
+from diegod.specs.expansion import ExpansionBudget, ExpansionError, size_of
 from diegod.specs.json_nodes import whole_characters
 from diegod.specs.nodes import DocumentError, Node, Scalar, Tree, resolve, too_deep
 
@@ -95,31 +97,55 @@ def _stand_ins(text: str) -> dict[int, str]:
 
 
 def _documents(events: Iterator[Any], stand_ins: dict[int, str]) -> Iterator[Node]:
-    builder = _Builder(stand_ins)
+    budget = ExpansionBudget()
+    builder = _Builder(stand_ins, budget)
     for event in events:
         if isinstance(event, ev.DocumentStartEvent):
-            builder = _Builder(stand_ins)
+            builder = _Builder(stand_ins, budget)
         elif isinstance(event, ev.DocumentEndEvent):
             root = builder.tree.root
             if root is not None and not (isinstance(root, Scalar) and root.source == ""):
                 yield root  # two `---` with nothing but comments between them are no document
         elif isinstance(event, ev.NodeEvent | ev.CollectionEndEvent):
-            builder.add(event)
+            try:
+                builder.add(event)
+            except ExpansionError as error:
+                raise DocumentError(event.start_mark.line + 1, str(error)) from None
+
+
+@dataclass(frozen=True)
+class _Anchored:
+    """A node, and its size with all aliases in it expanded."""
+
+    node: Node
+    values: int
+    text_bytes: int
+    levels: int
+
+
+@dataclass
+class _Unfinished:
+    """A mapping or a list that is being read, and the totals at its start."""
+
+    anchor: str | None
+    values_before: int
+    bytes_before: int
+    levels: int = 1
 
 
 class _Builder:
     """One document of the parser's events. An alias is the node that it names, once more."""
 
-    def __init__(self, stand_ins: dict[int, str]) -> None:
+    def __init__(self, stand_ins: dict[int, str], budget: ExpansionBudget) -> None:
         self.tree = Tree()
+        self._budget = budget
         self._breaks = {ord(new): chr(old) for old, new in stand_ins.items()}
-        self._anchors: dict[str, tuple[Node, int] | None] = {}  # None: its end has not come yet
-        self._open: list[tuple[str | None, int]] = []
+        self._anchors: dict[str, _Anchored | None] = {}  # None: its end has not come yet
+        self._open: list[_Unfinished] = []
 
     def add(self, event: Any) -> None:
         if isinstance(event, ev.CollectionEndEvent):
-            anchor, before = self._open.pop()
-            self._name(anchor, self.tree.close(), self.tree.values - before)
+            self._close()
             return
         line = event.start_mark.line + 1
         if isinstance(event, ev.AliasEvent):
@@ -127,16 +153,26 @@ class _Builder:
         elif isinstance(event, ev.ScalarEvent):
             scalar = self._scalar(event, self.tree.line_of(line) if event.value == "" else line)
             self.tree.scalar(scalar)
-            self._name(event.anchor, scalar, 1)
+            self._budget.spend(size := size_of(scalar.source))
+            if event.anchor:
+                self._anchors[event.anchor] = _Anchored(scalar, 1, size, 0)
         else:
-            self._open.append((event.anchor, self.tree.values))
+            self._open.append(_Unfinished(event.anchor, self.tree.values, self._budget.text_bytes))
             if event.anchor:
                 self._anchors[event.anchor] = None
             self.tree.open(line, is_mapping=isinstance(event, ev.MappingStartEvent))
 
-    def _name(self, anchor: str | None, node: Node, values: int) -> None:
-        if anchor:
-            self._anchors[anchor] = node, values
+    def _close(self) -> None:
+        ended, node = self._open.pop(), self.tree.close()
+        self._note_levels(ended.levels)
+        if ended.anchor:
+            values = self.tree.values - ended.values_before
+            size = self._budget.text_bytes - ended.bytes_before
+            self._anchors[ended.anchor] = _Anchored(node, values, size, ended.levels)
+
+    def _note_levels(self, of_child: int) -> None:
+        if self._open:
+            self._open[-1].levels = max(self._open[-1].levels, of_child + 1)
 
     def _alias(self, event: Any, line: int) -> None:
         name = event.anchor
@@ -145,9 +181,12 @@ class _Builder:
         named = self._anchors[name]
         if named is None:
             raise DocumentError(line, "an alias stands inside of what it names")
-        node, values = named
-        self.tree.count(values, line)
-        self.tree.put(node)
+        if len(self._open) + named.levels > limits.DOCUMENT_DEPTH_MAX:
+            raise too_deep(line)
+        self._note_levels(named.levels)
+        self.tree.count(named.values, line)
+        self._budget.spend(named.text_bytes, named.values)
+        self.tree.put(named.node)
 
     def _scalar(self, event: Any, line: int) -> Scalar:
         text = str(event.value).translate(self._breaks)

@@ -2,10 +2,11 @@
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from enum import StrEnum
 
 from diegod.specs.compose.parts import ComposeError, ComposePlace
+from diegod.specs.expansion import ExpansionError
 
 
 class Fate(StrEnum):
@@ -27,32 +28,55 @@ class FieldFate:
         return f"{self.place} {': '.join(said)}"
 
 
-@dataclass
 class FateLog:
-    """In the order of the file. Of a field that is told of twice the first word counts once."""
+    """In the order of the file. A repeated entry is recorded once."""
 
-    fates: list[FieldFate] = field(default_factory=list)
+    def __init__(self) -> None:
+        self._fates: dict[FieldFate, None] = {}
+        self._mentioned: set[str] = set()  # each path, and the paths around it
+        self._refused: set[str] = set()  # the same, of what is refused
+        self._is_too_large = False
+
+    @property
+    def fates(self) -> list[FieldFate]:
+        return [*self._fates]
 
     def add(self, place: ComposePlace, path: str, fate: Fate, explanation: str = "") -> None:
-        found = FieldFate(place, path, fate, explanation)
-        if found not in self.fates[-200:]:
-            self.fates.append(found)
+        self._fates[FieldFate(place, path, fate, explanation)] = None
+        _add_outwards(self._mentioned, path)
+        if fate is Fate.REFUSED:
+            _add_outwards(self._refused, path)
 
     def of(self, fate: Fate) -> list[FieldFate]:
-        return [each for each in self.fates if each.fate is fate]
+        return [each for each in self._fates if each.fate is fate]
 
     @contextmanager
     def refusing(self, place: ComposePlace, path: str) -> Iterator[None]:
-        """What can't be used in there is refused, and the rest of the file read on."""
+        """What can't be used in there is refused, and the rest of the file read on.
+
+        An ExpansionError is recorded at its innermost place, and raised again.
+        """
         try:
             yield
         except ComposeError as error:
             self.add(error.place or place, path, Fate.REFUSED, error.message)
+        except ExpansionError as error:
+            if not self._is_too_large:
+                self.add(place, path, Fate.REFUSED, f"the project {error}")
+            self._is_too_large = True
+            raise
 
     def told_of(self, path: str) -> bool:
         """Whether anything was said of it, or of a part of it."""
-        return any(_is_within(each.path, path) for each in self.fates)
+        return path in self._mentioned
+
+    def refuses(self, path: str) -> bool:
+        """Whether it, or a part of it, is refused."""
+        return path in self._refused
 
 
-def _is_within(path: str, around: str) -> bool:
-    return path == around or path.startswith((f"{around}.", f"{around}["))
+def _add_outwards(paths: set[str], path: str) -> None:
+    """`a.b[0]`, `a.b`, `a`."""
+    while path and path not in paths:
+        paths.add(path)
+        path = path[: max(path.rfind("."), path.rfind("["), 0)]

@@ -3,7 +3,6 @@
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from diegod.models import limits
 from diegod.specs.compose import values
 from diegod.specs.compose.fates import Fate, FateLog
 from diegod.specs.compose.machine_files import MachineFiles
@@ -18,6 +17,7 @@ from diegod.specs.compose.parts import (
     mapping,
 )
 from diegod.specs.compose.reading import read_compose
+from diegod.specs.expansion import size_of
 
 #: Files that include one another, services that extend one another: more are a circle.
 _DEPTH_MAX = 16
@@ -30,6 +30,8 @@ class ComposeLoader:
         self._files = files
         self._variables = variables
         self._log = log
+        self._parsed: dict[ComposePlace, ComposeMap] = {}  # by file and directory
+        self._including: list[ComposePlace] = []
 
     def load(self, names: Sequence[str], folder: str = "", depth: int = 0) -> ComposeMap:
         """What all of them say together. Relative paths begin at the first file's folder."""
@@ -38,11 +40,38 @@ class ComposeLoader:
         for name in names:
             place = ComposePlace(name, 1, folder)
             with self._log.refusing(place, ""):
-                text = self._files.given(name)
-                one = read_compose(text, place, self._variables, self._log)
-                one = self._with_bases(one, name, depth)
-                whole = merged(whole, self._with_included(one, depth))
+                whole = merged(whole, self._complete(place, depth))
         return mapping(whole)
+
+    def _complete(self, file: ComposePlace, depth: int) -> ComposeMap:
+        if file in self._including:
+            raise ComposeError("files that include one another")
+        one = self._with_bases(self._read(file), file.file, depth)
+        if depth:
+            self._repeat(one)
+        self._including.append(file)
+        try:
+            return self._with_included(one, depth)
+        finally:
+            self._including.pop()
+
+    def _read(self, file: ComposePlace) -> ComposeMap:
+        """Parsed once, however many services extend it."""
+        if file not in self._parsed:
+            text, budget = self._files.given(file.file), self._files.budget
+            self._parsed[file] = read_compose(text, file, self._variables, self._log, budget)
+        return self._parsed[file]
+
+    def _repeat(self, part: ComposePart) -> None:
+        """Count it against the budget once more. Raises ExpansionError."""
+        budget = self._files.budget
+        if isinstance(part, ComposeText):
+            budget.spend(size_of(part.text or ""), 1)
+            return
+        members = part.members if isinstance(part, ComposeMap) else {}
+        budget.spend(sum(map(size_of, members)), 1)
+        for each in members.values() if isinstance(part, ComposeMap) else part.items:
+            self._repeat(each)
 
     def _with_included(self, one: ComposeMap, depth: int) -> ComposeMap:
         """Its own words win over those of the files that it includes."""
@@ -92,12 +121,11 @@ class ComposeLoader:
         if where is not None:
             file = str(self._files.path(where.place.folder, values.text(where)))
             place = ComposePlace(file, 1, str(Path(file).parent))
-            text = self._files.text(Path(file), limits.SPEC_FILE_BYTES_MAX)
-            other = read_compose(text, place, self._variables, self._log)
-            beside = mapping(other.get("services") or ComposeText(None, place))
+            beside = mapping(self._read(place).get("services") or ComposeText(None, place))
         name = values.text(named)
         if name not in beside.members:
             raise ComposeError(f"{file} has no service {name}", named.place)
+        self._repeat(beside.members[name])
         base = self._extended(beside.members[name], beside, file, depth + 1)
         own = {key: value for key, value in service.members.items() if key != "extends"}
         return merged(base, ComposeMap(own, service.place, service.keys))

@@ -1,15 +1,17 @@
 """What a Compose file names on this machine: files and folders beside it.
 
-All raise ComposeError with what a person can do. Nothing is written.
+All raise ComposeError with what a person can do. Nothing is written. What is read counts against
+the project's budget, which raises ExpansionError.
 """
 
 import sys
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
 from pathlib import Path
 
 from diegod.models import limits
 from diegod.specs.compose.parts import ComposeError
+from diegod.specs.expansion import ExpansionBudget
 from diegod.specs.files import STDIN
 from diegod.world.text_files import TextError, bounded, decoded, read_bytes
 
@@ -32,6 +34,7 @@ class MachineFiles:
     """Relative paths begin at the folder that is given with them."""
 
     home: str = ""
+    budget: ExpansionBudget = field(default_factory=ExpansionBudget)  # of the whole project
 
     def path(self, folder: str, name: str) -> Path:
         """As this machine calls it, without detours. Raises ComposeError."""
@@ -56,11 +59,13 @@ class MachineFiles:
 
     def content(self, path: Path, bytes_max: int = limits.DEFINITION_BYTES_MAX) -> bytes:
         try:
-            return read_bytes(path, bytes_max)
+            content = read_bytes(path, bytes_max)
         except TextError as error:
             raise ComposeError(f"{path} {error.message}") from None
         except OSError as error:
             raise ComposeError(_why(path, error)) from None
+        self.budget.spend(len(content))
+        return content
 
     def text(self, path: Path, bytes_max: int = limits.DEFINITION_BYTES_MAX) -> str:
         """As people save it: whatever its mark and line ends."""

@@ -27,9 +27,10 @@ def merged(base: ComposePart, over: ComposePart, key: str = "") -> ComposePart:
     if key in _REPLACED or is_nothing(base):
         return over
     if isinstance(base, ComposeMap) and isinstance(over, ComposeMap):
-        members = dict(base.members)
-        for name, value in over.members.items():
-            members[name] = merged(members[name], value, name) if name in members else value
+        members = {**base.members, **over.members}
+        for name in min(base.members, over.members, key=len):  # one of many includes is small
+            if name in base.members and name in over.members:
+                members[name] = merged(base.members[name], over.members[name], name)
         return ComposeMap(members, over.place, {**base.keys, **over.keys})
     if isinstance(base, ComposeList) or isinstance(over, ComposeList):
         return _added(base, over, key)

@@ -17,6 +17,7 @@ from diegod.specs.compose.parts import (
     listed,
 )
 from diegod.specs.compose.service import ComposeService, ServiceFieldReader
+from diegod.specs.expansion import size_of
 from diegod.v1.definition_pb2 import LrpDefinition, SecretReference, VolumeMount
 
 #: `docker secret` and Compose keep one value; it has this name in a secret of ours.
@@ -221,6 +222,7 @@ def configs(service: ComposeService, part: ComposePart, path: str) -> None:
             name, target, mode, owner = _reference(each, "/")
             declared = _declared(service.around.configs, "configs", name, each)
             text = _config_text(service, declared, name)
+            service.around.files.budget.spend(size_of(text))
             service.definition.volume_mounted_files.add(
                 path=target, content=text, mode=mode, owner=owner
             )

@@ -16,6 +16,7 @@ from diegod.specs.compose.parts import (
 )
 from diegod.specs.compose.service import ComposeService, ImageBuild, ServiceFieldReader
 from diegod.specs.env_files import read_environment
+from diegod.specs.expansion import size_of
 from diegod.v1.definition_pb2 import TaskDefinition
 
 #: Nobody writes it.
@@ -121,6 +122,7 @@ def env_file(service: ComposeService, part: ComposePart, path: str) -> None:
                 continue
             text = files.text(file, limits.ENVIRONMENT_FILE_BYTES_MAX)
             found, problems = read_environment(text, {**service.around.variables, **read})
+            files.budget.spend(sum(map(size_of, found.values())))
             read |= found
             for problem in problems:
                 told = f"{file}:{problem.line} {problem.message}"

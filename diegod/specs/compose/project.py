@@ -47,6 +47,7 @@ from diegod.specs.compose.service import (
     ServiceFieldReader,
 )
 from diegod.specs.env_files import read_environment
+from diegod.specs.expansion import ExpansionError
 from diegod.v1.definition_pb2 import Dependency, LrpDefinition, TaskDefinition
 
 #: Marks what is of a project, so that what has gone from its file is found.
@@ -99,7 +100,25 @@ def load_project(
     env_files: Sequence[str] = (),
 ) -> ComposeProject:
     """`name`, `profiles`, `env_files`: as the flags of `docker compose` say them."""
-    log, files = FateLog(), MachineFiles(environment.get("HOME", ""))
+    log = FateLog()
+    try:
+        with log.refusing(ComposePlace(names[0], 1), ""):
+            return _load(names, environment, name, profiles, env_files, log=log)
+    except ExpansionError:
+        pass  # the log has it
+    return ComposeProject(_project_name(name), log)
+
+
+def _load(
+    names: Sequence[str],
+    environment: Mapping[str, str],
+    name: str,
+    profiles: Sequence[str],
+    env_files: Sequence[str],
+    *,
+    log: FateLog,
+) -> ComposeProject:
+    files = MachineFiles(environment.get("HOME", ""))
     folder = str(Path(names[0]).parent)
     variables = _variables(files, folder, env_files, environment, log)
     called = name or variables.get(_NAME_VARIABLE, "")
@@ -250,6 +269,8 @@ class _Project:
             self._other(service, other)
         add_known_port(service)
         self._tag(service)
+        with self._log.refusing(place, service.path):
+            self._around.files.budget.spend(definition.ByteSize())
         for key in fields.members:
             if not self._log.told_of(f"{service.path}.{key}") and not key.startswith("x-"):
                 self._log.add(fields.keys[key], f"{service.path}.{key}", Fate.TAKEN)
@@ -305,10 +326,7 @@ class _Project:
 
     def _admit(self, service: ComposeService) -> None:
         """What the rules of definitions say, at the field of the file that it is about."""
-        if any(
-            each.path.startswith(service.path) and each.fate is Fate.REFUSED
-            for each in self._log.fates
-        ):
+        if self._log.refuses(service.path):
             return
         for problem in admission.problems(service.definition):
             place, path = _origin(service, problem)

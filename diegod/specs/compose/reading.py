@@ -11,14 +11,20 @@ from diegod.specs.compose.parts import (
     ComposeText,
 )
 from diegod.specs.env_files import with_variables
+from diegod.specs.expansion import ExpansionBudget, ExpansionError, size_of
 from diegod.specs.files import documents
 from diegod.specs.nodes import DocumentError, Node, Scalar, Sequence
 
 _MERGE = "<<"
+_PATH_CHARS_MAX = 1024
 
 
 def read_compose(
-    text: str, place: ComposePlace, variables: Mapping[str, str], log: FateLog
+    text: str,
+    place: ComposePlace,
+    variables: Mapping[str, str],
+    log: FateLog,
+    budget: ExpansionBudget,
 ) -> ComposeMap:
     """What could be read of it; the log has what is wrong. `place`: its name and folder."""
     nodes: list[Node] = []
@@ -33,7 +39,7 @@ def read_compose(
     if len(nodes) > 1:
         found = "a second document: a Compose file is one; give each as a file of its own"
         log.add(_at(place, nodes[1].line), "", Fate.REFUSED, found)
-    read = _Reader(place, variables, log).part(nodes[0], "")
+    read = _Reader(place, variables, log, budget).part(nodes[0], "")
     if isinstance(read, ComposeMap):
         return read
     log.add(read.place, "", Fate.REFUSED, "a Compose file is a mapping with `services`")
@@ -49,7 +55,14 @@ def _nothing(place: ComposePlace) -> ComposeMap:
 
 
 class _Reader:
-    def __init__(self, place: ComposePlace, variables: Mapping[str, str], log: FateLog) -> None:
+    def __init__(
+        self,
+        place: ComposePlace,
+        variables: Mapping[str, str],
+        log: FateLog,
+        budget: ExpansionBudget,
+    ) -> None:
+        self._budget = budget
         self._place = place
         self._variables = variables
         self._log = log
@@ -57,8 +70,14 @@ class _Reader:
 
     def part(self, node: Node, path: str) -> ComposePart:
         place = _at(self._place, node.line)
+        if len(path) > _PATH_CHARS_MAX:  # each message about a field repeats its path
+            found = f"the keys that lead here are longer than {_PATH_CHARS_MAX} characters"
+            self._log.add(place, f"{path[:60]}…", Fate.REFUSED, found)
+            return ComposeText(None, place)
         if isinstance(node, Scalar):
-            return ComposeText(self._text(node, place, path), place)
+            text = self._text(node, place, path)
+            self._spend(text or "", place, path)
+            return ComposeText(text, place)
         if isinstance(node, Sequence):
             items = [self.part(item, f"{path}[{n}]") for n, item in enumerate(node.items)]
             return ComposeList(tuple(items), place)
@@ -69,6 +88,7 @@ class _Reader:
             name = entry.key.source
             here = f"{path}.{name}" if path else name
             key = _at(self._place, entry.key.line)
+            self._spend(name, key, path)
             if name == _MERGE:
                 merged += self._merged(self.part(entry.node, path), here)
             elif name in members:
@@ -81,6 +101,13 @@ class _Reader:
                 if name not in members:
                     members[name], keys[name] = value, each.keys[name]
         return ComposeMap(members, place, keys)
+
+    def _spend(self, text: str, place: ComposePlace, path: str) -> None:
+        try:
+            self._budget.spend(size_of(text))
+        except ExpansionError:
+            with self._log.refusing(place, path):
+                raise
 
     def _merged(self, part: ComposePart, path: str) -> Iterator[ComposeMap]:
         for each in part.items if isinstance(part, ComposeList) else (part,):

@@ -2,12 +2,15 @@
 
 import sys
 from collections.abc import Callable
+from pathlib import Path
 
 import pytest
 
 from diegod.cli.documents.kinds import ordered
+from diegod.specs.compose.project import load_project
 from diegod.specs.env_files import read_environment
 from diegod.specs.files import parse_spec
+from tests.unit.specs.compose.projects import definitions, written
 
 YAML = "---\nkind: task\ntask_guid: t{}\nrootfs: preloaded:x\naction: {{run: {{path: echo}}}}\n"
 JSON = (
@@ -53,3 +56,31 @@ def test_work_grows_with_the_input(
     few, many = (beginning + "".join(piece.format(n) for n in range(size)) for size in (60, 600))
     read(few)  # what is kept from the first time
     assert calls(lambda: read(many)) <= 11 * calls(lambda: read(few))
+
+
+def one_file(count: int) -> dict[str, str]:
+    services = (f"  s{n}: {{image: x, ports: ['{n + 1}:80'], dns: a}}\n" for n in range(count))
+    return {"compose.yaml": "services:\n" + "".join(services)}
+
+
+def extended(count: int) -> dict[str, str]:
+    services = (f"  s{n}: {{extends: {{file: base.yaml, service: s{n}}}}}\n" for n in range(count))
+    base = one_file(count)["compose.yaml"]
+    return {"compose.yaml": "services:\n" + "".join(services), "base.yaml": base}
+
+
+def included(count: int) -> dict[str, str]:
+    files = {f"{n}.yaml": f"services: {{s{n}: {{image: x}}}}" for n in range(count)}
+    return {"compose.yaml": f"include: [{', '.join(files)}]", **files}
+
+
+@pytest.mark.parametrize("files_of", [one_file, extended, included])
+def test_work_grows_with_the_services_of_a_compose_project(
+    tmp_path: Path, files_of: Callable[[int], dict[str, str]]
+) -> None:
+    def work(count: int) -> int:
+        written(tmp_path, files_of(count))
+        return calls(lambda: definitions(load_project([str(tmp_path / "compose.yaml")], {})))
+
+    work(10)  # what is kept from the first time
+    assert work(100) <= 11 * work(10)
