@@ -80,6 +80,10 @@ class Client:
         client._begin(connection, ids or RandomIds(), domain, timeout_s)
         return client
 
+    def with_timeout(self, timeout_s: float) -> Self:
+        """A client with another timeout on the same connection; closing one closes both."""
+        return self.over(self.connection, ids=self._ids, domain=self.domain, timeout_s=timeout_s)
+
     def _begin(self, connection: Connection, ids: Ids, domain: str, timeout_s: float) -> None:
         self.connection = connection
         self.domain = domain

@@ -6,12 +6,12 @@ import typer
 
 from diegod.cli.definition.files import read_documents
 from diegod.cli.definition.plans import refuse
-from diegod.cli.documents.kinds import apply_one, ordered, plan_of, refused
-from diegod.cli.lrp.store import watched
+from diegod.cli.documents.kinds import apply_one, ordered, plans_of, refused
+from diegod.cli.lrp.store import report_progress, watched
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import single, verb
 from diegod.models.errors import DomainError, Reason
-from diegod.specs.apply_order import Document
+from diegod.specs.apply_order import Document, ref_of
 from diegod.v1.record_pb2 import DesiredLrp
 
 if TYPE_CHECKING:
@@ -42,7 +42,7 @@ async def apply(
     """
     documents = ordered(read_documents(file))
     async with session.client() as client:
-        refuse([await plan_of(client, each) for each in documents])
+        refuse(await plans_of(session, client, documents))
         lrps = await stored(session, client, documents)
         await watched(session, client, lrps, detach=detach)
 
@@ -51,13 +51,14 @@ async def stored(
     session: Session, client: "Client", documents: list[Document], cause: str = "diegod apply"
 ) -> list[DesiredLrp]:
     """One after the other; the LRPs, to be seen coming up."""
-    lrps = []
+    lrps, client = [], session.patient(client)
     for number, document in enumerate(documents):
         try:
             lrp = await apply_one(session, client, document, cause)
         except DomainError as error:
             if error.reason in _OF_THE_DOCUMENT:
                 raise refused(error, document, number, len(documents)) from error
+            report_progress(session, " ".join(ref_of(document)), number, len(documents))
             raise
         if lrp is not None:
             lrps.append(lrp)

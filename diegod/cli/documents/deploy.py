@@ -10,7 +10,7 @@ from diegod.cli.definition.plans import plan_lines, print_plans
 from diegod.cli.documents.apply import stored
 from diegod.cli.documents.exposed_ports import ask_images, keep_exposed, without_ports
 from diegod.cli.documents.kept_routes import keep_routes, taken_routes
-from diegod.cli.documents.kinds import ordered, plan_of
+from diegod.cli.documents.kinds import ordered, plans_of
 from diegod.cli.documents.project_parts import (
     build_images,
     create_volumes,
@@ -24,6 +24,7 @@ from diegod.cli.terminal.asking import YesOption, is_agreed
 from diegod.cli.terminal.errors import FAILED, REFUSED, USAGE, CliError
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import single, verb
+from diegod.specs.apply_order import ref_of
 from diegod.specs.compose.assembly import assembled
 from diegod.specs.compose.fate_lines import fate_lines
 from diegod.specs.compose.fates import Fate
@@ -89,7 +90,7 @@ async def deploy(
     async with session.client() as client:
         await keep_exposed(client, silent)
         await keep_routes(client, documents)
-        plans = [await plan_of(client, each) for each in documents]
+        plans = await plans_of(session, client, documents)
         _refuse(plans, prefix)
         if taken := await taken_routes(client, documents):
             raise CliError("nothing was stored", REFUSED, taken)
@@ -105,10 +106,12 @@ async def deploy(
         await create_volumes(client, project, volumes, _CAUSE)
         await set_secrets(session, client, project, _CAUSE)
         await import_images(session, client, built.values(), _CAUSE)
-        changed = [
-            each for each, plan in zip(documents, plans, strict=True) if plan.changes_something
-        ]
-        await ask_images(session, client, [each for each in silent if each in changed])
+        changed = {
+            ref_of(each)
+            for each, plan in zip(documents, plans, strict=True)
+            if plan.changes_something
+        }
+        await ask_images(session, client, [each for each in silent if ref_of(each) in changed])
         lrps = await stored(session, client, documents, _CAUSE)
         for guid in gone if remove_orphans else ():
             await client.lrps.remove(guid, cause=_CAUSE)

@@ -59,7 +59,13 @@ def _waiting_for_schedules(documents: Sequence[Document]) -> Iterator[str]:
                 )
 
 
-async def plan_of(client: "Client", document: Document) -> Plan:
+async def plans_of(session: Session, client: "Client", documents: Sequence[Document]) -> list[Plan]:
+    """The first call finds out quickly whether the cluster answers at all."""
+    patient = session.patient(client)
+    return [await _plan_of(patient if n else client, each) for n, each in enumerate(documents)]
+
+
+async def _plan_of(client: "Client", document: Document) -> Plan:
     """What `apply` would make of it as things are now."""
     if isinstance(document, LrpDefinition):
         return await lrp_plan_of(client, document)

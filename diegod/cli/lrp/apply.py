@@ -73,7 +73,7 @@ from diegod.cli.lrp.route_flags import (
     lead_to_exposed_port,
     set_routes,
 )
-from diegod.cli.lrp.store import store, watched
+from diegod.cli.lrp.store import store, store_each, watched
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import WorkDomainOption, verb
@@ -194,7 +194,7 @@ async def apply(
     if at is not None and len(definitions) != 1:
         raise CliError(f"--at is for one LRP, not for {len(definitions)}", USAGE)
     async with session.client() as client:
-        stored = [await store(session, client, each, at=at) for each in definitions]
+        stored = await store_each(session, client, definitions, at=at)
         await watched(session, client, stored, detach=detach)
 
 

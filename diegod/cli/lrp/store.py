@@ -12,6 +12,7 @@ from diegod.cli.lrp.group import present, print_changed
 from diegod.cli.lrp.watch import wait_until_up
 from diegod.cli.terminal.errors import FAILED, REFUSED, CliError
 from diegod.cli.terminal.session import Session
+from diegod.models.errors import DomainError
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import DesiredLrp
 
@@ -46,13 +47,41 @@ async def store(
     return reply.desired_lrp
 
 
+async def store_each(
+    session: Session, client: "Client", definitions: Sequence[LrpDefinition], *, at: int | None
+) -> list[DesiredLrp]:
+    stored: list[DesiredLrp] = []
+    for each in definitions:
+        try:
+            stored.append(await store(session, client, each, at=at))
+        except DomainError:
+            report_progress(session, f"lrp {each.process_guid}", len(stored), len(definitions))
+            raise
+        client = session.patient(client)
+    return stored
+
+
+def report_progress(session: Session, failed: str, done: int, count: int) -> None:
+    """What was stored before a failure stays stored."""
+    if count > 1:
+        session.say(
+            f"{done} of {count} documents were applied before {failed} failed."
+            " It is safe to run the command again"
+        )
+
+
 async def watched(
     session: Session, client: "Client", stored: Sequence[DesiredLrp], *, detach: bool
 ) -> None:
     """See them come up together; then the records, for programs."""
     if not detach:
         async with pulls_told(session, client, [each.definition.rootfs for each in stored]):
-            await all_up(session, client, stored)
+            try:
+                await all_up(session, session.patient(client), stored)
+            except DomainError:
+                what = stored[0].process_guid if len(stored) == 1 else f"all {len(stored)} LRPs"
+                session.say(f"{what}: stored; only the wait failed. Check with: diegod lrp ls")
+                raise
     print_changed(session, list(stored))
 
 

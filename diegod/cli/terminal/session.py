@@ -19,6 +19,8 @@ if TYPE_CHECKING:  # each takes a moment to import, and `diegod --help` needs no
 
 #: A person at a terminal waits this long for an answer unless --timeout-s says otherwise.
 TIMEOUT_S = 5.0
+#: Once the cluster has answered a command that makes many calls: it is there, and may be busy.
+BUSY_TIMEOUT_S = 60.0
 _PROBE_S = 2.0
 
 
@@ -78,6 +80,10 @@ class Session:
         """The cluster, for as long as the command needs it. A missing answer is explained."""
         async with self._client_of(self.target) as client:
             yield client
+
+    def patient(self, client: "Client") -> "Client":
+        """For the later calls of a command. A timeout other than the default is kept."""
+        return client.with_timeout(BUSY_TIMEOUT_S) if self.timeout_s == TIMEOUT_S else client
 
     @asynccontextmanager
     async def client_at(self, address: str) -> AsyncIterator["Client"]:

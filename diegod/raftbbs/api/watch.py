@@ -2,8 +2,10 @@
 
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Iterator, Sequence
 from functools import cache, partial
+from itertools import chain
 
 from diegod.models.errors import DomainError, Reason
+from diegod.models.limits import NAME_BYTES_MAX
 from diegod.models.standstills import told
 from diegod.models.timestamps import stamp
 from diegod.raftbbs.api.access import Access, unhurried
@@ -20,6 +22,7 @@ from diegod.v1.record_pb2 import Change, Task
 PROGRESS_S = 2.0
 #: Much less than a message may have: definitions that a cell gets are up to 256 KiB each.
 _REPLY_BYTES = 1024 * 1024
+_KEYED = frozenset({"desired_lrp", "actual_lrp", "task"})
 _ENDED = (Task.COMPLETED, Task.RESOLVING)
 
 
@@ -153,10 +156,29 @@ def _rows(state: StateView, interest: Interest, counters: Counters) -> Iterator[
     """
     names = (interest.domain, interest.cell_id, interest.guid)
     words = [name.encode() for name in names if name]
-    for row in _all_rows(state, interest.kinds or frozenset(KINDS), words):
+    kinds = interest.kinds or frozenset(KINDS)
+    by_key = kinds & _KEYED if interest.guid else frozenset()
+    for row in chain(
+        _all_rows(state, kinds - by_key, words), _rows_of(state, by_key, interest.guid)
+    ):
         if row is not None:
             row.at.CopyFrom(stamp(counters.at_ns))
         yield row
+
+
+def _rows_of(state: StateView, kinds: frozenset[str], guid: str) -> Iterator[Change]:
+    """Read by key: `apply` starts one watch for each LRP, so a scan would be quadratic."""
+    if len(guid.encode()) > NAME_BYTES_MAX:  # no row has it, and LMDB rejects long keys
+        return
+    if "desired_lrp" in kinds and (desired := state.desired_lrp(guid)) is not None:
+        yield Change(verb=Change.CREATED, desired_lrp=desired, revision=desired.provenance.revision)
+    if "actual_lrp" in kinds:
+        for actual in filter(None, [state.actual_lrp(guid), *state.instances(guid)]):
+            yield Change(
+                verb=Change.CREATED, actual_lrp=actual, revision=actual.provenance.revision
+            )
+    if "task" in kinds and (task := state.task(guid)) is not None:
+        yield Change(verb=Change.CREATED, task=task, revision=task.provenance.revision)
 
 
 def _all_rows(

@@ -5,10 +5,12 @@ from pathlib import Path
 
 import pytest
 
+from diegod.cli.terminal import session
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.domain_pb2 import ListDomainsReply, UpsertDomainReply
+from diegod.v1.event_pb2 import WatchReply
 from diegod.v1.lrp_pb2 import DesireLrpReply
-from diegod.v1.record_pb2 import Task
+from diegod.v1.record_pb2 import DesiredLrp, Task
 from diegod.v1.task_pb2 import DesireScheduleReply, DesireTaskReply, GetTaskReply
 from tests.unit.cli.conftest import Run
 from tests.unit.cli.records import a_schedule, an_lrp_row, shown
@@ -154,3 +156,34 @@ def test_other_commands_say_whose_a_document_is(storing: FakeCluster, run: Run) 
     (name,) = files(NIGHTLY)
     assert "diegod apply 0.yaml" in run("lrp", "apply", name).err
     assert "diegod apply 0.yaml" in run("task", "submit", name).err
+
+
+THREE = [DB.replace("db", name) for name in "abc"]
+SILENT = DomainError(Reason.UNAVAILABLE, "no leader")
+
+
+@pytest.mark.parametrize("command", [["apply"], ["lrp", "apply"]])
+def test_a_busy_cluster_is_waited_for_unless_the_user_sets_a_timeout(
+    storing: FakeCluster, run: Run, monkeypatch: pytest.MonkeyPatch, command: list[str]
+) -> None:
+    monkeypatch.setattr(session, "TIMEOUT_S", 0.1)  # the flag below then counts as the default
+    storing.calls["LrpService/Desire"] = lambda request: DesireLrpReply(
+        desired_lrp=DesiredLrp(process_guid=request.definition.process_guid)
+    )
+    storing.watched = [0.4, WatchReply(rows_end=True)]
+    waited = run(*command, "--timeout-s", "0.1", *files(*THREE))
+    assert waited.status == 0, waited.err
+    hurried = run(*command, "--timeout-s", "0.2", *files(*THREE))
+    assert hurried.status == 5
+    assert "all 3 LRPs: stored; only the wait failed" in hurried.err
+
+
+@pytest.mark.parametrize("command", [["apply"], ["lrp", "apply"]])
+def test_a_lost_cluster_is_reported_with_what_was_stored(
+    storing: FakeCluster, run: Run, command: list[str]
+) -> None:
+    answers = iter([DesireLrpReply(), DesireLrpReply(), SILENT])
+    storing.calls["LrpService/Desire"] = lambda _: next(answers)
+    result = run(*command, *files(*THREE))
+    assert result.status == 5
+    assert "2 of 3 documents were applied before lrp c failed" in result.err

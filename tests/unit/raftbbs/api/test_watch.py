@@ -28,6 +28,7 @@ from diegod.security.identity import Principal
 from diegod.v1.cluster_pb2 import GetStatusRequest
 from diegod.v1.definition_pb2 import EgressRule
 from diegod.v1.event_pb2 import Standstill, WatchReply, WatchRequest
+from diegod.v1.lrp_pb2 import DesireLrpRequest
 from diegod.v1.record_pb2 import Change, Domain, DomainEgress, Task, TaskSchedule
 from diegod.v1.task_pb2 import CancelTaskRequest, ControlScheduleRequest, DesireTaskRequest
 from tests.unit.raftbbs.bbs import (
@@ -37,6 +38,7 @@ from tests.unit.raftbbs.bbs import (
     C2,
     Bbs,
     a_task,
+    an_lrp,
     parts,
     refusal_of_stream,
     running,
@@ -462,3 +464,18 @@ async def test_a_brain_hears_when_the_cluster_stood_still_before_what_came_after
         await _domain(bbs, "later")
         assert not (await watch.next()).standstills
         assert not (await other.next()).standstills
+
+
+@pytest.mark.parametrize("others", [1, 30])
+async def test_a_watch_of_one_guid_reads_no_other_row(tmp_path: Path, others: int) -> None:
+    """`apply` starts one for each LRP."""
+    async with running(tmp_path / "m1") as bbs:
+        for n in range(others + 1):
+            await bbs.lrps.desire(DesireLrpRequest(definition=an_lrp(f"w{n}")), ANN)
+            await _desire(bbs, f"w{n}")
+        with bbs.access.state() as state:
+            kinds = frozenset({"desired_lrp", "actual_lrp", "task"})
+            read = list(watches._rows(state, Interest(kinds, guid="w1"), state.counters()))
+            too_long = Interest(kinds, guid="w" * 1000)
+            assert list(watches._rows(state, too_long, state.counters())) == []
+        assert [each and each.WhichOneof("row") for each in read] == ["desired_lrp", "task"]
