@@ -195,6 +195,17 @@ def registry_path(value: Any) -> str:
     return str(value)
 
 
+def credential_helper(value: Any) -> str:
+    form = re.compile(r"(?!docker-credential-)[A-Za-z0-9][A-Za-z0-9._-]*")
+    return _matching(
+        value, form, 'the NAME of a program docker-credential-NAME, such as "ecr-login"'
+    )
+
+
+def optional_credential_helper(value: Any) -> str:
+    return "" if value == "" else credential_helper(value)
+
+
 def whole_number(lowest: int, highest: int) -> Rule[int]:
     def rule(value: Any) -> int:
         if isinstance(value, bool) or not isinstance(value, int):

@@ -173,6 +173,16 @@ class ImagesSettings:
     ca_dir: str = setting(
         "", rules.optional_path, "of NAME.crt, trusted for registries besides the system's own"
     )
+    credential_helpers: Mapping[str, str] = names(
+        rules.credential_helper,
+        "REGISTRY = NAME: the program docker-credential-NAME supplies its login, as with "
+        "Docker's credHelpers",
+    )
+    credential_store: str = setting(
+        "",
+        rules.optional_credential_helper,
+        "NAME of the helper for registries without a helper or login, as Docker's credsStore",
+    )
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -17,6 +17,7 @@ from diegod.cellruntime.disk_room import DiskRoom
 from diegod.cellruntime.exec.processes import boot_id
 from diegod.cellruntime.images.image_copies import ImageCopies
 from diegod.cellruntime.images.imported import ImportService
+from diegod.cellruntime.images.peers import Peers
 from diegod.cellruntime.images.service import ImageService
 from diegod.cellruntime.images.tools import free_bytes
 from diegod.cellruntime.inside.service import ContainerService
@@ -109,7 +110,8 @@ async def _serve(
     kept_by_bbs = KeptByBbs(client, bbs, lambda: agent.status().incarnation)
     volumes_of_bbs = VolumesOfBbs(client, bbs, lambda: agent.status().incarnation)
     copies = ImageCopies(cell_id, kept, kept_by_bbs, dialer, clock, _in_thread)
-    images = make_images(settings, data, clock, _in_thread, logins_of(bbs), copies)
+    peers = Peers(cell_id, kept_by_bbs.list, dialer, _in_thread)
+    images = make_images(settings, data, clock, _in_thread, logins_of(bbs), copies, peers)
     drivers = make_volume_drivers(settings.cell.volumes.drivers, data)
     volumes = CellVolumes(data / "volumes", volumes_of_bbs, ids, _in_thread, drivers, cell_id)
     volume_copies = VolumeCopies(
@@ -157,7 +159,7 @@ async def _serve(
         UsageService(cell_id, agent, clock),
         LogService(cell_id, agent, directories, _in_thread),
         ImageService(cell_id, images),
-        ImportService(cell_id, kept, images.make_room, _in_thread),
+        ImportService(cell_id, kept, images.make_room, _in_thread, images.shared_blob),
         volume_copies,
     )
     server.add(served_by("cell"), {k: v for each in services for k, v in each.handlers().items()})

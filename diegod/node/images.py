@@ -4,9 +4,10 @@ from pathlib import Path
 
 from diegod.cellruntime.images.image import ImageFault
 from diegod.cellruntime.images.image_copies import ImageCopies
+from diegod.cellruntime.images.logins import Login, Logins, no_logins
+from diegod.cellruntime.images.peers import Peers
 from diegod.cellruntime.images.refusals import FailedTryError
 from diegod.cellruntime.images.settings import ImageSettings
-from diegod.cellruntime.images.skopeo import Login, Logins, no_logins
 from diegod.cellruntime.images.store import ImageStore
 from diegod.cellruntime.ports import RunBlocking
 from diegod.config.schema import Settings
@@ -22,11 +23,21 @@ def make_images(
     run_blocking: RunBlocking,
     logins: Logins = no_logins,
     copies: ImageCopies | None = None,
+    peers: Peers | None = None,
 ) -> ImageStore:
     """`data`: the cell's folder."""
     images = settings.cell.images
-    given = ImageSettings(images.cache_gb, images.mirrors, images.insecure, images.ca_dir)
-    return ImageStore(data / "images", given, clock, run_blocking, logins, copies=copies)
+    given = ImageSettings(
+        images.cache_gb,
+        images.mirrors,
+        images.insecure,
+        images.ca_dir,
+        images.credential_helpers,
+        images.credential_store,
+    )
+    return ImageStore(
+        data / "images", given, clock, run_blocking, logins, copies=copies, peers=peers
+    )
 
 
 def logins_of(bbs: RingClient) -> Logins:

@@ -36,7 +36,9 @@ class Registry:
         run("skopeo", "copy", "-q", "--dest-tls-verify=false", *options, source, target)
         return target
 
-    def push_index(self, name: str, images: Mapping[str, str]) -> str:
+    def push_index(
+        self, name: str, images: Mapping[str, str], *, names_platforms: bool = True
+    ) -> str:
         """`images`: an architecture, and the image that is for it here."""
         repository, _, tag = name.partition(":")
         entries = []
@@ -51,6 +53,8 @@ class Registry:
                     "platform": {"os": "linux", "architecture": architecture},
                 }
             )
+            if not names_platforms:
+                del entries[-1]["platform"]
         kind = "application/vnd.oci.image.index.v1+json"
         index = {"schemaVersion": 2, "mediaType": kind, "manifests": entries}
         address = f"http://{self.address}/v2/{repository}/manifests/{tag}"

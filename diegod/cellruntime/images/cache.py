@@ -18,7 +18,7 @@ import os
 import shutil
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from pathlib import Path
 
 import structlog
@@ -39,12 +39,25 @@ _FOLDERS = ("blobs", "ready", "aliases", "holds", "work")
 
 
 @dataclass(frozen=True)
+class Sharing:
+    """On which terms other cells may fetch an image from this one.
+
+    An image that was pulled with credentials of this cell alone has no such record.
+    """
+
+    repository: str  # HOST/PATH that it was pulled from; the peer must name the same
+    needs_login: bool  # pulled with the cluster's login: the registry must have admitted the peer
+    documents: Sequence[str]  # digests of its index, manifest and config as the registry has them
+
+
+@dataclass(frozen=True)
 class ImageRecord:
     """What a cell keeps of an image besides its files."""
 
     size: int  # of the files, in bytes
     blobs: Collection[str]  # HEX of those that it was made of
     name: str = ""  # the rootfs that it was fetched for first
+    sharing: Sharing | None = None
 
 
 @dataclass
@@ -93,6 +106,16 @@ class ImageCache:
         kept = self._kept.get(self._aliases.get(hex_digest, hex_digest))
         return None if kept is None else kept.image
 
+    def shared_blob(self, digest: str, repository: str, *, is_authorized: bool) -> Path | None:
+        """The file, if a peer may fetch it. `is_authorized`: the registry has admitted the peer."""
+        for kept in self._kept.values():
+            sharing = kept.record.sharing
+            if sharing is None or sharing.repository != repository:
+                continue
+            if _hex(digest) in kept.record.blobs and (is_authorized or not sharing.needs_login):
+                return self.blobs / "sha256" / _hex(digest)
+        return None
+
     def add(self, made: Path, digest: str, record: ImageRecord) -> Image:
         """Take over a folder with `rootfs` and `config.json`."""
         fields = {
@@ -100,6 +123,7 @@ class ImageCache:
             "blobs": sorted(record.blobs),
             "name": record.name,
             "boot_id": self._boot_id,
+            "sharing": record.sharing and asdict(record.sharing),
         }
         (made / "record.json").write_text(json.dumps(fields))
         hex_digest = _hex(digest)
@@ -285,9 +309,10 @@ class ImageCache:
             raise ValueError("the machine died before it was on the disk")
         config = image_config.read((folder / "config.json").read_bytes())
         name = fields.get("name", "")
+        sharing = Sharing(**fields["sharing"]) if fields.get("sharing") else None
         return _Kept(
             Image(f"sha256:{hex_digest}", folder / "rootfs", config),
-            ImageRecord(fields["size"], frozenset(fields["blobs"]), name),
+            ImageRecord(fields["size"], frozenset(fields["blobs"]), name, sharing),
             folder.stat().st_mtime,
             is_synced,
             _names(folder / _NAMES) or [name][: bool(name)],

@@ -28,6 +28,7 @@ class ImageFault(StrEnum):
     NO_ROOM = "no room"
     WRONG_PLATFORM = "wrong platform"
     DAMAGED = "damaged"
+    UNKNOWN = "unknown"  # an error text that is not recognised; it is retried
 
 
 class ImageError(BackendError):

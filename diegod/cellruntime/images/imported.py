@@ -6,11 +6,12 @@ fast as the disk. A layer that is here is not asked for again.
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
-from typing import Any
+from pathlib import Path
+from typing import Any, Protocol
 
 from diegod.cellruntime.images import image_config
 from diegod.cellruntime.images.image_copies import FETCH, receive, require_room
-from diegod.cellruntime.images.kept_images import KeptImages, read_manifest
+from diegod.cellruntime.images.kept_images import KeptImages, read_manifest, read_piece
 from diegod.cellruntime.images.manifest import DamagedError, ImageManifest
 from diegod.cellruntime.images.refusals import FailedTryError
 from diegod.cellruntime.ports import RunBlocking
@@ -25,6 +26,12 @@ SEND = "diegod.v1.ImportedImageService/Send"
 _AT_ONCE = 4
 
 
+class SharedBlob(Protocol):
+    """Finds a blob of an image from a registry, if another cell may fetch it."""
+
+    def __call__(self, digest: str, repository: str, *, is_authorized: bool) -> Path | None: ...
+
+
 class ImportService:
     def __init__(
         self,
@@ -32,8 +39,10 @@ class ImportService:
         kept: KeptImages,
         make_room: Callable[[int], Awaitable[None]],
         run_blocking: RunBlocking,
+        shared_blob: SharedBlob | None = None,
     ) -> None:
         """`make_room`: for so many bytes, by what can be fetched again."""
+        self._shared_blob = shared_blob
         self._cell_id = cell_id
         self._kept = kept
         self._make_room = make_room
@@ -77,14 +86,25 @@ class ImportService:
         """Digests become names of files here, so nothing but a digest may pass."""
         if not is_digest(request.digest):
             raise DomainError(Reason.INVALID_REQUEST, "digest: sha256: and 64 digits of 0-9a-f")
-        offset = 0
-        while piece := await self._piece(request.digest, offset):
+        path, offset = self._path(request), 0
+        while piece := await self._piece(request.digest, path, offset):
             offset += len(piece)
             yield FetchBlobReply(data=piece)
 
-    async def _piece(self, digest: str, offset: int) -> bytes:
+    def _path(self, request: FetchBlobRequest) -> Path:
+        if not request.repository:
+            return self._kept.path(request.digest)
+        found = self._shared_blob and self._shared_blob(
+            request.digest, request.repository, is_authorized=request.is_authorized
+        )
+        if found is None:
+            why = f"cell {self._cell_id} does not share {request.digest}"
+            raise DomainError(Reason.RESOURCE_NOT_FOUND, why)
+        return found
+
+    async def _piece(self, digest: str, path: Path, offset: int) -> bytes:
         try:
-            return await self._run_blocking(lambda: self._kept.piece(digest, offset))
+            return await self._run_blocking(lambda: read_piece(path, offset))
         except OSError as error:
             why = f"cell {self._cell_id} can't read {digest}: {error.strerror}"
             raise DomainError(Reason.RESOURCE_NOT_FOUND, why) from None

@@ -64,11 +64,11 @@ class KeptImages:
     def missing(self, found: ImageManifest) -> list[Blob]:
         """Each once, in the order of the manifest."""
         by_digest = {blob.digest: blob for blob in found.blobs}
-        return [blob for blob in by_digest.values() if not self._path(blob.digest).exists()]
+        return [blob for blob in by_digest.values() if not self.path(blob.digest).exists()]
 
     def begin(self, blob: Blob) -> "ArrivingBlob":
         work = self._folder / "work" / str(next(self._numbers))
-        return ArrivingBlob(blob, work, self._path(blob.digest))
+        return ArrivingBlob(blob, work, self.path(blob.digest))
 
     def finish(self, document: bytes) -> str:
         """All blobs of this manifest are here: from now on the image is. Returns its digest."""
@@ -106,7 +106,7 @@ class KeptImages:
 
     def drop_spoiled(self, found: ImageManifest) -> bool:
         """Remove the parts that are no longer what their names say, and with them the image."""
-        spoiled = [path for blob in found.blobs if _is_spoiled(path := self._path(blob.digest))]
+        spoiled = [path for blob in found.blobs if _is_spoiled(path := self.path(blob.digest))]
         if spoiled:
             (self._folder / "images" / _hex(found.digest)).unlink(missing_ok=True)
         for path in spoiled:
@@ -115,15 +115,9 @@ class KeptImages:
 
     def document(self, digest: str) -> bytes:
         """A manifest or a config, whole: both have their limit. Raises FileNotFoundError."""
-        return self._path(digest).read_bytes()
+        return self.path(digest).read_bytes()
 
-    def piece(self, digest: str, offset: int) -> bytes:
-        """Of a blob, from there on; empty: that was all. Raises FileNotFoundError."""
-        with self._path(digest).open("rb") as file:
-            file.seek(offset)
-            return file.read(PIECE_BYTES)
-
-    def _path(self, digest: str) -> Path:
+    def path(self, digest: str) -> Path:
         return self.blobs / "sha256" / _hex(digest)
 
 
@@ -160,6 +154,13 @@ class ArrivingBlob:
         """Nothing happens if it has finished."""
         self._file.close()
         self._work.unlink(missing_ok=True)
+
+
+def read_piece(blob: Path, offset: int) -> bytes:
+    """From there on; empty: that was all. Raises FileNotFoundError."""
+    with blob.open("rb") as file:
+        file.seek(offset)
+        return file.read(PIECE_BYTES)
 
 
 def read_manifest(document: bytes) -> ImageManifest:

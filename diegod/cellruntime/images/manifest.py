@@ -15,6 +15,11 @@ from diegod.cellruntime.images.platform import Platform, made_for
 
 #: What registries and their clients agree on, for manifests and configs alike.
 DOCUMENT_BYTES_MAX = 4 << 20
+#: OCI's, then Docker's.
+CONFIG_TYPES = (
+    "application/vnd.oci.image.config.v1+json",
+    "application/vnd.docker.container.image.v1+json",
+)
 _LAYERS_MAX = 512  # Docker builds at most 127
 _DIGEST = re.compile(r"sha256:[0-9a-f]{64}")
 
@@ -63,6 +68,7 @@ class ImageIndex:
 
     digest: str
     manifests: Mapping[Platform, str]  # their digests
+    unlabelled: Sequence[str] = ()  # digests of the entries that name no platform
 
 
 def digest_of(document: bytes) -> str:
@@ -73,7 +79,8 @@ def read(document: bytes) -> ImageManifest | ImageIndex:
     """Raises DamagedError."""
     fields = parsed(document, "manifest")
     if isinstance(fields.get("manifests"), list):
-        return ImageIndex(digest_of(document), dict(_platforms(fields["manifests"])))
+        entries = fields["manifests"]
+        return ImageIndex(digest_of(document), dict(_platforms(entries)), _unlabelled(entries))
     if fields.get("schemaVersion") == 1:
         raise DamagedError("its format is Docker's first, which nothing writes any more")
     layers = fields.get("layers")
@@ -106,11 +113,27 @@ def _blob(fields: object) -> Blob:
     raise DamagedError("its manifest names a part without a digest and a size that could be")
 
 
+def _names_platform(entry: Mapping[str, Any]) -> bool:
+    named = entry.get("platform")
+    return isinstance(named, dict) and bool(named.get("os") or named.get("architecture"))
+
+
+def _unlabelled(entries: Sequence[object]) -> list[str]:
+    """Signatures and other artifacts are no images."""
+    return [
+        entry["digest"]
+        for entry in entries
+        if isinstance(entry, dict) and not _names_platform(entry)
+        if entry.get("artifactType") in (None, "", *CONFIG_TYPES)
+        if isinstance(entry.get("digest"), str) and _DIGEST.fullmatch(entry["digest"])
+    ]
+
+
 def _platforms(entries: Sequence[object]) -> list[tuple[Platform, str]]:
     """Entries of `unknown` platforms are what a builder says of the others. The first one wins."""
     found: dict[Platform, str] = {}
     for entry in entries:
-        if not isinstance(entry, dict) or not isinstance(entry.get("platform"), dict):
+        if not isinstance(entry, dict) or not _names_platform(entry):
             continue
         os, architecture, variant = (
             str(entry["platform"].get(key, "")) for key in ("os", "architecture", "variant")

@@ -4,21 +4,29 @@ import asyncio
 import json
 import shutil
 from collections.abc import Awaitable, Callable, Collection
-from dataclasses import dataclass, replace
+from contextlib import suppress
+from dataclasses import dataclass
 from pathlib import Path
 
 from diegod.cellruntime.images import image_config, manifest, platform, refusals, tools, umoci
-from diegod.cellruntime.images.cache import ImageCache, ImageRecord
+from diegod.cellruntime.images.cache import ImageCache, ImageRecord, Sharing
+from diegod.cellruntime.images.direct import NeedsSkopeoError, Registries, Repository
 from diegod.cellruntime.images.image import Image, ImageFault
 from diegod.cellruntime.images.image_copies import FoundImage, ImageCopies
 from diegod.cellruntime.images.manifest import ImageIndex, ImageManifest
+from diegod.cellruntime.images.peers import Peers
 from diegod.cellruntime.images.platform import Platform
-from diegod.cellruntime.images.refusals import FailedTryError
+from diegod.cellruntime.images.refusals import FailedTryError, ThrottledError
+from diegod.cellruntime.images.registry_client import ARRIVING
 from diegod.cellruntime.images.skopeo import Skopeo
+from diegod.cellruntime.images.sources import DirectSource, SkopeoSource, Source
 from diegod.cellruntime.ports import RunBlocking
 from diegod.models.image_reference import RegistryImage, registry_image, scheme_of
 
 _GIB = 1 << 30
+#: Indexes and manifests that are read to find the image for this cell.
+_CANDIDATES_MAX = 16
+_MAY_BE_SPOILED = (ImageFault.DAMAGED, ImageFault.UNKNOWN)
 
 
 @dataclass(frozen=True)
@@ -46,11 +54,13 @@ class Workshop:
     cache: ImageCache
     make_room: Callable[[int], Awaitable[None]]  # so many bytes, as far as that can be
     skopeo: Skopeo
+    registries: Registries
     here: Platform
     limits: PullLimits
     run_blocking: RunBlocking
     turns: asyncio.Semaphore  # for what keeps disk and cores busy
     copies: ImageCopies | None = None  # of images that the cluster keeps itself
+    peers: Peers | None = None
 
 
 class PullUnderWay:
@@ -62,6 +72,7 @@ class PullUnderWay:
         self._layout = folder / "layout"
         self._with = workshop
         self._manifest: ImageManifest | None = None
+        self._documents: dict[str, bytes] = {}
 
     @property
     def bytes_total(self) -> int:
@@ -74,7 +85,7 @@ class PullUnderWay:
         if self._manifest is None:
             return 0
         whole = {self._blob(blob.digest) for blob in self._manifest.blobs}
-        arriving = self._layout.glob("oci-put-blob*")  # as skopeo calls them
+        arriving = self._layout.glob(f"{ARRIVING}*")
         return min(sum(_size(path) for path in (*whole, *arriving)), self.bytes_total)
 
     def wanted(self) -> Collection[str]:
@@ -104,37 +115,79 @@ class PullUnderWay:
             await self._with.run_blocking(lambda: shutil.rmtree(self._folder))
 
     async def _from_registry(self, named: RegistryImage) -> Image:
-        """What is known of it is looked at first: who must refuse it, does so before it is here."""
-        cache, skopeo = self._with.cache, self._with.skopeo
-        found = await self._described(named)
-        first = found.digest
-        if isinstance(found, ImageIndex):
-            named = replace(named, digest=self._chosen(found))
-            if image := cache.find(named.digest):
-                cache.alias(first, image)
-                return image
-            found = await self._described(named)
-        if isinstance(found, ImageIndex):
-            raise refusals.damaged("its index names another index")
-        if image := cache.find(found.digest):
+        repository = await self._with.registries.repository(named)
+        with suppress(NeedsSkopeoError):
+            return await self._directly(named, repository)
+        repository.require_unthrottled()
+        try:
+            return await self._from_source(SkopeoSource(self._with.skopeo, named), named.digest)
+        except ThrottledError:
+            raise repository.throttled() from None
+
+    async def _directly(self, named: RegistryImage, repository: Repository) -> Image:
+        try:
+            digest, is_authorized = await repository.digest(), True
+        except ThrottledError:
+            if not named.digest:
+                raise
+            digest, is_authorized = named.digest, False  # a peer may have a public image
+        if image := self._with.cache.find(digest):
             return image
-        named = replace(named, digest=found.digest)
-        config = await skopeo.config(named)
-        if first == found.digest:  # an index knows better what the images in it are for
-            self._check_platform(config)
-        self._manifest = found
+        search = None
+        if (peers := self._with.peers) is not None:
+            search = await peers.search(named.name, digest, is_authorized=is_authorized)
+        source = DirectSource(named, repository, search, self._documents, self._with.run_blocking)
+        return await self._from_source(source, digest)
+
+    async def _from_source(self, source: Source, digest: str) -> Image:
+        """What is known of it is looked at first: who must refuse it, does so before it is here."""
+        first = await _described(source, digest)
+        chosen = await self._choose(source, first)
+        image = chosen if isinstance(chosen, Image) else await self._fetched(source, *chosen)
+        self._with.cache.alias(first.digest, image)
+        return image
+
+    async def _choose(
+        self, source: Source, first: ImageManifest | ImageIndex
+    ) -> Image | tuple[ImageManifest, bytes]:
+        """The image for this cell: from the cache, or as its manifest and config.
+
+        An index knows best what its images are for. Where it names no platform, the config decides.
+        """
+        here, offered = self._with.here, list[Platform]()
+        candidates = [(first.digest, False)]  # digests, and whether an index chose them
+        for _ in range(_CANDIDATES_MAX):
+            if not candidates:
+                break
+            digest, is_chosen = candidates.pop(0)
+            if image := self._with.cache.find(digest):
+                return image
+            found = first if digest == first.digest else await _described(source, digest)
+            if isinstance(found, ImageIndex):
+                offered += found.manifests
+                best = platform.best(here, found.manifests)
+                candidates[:0] = [(each, False) for each in found.unlabelled]
+                candidates[:0] = [(found.manifests[best], True)] if best else []
+                continue
+            config = await source.config(found)
+            made_for = image_config.platform(config)
+            if is_chosen or made_for is None or platform.runs(here, made_for):
+                return found, config
+            offered.append(made_for)
+        raise refusals.wrong_platform(here, offered)
+
+    async def _fetched(self, source: Source, found: ImageManifest, config: bytes) -> Image:
+        cache, self._manifest = self._with.cache, found
         async with self._with.turns:
             await self._make_room(found)
-            await skopeo.fetch(named, self._layout, cache.blobs, found.size)
+            sharing = await source.fetch(found, self._layout, cache.blobs)
             try:
-                image = await self._unpacked(found.digest, cache.blobs, config)
+                return await self._unpacked(found.digest, cache.blobs, config, sharing)
             except FailedTryError as failed:
                 # Was it sent so, or has a disk spoiled it since?
-                if failed.fault is ImageFault.DAMAGED and await cache.drop_spoiled(self.wanted()):
+                if failed.fault in _MAY_BE_SPOILED and await cache.drop_spoiled(self.wanted()):
                     failed.is_transient = True
                 raise
-        cache.alias(first, image)
-        return image
 
     async def _from_cluster(self, copies: ImageCopies, found: FoundImage) -> Image:
         cache, self._manifest = self._with.cache, found.manifest
@@ -147,22 +200,10 @@ class PullUnderWay:
             try:
                 return await self._unpacked(found.manifest.digest, blobs, config)
             except FailedTryError as failed:
-                if failed.fault is ImageFault.DAMAGED:
+                if failed.fault in _MAY_BE_SPOILED:
                     is_spoiled = await cache.drop_spoiled(self.wanted())
-                    failed.is_transient = await copies.drop_spoiled(found) or is_spoiled
+                    failed.is_transient |= await copies.drop_spoiled(found) or is_spoiled
                 raise
-
-    async def _described(self, named: RegistryImage) -> ImageManifest | ImageIndex:
-        found = manifest.read(await self._with.skopeo.manifest(named))
-        if named.digest and found.digest != named.digest:
-            raise refusals.damaged(f"the registry answers with {found.digest}")
-        return found
-
-    def _chosen(self, index: ImageIndex) -> str:
-        best = platform.best(self._with.here, index.manifests)
-        if best is None:
-            raise refusals.wrong_platform(self._with.here, index.manifests)
-        return index.manifests[best]
 
     def _check_platform(self, config: bytes) -> None:
         made_for = image_config.platform(config)
@@ -177,7 +218,7 @@ class PullUnderWay:
             await skopeo.import_file(self._rootfs, self._layout, blobs, bytes_max)
         except FailedTryError as refused:
             if refused.fault is ImageFault.WRONG_PLATFORM and (index := await self._file_index()):
-                self._chosen(index)  # says which there are
+                raise refusals.wrong_platform(self._with.here, index.manifests) from None
             raise
         copied = _copied(self._layout, blobs)
         if image := self._with.cache.find(copied.digest):
@@ -189,7 +230,8 @@ class PullUnderWay:
         try:
             self._check_platform(config)
         except FailedTryError:
-            if not await self._file_index():
+            index = await self._file_index()
+            if index is None or not platform.best(self._with.here, index.manifests):
                 raise
         return await self._unpacked(copied.digest, blobs, config)
 
@@ -205,7 +247,9 @@ class PullUnderWay:
         if (free := tools.free_bytes(self._folder)) < missing + found.size + spare:
             raise refusals.no_room(missing + found.size + spare, free)
 
-    async def _unpacked(self, digest: str, blobs: Path, config: bytes) -> Image:
+    async def _unpacked(
+        self, digest: str, blobs: Path, config: bytes, sharing: Sharing | None = None
+    ) -> Image:
         copied, layout = _copied(self._layout, blobs), self._layout
         limits = self._with.limits
         bytes_max = limits.unpacked(copied.size)
@@ -221,13 +265,21 @@ class PullUnderWay:
         bounds = tools.Bounds(self._folder, bytes_max, limits.free_bytes_min)
         size = await umoci.unpack(layout, made / "rootfs", bounds)
         used = {copied.digest, *(blob.digest for blob in copied.blobs)}
+        used.update(sharing.documents if sharing else ())
         record = ImageRecord(
-            size, frozenset(each.removeprefix("sha256:") for each in used), self._rootfs
+            size, frozenset(each.removeprefix("sha256:") for each in used), self._rootfs, sharing
         )
         return self._with.cache.add(made, digest, record)
 
     def _blob(self, digest: str, blobs: Path | None = None) -> Path:
         return (blobs or self._with.cache.blobs) / digest.replace(":", "/")
+
+
+async def _described(source: Source, digest: str) -> ImageManifest | ImageIndex:
+    found = manifest.read(await source.manifest(digest))
+    if digest and found.digest != digest:
+        raise refusals.damaged(f"the registry answers with {found.digest}")
+    return found
 
 
 def _copied(layout: Path, blobs: Path) -> ImageManifest:

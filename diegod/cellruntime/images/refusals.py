@@ -1,12 +1,14 @@
 """Why an image can't be had: what skopeo, umoci and registries answer, and what to do then. Pure.
 
 They end with status 1 whatever is wrong, so the text decides, by the one table below. Each of its
-rows is held by a test with the real programs.
+rows is held by a test with the real programs. A text that is in no row is an unknown error, which
+is retried: it says nothing about the image.
 """
 
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass
+from math import ceil
 
 from diegod.cellruntime.images.image import ImageError, ImageFault
 from diegod.cellruntime.images.platform import Platform
@@ -14,6 +16,8 @@ from diegod.models.image_reference import RegistryImage
 
 _GIB = 1 << 30
 _WORDS_MAX = 300
+#: A pull retries for about this long, so it outlasts a shorter pause.
+_WAIT_S_MAX = 15.0
 _MIRRORS = re.compile(r"\(Mirrors also failed: \[.*\]\): ")
 #: How skopeo tells of an answer that it can't read, by what it had asked for.
 _STATUS = r"(?:StatusCode:|HTTP status:|status code from registry|when fetching blob) "
@@ -34,6 +38,10 @@ class FailedTryError(Exception):
         return ImageError(self.fault, f"{rootfs}: {self.why}")
 
 
+class ThrottledError(FailedTryError):
+    """The registry has answered 429 Too Many Requests."""
+
+
 @dataclass(frozen=True)
 class _Answer:
     text: re.Pattern[str]
@@ -47,12 +55,18 @@ def _answer(text: str, fault: ImageFault, why: str, *, is_transient: bool = Fals
 
 
 #: skopeo tries again by itself, for a minute.
-_THROTTLED = _answer(
-    rf"too ?many ?requests|{_STATUS}429",
-    ImageFault.UNREACHABLE,
-    "{host} has had too many requests for now: diegod registry login {host} raises the limit at"
-    " some, a mirror avoids it ([cell.images] mirrors)",
+_THROTTLED = re.compile(rf"too ?many ?requests|{_STATUS}429", re.IGNORECASE)
+_DIGEST_MISMATCH = re.compile(
+    r"digest did not match|digest mismatch|does not match (expected|provided manifest digest)"
+    r"|diffid mismatch",
+    re.IGNORECASE,
 )
+#: Files that are no archive or are cut off, as Go's libraries report them.
+_UNREADABLE = re.compile(
+    r"unexpected EOF|invalid tar header|gzip: invalid|flate: corrupt|invalid character .* looking"
+)
+#: Entries of a layer that umoci rejects.
+_HARMFUL = re.compile(r"malicious tar entry|unpack entry: .*\blink\b.*no such file or directory")
 #: The first that fits counts.
 _ANSWERS = (
     _answer(
@@ -66,11 +80,10 @@ _ANSWERS = (
         "is not made for this cell's platform",
     ),
     _answer(
-        r"is rejected by policy",
+        r"is rejected by policy|Source image rejected",
         ImageFault.NOT_ALLOWED,
-        "the cell's /etc/containers/policy.json lets no such image run here",
+        "the cell's /etc/containers/policy.json rejects this image or its signature",
     ),
-    _THROTTLED,
     _answer(
         rf"unauthorized|authentication required|denied|{_STATUS}40[13]",
         ImageFault.NOT_ALLOWED,
@@ -99,7 +112,7 @@ _ANSWERS = (
         "the cell's name servers know no {host}: check the spelling",
     ),
     _answer(
-        rf"dial tcp|{_STATUS}5\d\d|i/o timeout|connection reset|\bEOF\b",
+        rf"dial tcp|{_STATUS}5\d\d|i/o timeout|connection reset|\bEOF\b|TLS handshake timeout",
         ImageFault.UNREACHABLE,
         "{host} does not answer as it should: is it up, and can the cell reach it? A mirror"
         " helps meanwhile ([cell.images] mirrors)",
@@ -129,7 +142,10 @@ _FILE_ANSWERS = (
 
 
 def from_registry(complaint: str, image: RegistryImage) -> FailedTryError:
-    refused = _judged(_without_name(_last_words(complaint), image), _ANSWERS, image.host)
+    words = _without_name(_last_words(complaint), image)
+    if _THROTTLED.search(words):
+        return throttled(image.host)
+    refused = _judged(words, _ANSWERS, image.host)
     if refused.fault is ImageFault.NOT_FOUND and image.digest:
         why = (
             f"{image.host} has no image of this digest. If its tag was pushed anew since,"
@@ -140,21 +156,40 @@ def from_registry(complaint: str, image: RegistryImage) -> FailedTryError:
 
 
 def from_file(complaint: str) -> FailedTryError:
-    return _judged(_last_words(complaint), _FILE_ANSWERS)
+    words = _last_words(complaint)
+    refused = _judged(words, _FILE_ANSWERS)
+    if refused.fault is ImageFault.UNKNOWN and _UNREADABLE.search(words):
+        return FailedTryError(ImageFault.DAMAGED, f"can't be read: {words}")
+    return refused
 
 
 def from_unpacking(complaint: str) -> FailedTryError:
     words = _last_words(complaint)
-    return disk_full() if _ANSWERS[0].text.search(words) else damaged(words)
+    if _UNREADABLE.search(words) or _HARMFUL.search(words):
+        return damaged(words)
+    return _judged(words, _ANSWERS[:1])
 
 
 def _judged(words: str, answers: Iterable[_Answer], host: str = "") -> FailedTryError:
     for answer in answers:
         if answer.text.search(words):
             return _refused(answer, host)
-    if "digest did not match" in words.lower():
+    if _DIGEST_MISMATCH.search(words):
         return damaged("a part of it is not what its digest says")
-    return FailedTryError(ImageFault.DAMAGED, f"can't be read: {words}")
+    if "exceeded maximum allowed size" in words:
+        return damaged("its manifest or config is larger than registries allow")
+    return FailedTryError(
+        ImageFault.UNKNOWN, f"unknown error, will retry: {words}", is_transient=True
+    )
+
+
+def throttled(host: str, pause_s: float = 0.0) -> ThrottledError:
+    pause = f"; this cell pauses its requests for {ceil(pause_s)} s" if pause_s else ""
+    why = (
+        f"{host} limits pulls (429, too many requests){pause}. diegod registry login {host} may"
+        " raise the limit, and a mirror avoids it ([cell.images] mirrors)"
+    )
+    return ThrottledError(ImageFault.UNREACHABLE, why, is_transient=0 < pause_s <= _WAIT_S_MAX)
 
 
 def _without_name(words: str, image: RegistryImage) -> str:
@@ -173,7 +208,7 @@ def damaged(why: str) -> FailedTryError:
 
 
 def wrong_platform(here: Platform, offered: Iterable[Platform]) -> FailedTryError:
-    names = ", ".join(sorted(str(each) for each in offered)) or "none"
+    names = ", ".join(sorted({str(each) for each in offered})) or "no platform"
     why = f"is made for {names}; this cell is {here}: build it for that, too"
     return FailedTryError(ImageFault.WRONG_PLATFORM, why)
 
@@ -196,8 +231,8 @@ def too_large(bytes_max: int) -> FailedTryError:
 
 def silent(said: str, host: str) -> FailedTryError:
     """`said`: what skopeo told of its doings until it was stopped."""
-    if _THROTTLED.text.search(said):
-        return _refused(_THROTTLED, host)
+    if _THROTTLED.search(said):
+        return throttled(host)
     why = f"{host} does not answer any more: is it overloaded, or the way to it?"
     return FailedTryError(ImageFault.UNREACHABLE, why, is_transient=True)
 

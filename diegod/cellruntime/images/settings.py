@@ -13,6 +13,8 @@ class ImageSettings:
     mirrors: Mapping[str, Sequence[str]] = field(default_factory=dict)  # of a registry, in order
     insecure: Collection[str] = ()  # registries without TLS, or with a certificate of nobody
     ca_dir: str = ""  # NAME.crt count for every registry, besides the host's own
+    credential_helpers: Mapping[str, str] = field(default_factory=dict)  # Docker's credHelpers
+    credential_store: str = ""  # Docker's credsStore
 
 
 def registries_conf(settings: ImageSettings, asked: str = "") -> str:

@@ -2,37 +2,21 @@
 
 import base64
 import json
-import os
-from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
-from dataclasses import dataclass, field, replace
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 
 from diegod.cellruntime.images import refusals, tools
+from diegod.cellruntime.images.host_config import HostConfig, of_this_host
+from diegod.cellruntime.images.logins import Login, Logins, for_registry
 from diegod.cellruntime.images.manifest import DOCUMENT_BYTES_MAX
 from diegod.cellruntime.images.platform import Platform
 from diegod.cellruntime.images.settings import ImageSettings, registries_conf
 from diegod.models.image_reference import RegistryImage
-from diegod.world import linux
 
-_POLICY = Path("/etc/containers/policy.json")
 _SILENT_S_MAX = 120.0  # it also waits for slow disks
 #: Beyond the blobs: manifests, requests, TLS.
 _TALK_BYTES_MAX = 64 << 20
-
-
-@dataclass(frozen=True)
-class Login:
-    user: str
-    password: str = field(repr=False)
-
-
-#: Who this cluster is to a registry (HOST[:PORT]); None: nobody.
-Logins = Callable[[str], Awaitable[Login | None]]
-
-
-async def no_logins(host: str) -> Login | None:
-    return None
 
 
 class Skopeo:
@@ -45,6 +29,7 @@ class Skopeo:
         logins: Logins,
         here: Platform,
         free_bytes_min: int,
+        host_config: HostConfig | None = None,
     ) -> None:
         """`work`: a folder for what it needs meanwhile."""
         self._work = work
@@ -52,6 +37,7 @@ class Skopeo:
         self._logins = logins
         self._here = here
         self._free_bytes_min = free_bytes_min
+        self._host_config = host_config or of_this_host()
 
     async def manifest(self, image: RegistryImage, silent_s_max: float = _SILENT_S_MAX) -> bytes:
         """As the registry has it: of one image, or an index of several."""
@@ -97,9 +83,9 @@ class Skopeo:
         # It may compress what comes without end: then little is written.
         sent_max = bytes_max + _TALK_BYTES_MAX
         bounds = replace(self._bounds(sent_max), silent_s_max=silent_s_max, read_bytes_max=sent_max)
-        logins = await self._logins_for(image.host)
+        logins = await for_registry(self._logins, self._settings, image.host)
         said = registries_conf(self._settings, image.host).encode()
-        with _in_memory(_auth_file(logins)) as auth, _in_memory(said) as registries:
+        with tools.in_memory(_auth_file(logins)) as auth, tools.in_memory(said) as registries:
             flags = ["--authfile", _path(auth), *self._trust(words[0])]
             argv = self._argv([words[0], *flags, *words[1:]])
             argv[1:1] = ["--debug"]  # else it waits in silence where requests are too many
@@ -134,42 +120,30 @@ class Skopeo:
         flags += [f"--override-os={self._here.os}", f"--override-arch={self._here.architecture}"]
         if self._here.variant:
             flags.append(f"--override-variant={self._here.variant}")
-        if not _POLICY.exists():  # where the host says what images may run here, that counts
-            flags.append("--insecure-policy")
+        policy, signatures = map(self._host_config.find, ("policy.json", "registries.d"))
+        flags += ["--policy", str(policy)] if policy else ["--insecure-policy"]
+        flags += ["--registries.d", str(signatures)] if signatures else []
         return ["skopeo", *flags, *words]
 
     def _trust(self, command: str) -> list[str]:
         option = "--src-cert-dir" if command == "copy" else "--cert-dir"
         return [option, self._settings.ca_dir] if self._settings.ca_dir else []
 
-    async def _logins_for(self, host: str) -> dict[str, Login]:
-        mirrors = (place.partition("/")[0] for place in self._settings.mirrors.get(host, ()))
-        found = {each: await self._logins(each) for each in {host, *mirrors}}
-        return {each: login for each, login in found.items() if login is not None}
-
 
 def _copy_to(blobs: Path) -> list[str]:
-    return ["copy", "--quiet", "--dest-shared-blob-dir", str(blobs)]
+    """An OCI layout can't store signatures. The policy checks them before they are dropped."""
+    return ["copy", "--quiet", "--remove-signatures", "--dest-shared-blob-dir", str(blobs)]
 
 
 def _auth_file(logins: Mapping[str, Login]) -> bytes:
     """Also when it names nobody: the host's own logins are not this cluster's."""
-    auths = {
-        host: {"auth": base64.b64encode(f"{each.user}:{each.password}".encode()).decode()}
-        for host, each in logins.items()
-    }
-    return json.dumps({"auths": auths}).encode()
+    return json.dumps({"auths": {host: _auth(each) for host, each in logins.items()}}).encode()
 
 
-@contextmanager
-def _in_memory(content: bytes) -> Iterator[int]:
-    """A file for one program; passwords never lie on a disk."""
-    descriptor = linux.memfd_create("for skopeo")
-    try:
-        os.write(descriptor, content)
-        yield descriptor
-    finally:
-        os.close(descriptor)
+def _auth(login: Login) -> dict[str, str]:
+    if login.is_identity_token:
+        return {**_auth(Login("token", "")), "identitytoken": login.password}
+    return {"auth": base64.b64encode(f"{login.user}:{login.password}".encode()).decode()}
 
 
 def _path(descriptor: int) -> str:

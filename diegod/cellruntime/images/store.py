@@ -15,15 +15,20 @@ import structlog
 
 from diegod.cellruntime.exec.processes import boot_id
 from diegod.cellruntime.images import platform, refusals, tools
+from diegod.cellruntime.images.backoff import Backoff
 from diegod.cellruntime.images.cache import ImageCache
+from diegod.cellruntime.images.direct import NeedsSkopeoError, Registries
+from diegod.cellruntime.images.host_config import HostConfig, of_this_host
 from diegod.cellruntime.images.image import CachedImage, Image, Pull
 from diegod.cellruntime.images.image_copies import ImageCopies
+from diegod.cellruntime.images.logins import Logins, no_logins, with_helpers
 from diegod.cellruntime.images.manifest import DamagedError, digest_of
+from diegod.cellruntime.images.peers import Peers
 from diegod.cellruntime.images.platform import Platform
 from diegod.cellruntime.images.pull import PULL_LIMITS, PullLimits, PullUnderWay, Workshop
-from diegod.cellruntime.images.refusals import FailedTryError
+from diegod.cellruntime.images.refusals import FailedTryError, ThrottledError
 from diegod.cellruntime.images.settings import ImageSettings
-from diegod.cellruntime.images.skopeo import Logins, Skopeo, no_logins
+from diegod.cellruntime.images.skopeo import Skopeo
 from diegod.cellruntime.ports import RunBlocking
 from diegod.contracts.backend import BackendError
 from diegod.models.image_reference import SCHEMES, RegistryImage, registry_image, with_digest
@@ -65,20 +70,27 @@ class ImageStore:
         limits: PullLimits = PULL_LIMITS,
         pauses_s: Sequence[float] = _PAUSES_S,
         copies: ImageCopies | None = None,
+        peers: Peers | None = None,
+        host_config: HostConfig | None = None,
     ) -> None:
         size_max = settings.cache_gb * _GB
         self._cache = ImageCache(folder, size_max, clock, run_blocking, boot_id())
         here = here or platform.of_machine(machine().lower())
-        self._skopeo = Skopeo(self._cache.work, settings, logins, here, limits.free_bytes_min)
+        work, spare, host = self._cache.work, limits.free_bytes_min, host_config or of_this_host()
+        logins = with_helpers(logins, settings, work)
+        self._skopeo = Skopeo(work, settings, logins, here, spare, host)
+        registries = Registries(work, settings, logins, host, clock, run_blocking, spare, Backoff())
         self._with = Workshop(
             cache=self._cache,
             make_room=self.make_room,
             skopeo=self._skopeo,
+            registries=registries,
             here=here,
             limits=limits,
             run_blocking=run_blocking,
             turns=asyncio.Semaphore(_AT_ONCE),
             copies=copies,
+            peers=peers,
         )
         self._clock = clock
         self._pauses_s = pauses_s
@@ -108,7 +120,7 @@ class ImageStore:
         if named is None or named.digest:
             return rootfs
         with _disk_told(rootfs):
-            return with_digest(rootfs, digest_of(await self._manifest(rootfs, named)))
+            return with_digest(rootfs, await self._digest(rootfs, named))
 
     async def provide(self, rootfs: str, handle: str) -> Image:
         with _disk_told(rootfs):
@@ -139,6 +151,10 @@ class ImageStore:
         """All that are here."""
         return self._cache.images()
 
+    def shared_blob(self, digest: str, repository: str, *, is_authorized: bool) -> Path | None:
+        """The file, if another cell may fetch it."""
+        return self._cache.shared_blob(digest, repository, is_authorized=is_authorized)
+
     async def disk_bytes(self) -> int:
         return await self._cache.disk_bytes()
 
@@ -147,14 +163,24 @@ class ImageStore:
         wanted = [digest for each in self._pulls.values() for digest in each.pull.wanted()]
         await self._cache.remove(digests, wanted)
 
-    async def _manifest(self, rootfs: str, named: RegistryImage) -> bytes:
+    async def _digest(self, rootfs: str, named: RegistryImage) -> str:
         """With one more try and no other: a person waits for the answer."""
-        ask = partial(self._skopeo.manifest, named, _ANSWER_S_MAX)
+        ask = partial(self._look_up, named)
         try:
             async with asyncio.timeout(_RESOLVE_S_MAX):
                 return await self._tried(rootfs, ask, self._pauses_s[:1])
         except TimeoutError:
             raise refusals.silent("", named.host).about(rootfs) from None
+
+    async def _look_up(self, named: RegistryImage) -> str:
+        repository = await self._with.registries.repository(named)
+        with suppress(NeedsSkopeoError):
+            return await repository.digest(_ANSWER_S_MAX)
+        repository.require_unthrottled()
+        try:
+            return digest_of(await self._skopeo.manifest(named, _ANSWER_S_MAX))
+        except ThrottledError:
+            raise repository.throttled() from None
 
     def _find(self, rootfs: str) -> Image | None:
         named = registry_image(rootfs)

@@ -12,8 +12,8 @@ import shutil
 import signal
 import subprocess
 import tempfile
-from collections.abc import Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from enum import Enum
 from pathlib import Path
@@ -71,14 +71,24 @@ def cure(*programs: str) -> str:
     return f"apt-get install --no-install-recommends --no-remove {packages}"
 
 
-async def run(argv: Sequence[str], bounds: Bounds, pass_fds: Sequence[int] = ()) -> ToolResult:
-    """Run it to its end. Who gives up waiting ends it. Raises BackendError if it is not here."""
+async def run(
+    argv: Sequence[str],
+    bounds: Bounds,
+    pass_fds: Sequence[int] = (),
+    *,
+    given: bytes = b"",
+    environment: Mapping[str, str] | None = None,
+) -> ToolResult:
+    """Run it to its end. Who gives up waiting ends it. Raises BackendError if it is not here.
+
+    `given`: its standard input. Input and output may be passwords, so they stay in memory.
+    """
     program = _found(argv[0])
     if program is None:
         raise BackendError(f"images need {argv[0]}, which is not in PATH: {cure(argv[0])}")
-    with tempfile.TemporaryFile() as output, tempfile.TemporaryFile() as complaint:
-        outputs = (output.fileno(), complaint.fileno())
-        child = _spawned([program, *argv[1:]], bounds, outputs, pass_fds)
+    with in_memory(given) as source, in_memory() as output, tempfile.TemporaryFile() as complaint:
+        streams = (source, output, complaint.fileno())
+        child = _spawned([program, *argv[1:]], bounds, streams, pass_fds, environment)
         ended = linux.pidfd_open(child.pid)  # a child keeps its number until it was waited for
         try:
             stop = await _watched(child.pid, ended, bounds)
@@ -90,20 +100,33 @@ async def run(argv: Sequence[str], bounds: Bounds, pass_fds: Sequence[int] = ())
             finally:
                 os.close(ended)
             status = child.wait() if has_ended else -signal.SIGKILL
-        return ToolResult(
-            status, _read(output.fileno()), _read_end(complaint.fileno()).strip(), stop
-        )
+        return ToolResult(status, _read(output), _read_end(complaint.fileno()).strip(), stop)
+
+
+@contextmanager
+def in_memory(content: bytes = b"") -> Iterator[int]:
+    """A file for one program; passwords never lie on a disk."""
+    descriptor = linux.memfd_create("for a tool")
+    try:
+        os.pwrite(descriptor, content, 0)
+        yield descriptor
+    finally:
+        os.close(descriptor)
 
 
 def _spawned(
-    argv: Sequence[str], bounds: Bounds, outputs: tuple[int, int], pass_fds: Sequence[int]
+    argv: Sequence[str],
+    bounds: Bounds,
+    streams: tuple[int, int, int],
+    pass_fds: Sequence[int],
+    environment: Mapping[str, str] | None,
 ) -> "subprocess.Popen[bytes]":
     return subprocess.Popen(
         [*_manners(bounds.memory_bytes_max), *argv],
-        stdin=subprocess.DEVNULL,
-        stdout=outputs[0],
-        stderr=outputs[1],
-        env=_environment(os.environ),
+        stdin=streams[0],
+        stdout=streams[1],
+        stderr=streams[2],
+        env=_environment(os.environ) if environment is None else environment,
         cwd=bounds.folder,
         pass_fds=pass_fds,
         start_new_session=True,

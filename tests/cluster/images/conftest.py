@@ -11,15 +11,18 @@ from typing import Any
 import pytest
 
 from diegod.cellruntime.images import tools
+from diegod.cellruntime.images.platform import Platform
 from diegod.cellruntime.images.pull import PULL_LIMITS, PullLimits
 from diegod.cellruntime.images.settings import ImageSettings
 from diegod.cellruntime.images.store import ImageStore
 from diegod.world import SystemClock
 from tests.images import registry as registries
+from tests.images.hub import Hub, hub_before
 from tests.images.packing import flags, pack, run
 from tests.images.registry import Registry
 
 OpenStore = Callable[..., AbstractAsyncContextManager[ImageStore]]
+AMD64 = Platform("linux", "amd64")
 #: A test machine may have little room, and the limit is tested where it belongs.
 LIMITS: PullLimits = replace(PULL_LIMITS, free_bytes_min=1 << 20)
 
@@ -66,18 +69,22 @@ def registry(tmp_path_factory: pytest.TempPathFactory, layout: Path) -> Iterator
 
 
 @pytest.fixture
+def hub(registry: Registry) -> Iterator[Hub]:
+    with hub_before(registry) as hub:
+        yield hub
+
+
+@pytest.fixture
 def open_store(tmp_path: Path, registry: Registry) -> OpenStore:
-    """Each call opens the same folder, as an agent does that is started again."""
+    """By default each call opens the same folder, as an agent does that is started again."""
     open_registry = ImageSettings(insecure=(registry.address,))
 
     @asynccontextmanager
     async def opened(
-        settings: ImageSettings = open_registry, **options: Any
+        settings: ImageSettings = open_registry, folder: str = "store", **options: Any
     ) -> AsyncIterator[ImageStore]:
         options = {"limits": LIMITS, "pauses_s": (0.05,), **options}
-        store = ImageStore(
-            tmp_path / "store", settings, SystemClock(), asyncio.to_thread, **options
-        )
+        store = ImageStore(tmp_path / folder, settings, SystemClock(), asyncio.to_thread, **options)
         await store.open()
         try:
             yield store

@@ -4,12 +4,11 @@ from contextlib import suppress
 from pathlib import Path
 
 
-def at_work_in(folder: Path, program: str) -> list[str]:
-    """Processes of a program that was given something below this folder."""
+def at_work_in(folder: Path) -> list[str]:
+    """Processes whose working directory is below this folder."""
     found = []
     for process in Path("/proc").glob("[0-9]*"):
         with suppress(OSError):
-            words = (process / "cmdline").read_bytes().decode(errors="replace").split("\0")
-            if Path(words[0]).name == program and any(str(folder) in word for word in words):
+            if (process / "cwd").readlink().is_relative_to(folder):
                 found.append(process.name)
     return found

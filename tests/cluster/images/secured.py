@@ -8,8 +8,8 @@ import sys
 from pathlib import Path
 
 from diegod.cellruntime.images.image import ImageError
+from diegod.cellruntime.images.logins import Login, no_logins
 from diegod.cellruntime.images.settings import ImageSettings
-from diegod.cellruntime.images.skopeo import Login, no_logins
 from diegod.cellruntime.images.store import ImageStore
 from diegod.world import SystemClock
 from tests.images import registry as registries

@@ -42,10 +42,10 @@ async def test_an_agent_dies_in_the_middle(
     os.kill(registry.process.pid, signal.SIGSTOP)
     try:
         agent = subprocess.Popen([sys.executable, "-c", AGENT, str(tmp_path / "store"), name])
-        until("a pull", lambda: at_work_in(tmp_path, "skopeo"))
+        until("a pull", lambda: at_work_in(tmp_path))
         agent.kill()
         agent.wait()
-        until("its end", lambda: not at_work_in(tmp_path, "skopeo"))
+        until("its end", lambda: not at_work_in(tmp_path))
     finally:
         os.kill(registry.process.pid, signal.SIGCONT)
     assert list((tmp_path / "store/work").iterdir())

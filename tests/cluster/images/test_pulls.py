@@ -98,14 +98,14 @@ async def test_a_pull_ends_with_the_last_who_waits(
         os.kill(registry.process.pid, signal.SIGSTOP)
         try:
             first, second = (asyncio.create_task(store.provide(name, each)) for each in "ab")
-            await asyncio.to_thread(until, "a skopeo", lambda: at_work_in(tmp_path, "skopeo"))
+            await asyncio.to_thread(until, "a request", lambda: at_work_in(tmp_path))
             first.cancel()
             await asyncio.wait([first])
             assert len(store.pulls()) == 1
             second.cancel()
             await asyncio.wait([second])
             assert not store.pulls()
-            await asyncio.to_thread(until, "its end", lambda: not at_work_in(tmp_path, "skopeo"))
+            await asyncio.to_thread(until, "its end", lambda: not at_work_in(tmp_path))
         finally:
             os.kill(registry.process.pid, signal.SIGCONT)
         assert (await store.provide(name, "c")).root.is_dir()
@@ -153,9 +153,9 @@ async def test_the_image_for_this_platform_is_chosen(
         assert (image.root / "new").exists()
         assert image.digest not in resolved
         assert await store.provide(resolved, "b") == image
-    async with open_store(here=Platform("linux", "arm64")) as store:
+    async with open_store(folder="arm", here=Platform("linux", "arm64")) as store:
         assert (await store.provide(name, "a")).root.joinpath("old").exists()
-    async with open_store(here=Platform("linux", "riscv64")) as store:
+    async with open_store(folder="riscv", here=Platform("linux", "riscv64")) as store:
         with pytest.raises(ImageError, match=r"made for linux/amd64, linux/arm64.* linux/riscv64"):
             await store.provide(name, "c")
 
@@ -181,7 +181,7 @@ def test_a_registry_with_tls_and_a_password(layout: Path, tmp_path: Path) -> Non
     network = f'ip addr add {secured.HOST}/32 dev lo && ip link set lo up && exec "$@"'
     command = ["unshare", "--net", "sh", "-c", network, "sh", *program]
     done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=60)
-    assert done.stdout.splitlines() == [
+    assert [line for line in done.stdout.splitlines() if line.startswith("with")] == [
         "without its CA: unreachable",
         "without a login: not allowed",
         "with a wrong one: not allowed",
@@ -206,7 +206,7 @@ async def test_an_image_that_is_asked_for_stays_though_all_others_go(
 
     async def make_room(store: ImageStore) -> None:
         while True:
-            await store._make_room(1 << 60)
+            await store.make_room(1 << 60)
 
     async with open_store(limits=limits) as store:
         greedy = asyncio.create_task(make_room(store))
@@ -217,4 +217,27 @@ async def test_an_image_that_is_asked_for_stays_though_all_others_go(
             assert all(image.root.is_dir() for image in images)
             for name in ("ase:1", "app:1"):
                 store.release(f"{name}-{number}")
+        assert not greedy.done()
         greedy.cancel()
+
+
+async def test_an_index_whose_entries_name_no_platform(
+    open_store: OpenStore, registry: Registry, layout: Path, tmp_path: Path
+) -> None:
+    """The configs decide: `app` is for this machine, and the entry before it is not."""
+    run("umoci", "config", "--image", f"{layout}:base", "--tag", "s390x", "--architecture=s390x")
+    registry.push(f"oci:{layout}:s390x", "s390x:1")
+    both = registry.push_index("bare:1", {"a": "s390x:1", "b": "app:1"}, names_platforms=False)
+    one = registry.push_index("bare:2", {"a": "app:1"}, names_platforms=False)
+    other = registry.push_index("bare:3", {"a": "s390x:1"}, names_platforms=False)
+    files = []
+    for number, name in enumerate((one, other)):
+        files.append(f"oci:{tmp_path}/file-{number}:1")
+        run("skopeo", "copy", "-q", "--all", "--src-tls-verify=false", name, files[-1])
+    for number, name in enumerate((files[0], both, one)):
+        async with open_store(folder=f"store-{number}") as store:
+            assert (await store.provide(name, "a")).root.joinpath("new").exists()
+    async with open_store() as store:
+        for name in (files[1], other):
+            with pytest.raises(ImageError, match="is made for linux/s390x; this cell"):
+                await store.provide(name, "b")

@@ -1,19 +1,25 @@
 """Each row of the tables in `refusals.py`, by what skopeo says where it happens."""
 
+import gzip
+import os
+import shutil
+import socket
 import subprocess
 from pathlib import Path
 
 import pytest
 
-from diegod.cellruntime.images import refusals
+from diegod.cellruntime.images import refusals, tools, umoci
 from diegod.cellruntime.images.image import ImageError, ImageFault
+from diegod.cellruntime.images.logins import no_logins
 from diegod.cellruntime.images.platform import Platform
 from diegod.cellruntime.images.refusals import FailedTryError
 from diegod.cellruntime.images.settings import ImageSettings
-from diegod.cellruntime.images.skopeo import Skopeo, no_logins
+from diegod.cellruntime.images.skopeo import Skopeo
 from diegod.models.image_reference import RegistryImage
 from tests.cluster.images.conftest import OpenStore
 from tests.images import registry as registries
+from tests.images.packing import run
 from tests.images.registry import Registry
 from tests.images.scripted import Answer, answers_for, refusal, scripted
 
@@ -145,3 +151,48 @@ def judged(host: str, *around: str) -> FailedTryError:
     done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=30)
     assert done.returncode != 0
     return refusals.from_registry(done.stderr, RegistryImage(host, "app", "1"))
+
+
+@pytest.mark.long
+def test_a_registry_that_stalls_in_the_tls_handshake() -> None:
+    """skopeo waits for ten seconds."""
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        refused = judged(f"127.0.0.1:{silent.getsockname()[1]}")
+    assert (refused.fault, refused.is_transient) == (ImageFault.UNREACHABLE, True), refused.why
+
+
+async def test_an_answer_that_is_not_recognised_is_unknown_and_retried(
+    open_store: OpenStore,
+) -> None:
+    with scripted({"/manifests/1": Answer(418, b"tea", "text/plain")}) as registry:
+        async with open_store() as store:
+            with pytest.raises(ImageError, match=r"unknown error, will retry: .*418") as refused:
+                await store.provide(f"docker://{registry.address}/app:1", "a")
+    assert refused.value.fault is ImageFault.UNKNOWN
+    assert len([path for path in registry.asked if path.endswith("/manifests/1")]) == 2
+
+
+@pytest.mark.parametrize("program", ["skopeo", "umoci"])
+@pytest.mark.parametrize("failure", ["echo 'too many open files' >&2; exit 1", "kill -KILL $$"])
+async def test_a_program_that_fails_for_an_unknown_reason_is_run_again(
+    open_store, layout, tmp_path, monkeypatch, program, failure
+):
+    """It fails once, as under memory pressure."""
+    once = f"mkdir {tmp_path}/failed 2>/dev/null && {{ {failure}; }}"
+    (tmp_path / program).write_text(f'#!/bin/sh\n{once}\nexec {shutil.which(program)} "$@"\n')
+    (tmp_path / program).chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    async with open_store() as store:
+        assert (await store.provide(f"oci:{layout}:app", "a")).root.is_dir()
+    assert (tmp_path / "failed").exists()
+
+
+@pytest.mark.parametrize("damage", ["cut off", "replaced"])
+async def test_umoci_reports_a_damaged_layer(layout: Path, tmp_path: Path, damage: str) -> None:
+    copy = tmp_path / "layout"
+    run("skopeo", "copy", "-q", f"oci:{layout}:base", f"oci:{copy}:image")
+    layer = max((copy / "blobs/sha256").iterdir(), key=lambda each: each.stat().st_size)
+    layer.write_bytes(layer.read_bytes()[:9000] if damage == "cut off" else gzip.compress(b""))
+    with pytest.raises(FailedTryError) as refused:
+        await umoci.unpack(copy, tmp_path / "rootfs", tools.Bounds(tmp_path, 1 << 30, 0))
+    assert refused.value.fault is ImageFault.DAMAGED, refused.value.why

@@ -2,8 +2,8 @@
 
 import pytest
 
+from diegod.cellruntime.images.logins import Login
 from diegod.cellruntime.images.refusals import FailedTryError
-from diegod.cellruntime.images.skopeo import Login
 from diegod.internal.v1.ring_pb2 import ReadLoginReply
 from diegod.models.errors import DomainError, Reason
 from diegod.node.images import logins_of

@@ -1,0 +1,149 @@
+"""Requests to a registry through `registry_client.py`: as few as Docker sends, with a backoff."""
+
+import json
+import sys
+from collections.abc import Hashable, Iterable, Mapping
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any
+
+import structlog
+
+from diegod.cellruntime.images import logins, refusals, registry_client, tools
+from diegod.cellruntime.images.backoff import Backoff
+from diegod.cellruntime.images.host_config import HostConfig
+from diegod.cellruntime.images.logins import Login, Logins
+from diegod.cellruntime.images.manifest import DOCUMENT_BYTES_MAX, Blob
+from diegod.cellruntime.images.registry_client import Exit
+from diegod.cellruntime.images.settings import ImageSettings, is_loopback
+from diegod.cellruntime.ports import RunBlocking
+from diegod.models.image_reference import DEFAULT_HOST, DEFAULT_TAG, RegistryImage
+from diegod.world import Clock
+
+_DOCKER_HUB_API = "registry-1.docker.io"
+_HEAD_SILENT_S_MAX = 10.0
+_SILENT_S_MAX = 120.0
+#: Besides the blobs: tokens, headers, TLS, the interpreter's own files.
+_OVERHEAD_BYTES_MAX = 64 << 20
+
+_log = structlog.get_logger("images")
+
+
+class NeedsSkopeoError(Exception):
+    """This is not the ordinary case: skopeo has to handle it, or report the error."""
+
+
+@dataclass(frozen=True)
+class Registries:
+    """What all requests of a cell share."""
+
+    work: Path
+    settings: ImageSettings
+    logins: Logins
+    host_config: HostConfig
+    clock: Clock
+    run_blocking: RunBlocking
+    free_bytes_min: int
+    backoff: Backoff
+
+    async def repository(self, image: RegistryImage) -> "Repository":
+        """Raises FailedTryError."""
+        found = await logins.for_registry(self.logins, self.settings, image.host)
+        needs_skopeo = any(each.is_identity_token for each in found.values())
+        needs_skopeo |= await self.run_blocking(lambda: self.host_config.has_rules_for(image.host))
+        return Repository(self, image, found, needs_skopeo=needs_skopeo)
+
+
+class Repository:
+    """For one lookup or pull. Requests raise NeedsSkopeoError or FailedTryError."""
+
+    def __init__(
+        self,
+        shared: Registries,
+        image: RegistryImage,
+        logins_by_host: Mapping[str, Login],
+        *,
+        needs_skopeo: bool,
+    ) -> None:
+        self._shared = shared
+        self._image = image
+        self.logins = logins_by_host
+        self._needs_skopeo = needs_skopeo
+
+    async def digest(self, silent_s_max: float = _HEAD_SILENT_S_MAX) -> str:
+        """Of the image. A HEAD request: it also shows that this cell may pull the image."""
+        reference = self._image.digest or self._image.tag or DEFAULT_TAG
+        return (await self._run({"verb": "head", "reference": reference}, 0, silent_s_max)).decode()
+
+    async def document(self, kind: str, digest: str) -> bytes:
+        """`kind`: "manifests", or "blobs" for a config. The digest is verified."""
+        job = {"verb": "document", "kind": kind, "reference": digest}
+        return await self._run(job, DOCUMENT_BYTES_MAX, _SILENT_S_MAX)
+
+    async def download(self, wanted: Iterable[Blob], work: Path, blobs: Path) -> None:
+        """Into `blobs`/sha256, through temporary files in `work`. Digests are verified."""
+        sizes = {blob.digest: blob.size for blob in wanted}
+        job = {"verb": "download", "list": [*sizes.items()], "work": str(work)}
+        await self._run({**job, "blobs": str(blobs / "sha256")}, sum(sizes.values()), _SILENT_S_MAX)
+
+    def require_unthrottled(self) -> None:
+        """Before skopeo runs. With a mirror it may not need the registry."""
+        left_s = self._shared.backoff.left_s(self._limit("GET"), self._shared.clock.monotonic())
+        if left_s and not self._shared.settings.mirrors.get(self._image.host):
+            raise refusals.throttled(self._image.host, left_s)
+
+    def throttled(self, method: str = "GET", retry_after: str = "") -> refusals.ThrottledError:
+        """Starts a pause."""
+        now = self._shared.clock.monotonic()
+        pause_s = self._shared.backoff.throttled(self._limit(method), now, retry_after)
+        return refusals.throttled(self._image.host, pause_s)
+
+    def _limit(self, method: str) -> Hashable:
+        """Docker Hub counts per user, and does not count HEAD requests."""
+        login = self.logins.get(self._image.host)
+        return self._image.host, login.user if login else "", method
+
+    async def _run(self, job: Mapping[str, Any], bytes_max: int, silent_s_max: float) -> bytes:
+        if self._needs_skopeo:
+            raise NeedsSkopeoError
+        shared, host = self._shared, self._image.host
+        method = "HEAD" if job["verb"] == "head" else "GET"
+        paused_s = shared.backoff.left_s(self._limit(method), shared.clock.monotonic())
+        locations = [*shared.settings.mirrors.get(host, ()), *([] if paused_s else [host])]
+        if not locations:
+            raise refusals.throttled(host, paused_s)
+        done = await self._client(
+            {**job, "places": [*map(self._place, locations)]}, bytes_max, silent_s_max
+        )
+        if done.stop is tools.Stop.DISK_FULL or done.status == Exit.DISK_FULL:
+            raise refusals.disk_full()
+        if done.status == Exit.DONE:
+            shared.backoff.succeeded(self._limit(method), shared.clock.monotonic())
+            return done.output
+        if done.status == Exit.THROTTLED or paused_s:
+            raise self.throttled(method, done.output.decode(errors="replace"))
+        if done.status == Exit.INTERRUPTED or (done.stop is tools.Stop.SILENT and method == "GET"):
+            raise refusals.silent("", host)
+        _log.info("image.left_to_skopeo", image=str(self._image), why=done.complaint[-300:])
+        raise NeedsSkopeoError
+
+    async def _client(
+        self, job: Mapping[str, Any], bytes_max: int, silent_s_max: float
+    ) -> tools.ToolResult:
+        shared = self._shared
+        bounds = tools.Bounds(shared.work, bytes_max + _OVERHEAD_BYTES_MAX, shared.free_bytes_min)
+        given = json.dumps({**job, "ca_dir": shared.settings.ca_dir}).encode()
+        argv = [sys.executable, "-I", "-S", registry_client.__file__]
+        return await tools.run(argv, replace(bounds, silent_s_max=silent_s_max), given=given)
+
+    def _place(self, location: str) -> Mapping[str, Any]:
+        """`location`: HOST[:PORT][/PREFIX] of the registry or a mirror."""
+        host, _, prefix = location.partition("/")
+        login = self.logins.get(host)
+        return {
+            "host": _DOCKER_HUB_API if host == DEFAULT_HOST else host,
+            "path": f"{prefix}/{self._image.path}" if prefix else self._image.path,
+            "login": f"{login.user}:{login.password}" if login else "",
+            "is_insecure": host in self._shared.settings.insecure or is_loopback(host),
+            "is_loopback": is_loopback(host),
+        }

@@ -1,0 +1,99 @@
+"""Images from registries, fetched from another cell that has them. Every blob is verified.
+
+A cell must not get an image from a peer that it could not pull itself. So the cell that has the
+image decides by the credentials that it pulled with (`cache.Sharing`).
+"""
+
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from hashlib import sha256
+from pathlib import Path
+
+from diegod.cellruntime.images.image_copies import FETCH, receive
+from diegod.cellruntime.images.kept_images import ArrivingBlob
+from diegod.cellruntime.images.manifest import DOCUMENT_BYTES_MAX, Blob, DamagedError, digest_of
+from diegod.cellruntime.images.refusals import FailedTryError
+from diegod.cellruntime.ports import RunBlocking
+from diegod.internal.v1.blob_pb2 import FetchBlobRequest
+from diegod.models.errors import DomainError
+from diegod.rpc.dialer import Dialer
+from diegod.rpc.methods import method
+from diegod.v1.imported_image_pb2 import ListImportedImagesReply
+
+#: In a larger cluster the cells query the same few for one image, which then tend to have it.
+_QUERIED_MAX = 16
+_ANSWER_S_MAX = 2.0
+
+
+@dataclass(frozen=True)
+class Peers:
+    cell_id: str
+    listed: Callable[[], Awaitable[ListImportedImagesReply]]
+    dialer: Dialer
+    run_blocking: RunBlocking
+
+    async def search(self, repository: str, digest: str, *, is_authorized: bool) -> "PeerSearch":
+        """`is_authorized`: the registry has just confirmed that this cell may pull the image."""
+        addresses: list[str] = []
+        with suppress(DomainError, TimeoutError):  # the registry has the image, too
+            async with asyncio.timeout(_ANSWER_S_MAX):
+                cells = (await self.listed()).cells
+            addresses = [cell.address for cell in cells if cell.cell_id != self.cell_id]
+        addresses.sort(key=lambda each: sha256(f"{digest} {each}".encode()).digest())
+        request = FetchBlobRequest(repository=repository, is_authorized=is_authorized)
+        return PeerSearch(self, request, addresses[:_QUERIED_MAX])
+
+
+class PeerSearch:
+    """For one pull. A peer that fails is not an error: the caller uses the registry."""
+
+    def __init__(self, peers: Peers, request: FetchBlobRequest, addresses: Sequence[str]) -> None:
+        self._peers = peers
+        self._request = request
+        self._addresses = addresses
+        self._source = ""  # the peer that had the last document
+
+    async def document(self, digest: str) -> bytes | None:
+        """An index, manifest or config, from the first peer that answers."""
+        queries = [asyncio.create_task(self._document(each, digest)) for each in self._addresses]
+        try:
+            for query in asyncio.as_completed(queries):
+                if found := await query:
+                    self._source, document = found
+                    return document
+        finally:
+            for each in queries:
+                each.cancel()
+            await asyncio.gather(*queries, return_exceptions=True)
+        self._addresses, self._source = (), ""  # without it no peer has the rest
+        return None
+
+    async def download(self, wanted: Sequence[Blob], work: Path, blobs: Path) -> None:
+        """As many as the peer delivers. `work`: a name for a temporary file."""
+        for blob in wanted if self._source else ():
+            target = blobs / blob.digest.replace(":", "/")
+            if target.exists():
+                continue
+            pieces = self._pieces(self._source, blob.digest)
+            try:
+                await receive(ArrivingBlob(blob, work, target), pieces, self._peers.run_blocking)
+            except (DomainError, DamagedError, FailedTryError):
+                return
+
+    async def _document(self, address: str, digest: str) -> tuple[str, bytes] | None:
+        document = b""
+        with suppress(DomainError, TimeoutError):
+            async with asyncio.timeout(_ANSWER_S_MAX):
+                async for piece in self._pieces(address, digest):
+                    document += piece
+                    if len(document) > DOCUMENT_BYTES_MAX:
+                        break
+        return (address, document) if digest_of(document) == digest else None
+
+    async def _pieces(self, address: str, digest: str) -> AsyncIterator[bytes]:
+        request = FetchBlobRequest(digest=digest)
+        request.MergeFrom(self._request)
+        async for reply in self._peers.dialer.stream(address, method(FETCH), request, None):
+            yield reply.data
