@@ -19,6 +19,7 @@ from diegod.cellruntime.images.image_copies import ImageCopies
 from diegod.cellruntime.images.imported import ImportService
 from diegod.cellruntime.images.peers import Peers
 from diegod.cellruntime.images.service import ImageService
+from diegod.cellruntime.images.store import ImageStore
 from diegod.cellruntime.images.tools import free_bytes
 from diegod.cellruntime.inside.service import ContainerService
 from diegod.cellruntime.inside.usage import UsageService
@@ -109,9 +110,11 @@ async def _serve(
     cell_id, kept = settings.node.id, open_kept_images(data)
     kept_by_bbs = KeptByBbs(client, bbs, lambda: agent.status().incarnation)
     volumes_of_bbs = VolumesOfBbs(client, bbs, lambda: agent.status().incarnation)
-    copies = ImageCopies(cell_id, kept, kept_by_bbs, dialer, clock, _in_thread)
+    copies = ImageCopies(cell_id, kept, kept_by_bbs, dialer, clock, _in_thread, lambda: images)
     peers = Peers(cell_id, kept_by_bbs.list, dialer, _in_thread)
-    images = make_images(settings, data, clock, _in_thread, logins_of(bbs), copies, peers)
+    images: ImageStore = make_images(
+        settings, data, clock, _in_thread, logins_of(bbs), copies, peers
+    )
     drivers = make_volume_drivers(settings.cell.volumes.drivers, data)
     volumes = CellVolumes(data / "volumes", volumes_of_bbs, ids, _in_thread, drivers, cell_id)
     volume_copies = VolumeCopies(

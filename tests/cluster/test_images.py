@@ -206,3 +206,13 @@ def test_a_dockerfile_becomes_an_image_of_the_cluster(dev, tmp_path) -> None:
     faulty = user.run("image", "build", str(folder), "-t", "built:1", "-f", "/nowhere")
     assert faulty.status == 1
     assert "diegod: buildah build ended with status" in faulty.err
+
+
+@ON_RUNC
+def test_two_cells_cost_the_registry_one_pull(dev, images) -> None:
+    at, layout = images
+    run("umoci", "config", "--image", f"{layout}:one", "--tag", "shared", "--author=shared")
+    name = at.push(f"oci:{layout}:shared", "shared:1")
+    for cell_id in ("cell-1", "cell-2"):
+        dev.run("image", "pull", name, "--cell", cell_id).succeeded()
+    assert at.log.read_text().count('"GET /v2/shared/manifests/') == 1

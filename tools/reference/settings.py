@@ -33,6 +33,8 @@ _ALLOWED = {
     rules.optional_path: "an absolute path, or empty",
     rules.registry: "HOST or HOST:PORT",
     rules.registry_path: "HOST[:PORT][/PATH]",
+    rules.credential_helper: "NAME",
+    rules.optional_credential_helper: "NAME",
     rules.words: "a program and its arguments",
     rules.port: "0–65535; 0: the system chooses",
     rules.port_range: "two ports, low to high",

@@ -58,6 +58,7 @@ class ImageRecord:
     blobs: Collection[str]  # HEX of those that it was made of
     name: str = ""  # the rootfs that it was fetched for first
     sharing: Sharing | None = None
+    is_imported: bool = False
 
 
 @dataclass
@@ -124,6 +125,7 @@ class ImageCache:
             "name": record.name,
             "boot_id": self._boot_id,
             "sharing": record.sharing and asdict(record.sharing),
+            "is_imported": record.is_imported,
         }
         (made / "record.json").write_text(json.dumps(fields))
         hex_digest = _hex(digest)
@@ -176,6 +178,7 @@ class ImageCache:
                 kept.used_at,
                 holders.get(hex_digest, ()),
                 tuple(kept.names),
+                kept.record.is_imported,
             )
             for hex_digest, kept in self._kept.items()
         ]
@@ -312,7 +315,13 @@ class ImageCache:
         sharing = Sharing(**fields["sharing"]) if fields.get("sharing") else None
         return _Kept(
             Image(f"sha256:{hex_digest}", folder / "rootfs", config),
-            ImageRecord(fields["size"], frozenset(fields["blobs"]), name, sharing),
+            ImageRecord(
+                fields["size"],
+                frozenset(fields["blobs"]),
+                name,
+                sharing,
+                fields.get("is_imported", False),
+            ),
             folder.stat().st_mtime,
             is_synced,
             _names(folder / _NAMES) or [name][: bool(name)],

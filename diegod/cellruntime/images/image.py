@@ -56,6 +56,7 @@ class CachedImage:
     used_at: float  # by the wall clock
     holders: Collection[str]  # handles of the containers that run on it
     names: Sequence[str] = ()  # all that it was asked for by
+    is_imported: bool = False  # it came from the cluster, not from a registry or a file
 
 
 @dataclass(frozen=True)

@@ -6,7 +6,7 @@ one from another cell when it is its turn (`core.image_copies`), and removes wha
 
 import asyncio
 import itertools
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
@@ -15,7 +15,7 @@ import structlog
 
 from diegod.cellruntime.core.image_copies import is_its_turn, lacking
 from diegod.cellruntime.images import refusals
-from diegod.cellruntime.images.image import ImageFault
+from diegod.cellruntime.images.image import CachedImage, ImageFault
 from diegod.cellruntime.images.kept_images import ArrivingBlob, KeptImages, read_manifest
 from diegod.cellruntime.images.manifest import (
     DOCUMENT_BYTES_MAX,
@@ -55,6 +55,15 @@ class KeptByCluster(Protocol):
         """Whether this cell has all of it."""
 
 
+class LocalCache(Protocol):
+    """The images that this cell has unpacked, as `store.ImageStore` has them."""
+
+    @property
+    def blobs(self) -> Path: ...
+
+    def cached(self) -> Sequence[CachedImage]: ...
+
+
 @dataclass(frozen=True)
 class FoundImage:
     """An imported image that this cell can have."""
@@ -73,7 +82,10 @@ class ImageCopies:
         dialer: Dialer,
         clock: Clock,
         run_blocking: RunBlocking,
+        cache: Callable[[], LocalCache],
     ) -> None:
+        self._cache = cache
+        self._unlisted_since: dict[str, float] = {}
         self._cell_id = cell_id
         self._kept = kept
         self._bbs = bbs
@@ -115,7 +127,10 @@ class ImageCopies:
             target = blobs / part.digest.replace(":", "/")
             if not target.exists():
                 arriving = ArrivingBlob(part, work / "arriving", target)
-                await self._fetch(arriving, part.digest, found.holders)
+                try:
+                    await self._fetch(arriving, part.digest, found.holders)
+                except DamagedError as error:
+                    raise _spoiled_at(found.holders[0], str(error)) from None
         return blobs
 
     async def drop_spoiled(self, found: FoundImage) -> bool:
@@ -139,8 +154,8 @@ class ImageCopies:
     async def look(self) -> None:
         now, listed = self._clock.wall(), await self._bbs.list()
         here = await self._run_blocking(self._kept.digests)
-        wanted = {image.digest for image in listed.images}
-        await self._run_blocking(lambda: self._kept.seen(wanted.intersection(here), now))
+        protected = self._protected(here, listed)
+        await self._run_blocking(lambda: self._kept.seen(protected, now))
         for image in listed.images:
             is_here = image.digest in here
             if is_here != (self._cell_id in image.cell_ids):
@@ -148,9 +163,43 @@ class ImageCopies:
         if now >= self._clean_at:
             self._clean_at = now + _CLEAN_EVERY_S
             await self._run_blocking(lambda: self._kept.clean(now - _UNWANTED_FOR_S))
-        for image in listed.images:
-            if image.digest not in here and self._is_due(image, listed):
-                await self._copy(image, listed)
+        present = {cell.cell_id for cell in listed.cells} - {self._cell_id}
+        failures: list[Exception] = []
+        for image in (each for each in listed.images if each.digest not in here):
+            try:
+                if not present.intersection(image.cell_ids):
+                    await self._rescue(image)
+                elif self._is_due(image, listed):
+                    await self._copy(image, listed)
+            except (OSError, DamagedError, FailedTryError) as error:
+                failures.append(error)  # the other images need their copies all the same
+        if failures:
+            raise failures[0]
+
+    def _protected(self, here: Collection[str], listed: ListImportedImagesReply) -> set[str]:
+        """The images that cleaning must not remove: those that the BBS lists or a container uses,
+        and those that this agent has not yet seen unwanted for a full hour."""
+        wanted = {image.digest for image in listed.images}
+        wanted |= {image.digest for image in self._cache().cached() if image.holders}
+        now = self._clock.monotonic()
+        since = {each: self._unlisted_since.get(each, now) for each in here if each not in wanted}
+        self._unlisted_since = since
+        return {each for each in here if now - since.get(each, now) < _UNWANTED_FOR_S}
+
+    async def _rescue(self, image: ImportedImage) -> None:
+        """No holder is present, so this cell's cache may have the last copy.
+
+        Never an image from a registry: any user can register its digest, and it may be private.
+        """
+        if not any(
+            each.digest == image.digest and each.is_imported for each in self._cache().cached()
+        ):
+            return
+        require_room(self._kept.folder, image.size)
+        blobs = self._cache().blobs
+        if await self._run_blocking(lambda: self._kept.adopt(image.digest, blobs)):
+            await self._bbs.tell(image.digest, held=True)
+            _log.info("image.rescued", digest=image.digest, names=list(image.names))
 
     def _is_due(self, image: ImportedImage, listed: ListImportedImagesReply) -> bool:
         if lacking(image, listed.cells) <= 0:
@@ -158,8 +207,7 @@ class ImageCopies:
             return False
         now = self._clock.monotonic()
         since = self._lacking_since.setdefault(image.digest, now)
-        has_source = bool(self._holders(image, listed))
-        return has_source and is_its_turn(self._cell_id, image, listed.cells, now - since)
+        return is_its_turn(self._cell_id, image, listed.cells, now - since)
 
     async def _copy(self, image: ImportedImage, listed: ListImportedImagesReply) -> None:
         holders = self._holders(image, listed)
@@ -193,7 +241,7 @@ class ImageCopies:
             if len(document) > DOCUMENT_BYTES_MAX:
                 break
         if digest_of(document) != digest:
-            raise refusals.damaged(f"cell {holders[0].cell_id} has another manifest")
+            raise _spoiled_at(holders[0], "the manifest does not match its digest")
         return document
 
     async def _fetch(
@@ -234,6 +282,12 @@ def require_room(folder: Path, needed_bytes: int) -> None:
     """Raises FailedTryError."""
     if (free := free_bytes(folder)) < needed_bytes + _FREE_BYTES_MIN:
         raise refusals.no_room(needed_bytes + _FREE_BYTES_MIN, free)
+
+
+def _spoiled_at(holder: ImageHolder, why: str) -> FailedTryError:
+    """The next attempt starts with another holder."""
+    why = f"was imported, and the copy on cell {holder.cell_id} is corrupt: {why}"
+    return FailedTryError(ImageFault.UNREACHABLE, why, is_transient=True)
 
 
 def _adding(arriving: ArrivingBlob, piece: bytes) -> Callable[[], None]:

@@ -94,9 +94,11 @@ class ImportService:
     def _path(self, request: FetchBlobRequest) -> Path:
         if not request.repository:
             return self._kept.path(request.digest)
-        found = self._shared_blob and self._shared_blob(
-            request.digest, request.repository, is_authorized=request.is_authorized
-        )
+        found = None
+        if self._shared_blob is not None:
+            found = self._shared_blob(
+                request.digest, request.repository, is_authorized=request.is_authorized
+            )
         if found is None:
             why = f"cell {self._cell_id} does not share {request.digest}"
             raise DomainError(Reason.RESOURCE_NOT_FOUND, why)

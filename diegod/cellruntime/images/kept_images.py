@@ -11,6 +11,7 @@ unpacked ones (`cache.py`). Methods wait for the disk.
 import hashlib
 import itertools
 import os
+import threading
 from collections import Counter
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager, suppress
@@ -29,6 +30,9 @@ class KeptImages:
         self._folder = folder
         self._numbers = itertools.count(1)
         self._arriving: Counter[str] = Counter()  # blobs that an image under way counts on
+        #: Cleaning must not remove a blob between the check that it exists and its image's entry.
+        self._lock = threading.Lock()
+        self._counting = threading.Lock()  # never held for long: the event loop takes it
 
     @property
     def folder(self) -> Path:
@@ -55,16 +59,19 @@ class KeptImages:
     def arriving(self, found: ImageManifest) -> Iterator[None]:
         """What it consists of stays meanwhile, though no image here has it yet."""
         names = {_hex(blob.digest) for blob in found.blobs}
-        self._arriving.update(names)
+        with self._counting:
+            self._arriving.update(names)
         try:
             yield
         finally:
-            self._arriving -= Counter(names)  # none is left with a count of zero
+            with self._counting:
+                self._arriving -= Counter(names)  # none is left with a count of zero
 
     def missing(self, found: ImageManifest) -> list[Blob]:
         """Each once, in the order of the manifest."""
         by_digest = {blob.digest: blob for blob in found.blobs}
-        return [blob for blob in by_digest.values() if not self.path(blob.digest).exists()]
+        with self._lock:
+            return [blob for blob in by_digest.values() if not self.path(blob.digest).exists()]
 
     def begin(self, blob: Blob) -> "ArrivingBlob":
         work = self._folder / "work" / str(next(self._numbers))
@@ -78,9 +85,40 @@ class KeptImages:
         arriving = self.begin(Blob(found.digest, len(document), ""))
         arriving.add(document)
         arriving.finish()
-        (self._folder / "images" / _hex(found.digest)).touch()
+        with self._lock:
+            (self._folder / "images" / _hex(found.digest)).touch()
         sync_folder(self._folder / "images")
         return found.digest
+
+    def adopt(self, digest: str, blobs: Path) -> bool:
+        """Copies an image from another directory of blobs. False: it is not complete there.
+
+        Raises DamagedError.
+        """
+        try:
+            document = (blobs / "sha256" / _hex(digest)).read_bytes()
+            found = read_manifest(document)
+            if found.digest != digest:
+                raise DamagedError(f"{digest} is not what its digest says")
+            if not all((blobs / "sha256" / _hex(each.digest)).exists() for each in found.blobs):
+                return False
+            with self.arriving(found):
+                for blob in self.missing(found):
+                    self._copy_in(blob, blobs / "sha256" / _hex(blob.digest))
+                self.finish(document)
+        except FileNotFoundError:
+            return False
+        return True
+
+    def _copy_in(self, blob: Blob, source: Path) -> None:
+        arriving = self.begin(blob)
+        try:
+            with source.open("rb") as file:
+                while piece := file.read(PIECE_BYTES):
+                    arriving.add(piece)
+            arriving.finish()
+        finally:
+            arriving.give_up()
 
     def seen(self, digests: Collection[str], now: float) -> None:
         """The cluster wants these. What it has not wanted for a while may go."""
@@ -90,6 +128,10 @@ class KeptImages:
 
     def clean(self, unwanted_since: float) -> None:
         """Remove images that nobody has wanted since then, and what belongs to none."""
+        with self._lock:
+            self._clean(unwanted_since)
+
+    def _clean(self, unwanted_since: float) -> None:
         needed: set[str] = set()
         for path in (self._folder / "images").iterdir():
             if path.stat().st_mtime < unwanted_since:
@@ -105,10 +147,13 @@ class KeptImages:
                 path.unlink()
 
     def drop_spoiled(self, found: ImageManifest) -> bool:
-        """Remove the parts that are no longer what their names say, and with them the image."""
+        """Remove the parts that no longer match their digests, and all images that have them."""
         spoiled = [path for blob in found.blobs if _is_spoiled(path := self.path(blob.digest))]
-        if spoiled:
-            (self._folder / "images" / _hex(found.digest)).unlink(missing_ok=True)
+        for digest in self.digests() if spoiled else ():
+            with suppress(FileNotFoundError, DamagedError):
+                parts = read_manifest(self.document(digest)).blobs
+                if any(self.path(blob.digest) in spoiled for blob in parts):
+                    (self._folder / "images" / _hex(digest)).unlink()
         for path in spoiled:
             path.unlink(missing_ok=True)
         return bool(spoiled)
@@ -176,8 +221,9 @@ def read_manifest(document: bytes) -> ImageManifest:
 
 
 def _is_spoiled(path: Path) -> bool:
-    with path.open("rb") as file:
+    with suppress(FileNotFoundError), path.open("rb") as file:
         return hashlib.file_digest(file, "sha256").hexdigest() != path.name
+    return True
 
 
 def _hex(digest: str) -> str:

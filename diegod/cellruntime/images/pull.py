@@ -198,7 +198,7 @@ class PullUnderWay:
             self._check_platform(config)
             umoci.write_layout(self._layout, found.document)
             try:
-                return await self._unpacked(found.manifest.digest, blobs, config)
+                return await self._unpacked(found.manifest.digest, blobs, config, is_imported=True)
             except FailedTryError as failed:
                 if failed.fault in _MAY_BE_SPOILED:
                     is_spoiled = await cache.drop_spoiled(self.wanted())
@@ -248,7 +248,13 @@ class PullUnderWay:
             raise refusals.no_room(missing + found.size + spare, free)
 
     async def _unpacked(
-        self, digest: str, blobs: Path, config: bytes, sharing: Sharing | None = None
+        self,
+        digest: str,
+        blobs: Path,
+        config: bytes,
+        sharing: Sharing | None = None,
+        *,
+        is_imported: bool = False,
     ) -> Image:
         copied, layout = _copied(self._layout, blobs), self._layout
         limits = self._with.limits
@@ -267,7 +273,11 @@ class PullUnderWay:
         used = {copied.digest, *(blob.digest for blob in copied.blobs)}
         used.update(sharing.documents if sharing else ())
         record = ImageRecord(
-            size, frozenset(each.removeprefix("sha256:") for each in used), self._rootfs, sharing
+            size,
+            frozenset(each.removeprefix("sha256:") for each in used),
+            self._rootfs,
+            sharing,
+            is_imported,
         )
         return self._with.cache.add(made, digest, record)
 

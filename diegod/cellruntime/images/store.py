@@ -100,6 +100,10 @@ class ImageStore:
         self._tasks: set[asyncio.Task[Any]] = set()
         self._has_changed = asyncio.Event()
 
+    @property
+    def blobs(self) -> Path:
+        return self._cache.blobs
+
     async def open(self) -> None:
         """Find what an earlier agent has left, and remove what it did not finish."""
         await self._cache.open()

@@ -1,5 +1,6 @@
 """Images among the cell's own files."""
 
+import asyncio
 import io
 import json
 import tarfile
@@ -8,8 +9,11 @@ from pathlib import Path
 import pytest
 
 from diegod.cellruntime.images.image import ImageError, ImageFault, ImageHealthCheck
+from diegod.cellruntime.images.image_copies import ImageCopies
+from diegod.cellruntime.images.kept_images import KeptImages
 from diegod.cellruntime.images.manifest import digest_of
 from diegod.cellruntime.images.platform import Platform
+from diegod.world import SystemClock
 from tests.cluster.images.conftest import OpenStore
 from tests.images.packing import run
 from tests.images.registry import Registry
@@ -123,3 +127,19 @@ async def test_what_is_wrong_is_told(
         with pytest.raises(ImageError, match=words) as refused:
             await store.provide(name.format(layout), "a")
     assert refused.value.fault is fault
+
+
+async def test_the_cache_remembers_which_images_were_imported(
+    open_store: OpenStore, layout: Path, tmp_path: Path
+) -> None:
+    """Only those may replace a lost copy."""
+    kept, app = KeptImages(tmp_path / "kept"), f"oci:{layout}:app"
+    kept.open()
+    digest = digest_of(run("skopeo", "inspect", "--raw", app).encode())
+    assert kept.adopt(digest, layout / "blobs")
+    copies = ImageCopies("c1", kept, None, None, SystemClock(), asyncio.to_thread, lambda: store)
+    async with open_store(copies=copies) as store:
+        await store.provide(f"docker://app@{digest}", "a")
+        await store.provide(f"oci:{layout}:base", "b")
+    async with open_store() as store:
+        assert [each.digest for each in store.cached() if each.is_imported] == [digest]

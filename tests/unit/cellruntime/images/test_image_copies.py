@@ -7,9 +7,11 @@ from hashlib import sha256
 import pytest
 
 from diegod.cellruntime.core.image_copies import NEXT_AFTER_S, is_its_turn
+from diegod.cellruntime.images.image import CachedImage, ImageFault
 from diegod.cellruntime.images.image_copies import FETCH, ImageCopies
 from diegod.cellruntime.images.imported import ImportService
 from diegod.cellruntime.images.kept_images import KeptImages
+from diegod.cellruntime.images.refusals import FailedTryError
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.imported_image_pb2 import (
     ImageHolder,
@@ -34,11 +36,27 @@ def described(*blobs):
 MANIFEST = described(CONFIG, LAYER)
 
 
+class ManualClock:
+    def __init__(self):
+        self.wall_s, self.monotonic_s = SystemClock().wall(), 0.0
+
+    def wall(self):
+        return self.wall_s
+
+    def monotonic(self):
+        return self.monotonic_s
+
+    def advance(self, seconds):
+        self.wall_s += seconds
+        self.monotonic_s += seconds
+
+
 class Ring:
     """Cells and what they know of one another."""
 
     def __init__(self, folder, count=4):
         self.image = ImportedImage(digest=digest(MANIFEST), names=["app"])
+        self.others = []
         self.cells = {f"c{number}": None for number in range(count)}
         for cell_id in self.cells:
             self.cells[cell_id] = OneCell(self, cell_id, folder / cell_id)
@@ -61,15 +79,21 @@ class OneCell:
         self.ring, self.cell_id = ring, cell_id
         self.kept = KeptImages(folder)
         self.kept.open()
-        self.copies = ImageCopies(cell_id, self.kept, self, ring, SystemClock(), asyncio.to_thread)
+        self.clock, self.cache, self.blobs = ManualClock(), [], folder / "cached"
+        self.copies = ImageCopies(
+            cell_id, self.kept, self, ring, self.clock, asyncio.to_thread, lambda: self
+        )
         self.service = ImportService(cell_id, self.kept, self.make_room, asyncio.to_thread)
+
+    def cached(self):
+        return self.cache
 
     async def make_room(self, needed_bytes):
         pass
 
     async def list(self):
         cells = [ImageHolder(cell_id=each, address=each) for each in self.ring.cells]
-        return ListImportedImagesReply(images=[self.ring.image], cells=cells)
+        return ListImportedImagesReply(images=[*self.ring.others, self.ring.image], cells=cells)
 
     async def tell(self, digest, held):
         others = {each for each in self.ring.image.cell_ids if each != self.cell_id}
@@ -192,3 +216,83 @@ def test_one_copies_and_the_next_follows_if_it_does_not_manage():
     assert len(begun(0.0, "c1")) == 2
     image.cell_ids.append("c2")
     assert begun(1000.0) == []
+
+
+async def forgotten(ring):
+    """c0 has the image, and the BBS does not list it."""
+    cell = ring.cells["c0"]
+    await cell.take(MANIFEST, CONFIG, LAYER)
+    ring.image = ImportedImage(digest="sha256:" + "0" * 64)
+    return cell
+
+
+async def test_an_unlisted_image_stays_for_an_hour_whatever_the_wall_clock_says(ring):
+    """The cell was switched off for a day, and the store was restored from a wrong backup."""
+    cell = await forgotten(ring)
+    cell.clock.wall_s += 86_400
+    for passed_s, is_kept in ((0, True), (3000, True), (3700, False)):
+        cell.clock.advance(passed_s)
+        await cell.copies.look()
+        assert cell.kept.has(digest(MANIFEST)) is is_kept
+
+
+async def test_an_unlisted_image_stays_while_a_container_uses_it(ring):
+    cell = await forgotten(ring)
+    for holders, is_kept in ((["l-web"], True), ([], False)):
+        cell.cache = [CachedImage(digest(MANIFEST), "", 0, 0.0, holders)]
+        for _ in range(4):
+            cell.clock.advance(3700)
+            await cell.copies.look()
+        assert cell.kept.has(digest(MANIFEST)) is is_kept
+
+
+async def test_the_last_copy_is_rescued_from_a_cache(ring, tmp_path):
+    """The cache may drop it at any time."""
+    await ring.cells["c0"].take(MANIFEST, CONFIG, LAYER)
+    ring.image.cell_ids.append("c0")
+    runner = ring.cells["c1"]
+    runner.blobs.mkdir()
+    await runner.copies.bring(await runner.copies.find(ring.image.digest), runner.blobs, tmp_path)
+    del ring.cells["c0"]
+    runner.cache = [CachedImage(digest(MANIFEST), "", 0, 0.0, (), is_imported=False)]
+    await ring.look()
+    assert not ring.have(), "an image from a registry may be private"
+    runner.cache = [CachedImage(digest(MANIFEST), "", 0, 0.0, (), is_imported=True)]
+    await ring.look()
+    assert "c1" in ring.have()
+    await ring.look()
+    assert len(ring.have()) == 2
+
+
+async def test_a_spoiled_layer_counts_against_every_image_that_has_it(ring):
+    """Otherwise the cluster counts a copy that is none, and makes no other."""
+    cell, other = ring.cells["c0"], described(CONFIG, LAYER, b"more")
+    await cell.take(MANIFEST, CONFIG, LAYER)
+    await cell.take(other, b"more")
+    cell.kept.path(digest(LAYER)).write_bytes(b"x")
+    assert await cell.copies.drop_spoiled(await cell.copies.find(digest(MANIFEST)))
+    assert not cell.kept.digests()
+
+
+async def test_an_image_that_can_not_be_copied_does_not_block_the_next(ring):
+    await ring.cells["c0"].take(MANIFEST, CONFIG, LAYER)
+    ring.image.cell_ids.append("c0")
+    ring.others = [ImportedImage(digest="sha256:" + "0" * 64, cell_ids=["c0"])]
+    del ring.cells["c2"], ring.cells["c3"]
+    with pytest.raises(FailedTryError, match="does not give it"):
+        await ring.cells["c1"].copies.look()
+    assert ring.have() == ["c0", "c1"]
+
+
+@pytest.mark.parametrize("spoiled", [MANIFEST, LAYER], ids=["manifest", "layer"])
+async def test_a_holder_with_a_spoiled_copy_does_not_make_the_image_damaged(
+    ring, tmp_path, spoiled
+):
+    """The next attempt uses the other holder."""
+    await ring.cells["c0"].take(MANIFEST, CONFIG, LAYER)
+    ring.image.cell_ids.append("c0")
+    ring.cells["c0"].kept.path(digest(spoiled)).write_bytes(b"x")
+    copies = ring.cells["c1"].copies
+    with pytest.raises(FailedTryError, match="cell c0") as failed:
+        await copies.bring(await copies.find(ring.image.digest), tmp_path, tmp_path)
+    assert (failed.value.fault, failed.value.is_transient) == (ImageFault.UNREACHABLE, True)
