@@ -8,7 +8,6 @@ import json
 import os
 import shutil
 import socket
-import subprocess
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -19,6 +18,7 @@ from diegod.raftbbs.store.identity import META_TABLE
 from diegod.raftbbs.store.quarantine import Mark
 from tests.cluster.roles import HOST, Node, Processes, Site, new_site, sweep, write_settings
 from tests.cluster.terminal import PROGRAM, new_terminal
+from tests.small_disk import tmpfs
 
 
 @dataclass(frozen=True)
@@ -50,11 +50,7 @@ class Stage:
 
     def tmpfs(self, name: str, options: str) -> Path:
         """A small file system of its own; needs root."""
-        folder = self.site.folder / name
-        folder.mkdir()
-        subprocess.run(["mount", "-t", "tmpfs", "-o", options, "diegod", str(folder)], check=True)
-        self.undo.callback(subprocess.run, ["umount", str(folder)], check=True)
-        return folder
+        return self.undo.enter_context(tmpfs(self.site.folder / name, options))
 
 
 def start(role: str, config: Path) -> list[str]:

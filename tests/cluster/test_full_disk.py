@@ -1,7 +1,6 @@
 """A member whose disk is full while it runs: it ends, says why, and has lost nothing."""
 
 import asyncio
-import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -13,6 +12,7 @@ from diegod.models.errors import DomainError
 from tests.cluster.roles import Node, Processes, Site, new_site, write_settings
 from tests.cluster.situations import fill
 from tests.cluster.terminal import Terminal
+from tests.small_disk import tmpfs
 
 FATAL = 70
 MEMBER = "bbs-1"
@@ -23,11 +23,8 @@ pytestmark = pytest.mark.root
 @pytest.fixture
 def disk(tmp_path: Path) -> Iterator[Path]:
     """A small file system of its own."""
-    folder = tmp_path / "disk"
-    folder.mkdir()
-    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=2m", "diegod", str(folder)], check=True)
-    yield folder
-    subprocess.run(["umount", str(folder)], check=True)
+    with tmpfs(tmp_path / "disk", "size=2m") as folder:
+        yield folder
 
 
 @pytest.fixture

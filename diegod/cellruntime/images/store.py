@@ -13,6 +13,7 @@ from typing import Any, TypeVar
 
 import structlog
 
+from diegod.cellruntime.blocking_calls import BlockingCalls
 from diegod.cellruntime.exec.processes import boot_id
 from diegod.cellruntime.images import platform, refusals, tools
 from diegod.cellruntime.images.backoff import Backoff
@@ -73,6 +74,8 @@ class ImageStore:
         peers: Peers | None = None,
         host_config: HostConfig | None = None,
     ) -> None:
+        self._blocking = BlockingCalls(run_blocking)
+        run_blocking = self._blocking.run
         size_max = settings.cache_gb * _GB
         self._cache = ImageCache(folder, size_max, clock, run_blocking, boot_id())
         here = here or platform.of_machine(machine().lower())
@@ -115,6 +118,7 @@ class ImageStore:
         for task in self._tasks:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
+        await self._blocking.finish()
 
     def schemes(self) -> Sequence[str]:
         return () if tools.missing() else SCHEMES

@@ -5,6 +5,10 @@ import os
 import signal
 import subprocess
 import sys
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 
@@ -18,6 +22,7 @@ from tests.cluster.images.conftest import LIMITS, OpenStore
 from tests.cluster.images.processes import at_work_in
 from tests.cluster.waiting import until
 from tests.images.registry import Registry
+from tests.small_disk import tmpfs
 
 AGENT = """
 import asyncio, sys
@@ -57,20 +62,36 @@ async def test_an_agent_dies_in_the_middle(
 @pytest.mark.root
 async def test_a_full_disk(registry: Registry, tmp_path: Path) -> None:
     """It may fill up at any moment: so it is tried with more and more room."""
-    disk = tmp_path / "disk"
-    disk.mkdir()
     faults = []
     for room_kb in range(256, 8192, 512):
-        subprocess.run(
-            ["mount", "-t", "tmpfs", "-o", f"size={room_kb}k", "tmpfs", disk], check=True
-        )
-        try:
+        with tmpfs(tmp_path / "disk", f"size={room_kb}k") as disk:
             faults.append(await fault_with_room(registry, disk))
-        finally:
-            subprocess.run(["umount", disk], check=True)
     assert faults[0] is ImageFault.NO_ROOM
     assert faults[-1] is None
     assert set(faults) == {ImageFault.NO_ROOM, None}
+
+
+@pytest.mark.root
+async def test_a_closed_store_holds_nothing_on_its_disk(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The store is closed while a thread measures the cache, as it does after each pull."""
+    is_open, scandir = threading.Event(), os.scandir
+
+    @contextmanager
+    def slowly(path: Path) -> Iterator[object]:
+        with scandir(path) as entries:
+            is_open.set()
+            time.sleep(0.5)  # a busy machine
+            yield entries
+
+    with tmpfs(tmp_path / "disk", "size=1m") as disk, monkeypatch.context() as patch:
+        (disk / "blobs/sha256").mkdir(parents=True)
+        store = ImageStore(disk, ImageSettings(), SystemClock(), asyncio.to_thread)
+        await store.open()
+        patch.setattr(os, "scandir", slowly)
+        assert await asyncio.to_thread(is_open.wait, 10)
+        await store.close()
 
 
 async def fault_with_room(registry: Registry, disk: Path) -> ImageFault | None:

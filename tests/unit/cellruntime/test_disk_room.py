@@ -2,7 +2,6 @@
 
 import asyncio
 import os
-import subprocess
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -15,6 +14,7 @@ from diegod.cellruntime.disk_room import DiskRoom
 from diegod.cellruntime.images.cache import ImageCache, ImageRecord
 from diegod.cellruntime.images.tools import free_bytes
 from diegod.world import SystemClock
+from tests.small_disk import tmpfs
 
 MIB = 1024 * 1024
 SIZE_MB, MIN_FREE_MB = 40, 8
@@ -22,12 +22,8 @@ SIZE_MB, MIN_FREE_MB = 40, 8
 
 @pytest.fixture
 def disk(tmp_path: Path) -> Iterator[Path]:
-    folder = tmp_path / "disk"
-    folder.mkdir()
-    mount = ["mount", "-t", "tmpfs", "-o", f"size={SIZE_MB}m", "diegod", str(folder)]
-    subprocess.run(mount, check=True)
-    yield folder
-    subprocess.run(["umount", str(folder)], check=True)
+    with tmpfs(tmp_path / "disk", f"size={SIZE_MB}m") as folder:
+        yield folder
 
 
 async def at_once(function: Callable[[], Any]) -> Any:
