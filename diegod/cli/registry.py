@@ -11,6 +11,7 @@ from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import command_group, verb
 from diegod.specs.json_form import json_form
 from diegod.v1.registry_pb2 import RegistryLogin
+from diegod.world.text_files import plain_text
 
 app = command_group(
     """Registries of images: who this cluster is to them when cells fetch from there."""
@@ -77,4 +78,4 @@ def _password(host: str, user: str) -> str:
     if sys.stdin.isatty():
         asked: str = typer.prompt(f"Password of {user} at {host}", hide_input=True, err=True)
         return asked
-    return sys.stdin.read().removesuffix("\n").removesuffix("\r")
+    return plain_text(sys.stdin.buffer.read()).rstrip("\n")

@@ -16,7 +16,7 @@ from diegod.cli.terminal.verbs import DomainOption, WorkDomainOption, command_gr
 from diegod.models.limits import SECRET_BYTES_MAX
 from diegod.specs.json_form import json_form
 from diegod.v1.secret_pb2 import Secret
-from diegod.world.text_files import TextError, bounded, read_bytes
+from diegod.world.text_files import TextError, bounded, is_blank, read_bytes
 
 app = command_group(
     """Secrets: passwords, keys and certificates that containers are given.
@@ -75,6 +75,9 @@ async def set_(
     KEY=- is asked for on a terminal. Containers that run keep what they have.
     """
     values = _values(name, value or [])
+    for key in values:
+        if is_blank(values[key]):
+            session.say(f"warning: the value of {key} is empty. Check its file or pipe")
     async with session.client() as client:
         reply = await client.secrets.set(
             name,

@@ -11,12 +11,14 @@ from urllib.parse import parse_qs, urlsplit
 from diegod.config import rules
 from diegod.config.schema import AlertsSettings
 from diegod.models.errors import DomainError
+from diegod.models.limits import SETTINGS_FILE_BYTES_MAX
 from diegod.process.statuses import WRONG_USAGE, StartError
 from diegod.rpc.client import ClusterClient
 from diegod.rpc.methods import method
 from diegod.scheduler.core.alerting import MemberReport
 from diegod.telemetry.alert_addresses import shown_host
 from diegod.v1.cluster_pb2 import BbsMember, GetBbsStatusReply, GetBbsStatusRequest
+from diegod.world.text_files import TextError, pasted, read_bytes
 
 _TOLD_WITHIN_S = 60.0
 _ANSWER_S = 3.0
@@ -28,9 +30,9 @@ def addresses_of(settings: AlertsSettings) -> Sequence[str]:
     addresses = list(settings.to)
     if settings.to_file:
         try:
-            lines = Path(settings.to_file).read_text("utf-8").splitlines()
-        except (OSError, UnicodeDecodeError) as error:
-            why = getattr(error, "strerror", "") or "it is no text"
+            lines = pasted(read_bytes(Path(settings.to_file), SETTINGS_FILE_BYTES_MAX)).splitlines()
+        except (OSError, TextError) as error:
+            why = getattr(error, "strerror", "") or str(error)
             message = f"[alerts] to_file {settings.to_file} can't be read: {why}"
             raise StartError(message, WRONG_USAGE) from None
         for number, line in enumerate(lines, 1):

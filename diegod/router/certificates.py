@@ -17,6 +17,7 @@ from diegod.security.certificate import (
     not_before_s,
     parse_certificate,
 )
+from diegod.security.files import as_meant
 
 _BEGIN = "-----BEGIN CERTIFICATE-----"
 _KEY = "PRIVATE KEY-----"
@@ -85,8 +86,8 @@ def _first(pem: str) -> bytes:
 
 
 def _parts(file: Path) -> Iterator[str]:
-    text = file.read_text()
+    text = as_meant(file.read_bytes()).decode()
     yield text.rstrip() + "\n"
     key = file.with_suffix(".key")
     if _KEY not in text and key.exists():
-        yield key.read_text().rstrip() + "\n"
+        yield as_meant(key.read_bytes()).decode().rstrip() + "\n"

@@ -30,7 +30,7 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 from diegod.security.errors import SecurityError
-from diegod.security.files import as_meant
+from diegod.world.text_files import TextError, pasted
 
 KEY_BYTES = 32
 SALT_BYTES = 16
@@ -121,7 +121,9 @@ def read_key(path: Path) -> bytes:
     try:
         with path.open("rb") as file:
             mode = os.fstat(file.fileno()).st_mode
-            text = as_meant(file.read(_FILE_BYTES_MAX)).strip()
+            text = pasted(file.read(_FILE_BYTES_MAX)).strip().encode()
+    except TextError:
+        text = b""
     except OSError as error:
         why = (error.strerror or str(error)).lower()
         raise SecurityError(f"{path} can't be read ({why}). {_BRING_BACK}") from None

@@ -10,7 +10,7 @@ from cryptography import x509
 
 from diegod.security.certificate import parse_authorities, pem_of
 from diegod.security.errors import SecurityError
-from diegod.security.files import PUBLIC, write_over
+from diegod.security.files import PUBLIC, as_meant, write_over
 
 _TOLD = "ca.cluster.crt"
 
@@ -27,6 +27,6 @@ def trust(ca_file: Path, told_pem: bytes) -> None:
 
 def _authorities(file: Path) -> list[x509.Certificate]:
     try:
-        return parse_authorities(file.read_bytes(), str(file))
+        return parse_authorities(as_meant(file.read_bytes()), str(file))
     except (OSError, SecurityError):
         return []

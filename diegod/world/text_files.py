@@ -5,6 +5,7 @@ guessed: what is neither is refused with its line.
 """
 
 import codecs
+import re
 from pathlib import Path
 
 _MARKS = (
@@ -13,6 +14,10 @@ _MARKS = (
     (codecs.BOM_UTF32_BE, "utf-32-be"),
     (codecs.BOM_UTF16_LE, "utf-16-le"),
     (codecs.BOM_UTF16_BE, "utf-16-be"),
+)
+#: A Markdown code block or code span around the whole text.
+_FENCED = re.compile(
+    r"(```+|~~~+)[^\n`]*\n(?P<block>.*)\n[ \t]*\1|(`+)(?P<span>[^`]+)\3", re.DOTALL
 )
 
 
@@ -44,6 +49,34 @@ def bounded(content: bytes, bytes_max: int) -> bytes:
 
 def decoded(content: bytes) -> str:
     """The text, without its mark and with \\n for every kind of line break. Raises TextError."""
+    text = plain_text(content)
+    if text.lstrip().startswith("```"):
+        raise TextError(1, "the ``` of a page is around it: take its first and last line away")
+    return text
+
+
+def pasted(content: bytes) -> str:
+    """As `decoded`, for a token, key or address that may be copied from a chat or a ticket: a
+    Markdown fence around it is removed. Lines keep their numbers. Raises TextError."""
+    text = plain_text(content)
+    found = _FENCED.fullmatch(text.strip())
+    if found is None:
+        return text
+    part = "span" if found["block"] is None else "block"
+    start = len(text) - len(text.lstrip()) + found.start(part)
+    return "\n" * text.count("\n", 0, start) + found[part]
+
+
+def is_blank(content: bytes) -> bool:
+    """Whether a file has only a byte-order mark and line breaks, as after `echo "$UNSET"`."""
+    try:
+        return not plain_text(content).strip("\n")
+    except TextError:
+        return False
+
+
+def plain_text(content: bytes) -> str:
+    """As `decoded`, for a password: backticks are part of it. Raises TextError."""
     mark, encoding = next((m for m in _MARKS if content.startswith(m[0])), (b"", "utf-8"))
     body = content[len(mark) :]
     try:
@@ -57,8 +90,6 @@ def decoded(content: bytes) -> str:
     if "\0" in text:
         line = _breaks(text[: text.index("\0")]) + 1
         raise TextError(line, "no text: it holds a NUL, as UTF-16 without a mark does. Use UTF-8")
-    if text.lstrip().startswith("```"):
-        raise TextError(1, "the ``` of a page is around it: take its first and last line away")
     return text.replace("\r\n", "\n").replace("\r", "\n")
 
 

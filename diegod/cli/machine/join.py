@@ -1,5 +1,6 @@
 """`diegod join`: this machine becomes one of a cluster."""
 
+import re
 import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -10,7 +11,9 @@ from diegod.cli.terminal.errors import FAILED, USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import single, verb
 from diegod.config.load import DEFAULT_FILE
+from diegod.security.errors import SecurityError
 from diegod.security.hosts import split_address
+from diegod.world.text_files import TextError, bounded, pasted, read_bytes
 
 if TYPE_CHECKING:
     from diegod.config.schema import Settings
@@ -19,6 +22,7 @@ if TYPE_CHECKING:
 app = single()
 
 _TOKEN_BYTES_MAX = 65_536
+_FENCE = re.compile(rb"\s*```\w*\s*")
 
 IdOption = Annotated[
     str, typer.Option("--id", metavar="NAME", help="Of this machine; its host name by default.")
@@ -103,14 +107,16 @@ def _tell_of_router(session: Session, settings: "Settings") -> None:
 
 def _read_token(file: str) -> str:
     """Never an argument: everybody on the machine can read those."""
-    if file == "-":
-        if sys.stdin.isatty():
-            print("paste the token, then Enter:", file=sys.stderr, flush=True)
-            return sys.stdin.readline(_TOKEN_BYTES_MAX)
-        return sys.stdin.read(_TOKEN_BYTES_MAX)
     try:
-        with open(file, encoding="utf-8", errors="replace") as opened:
-            return opened.read(_TOKEN_BYTES_MAX)
+        if file != "-":
+            return pasted(read_bytes(Path(file), _TOKEN_BYTES_MAX))
+        if not sys.stdin.isatty():
+            return pasted(bounded(sys.stdin.buffer.read(_TOKEN_BYTES_MAX + 1), _TOKEN_BYTES_MAX))
+        print("paste the token, then Enter:", file=sys.stderr, flush=True)
+        lines = iter(lambda: sys.stdin.buffer.readline(_TOKEN_BYTES_MAX), b"")
+        return pasted(next((each for each in lines if not _FENCE.fullmatch(each)), b""))
+    except TextError as error:
+        raise SecurityError(f"--token-file {file} holds no token: {error.message}") from None
     except OSError as error:
         raise CliError(f"--token-file {file}: {error.strerror}", USAGE) from None
 

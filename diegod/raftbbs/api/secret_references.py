@@ -23,7 +23,7 @@ from diegod.v1.definition_pb2 import (
     TaskScheduleDefinition,
 )
 from diegod.v1.secret_pb2 import Secret
-from diegod.world.text_files import TextError, decoded
+from diegod.world.text_files import TextError, plain_text
 
 #: As of now.
 LATEST = 2**63
@@ -139,7 +139,7 @@ def _values(stored: StoredSecret, reference: SecretReference, as_of: int) -> dic
 
 def _text(value: bytes) -> str:
     """As a shell takes the output of a program: files that people save end with a line end."""
-    return decoded(value).removesuffix("\n")
+    return plain_text(value).rstrip("\n")
 
 
 def _file(reference: SecretReference, path: str, content: bytes) -> SecretFile:

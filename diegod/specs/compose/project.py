@@ -49,6 +49,7 @@ from diegod.specs.compose.service import (
 from diegod.specs.env_files import read_environment
 from diegod.specs.expansion import ExpansionError
 from diegod.v1.definition_pb2 import Dependency, LrpDefinition, TaskDefinition
+from diegod.world.text_files import is_blank
 
 #: Marks what is of a project, so that what has gone from its file is found.
 PROJECT_TAG, SERVICE_TAG = "compose.project", "compose.service"
@@ -338,7 +339,12 @@ class _Project:
             for name in sorted(service.secrets):
                 declared = mapping(self._around.secrets.members[name])
                 with self._log.refusing(declared.place, f"secrets.{name}"):
-                    found[secret_name(declared, name)] = secret_value(service, declared, name)
+                    value = found[secret_name(declared, name)] = secret_value(
+                        service, declared, name
+                    )
+                    if is_blank(value):
+                        empty = "its value is empty: check its file or variable"
+                        self._log.add(declared.place, f"secrets.{name}", Fate.CHANGED, empty)
         return found
 
 

@@ -23,7 +23,7 @@ def registries(cluster: FakeCluster) -> FakeCluster:
 def test_login_reads_the_password(
     given: str, registries: FakeCluster, run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("sys.stdin", io.StringIO(given))
+    monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(given.encode())))
     result = run("registry", "login", "ghcr.io", "-u", "shop-ci", "-o", "json")
     assert result.status == 0
     (request,) = registries.asked("RegistryService/Login")

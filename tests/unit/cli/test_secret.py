@@ -97,3 +97,13 @@ def test_a_reference_that_can_not_be_read(flag: str, secrets: FakeCluster, run: 
     result = run("task", "run", "--secret", flag, "true")
     assert result.status == 125
     assert "is not NAME/KEY=VARIABLE or NAME/KEY=/PATH" in result.err
+
+
+@pytest.mark.parametrize("content", [b"", b"\n", "\r\n".encode("utf-16")])
+def test_an_empty_value_is_stored_with_a_warning(
+    secrets: FakeCluster, run: Run, content: bytes
+) -> None:
+    Path("pw").write_bytes(content)
+    result = run("secret", "set", "db", "password=@pw")
+    assert (result.status, "warning: the value of password is empty" in result.err) == (0, True)
+    assert secrets.asked("SecretService/Set")[0].values["password"] == content

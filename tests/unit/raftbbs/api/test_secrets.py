@@ -310,3 +310,20 @@ async def test_headers_of_downloads_and_uploads_have_values_of_secrets(tmp_path:
                     attempt = now.task("t1").attempt
                 await bbs.done(C1, start_task={"task_guid": "t1", "attempt": attempt})
         assert await refused(_read(bbs))  # it runs: what it was given it has
+
+
+@pytest.mark.parametrize(
+    ("value", "variable"),
+    [(b"pw\n\n", "pw"), (b"pw\r\n\r\n", "pw"), (b"\na\n\nb \n", "\na\n\nb "), (b"```pw", "```pw")],
+)
+async def test_a_variable_loses_its_trailing_line_breaks_and_nothing_else(
+    tmp_path: Path, value: bytes, variable: str
+) -> None:
+    async with running(tmp_path / "m1") as bbs:
+        await bbs.with_brain()
+        await bbs.with_cell(C1)
+        await _set(bbs, password=value)
+        task = _asking({"name": "db", "key": "password", "environment_variable": "PW"})
+        await bbs.tasks.desire(DesireTaskRequest(definition=task), ANN)
+        await _place(bbs)
+        assert (await _read(bbs)).environment_variables == {"PW": variable}

@@ -119,3 +119,11 @@ def test_secrets_and_configs(tmp_path: Path) -> None:
         ("/conf", "x=1"),
     ]
     assert "b'pw'" not in repr(found)
+
+
+def test_an_empty_secret_is_reported(tmp_path: Path) -> None:
+    compose = "services: {web: {image: x, secrets: [pw]}}\nsecrets: {pw: {file: pw}}"
+    found = project(tmp_path, compose, {"pw": ""})
+    assert "2 secrets.pw: its value is empty: check its file or variable" in told(
+        found, Fate.CHANGED
+    )

@@ -1,0 +1,36 @@
+"""`join --token-file` reads a token however it was saved or pasted."""
+
+import io
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from diegod.cli.machine.join import _read_token
+from diegod.security.errors import SecurityError
+from diegod.security.tokens import decode, encode
+from tests.unit.saved_text import SAVED
+from tests.unit.security.test_tokens import _token
+
+
+@pytest.mark.parametrize("saved", SAVED.values(), ids=SAVED)
+def test_from_a_file_and_from_standard_input(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, saved: Callable[[str], bytes]
+) -> None:
+    word = encode(_token(tmp_path))
+    (tmp_path / "token").write_bytes(saved(word))
+    monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(saved(word))))
+    for file in (str(tmp_path / "token"), "-"):
+        assert encode(decode(_read_token(file))) == word
+
+
+def test_a_fence_that_is_pasted_into_a_terminal(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(b"```text\nDGJ1-x\n```\n")))
+    monkeypatch.setattr("sys.stdin.isatty", lambda: True)
+    assert _read_token("-") == "DGJ1-x\n"
+
+
+def test_a_file_that_is_not_text_is_rejected_with_the_cause(tmp_path: Path) -> None:
+    (tmp_path / "token").write_bytes("DGJ1-cell-AAAA".encode("utf-16-le"))
+    with pytest.raises(SecurityError, match="UTF-16 without a mark"):
+        _read_token(str(tmp_path / "token"))

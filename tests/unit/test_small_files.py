@@ -1,0 +1,59 @@
+"""Keys, addresses, passwords and certificates are read however they were saved."""
+
+import io
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from diegod.cli.registry import _password
+from diegod.config.schema import AlertsSettings
+from diegod.node.alerts import addresses_of
+from diegod.process.statuses import StartError
+from diegod.router.certificates import read_folder
+from diegod.security.at_rest import read_key
+from diegod.security.authority import create_authority
+from diegod.security.trust import _authorities
+from tests.unit.saved_text import ENCODED, SAVED
+
+Saved = Callable[[str], bytes]
+each_way = pytest.mark.parametrize("saved", SAVED.values(), ids=SAVED)
+each_encoding = pytest.mark.parametrize("saved", ENCODED.values(), ids=ENCODED)
+
+
+@each_way
+def test_an_encryption_key(tmp_path: Path, saved: Saved) -> None:
+    (tmp_path / "key").write_bytes(saved("ab" * 32))
+    (tmp_path / "key").chmod(0o600)
+    assert read_key(tmp_path / "key") == b"\xab" * 32
+
+
+@each_way
+def test_alert_addresses(tmp_path: Path, saved: Saved) -> None:
+    (tmp_path / "to").write_bytes(saved("# on call\nmailto:a@example.test"))
+    assert addresses_of(AlertsSettings(to_file=str(tmp_path / "to"))) == ["mailto:a@example.test"]
+
+
+def test_a_line_in_a_fence_keeps_its_number(tmp_path: Path) -> None:
+    (tmp_path / "to").write_text("\n```\nmailto:a@example.test\nnonsense\n```\n")
+    with pytest.raises(StartError, match="to:4 "):
+        addresses_of(AlertsSettings(to_file=str(tmp_path / "to")))
+
+
+@each_encoding
+def test_a_registry_password(monkeypatch: pytest.MonkeyPatch, saved: Saved) -> None:
+    monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(saved("`pä ss` "))))
+    assert _password("host", "user") == "`pä ss` "
+
+
+@each_encoding
+def test_certificates(tmp_path: Path, saved: Saved) -> None:
+    create_authority("prod", tmp_path, 1_800_000_000.0)
+    for name in ("ca.crt", "ca.key"):
+        text = (tmp_path / name).read_text()
+        (tmp_path / name).unlink()
+        (tmp_path / name).write_bytes(saved(text))
+    found = read_folder(tmp_path)
+    assert (len(found.certificates), found.problems) == (1, ())
+    assert found.certificates[0].pem.isascii()
+    assert len(_authorities(tmp_path / "ca.crt")) == 1
