@@ -81,8 +81,10 @@ class Backups:
 
     def _due_in_s(self) -> float:
         """0 where nothing can be read: then a backup fails, which is told."""
+        cluster_id = self._member.birth.cluster_id
         try:
-            verified = [each for each in self._kept() if each.verified]
+            own = (each for each in self._kept() if each.manifest.cluster_id == cluster_id)
+            verified = [each for each in own if each.verified]
         except OSError:
             return 0.0
         if not verified:
@@ -106,7 +108,7 @@ class Backups:
                 self._key_files,
                 self._stopping.is_set,
             )
-            self._prune()
+            self._prune(path.name)
             run_after(self._settings.after, path, self._stopping.is_set)
         except BackupFailed as error:
             return str(error)
@@ -115,12 +117,20 @@ class Backups:
         _log.info("backup.made", file=str(path), bytes=path.stat().st_size)
         return ""
 
-    def _prune(self) -> None:
+    def _prune(self, just_taken: str) -> None:
         kept = {each.path.name: each for each in self._kept()}
         summaries = [each.summary() for each in kept.values()]
         keep_for_h = self._settings.keep_for_h
         keep_for_s = keep_for_h * HOUR_S if keep_for_h else None
-        for name in to_remove(summaries, self._settings.keep, keep_for_s, self._clock.wall()):
+        names = to_remove(
+            summaries,
+            self._settings.keep,
+            keep_for_s,
+            self._clock.wall(),
+            cluster_id=self._member.birth.cluster_id,
+            just_taken=just_taken,
+        )
+        for name in names:
             kept[name].path.unlink(missing_ok=True)
             _log.info("backup.removed", file=name)
 

@@ -30,7 +30,10 @@ class Kept:
         return self.path.stat().st_size
 
     def summary(self) -> Backup:
-        return Backup(self.path.name, self.manifest.taken_at_s, self.verified)
+        of = self.manifest
+        return Backup(
+            self.path.name, of.taken_at_s, self.verified, of.cluster_id, of.epoch, of.revision
+        )
 
 
 def name_of(manifest: Manifest) -> str:

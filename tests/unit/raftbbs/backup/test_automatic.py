@@ -214,6 +214,26 @@ async def test_what_is_too_many_goes(store: Environment, member: Member, directo
     assert taken == [BEGIN_S + 3 * HOUR_S, BEGIN_S + 20 * HOUR_S]
 
 
+async def test_the_backups_of_a_lost_cluster_of_the_same_name_stay(
+    store: Environment, member: Member, directory: Path
+) -> None:
+    lost = backed_up(store, BIRTH, directory, BEGIN_S)
+    manifest = replace(file.read_manifest(lost), cluster_id="the lost one")
+    lost.write_bytes(file.header(manifest) + lost.read_bytes()[-manifest.size :])
+    making = Backups(_bbs(directory=str(directory), keep=1), member, WallClock(BEGIN_S + 1))
+    assert making._due_in_s() == 0
+    assert making._make_one() == ""
+    assert lost.exists()
+
+
+async def test_a_backup_from_the_future_does_not_displace_the_new_one(
+    store: Environment, member: Member, directory: Path
+) -> None:
+    backed_up(store, BIRTH, directory, BEGIN_S + 900 * HOUR_S)
+    assert Backups(_bbs(directory=str(directory), keep=1), member, WallClock())._make_one() == ""
+    assert kept_in(directory, "prod")[0].manifest.taken_at_s == BEGIN_S
+
+
 @pytest.mark.parametrize(
     ("after", "said"),
     [

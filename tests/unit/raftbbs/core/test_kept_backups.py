@@ -52,3 +52,10 @@ def test_what_always_holds(
     assert len(late) <= 1
     # The order in which a folder lists them does not matter.
     assert to_remove(there[::-1], keep, keep_for_s, NOW) == going
+
+
+def test_the_furthest_state_of_each_epoch_stays() -> None:
+    """Epoch 1 starts from a restored backup; its member is then replaced by an empty one."""
+    states = [(0, 5), (0, 9), (1, 100), (1, 101), (0, 0)]
+    there = [Backup(f"b{n}", n, True, "", *state) for n, state in enumerate(states)]
+    assert to_remove(there, 1, 1.0, NOW) == ("b0", "b2")
