@@ -92,6 +92,8 @@ def _beside_another_writer(view: View, row: ActualLrp, cell_id: str) -> Refused 
     cell, where both reach the same data."""
     if view.cluster_format() < 3 or not row.needs.volumes:
         return None
+    if view.cluster_format() >= 4 and not any(use.written for use in row.needs.volumes):
+        return None  # a reader starts before the instance that it replaces stops
     cells = {cell_id}
     if any(use.written and _is_shared(view, use.volume) for use in row.needs.volumes):
         others = {other.cell_id for other in view.instances_at(row.process_guid, row.index)}

@@ -79,3 +79,18 @@ def test_a_drain_leaves_it_until_the_deadline(world: BrainWorld) -> None:
     world.wait(DRAINED_S + 1)
     world.settle()
     assert not world.instance("db", 0).cell_id
+
+
+def test_an_lrp_that_only_reads_its_volume_is_updated(world: BrainWorld) -> None:
+    reads = [VolumeUse(volume="data", domain="default")]
+    world.people.lrp("site", 1, volumes=reads)
+    world.settle_in_time()
+    before = world.instance("site", 0)
+    world.people.lrp("site", 1, "v2", volumes=reads)
+    for _ in range(10):
+        world.converge()
+        world.auction()
+        world.people.obey()
+        world.wait(10)
+    assert len(world.states("site")) == 1
+    assert world.instance("site", 0).definition_revision > before.definition_revision
