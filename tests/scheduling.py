@@ -26,6 +26,7 @@ LONG = (
     "plugins/docker/tests/test_conformance.py",
     "plugins/runc/tests/",
     "tests/sim/",
+    "tests/backups/",
     "tests/conformance/",
     "tests/unit/raftbbs/",
 )
@@ -55,6 +56,7 @@ LEFT_OUT = (
     "tests/cluster/test_service_machines.py",
     "tests/cluster/test_service_moves.py",
     "tests/cluster/test_start_failures.py",
+    "tests/cluster/test_volume_backups.py",
     "tests/cluster/test_volume_drivers.py",
     "tests/cluster/test_volumes.py",
     "tests/cluster/test_wheels.py",

@@ -151,6 +151,7 @@ class Agent:
             containers=self,
             actions=actions,
             services=services,
+            volume_users=self.volumes_in_use,
         )
         self._services = services
         self._volumes = volumes

@@ -12,6 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, TypeVar
 
+from diegod.cellruntime import backup_tasks
 from diegod.cellruntime.actions.furnishing import ContainerActions
 from diegod.cellruntime.actions.tree import is_plain
 from diegod.cellruntime.backends import Backends
@@ -20,6 +21,7 @@ from diegod.cellruntime.core import events as e
 from diegod.cellruntime.core import instructions as i
 from diegod.cellruntime.core.states import CellFacts
 from diegod.cellruntime.core.work import ContainerWork
+from diegod.cellruntime.domain_directories import create_domain_directories
 from diegod.cellruntime.environment import bind_port, container_spec
 from diegod.cellruntime.failures import one_line, step_failed
 from diegod.cellruntime.heeded import refuse_unheeded
@@ -69,7 +71,9 @@ class Executor:
         containers: ReachableContainers | None = None,
         actions: ContainerActions | None = None,
         services: CellServices | None = None,
+        volume_users: backup_tasks.VolumeUsers = lambda: None,
     ) -> None:
+        self._volume_users = volume_users
         self._services = services
         self._backends = backends
         self._checks = checks
@@ -318,7 +322,12 @@ class Executor:
         if self._volumes is not None and work.handle not in self._given:
             self._given[work.handle] = await self._volumes.provide(work)
         given = self._given.get(work.handle)
-        spec = container_spec(work, self._facts_of(work.handle), self._owner, directory, given)
+        facts = self._facts_of(work.handle)
+        if work.definition.volume_mounts:
+            await create_domain_directories(work.definition, facts.host_folders)
+        work = backup_tasks.upgraded_work(work, facts)
+        spec = container_spec(work, facts, self._owner, directory, given)
+        spec = backup_tasks.with_identity(spec, work, facts, given or {}, self._volume_users)
         if self._services is not None:  # what a definition says counts more
             has_network = self._facts_of(work.handle).network_namespace
             found = await self._services.variables(work.definition.domain, has_network)

@@ -94,4 +94,4 @@ def _of_host(mount: VolumeMount, domain: str, offered: Sequence[HostFolder]) -> 
     found, why = host_folders.find(offered, use.folder), host_folders.refusal(offered, use)
     if found is None or why:
         raise BackendError(f"this cell {why}: [cell.volumes.host] in its settings")
-    return Mount(mount.path, Path(found.path), read_only=mount.read_only)
+    return Mount(mount.path, Path(host_folders.path_for(found, domain)), read_only=mount.read_only)

@@ -10,3 +10,4 @@ class GivenFolder:
     is_new: bool  # there is no such folder yet, and no container has ever had it
     folder_id: str
     domain: str = ""  # of the work that it is given to
+    generation: str = ""  # see `models.volume_places.generation_of`

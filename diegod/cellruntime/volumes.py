@@ -14,6 +14,7 @@ Does not belong here: where the work goes (the brain), and how a folder gets int
 backend).
 """
 
+import os
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
@@ -33,6 +34,8 @@ from diegod.cellruntime.volume_markers import Marker, Markers
 from diegod.contracts.backend import BackendError
 from diegod.internal.v1.command_pb2 import TakeVolumeFolder
 from diegod.models.errors import DomainError
+from diegod.models.volume_places import generation_of
+from diegod.specs.volume_backups import RESTORE_DIRECTORY, SWAP_STEPS
 from diegod.v1.record_pb2 import Volume, VolumeFolder
 from diegod.v1.volume_pb2 import VolumeStatus
 from diegod.world import Ids
@@ -115,6 +118,8 @@ class CellVolumes:
                 given[mount.path] = await self._provide(name, index, work.definition.domain)
             except DomainError as error:
                 raise BackendError(error.message) from None
+            if isinstance(work.key, InstanceKey):  # a task may inspect it, or be the next restore
+                await self._run_blocking(partial(_reject_half_restored, name, given[mount.path]))
         return given
 
     async def begin(self, given: Mapping[str, GivenFolder]) -> None:
@@ -225,7 +230,7 @@ class CellVolumes:
     async def _leave(self, folder_id: str, marker: Marker, known: VolumeFolder) -> None:
         """The volume's data is another folder: where it has moved to, where it is copied from, or
         where another cell was the first. Only what can't be the last copy is deleted."""
-        has_moved_away = known.copied_from == folder_id
+        has_moved_away = known.copied_from == folder_id and await self._is_reachable(marker, known)
         is_given_up = bool(marker.move) and not marker.taken and known.move != marker.move
         was_second = not marker.begun and not marker.move
         if has_moved_away or is_given_up or was_second:
@@ -233,6 +238,14 @@ class CellVolumes:
             _log.info("volume.copy_removed", volume=marker.volume, folder=folder_id)
         elif known.lost and marker.taken and marker.copied_from == known.folder_id:
             await self._records.take(take_of(folder_id, marker))
+
+    async def _is_reachable(self, marker: Marker, folder: VolumeFolder) -> bool:
+        """Whether the folder's cell is present and has it. This cell may have been down since the
+        move, and the target may have been lost in that time."""
+        return any(
+            status.volume.name == marker.volume and folder.cell_id not in status.absent_cells
+            for status in await self._records.statuses()
+        )
 
     async def _remove(self, folder_id: str, marker: Marker) -> None:
         """Its marker last: what is left of it is found again. Raises BackendError."""
@@ -287,7 +300,7 @@ class CellVolumes:
                 f"the data of volume {name} is lost ({where}): mount the disk that it is on, or "
                 f"give it up: diegod volume rm {name} --accept-loss"
             )
-        return given
+        return replace(given, generation=generation_of(known))
 
     async def _given(self, folder_id: str, marker: Marker) -> GivenFolder | None:
         """None: the data that was there is not there."""
@@ -308,7 +321,7 @@ class CellVolumes:
         path = await self._mounted(folder.folder_id, wanted) / _DATA
         if folder.begun and not await self._run_blocking(path.is_dir):
             raise BackendError(f"the data of volume {wanted.volume} is not there: {path} is gone")
-        return GivenFolder(path, not folder.begun, folder.folder_id, domain)
+        return GivenFolder(path, not folder.begun, folder.folder_id, domain, generation_of(folder))
 
     async def _mounted(self, folder_id: str, marker: Marker) -> Path:
         self._idle.discard(folder_id)
@@ -323,6 +336,13 @@ def _told(volume: Volume) -> Iterator[None]:
         yield
     except (BackendError, OSError) as error:
         _log.warning("volume.not_tidied", volume=volume.name, why=str(error))
+
+
+def _reject_half_restored(name: str, given: GivenFolder) -> None:
+    if any(os.path.lexists(given.path / RESTORE_DIRECTORY / step) for step in SWAP_STEPS):
+        raise BackendError(
+            f"volume {name} is only partly restored: run diegod volume restore {name} again"
+        )
 
 
 def take_of(folder_id: str, marker: Marker) -> TakeVolumeFolder:

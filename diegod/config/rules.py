@@ -101,12 +101,13 @@ class HostFolder:
     path: str
     read_only: bool = False
     domains: tuple[str, ...] = ()  # whose work may have it; none: everybody's
+    per_domain: bool = False  # each domain gets only its own subdirectory
 
 
 def host_folder(value: Any) -> HostFolder:
     """`{ path = "PATH", mode = "READ_ONLY", domains = ["shop"] }`, or only the path."""
     given = {"path": value} if isinstance(value, str) else value
-    known = ("path", "mode", "domains")
+    known = ("path", "mode", "domains", "per_domain")
     if not isinstance(given, dict) or "path" not in given:
         raise ValueError(f'{shown(value)} is not a folder, like {{ path = "/srv/uploads" }}')
     for name in given:
@@ -116,7 +117,10 @@ def host_folder(value: Any) -> HostFolder:
         raise ValueError("path: is required")
     mode = one_of("READ_WRITE", "READ_ONLY")(given.get("mode", "READ_WRITE"))
     domains = list_of(text)(given.get("domains", []))
-    return HostFolder(given["path"], mode == "READ_ONLY", domains)
+    per_domain = given.get("per_domain", False)
+    if not isinstance(per_domain, bool):
+        raise ValueError(f"per_domain: {shown(per_domain)} is not true or false")
+    return HostFolder(given["path"], mode == "READ_ONLY", domains, per_domain)
 
 
 def tag(value: Any) -> str:

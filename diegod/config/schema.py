@@ -190,7 +190,8 @@ class VolumesSettings:
     host: Mapping[str, HostFolder] = names(
         rules.host_folder,
         'NAME = { path = "PATH" }: folders of the host that work may mount; also with '
-        'mode = "READ_ONLY", and domains = [...] whose work may',
+        'mode = "READ_ONLY", domains = [...] whose work may, and per_domain = true, which gives '
+        "each domain only its own subdirectory",
     )
     drivers: Mapping[str, Mapping[str, object]] = names(
         rules.table_of(rules.anything),

@@ -5,6 +5,7 @@ Only those that the cell's settings name, under that name or by their path. Pure
 
 from collections.abc import Iterable
 
+from diegod.models.defaults import DEFAULT_DOMAIN
 from diegod.models.mount_rules import place_of
 from diegod.v1.record_pb2 import HostFolder, HostFolderUse
 
@@ -16,6 +17,16 @@ def find(offered: Iterable[HostFolder], folder: str) -> HostFolder | None:
         if place_of(folder) == place_of(each.path) if is_path else folder == each.name:
             return each
     return None
+
+
+def domain_directory(domain: str) -> str:
+    """The name of a domain's subdirectory. The prefix matters: ".." is a valid domain name."""
+    return f"domain-{domain or DEFAULT_DOMAIN}"
+
+
+def path_for(folder: HostFolder, domain: str) -> str:
+    """The directory of the host that a container of this domain gets."""
+    return f"{folder.path}/{domain_directory(domain)}" if folder.per_domain else folder.path
 
 
 def refusal(offered: Iterable[HostFolder], use: HostFolderUse) -> str:

@@ -7,10 +7,11 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from diegod.v1.record_pb2 import PlacementNeeds, Volume, VolumeDriver
+from diegod.v1.record_pb2 import PlacementNeeds, Volume, VolumeDriver, VolumeFolder
 
 #: The driver that every cell has: a folder of its own. Rows name it by an empty text.
 LOCAL = "local"
+_GENERATION_DIGITS = 12
 
 
 @dataclass(frozen=True, order=True)
@@ -47,6 +48,15 @@ def place_of(volumes: Mapping[str, Volume], need: VolumeNeed) -> VolumePlace:
     if folder.moving_to:
         return VolumePlace(problem=f"it is being moved to {folder.moving_to}")
     return VolumePlace(folder.cell_id, driver=volume.driver)
+
+
+def generation_of(folder: VolumeFolder) -> str:
+    """Identifies a folder's data from its first use until it is lost or removed; a move keeps it.
+
+    Folder ids are random, so a volume of the same name that starts empty has another generation:
+    after re-creation, in another cluster, and after a restore of the store.
+    """
+    return (folder.first_folder_id or folder.folder_id)[:_GENERATION_DIGITS]
 
 
 def has_driver(drivers: Iterable[VolumeDriver], name: str) -> bool:

@@ -1,56 +1,110 @@
-# What a task of `diegod volume backup` runs: the volume is at /volume, "$@" says which backups to keep.
-# It counts, and gets the tag `verified`, once it was restored and compared with what restic has read.
-set -eu
+# Backs up /volume, or the path ONLY in it. "$@" is the retention policy, as restic's flags.
+# A snapshot gets the tag `verified` after it has been restored and compared.
 
 what=/volume${ONLY:+/$ONLY}
-export RESTIC_CACHE_DIR=/tmp/cache
+# The cell reports the generation when the task starts: a stored schedule outlives its volume.
+generation=${DIEGOD_VOLUME_GENERATION:-unknown}
+owner=$VOLUME_DOMAIN/$VOLUME@$generation
 
-fail() {
-    echo "volume $VOLUME: $1" >&2
-    exit 1
+restore_state() {
+    ls "$restoring" 2>/dev/null || true
 }
 
-# What changes snapshots needs the repository for itself: others may be backing up into it.
-alone() {
-    tries=0
-    until restic "$@" >/tmp/said 2>&1; do
-        tries=$((tries + 1))
-        if ! grep -q 'already locked' /tmp/said || [ "$tries" -gt 180 ]; then
-            cat /tmp/said >&2
-            return 1
+create_repository() {
+    cat /tmp/err >/tmp/why
+    case $RESTIC_REPOSITORY in
+    /repository/*)
+        # Two concurrent `restic init` in one place damage the repository; only one rename wins.
+        mkdir -p "${RESTIC_REPOSITORY%/*}"
+        new=$(mktemp -d "$RESTIC_REPOSITORY.XXXXXX")
+        if run init --repo "$new" && mv -T "$new" "$RESTIC_REPOSITORY" 2>/tmp/err; then
+            return 0
         fi
-        sleep 10
-        restic unlock >/dev/null 2>&1 || true # of those that were killed
-    done
+        rm -rf "$new"
+        ;;
+    *) run init && return 0 ;;
+    esac
+    cat /tmp/err >>/tmp/why
+    return 1
 }
 
-if ! restic cat config >/dev/null 2>/tmp/why; then
-    if ! restic init >/tmp/said 2>&1; then
-        cat /tmp/why /tmp/said >&2
+# restic exits with status 3 if it could not read a file; before 0.18 also if one was deleted
+# between listing and reading, which is normal in a volume that is in use.
+only_deleted_files_were_missed() {
+    [ "$status" -eq 3 ] && grep -q '^error: ' /tmp/err &&
+        ! grep '^error: ' /tmp/err | grep -qv ': no such file or directory$'
+}
+
+snapshot_ids() {
+    grep -o '"id":"[0-9a-f]\{64\}"' /tmp/out | cut -d '"' -f 4
+}
+
+if [ -n "$ONLY" ]; then
+    [ -e "$what" ] || [ -L "$what" ] || fail "--only $ONLY: the volume has no such path"
+    [ "$(realpath "$what" 2>/dev/null)" = "$what" ] ||
+        fail "--only $ONLY: the path must be inside the volume, without symbolic links"
+fi
+if [ -d "$restoring/ready" ] || [ -d "$restoring/incoming" ]; then
+    fail "not backed up: a restore is running or was interrupted. Run diegod volume restore again"
+fi
+state_before=$(restore_state)
+
+if ! open_repository; then
+    if create_repository; then
+        echo "created a new repository: nobody can read it without its RESTIC_PASSWORD"
+    elif ! opens; then
+        cat /tmp/why >&2
         fail "the repository can't be opened"
     fi
-    echo "a new repository is begun: without its RESTIC_PASSWORD nobody can read it"
 fi
 
-restic backup --quiet --json --host "$VOLUME" --tag unverified --exclude /volume/.restoring "$what" \
-    >/tmp/backup.json || fail "not backed up, or not all of it"
-told() {
-    sed -n "s/.*\"$1\":\"\{0,1\}\([0-9a-f]*\).*/\1/p" /tmp/backup.json | tail -n 1
-}
-snapshot=$(told snapshot_id)
+# What failed or killed backups have left. It is removed only after this backup is verified.
+run snapshots --json --no-lock --host "$owner" --tag unverified --path "$what" ||
+    fail_with_output "the repository can't be read"
+leftovers=$(snapshot_ids)
 
-if ! restic restore "$snapshot" --target /tmp/restored --verify >/tmp/said 2>&1; then
-    cat /tmp/said >&2
-    fail "backed up, but it can't be restored: it does not count"
-fi
+run_when_unlocked backup --host "$owner" --tag unverified --exclude "$restoring" "$what" ||
+    only_deleted_files_were_missed || fail_with_output "the backup failed or is incomplete"
+snapshot=$(sed -n 's/^snapshot \([0-9a-f]*\) saved$/\1/p' /tmp/out)
+[ -n "$snapshot" ] || fail_with_output "restic did not report a snapshot"
+[ "$(restore_state)" = "$state_before" ] ||
+    fail "the backup is not valid: a restore changed the volume while it was read"
+
+run_when_unlocked restore "$snapshot" --target /tmp/restored --verify ||
+    fail_with_output "the backup is not valid: it can't be restored"
+[ -e "/tmp/restored$what" ] || fail "the backup is not valid: $what was deleted while it was read"
+find /tmp/restored -type f -exec stat -c %s {} + >/tmp/sizes
+files=$(wc -l </tmp/sizes)
+bytes=$(awk '{ sum += $1 } END { printf "%.0f", sum }' /tmp/sizes)
 rm -rf /tmp/restored
-alone tag --set verified "$snapshot" || fail "backed up, but not marked as verified: it does not count"
 
-printf '{"files": %s, "bytes": %s}\n' "$(told total_files_processed)" "$(told total_bytes_processed)" \
-    >/tmp/result.json
-echo "volume $VOLUME: $(told total_files_processed) files are backed up, restored and compared"
+# Tagging changes the snapshot's id, so a tag identifies it from here on. `restic tag` exits with
+# status 0 even if it has changed nothing.
+this=backup=$snapshot
+if ! run_when_unlocked tag --set "verified,$this,files=$files,bytes=$bytes" "$snapshot" ||
+    ! run snapshots --json --no-lock --host "$owner" --tag "verified,$this" ||
+    [ -z "$(snapshot_ids)" ]; then
+    fail_with_output "the backup is not valid: it can't be marked as verified"
+fi
+printf '{"files": %s, "bytes": %s}\n' "$files" "$bytes" >/tmp/result.json
+echo "volume $VOLUME: $files files are backed up, restored and compared"
 
+if [ "$generation" = unknown ]; then
+    [ $# -eq 0 ] || echo "volume $VOLUME: older backups are kept until this cell is upgraded" >&2
+    exit 0
+fi
+if [ "$bytes" -eq 0 ]; then
+    [ $# -eq 0 ] || echo "volume $VOLUME: older backups are kept, because this one is empty" >&2
+    exit 0
+fi
+if [ -n "$leftovers" ]; then
+    # shellcheck disable=SC2086
+    run_when_unlocked forget --prune $leftovers ||
+        fail_with_output "backed up, but unverified snapshots can't be removed"
+fi
 if [ $# -gt 0 ]; then
-    alone forget --host "$VOLUME" --tag verified --group-by host "$@" --prune ||
-        fail "backed up, but older backups can't be removed"
+    # --keep-tag: a snapshot that a wrong clock has dated in the future must not displace this one.
+    run_when_unlocked forget --prune --host "$owner" --tag verified --path "$what" \
+        --group-by host,paths --keep-tag "$this" "$@" ||
+        fail_with_output "backed up, but older backups can't be removed"
 fi

@@ -1,7 +1,8 @@
-"""Backups of volumes as tasks like any other: what runs, where, and with which secret. Pure.
+"""The task definitions that back up, list and restore volumes. Pure.
 
-restic does the work, in a container that has the volume; so placement, limits, events, schedules
-and retries are those of every task.
+restic runs in a container that mounts the volume, so placement, limits, events, schedules and
+retries are those of any task. Not here: which snapshot to restore (`volume_snapshots`), and what
+the cell adds when it starts such a task (`cellruntime.backup_tasks`).
 """
 
 import re
@@ -11,25 +12,36 @@ from importlib.resources import files
 
 from diegod.models.defaults import DEFAULT_DOMAIN
 from diegod.v1.definition_pb2 import SecretReference, TaskDefinition, VolumeMount
-from diegod.v1.record_pb2 import Volume
+from diegod.v1.record_pb2 import PlacementNeeds, Volume
 
 ROOTFS = "preloaded:restic"
-#: What restic must be told by the secret.
+#: The variables that the secret must set.
 PASSWORD = "RESTIC_PASSWORD"  # noqa: S105 - a variable's name
 REPOSITORY = "RESTIC_REPOSITORY"
 #: How many backups may be kept of each hour, day …: restic's own words, behind `--keep-`.
 PERIODS = ("last", "hourly", "daily", "weekly", "monthly", "yearly")
+#: Variables of the scripts: the volume's domain, and its generation, which the cell sets.
+DOMAIN = "VOLUME_DOMAIN"
+GENERATION = "DIEGOD_VOLUME_GENERATION"
+#: Where the scripts find the volume, and the host folder of `--folder`.
+VOLUME_PATH = "/volume"
+FOLDER_PATH = "/repository"
+BACKUP_SCRIPT = "volume_backup.sh"
+#: A restore works in this directory of the volume. While it contains one of `SWAP_STEPS`, the
+#: volume is a mixture of old and restored files.
+RESTORE_DIRECTORY = ".restoring"
+SWAP_STEPS = ("ready", "incoming")
 
 _MEMORY_MB = 512
 _VARIABLE = re.compile(r"[A-Z_][A-Z0-9_]*")
 #: Where ssh looks for keys and known hosts.
 _FILES = "/root/.ssh"
-_LOCAL_REPOSITORY = "/repository"
+_SHARED_SCRIPT = "volume_repository.sh"
 
 
 @dataclass(frozen=True)
 class Repository:
-    """A secret says where it is, and how to open it; or it lies in a folder of the cell's host."""
+    """A secret has its password, and its address unless it is in a host folder of the cell."""
 
     secret: str
     keys: Collection[str]  # that the secret has
@@ -41,6 +53,18 @@ class Repository:
         return [key for key in needed if key not in self.keys]
 
 
+def path_in_volume(text: str) -> str:
+    """The value of `--only` in its normal form; empty for the whole volume. Raises ValueError."""
+    parts = [part for part in text.split("/") if part not in ("", ".")]
+    if ".." in parts:
+        raise ValueError('must be a path inside the volume, without ".."')
+    if parts[:1] == [RESTORE_DIRECTORY]:
+        raise ValueError("is the working directory of restores, and is never backed up")
+    if any(character < " " for character in text):
+        raise ValueError("contains a control character")
+    return "/".join(parts)
+
+
 def backup(
     volume: Volume,
     repository: Repository,
@@ -49,43 +73,37 @@ def backup(
     only: str = "",
     keep: Mapping[str, int] | None = None,
 ) -> TaskDefinition:
-    """`only`: a file or folder in it. `keep`: by period; without any, all backups stay."""
-    kept = [f"--keep-{period}={count}" for period, count in (keep or {}).items()]
-    task = _task(volume, repository, index, "volume_backup.sh", *kept)
-    task.volume_mounts[0].read_only = True
+    """`only`: a result of `path_in_volume`. `keep`: by period; without it all backups are kept."""
+    policy = [f"--keep-{period}={count}" for period, count in (keep or {}).items()]
+    task = _task(name_of(volume.name, index), volume.domain, BACKUP_SCRIPT, *policy)
+    task.volume_mounts.append(_mount(volume, index, read_only=True))
     task.environment_variables["ONLY"] = only
     task.result_file = "/tmp/result.json"  # noqa: S108 - in its container
+    _give(task, repository)
     return task
 
 
 def restore(
-    volume: Volume,
-    repository: Repository,
-    *,
-    index: int = 0,
-    source: str = "",
-    snapshot: str = "",
+    volume: Volume, repository: Repository, snapshot_id: str, *, index: int = 0, only: str = ""
 ) -> TaskDefinition:
-    """`source`: whose backup it is, as `name_of` has it; without one its own."""
-    task = _task(volume, repository, index, "volume_restore.sh")
-    task.environment_variables["FROM"] = source or name_of(volume.name, index)
-    task.environment_variables["SNAPSHOT"] = snapshot
+    """`only`: the path that the snapshot contains; empty for the whole volume."""
+    task = _task(name_of(volume.name, index), volume.domain, "volume_restore.sh")
+    task.volume_mounts.append(_mount(volume, index, read_only=False))
+    task.environment_variables["SNAPSHOT"] = snapshot_id
+    task.environment_variables["ONLY"] = only
+    _give(task, repository)
     return task
 
 
 def listing(name: str, domain: str, repository: Repository) -> TaskDefinition:
-    """The backups that count, as restic's own JSON."""
-    task = TaskDefinition(rootfs=ROOTFS, domain=domain, memory_mb=_MEMORY_MB)
-    task.action.run.path = "restic"
-    task.action.run.args.extend(
-        ["snapshots", "--json", "--no-lock", "--no-cache", "--host", name, "--tag", "verified"]
-    )
+    """Prints all snapshots of the repository, for `volume_snapshots.parse`."""
+    task = _task(name, domain, "volume_backup_list.sh")
     _give(task, repository)
     return task
 
 
 def name_of(volume: str, index: int) -> str:
-    """How the repository calls a folder of a volume."""
+    """The name of one folder of a volume, in messages and in snapshots."""
     return f"{volume}/{index}" if index else volume
 
 
@@ -93,32 +111,49 @@ def schedule_name(volume: str, index: int) -> str:
     return f"backup-{volume}-{index}" if index else f"backup-{volume}"
 
 
-def _task(
-    volume: Volume, repository: Repository, index: int, script: str, *arguments: str
-) -> TaskDefinition:
-    task = TaskDefinition(rootfs=ROOTFS, domain=volume.domain or DEFAULT_DOMAIN)
-    task.memory_mb = _MEMORY_MB
-    text = files("diegod.specs").joinpath(script).read_text("utf-8")
+def folder_of(needs: PlacementNeeds) -> tuple[str, int] | None:
+    """The volume and index that a backup or restore task mounts; None for any other task."""
+    if needs.rootfs_provider != ROOTFS or not needs.volumes:
+        return None
+    return needs.volumes[0].volume, needs.volumes[0].index
+
+
+def script(name: str) -> str:
+    """The text of a script, after the part that all of them share."""
+    package = files("diegod.specs")
+    return "".join(package.joinpath(each).read_text("utf-8") for each in (_SHARED_SCRIPT, name))
+
+
+def _task(name: str, domain: str, script_name: str, *arguments: str) -> TaskDefinition:
+    task = TaskDefinition(rootfs=ROOTFS, domain=domain or DEFAULT_DOMAIN, memory_mb=_MEMORY_MB)
     task.action.run.path = "sh"
-    task.action.run.args.extend(["-c", text, "sh", *arguments])
-    is_own = any(folder.index for folder in volume.folders) or index > 0
-    mount = VolumeMount(path="/volume", volume=volume.name, per_instance=is_own, index=index)
-    task.volume_mounts.append(mount)
-    task.environment_variables["VOLUME"] = name_of(volume.name, index)
-    _give(task, repository)
+    task.action.run.args.extend(["-c", script(script_name), "sh", *arguments])
+    task.environment_variables["VOLUME"] = name
+    task.environment_variables[DOMAIN] = task.domain
     return task
+
+
+def _mount(volume: Volume, index: int, *, read_only: bool) -> VolumeMount:
+    per_instance = any(folder.index for folder in volume.folders) or index > 0
+    return VolumeMount(
+        path=VOLUME_PATH,
+        volume=volume.name,
+        per_instance=per_instance,
+        index=index,
+        read_only=read_only,
+    )
 
 
 def _give(task: TaskDefinition, repository: Repository) -> None:
     task.secrets.extend(_references(repository))
     if repository.host_folder:
-        mount = VolumeMount(path=_LOCAL_REPOSITORY, host_folder=repository.host_folder)
+        mount = VolumeMount(path=FOLDER_PATH, host_folder=repository.host_folder)
         task.volume_mounts.append(mount)
-        task.environment_variables[REPOSITORY] = _LOCAL_REPOSITORY
+        task.environment_variables[REPOSITORY] = FOLDER_PATH
 
 
 def _references(repository: Repository) -> Iterator[SecretReference]:
-    """What is called like a variable is one; all else is a file that ssh finds."""
+    """A key in upper case becomes a variable; any other key becomes a file for ssh."""
     for key in sorted(repository.keys):
         if key == REPOSITORY and repository.host_folder:
             continue

@@ -135,10 +135,13 @@ class HostFolder(_message.Message):
     PATH_FIELD_NUMBER: _builtins.int
     READ_ONLY_FIELD_NUMBER: _builtins.int
     DOMAINS_FIELD_NUMBER: _builtins.int
+    PER_DOMAIN_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     path: _builtins.str
     read_only: _builtins.bool
     """whatever the work asks for"""
+    per_domain: _builtins.bool
+    """each domain gets only its own subdirectory, `domain-NAME`"""
     @_builtins.property
     def domains(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """whose work may have it; empty: everybody's"""
@@ -150,10 +153,11 @@ class HostFolder(_message.Message):
         path: _builtins.str = ...,
         read_only: _builtins.bool = ...,
         domains: _abc.Iterable[_builtins.str] | None = ...,
+        per_domain: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["domains", b"domains", "name", b"name", "path", b"path", "read_only", b"read_only"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["domains", b"domains", "name", b"name", "path", b"path", "per_domain", b"per_domain", "read_only", b"read_only"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -327,6 +331,7 @@ class VolumeFolder(_message.Message):
     MOVE_PROBLEM_FIELD_NUMBER: _builtins.int
     BEGUN_FIELD_NUMBER: _builtins.int
     USED_MB_FIELD_NUMBER: _builtins.int
+    FIRST_FOLDER_ID_FIELD_NUMBER: _builtins.int
     index: _builtins.int
     """of the instance, with `per_instance`; else 0"""
     cell_id: _builtins.str
@@ -346,6 +351,8 @@ class VolumeFolder(_message.Message):
     """of a shared volume: its data is there; before that `cell_id` makes it"""
     used_mb: _builtins.int
     """when its cell looked last; 0: not known, or less than one"""
+    first_folder_id: _builtins.str
+    """after a move: the folder_id that its data started with"""
     @_builtins.property
     def since(self) -> _timestamp_pb2.Timestamp:
         """of its first use"""
@@ -364,10 +371,11 @@ class VolumeFolder(_message.Message):
         move_problem: _builtins.str = ...,
         begun: _builtins.bool = ...,
         used_mb: _builtins.int = ...,
+        first_folder_id: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["since", b"since"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["begun", b"begun", "cell_id", b"cell_id", "copied_from", b"copied_from", "folder_id", b"folder_id", "index", b"index", "lost", b"lost", "move", b"move", "move_problem", b"move_problem", "moving_to", b"moving_to", "since", b"since", "used_mb", b"used_mb"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["begun", b"begun", "cell_id", b"cell_id", "copied_from", b"copied_from", "first_folder_id", b"first_folder_id", "folder_id", b"folder_id", "index", b"index", "lost", b"lost", "move", b"move", "move_problem", b"move_problem", "moving_to", b"moving_to", "since", b"since", "used_mb", b"used_mb"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -5,6 +5,7 @@
 from diegod.cli.volume import records
 from diegod.cli.volume import moving
 from diegod.cli.volume import backups
+from diegod.cli.volume import restoring
 from diegod.cli.volume.group import app
 
-__all__ = ["app", "backups", "moving", "records"]
+__all__ = ["app", "backups", "moving", "records", "restoring"]

@@ -1,42 +1,26 @@
-"""`diegod volume backup|backups|restore`: tasks with restic, put together from a few words."""
+"""`diegod volume backup`: run a backup task now, or store a schedule of them."""
 
-import json
 from collections.abc import Mapping
-from datetime import datetime
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from diegod.cli.definition.attached import run_attached
 from diegod.cli.definition.flags import admitted
-from diegod.cli.definition.program_status import failure_line
-from diegod.cli.terminal.errors import FAILED, REFUSED, USAGE, CliError, one_line
-from diegod.cli.terminal.quantities import age
-from diegod.cli.terminal.render import Column, RecordView, print_rows
+from diegod.cli.terminal.errors import REFUSED, USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.cli.volume.group import IndexOption, NameArgument, app, find
-from diegod.models.errors import DomainError, Reason
+from diegod.cli.volume.repository import FolderOption, SecretOption, find_repository, run_task
+from diegod.models import host_folders
 from diegod.specs import volume_backups
-from diegod.specs.volume_backups import PERIODS, Repository
+from diegod.specs.volume_backups import PERIODS
 from diegod.v1.definition_pb2 import TaskDefinition, TaskScheduleDefinition
-from diegod.v1.stream_pb2 import LogChunk
+from diegod.v1.record_pb2 import Volume
 from diegod.v1.volume_pb2 import VolumeStatus
-from diegod.world import RandomIds
 
 if TYPE_CHECKING:
     from diegod.client import Client
 
-SecretOption = Annotated[
-    str,
-    typer.Option(
-        "--repository", metavar="SECRET", help="With RESTIC_REPOSITORY and RESTIC_PASSWORD in it."
-    ),
-]
-FolderOption = Annotated[
-    str,
-    typer.Option("--folder", metavar="FOLDER", help="It lies in this host folder of the cells."),
-]
 _SCHEDULE_RETRIES = 1
 
 
@@ -51,12 +35,12 @@ async def backup(
         typer.Option("--before", metavar="COMMAND", help="First, in the LRP that has the volume."),
     ] = "",
     only: Annotated[
-        str, typer.Option("--only", metavar="PATH", help="This file or folder of it alone.")
+        str, typer.Option("--only", metavar="PATH", help="Back up only this file or directory.")
     ] = "",
     index: IndexOption = 0,
     keep: Annotated[
         str,
-        typer.Option("--keep", metavar="daily=7,…", help="Of older ones; without it all stay."),
+        typer.Option("--keep", metavar="daily=7,…", help="Older backups to keep; default: all."),
     ] = "",
     cron: Annotated[
         str, typer.Option("--cron", metavar="EXPR", help='Not now, but "0 3 * * *", say.')
@@ -67,127 +51,57 @@ async def backup(
 ) -> int:
     """Back a volume up with restic, now or on a schedule.
 
-    Each backup is restored beside the data and compared; before that it does not count.
+    Each backup is restored to a scratch directory and compared before it is listed. --keep applies
+    only to backups of the same generation of the volume and the same --only.
     """
+    try:
+        path = volume_backups.path_in_volume(only)
+    except ValueError as error:
+        raise CliError(f'--only: "{only}" {error}', USAGE) from None
+    if zone and not cron:
+        raise CliError("--tz goes with --cron", USAGE)
     async with session.client() as client:
         status = await find(client, name, "diegod volume backup")
-        opened = await _repository(client, repository, status.volume.domain, folder)
-        definition = volume_backups.backup(
-            status.volume, opened, index=index, only=only.strip("/"), keep=_kept(keep)
-        )
+        volume = status.volume
+        opened = await find_repository(client, repository, volume.domain, folder)
+        definition = volume_backups.backup(volume, opened, index=index, only=path, keep=_kept(keep))
         if before:
             definition.run_before.lrp = _only_user(status)
             definition.run_before.path = "sh"
             definition.run_before.args.extend(["-c", before])
+        if folder:
+            await _warn_if_shared(session, client, folder, volume.domain)
         if cron:
             await _schedule(session, client, definition, cron, zone, index)
             return 0
-    if zone:
-        raise CliError("--tz goes with --cron", USAGE)
-    return await _run(session, definition, f"backup-{name}")
+    _require_folder(volume, index)
+    return await run_task(session, definition, f"backup-{name}")
 
 
-@verb(app, "backups")
-async def backups(
-    session: Session,
-    name: Annotated[str, typer.Argument(metavar="NAME", help="Also of one that is gone.")],
-    repository: SecretOption = "",
-    folder: FolderOption = "",
-    index: IndexOption = 0,
-) -> None:
-    """List the backups of a volume that were verified."""
-    async with session.client() as client:
-        domain = session.domain(None)
-        for status in await client.volumes.list():
-            if status.volume.name == name:
-                domain = status.volume.domain
-        opened = await _repository(client, repository, domain, folder)
-        definition = volume_backups.listing(volume_backups.name_of(name, index), domain, opened)
-        definition.task_guid = _guid(f"backups-{name}")
-        found = json.loads(await _output(client, definition) or b"[]")
-    now = session.clock.wall()
-    print_rows(session, _view(now), found or [])
-
-
-def _view(now: float) -> RecordView[dict[str, Any]]:
-    """Of what restic says of a snapshot."""
-    return RecordView(
-        columns=[
-            Column("SNAPSHOT", lambda s: str(s["short_id"])),
-            Column("AGE", lambda s: age(now - datetime.fromisoformat(s["time"]).timestamp())),
-            Column("WHAT", _what),
-            Column("TIME", lambda s: str(s["time"]), wide=True),
-        ],
-        name=lambda s: str(s["short_id"]),
-        form=lambda s: s,
-        nothing="no verified backups",
-    )
-
-
-def _what(snapshot: Mapping[str, Any]) -> str:
-    paths = [str(path).removeprefix("/volume") for path in snapshot["paths"]]
-    return ", ".join(path.lstrip("/") or "all of it" for path in paths)
-
-
-async def _output(client: "Client", definition: TaskDefinition) -> bytes:
-    """What a task says that is only asked something: it leaves no record."""
-    await client.tasks.desire(definition, cause="diegod volume backups")
-    task = await client.tasks.wait(definition.task_guid)
-    said = {LogChunk.STDOUT: b"", LogChunk.STDERR: b""}
-    async for chunk in client.logs(task):
-        said[chunk.stream] += chunk.data
-    await client.tasks.delete(task.task_guid, cause="diegod volume backups")
-    if task.failed:
-        lines = said[LogChunk.STDERR].decode(errors="replace").strip().splitlines()
-        why = lines[-1] if lines else failure_line(task)
-        raise CliError(f"the repository can't be read: {one_line(why)}", FAILED)
-    return said[LogChunk.STDOUT]
-
-
-@verb(app, "restore")
-async def restore(
-    session: Session,
-    name: NameArgument,
-    repository: SecretOption = "",
-    folder: FolderOption = "",
-    snapshot: Annotated[
-        str, typer.Option("--snapshot", metavar="ID", help="Of `volume backups`; else the latest.")
-    ] = "",
-    source: Annotated[
-        str, typer.Option("--from", metavar="VOLUME", help="The backup of another volume.")
-    ] = "",
-    index: IndexOption = 0,
-) -> int:
-    """Put a backup in the place of what a volume has.
-
-    Nothing may use the volume meanwhile. One that was just created with --cell gets its data there.
-    """
-    async with session.client() as client:
-        status = await find(client, name, "diegod volume restore")
-        await _refuse_used(client, status)
-        opened = await _repository(client, repository, status.volume.domain, folder)
-    definition = volume_backups.restore(
-        status.volume, opened, index=index, source=source, snapshot=snapshot
-    )
-    return await _run(session, definition, f"restore-{name}")
-
-
-async def _repository(client: "Client", secret: str, domain: str, folder: str) -> Repository:
-    if not secret:
+def _require_folder(volume: Volume, index: int) -> None:
+    """The task would create the folder, and report a successful backup of nothing."""
+    indexes = sorted(folder.index for folder in volume.folders)
+    if index and index not in indexes:
+        known = ", ".join(map(str, indexes)) or "none"
         raise CliError(
-            "which repository? --repository SECRET, and for a new one: diegod secret set SECRET "
-            "RESTIC_REPOSITORY=@FILE RESTIC_PASSWORD=@FILE",
-            USAGE,
+            f"--index: volume {volume.name} has no folder {index}; it has {known}", USAGE
         )
-    versions = await client.secrets.versions(secret, domain=domain)
-    repository = Repository(secret, frozenset(versions[0].keys), folder)
-    if lacking := repository.lacks:
-        keys = " ".join(f"{key}=@FILE" for key in lacking)
-        raise CliError(
-            f"secret {secret} has no {' and no '.join(lacking)}: diegod secret set {secret} {keys}",
-            REFUSED,
-        )
-    return repository
+
+
+async def _warn_if_shared(session: Session, client: "Client", name: str, domain: str) -> None:
+    """Only if the cluster has users who are limited to other domains."""
+    others = {each for user in await client.users.list() for each in user.domains} - {domain}
+    for status in await client.cells.list() if others else ():
+        folder = host_folders.find(status.cell.host_folders, name)
+        if folder is None or folder.per_domain:
+            continue
+        if not folder.domains or others.intersection(folder.domains):
+            session.say(
+                f"warning: other domains can mount host folder {name} and delete these backups. "
+                f"To prevent it, set per_domain = true for it in [cell.volumes.host] of cell "
+                f"{status.cell.cell_id} and the other cells"
+            )
+            return
 
 
 def _kept(text: str) -> Mapping[str, int]:
@@ -212,16 +126,6 @@ def _only_user(status: VolumeStatus) -> str:
     )
 
 
-async def _refuse_used(client: "Client", status: VolumeStatus) -> None:
-    users = [f"task {guid} uses it: diegod task cancel {guid}" for guid in status.tasks]
-    for process_guid in status.lrps:
-        reply = await client.lrps.get(process_guid)
-        if reply.instances or not reply.desired_lrp.stopped:
-            users.append(f"LRP {process_guid} uses it: diegod lrp stop {process_guid}")
-    if users:
-        raise CliError(f"volume {status.volume.name}: {users[0]}", REFUSED)
-
-
 async def _schedule(
     session: Session,
     client: "Client",
@@ -230,7 +134,17 @@ async def _schedule(
     zone: str,
     index: int,
 ) -> None:
-    name = volume_backups.schedule_name(definition.volume_mounts[0].volume, index)
+    volume = definition.volume_mounts[0].volume
+    name = volume_backups.schedule_name(volume, index)
+    old = next((each for each in await client.schedules.list() if each.name == name), None)
+    # Volume data-1 and folder 1 of volume data have the same schedule name.
+    other = volume_backups.folder_of(old.task.needs) if old is not None else None
+    if other is not None and other != (volume, index):
+        raise CliError(
+            f"schedule {name} already backs up volume {volume_backups.name_of(*other)}, and "
+            "would be replaced: nothing was stored",
+            REFUSED,
+        )
     schedule = TaskScheduleDefinition(
         name=name,
         domain=definition.domain,
@@ -245,20 +159,5 @@ async def _schedule(
         f"schedule {name} is stored: {cron} ({zone or 'UTC'}). diegod task dispatch {name} makes a "
         "backup now"
     )
-
-
-def _guid(name: str) -> str:
-    return f"{name}-{RandomIds().new_id()[:8]}"
-
-
-async def _run(session: Session, definition: TaskDefinition, name: str) -> int:
-    """Its output is ours; what went wrong is told by then."""
-    definition.task_guid = _guid(name)
-    admitted(definition)
-    try:
-        status = await run_attached(session, definition, remove=False)
-    except DomainError as error:
-        if error.reason == Reason.RESOURCE_NOT_FOUND:
-            raise CliError(error.message, REFUSED) from None
-        raise
-    return FAILED if status else 0
+    if old is not None and old.paused:
+        session.say(f"it is still paused: diegod task schedule resume {name}")

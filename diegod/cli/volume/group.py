@@ -6,6 +6,8 @@ import typer
 
 from diegod.cli.record.refs import chosen, named
 from diegod.cli.terminal.verbs import command_group
+from diegod.specs.volume_backups import folder_of
+from diegod.v1.record_pb2 import Volume
 from diegod.v1.volume_pb2 import VolumeStatus
 
 if TYPE_CHECKING:
@@ -31,3 +33,10 @@ async def find(client: "Client", ref: str, command: str = "") -> VolumeStatus:
     if command:
         return by_name[named(ref, by_name, "volume", command)]
     return by_name[chosen(ref, by_name, "volume")]
+
+
+async def paused_backups(client: "Client", volume: Volume) -> list[str]:
+    """The names of the volume's backup schedules that are paused."""
+    schedules = await client.schedules.list(domain=volume.domain)
+    folders = {each.name: folder_of(each.task.needs) for each in schedules if each.paused}
+    return [name for name, folder in folders.items() if folder and folder[0] == volume.name]

@@ -13,8 +13,8 @@ from diegod.cli.terminal.quantities import amount_mb
 from diegod.cli.terminal.render import Column, RecordView, print_fields, print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import WorkDomainOption, verb
-from diegod.cli.volume.group import NameArgument, app, find
-from diegod.models.volume_places import LOCAL
+from diegod.cli.volume.group import NameArgument, app, find, paused_backups
+from diegod.models.volume_places import LOCAL, generation_of
 from diegod.specs.json_form import json_form
 from diegod.specs.volume_backups import schedule_name
 from diegod.v1.record_pb2 import TaskSchedule, Volume
@@ -161,7 +161,7 @@ async def show(session: Session, name: NameArgument) -> None:
         if volume.driver:
             where = "" if volume.shared else f"on {folder.cell_id} "
             about = f"{where}for {since(folder.since, now)}: {folder.folder_id}"
-        fields.append((f"folder {folder.index}", about))
+        fields.append((f"folder {folder.index}", f"{about}, generation {generation_of(folder)}"))
     names = {schedule_name(volume.name, folder.index) for folder in volume.folders}
     fields += [("backups", _backups(each, now)) for each in schedules if each.name in names]
     print_fields(fields)
@@ -178,10 +178,17 @@ def _options(volume: Volume) -> list[str]:
 
 def _backups(schedule: TaskSchedule, now: float) -> str:
     about = f"{schedule.cron} ({schedule.time_zone or 'UTC'})"
+    if schedule.paused:
+        about += ", paused"
     if schedule.last_outcome != TaskSchedule.UNKNOWN:
         outcome = TaskSchedule.Outcome.Name(schedule.last_outcome).lower()
         about += f", the last {since(schedule.last_slot, now)} ago: {outcome}"
     return f"{about}. diegod task schedule show {schedule.name}"
+
+
+def _intact_cells(status: VolumeStatus) -> str:
+    cells = (folder.cell_id for folder in status.volume.folders)
+    return ", ".join(dict.fromkeys(each for each in cells if each not in status.absent_cells))
 
 
 @verb(app, "rm")
@@ -189,7 +196,7 @@ async def rm(
     session: Session,
     name: NameArgument,
     accept_loss: Annotated[
-        bool, typer.Option("--accept-loss", help="Give up data on cells that are gone.")
+        bool, typer.Option("--accept-loss", help="Give up lost data; pause its backups.")
     ] = False,
     yes: YesOption = False,
 ) -> int:
@@ -197,18 +204,27 @@ async def rm(
     async with session.client() as client:
         status = await find(client, name, "diegod volume rm")
         name = status.volume.name
+        intact = _intact_cells(status)
         if status.absent_cells and not accept_loss:
+            also = f". That also deletes its intact data on {intact}" if intact else ""
             raise CliError(
                 f"volume {name} has data on {', '.join(status.absent_cells)}, which is missing "
-                f"or has lost it. To give it up: diegod volume rm {name} --accept-loss",
+                f"or has lost it. To give it up: diegod volume rm {name} --accept-loss{also}",
                 REFUSED,
             )
         what = f"volume {name} and its data" if status.volume.folders else f"volume {name}"
-        if not is_agreed(f"Delete {what}?", yes=yes):
+        also = f", including the intact data on {intact}" if intact and status.absent_cells else ""
+        if not is_agreed(f"Delete {what}{also}?", yes=yes):
             session.say("nothing was removed")
             return FAILED
         await client.volumes.remove(name, accept_loss=accept_loss, cause="diegod volume rm")
+        paused = await paused_backups(client, status.volume) if accept_loss else []
     session.say(f"{what} {'are' if status.volume.folders else 'is'} removed")
+    for schedule in paused:
+        session.say(
+            f"schedule {schedule} is paused. After diegod volume create and diegod volume restore: "
+            f"diegod task schedule resume {schedule}"
+        )
     if session.output not in (Output.TABLE, Output.WIDE):
         print_row(session, _view(), status)
     return 0

@@ -8,6 +8,7 @@ from diegod.models.defaults import DEFAULT_DOMAIN
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.limits import DISK_MB_MAX
 from diegod.raftbbs.api.access import Access, invalid, unhurried
+from diegod.raftbbs.api.volume_backups import stop_backups
 from diegod.raftbbs.api.volume_drivers import remover, settle_driver
 from diegod.raftbbs.api.volume_moves import add_progress
 from diegod.raftbbs.store.state import StateView
@@ -85,6 +86,8 @@ class VolumeService:
             name=request.name, accept_loss=request.accept_loss, removed_by=removed_by
         )
         outcome = await self._access.write(caller, request, c.Command(remove_volume=remove))
+        if request.accept_loss and status is not None:
+            await stop_backups(self._access, caller, status.volume)
         return api.RemoveVolumeReply(revision=outcome.revision)
 
     async def move(self, request: api.MoveVolumeRequest, caller: Principal) -> api.MoveVolumeReply:

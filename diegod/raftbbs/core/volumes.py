@@ -242,6 +242,7 @@ def take_folder(view: View, command: c.TakeVolumeFolder, context: CommandContext
         return changed(volume)
     if volume.cell_id == folder.cell_id:
         volume.cell_id = context.caller_id
+    first_folder_id = folder.first_folder_id or folder.folder_id
     folder.CopyFrom(
         VolumeFolder(
             index=folder.index,
@@ -249,6 +250,7 @@ def take_folder(view: View, command: c.TakeVolumeFolder, context: CommandContext
             folder_id=command.folder_id,
             since=stamp(context.at_ns),
             copied_from=command.copied_from,
+            first_folder_id=first_folder_id if view.cluster_format() >= 4 else "",
         )
     )
     return changed(volume)

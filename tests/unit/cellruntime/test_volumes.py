@@ -1,7 +1,7 @@
 """The folders of volumes on a cell: whatever an agent dies after, and whatever is lost."""
 
 import shutil
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TypeVar
 
@@ -13,6 +13,7 @@ from diegod.cellruntime.volumes import CellVolumes
 from diegod.contracts.backend import BackendError
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.record_pb2 import Volume, VolumeFolder
+from diegod.v1.volume_pb2 import VolumeStatus
 from diegod.world import RandomIds
 from tests.unit.models.definitions import an_lrp
 
@@ -29,6 +30,10 @@ class Records:
     def __init__(self) -> None:
         self.volume = Volume(name="data", domain="default", volume_id=7)
         self.dies_at = ""
+        self.absent_cells: Sequence[str] = ()
+
+    async def statuses(self) -> Sequence[VolumeStatus]:
+        return [VolumeStatus(volume=self.volume, absent_cells=self.absent_cells)]
 
     async def use(
         self,
@@ -155,3 +160,25 @@ async def test_data_of_another_volume_of_the_name_stays(world: World) -> None:
     assert first.exists()
     world.records.volume.removing = False
     assert await world.start() != first
+
+
+async def test_no_instance_starts_on_a_half_restored_volume(world: World) -> None:
+    data = await world.start()
+    (data / ".restoring/staging").mkdir(parents=True)
+    await world.start()
+    (data / ".restoring/staging").rename(data / ".restoring/ready")
+    with pytest.raises(BackendError, match="only partly restored: run diegod volume restore data"):
+        await world.start()
+
+
+async def test_the_source_of_a_move_stays_while_the_target_is_missing_or_lost(world: World) -> None:
+    """The source cell was down when the move finished."""
+    data = await world.start()
+    [folder] = world.records.volume.folders
+    folder.CopyFrom(VolumeFolder(cell_id="c2", folder_id="copy", copied_from=folder.folder_id))
+    world.records.absent_cells = ["c2"]
+    await world.agent.tidy([])
+    assert data.exists()
+    world.records.absent_cells = []
+    await world.agent.tidy([])
+    assert not data.exists()

@@ -365,16 +365,24 @@ def test_folders_of_the_host_that_containers_may_have(tmp_path: Path) -> None:
     text = CELL + (
         '[cell.volumes.host]\nuploads = "/srv/uploads"\n'
         'certs = { path = "/etc/certs", mode = "READ_ONLY", domains = ["shop"] }\n'
+        'backups = { path = "/mnt/b", per_domain = true }\n'
     )
     loaded = load_settings(written(tmp_path, text), {})
     assert loaded.settings.cell.volumes.host == {
         "uploads": HostFolder("/srv/uploads"),
         "certs": HostFolder("/etc/certs", read_only=True, domains=("shop",)),
+        "backups": HostFolder("/mnt/b", per_domain=True),
     }
     shown = {each.key: each.value for each in effective(loaded)}["cell.volumes.host"]
     assert shown == {
-        "uploads": {"path": "/srv/uploads", "read_only": False, "domains": []},
-        "certs": {"path": "/etc/certs", "read_only": True, "domains": ["shop"]},
+        "uploads": {"path": "/srv/uploads", "read_only": False, "domains": [], "per_domain": False},
+        "certs": {
+            "path": "/etc/certs",
+            "read_only": True,
+            "domains": ["shop"],
+            "per_domain": False,
+        },
+        "backups": {"path": "/mnt/b", "read_only": False, "domains": [], "per_domain": True},
     }
 
 

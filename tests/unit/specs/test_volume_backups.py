@@ -1,5 +1,7 @@
 """Tasks that back volumes up: what they are given, and that admission takes them."""
 
+import pytest
+
 from diegod.models import admission
 from diegod.specs import volume_backups
 from diegod.specs.volume_backups import Repository
@@ -34,11 +36,11 @@ def test_a_backup_reads_the_volume_and_has_what_restic_and_ssh_ask_for():
 
 def test_a_repository_in_a_folder_of_the_host_needs_no_address():
     local = Repository("offsite", KEYS, "backups")
-    task = admitted(volume_backups.restore(VOLUME, local, source="old", snapshot="12ab"))
+    task = admitted(volume_backups.restore(VOLUME, local, "12ab"))
     assert [each.host_folder for each in task.volume_mounts] == ["", "backups"]
     assert task.environment_variables["RESTIC_REPOSITORY"] == "/repository"
     assert "RESTIC_REPOSITORY" not in [each.key for each in task.secrets]
-    assert task.environment_variables["FROM"] == "old"
+    assert task.environment_variables["SNAPSHOT"] == "12ab"
     assert Repository("offsite", ["RESTIC_REPOSITORY"]).lacks == ["RESTIC_PASSWORD"]
     assert Repository("offsite", ["RESTIC_PASSWORD"], "backups").lacks == []
 
@@ -53,3 +55,14 @@ def test_each_instance_has_backups_of_its_own():
         names.append(task.environment_variables["VOLUME"])
     assert names == ["data", "data/1"]
     assert volume_backups.schedule_name("data", 1) == "backup-data-1"
+
+
+@pytest.mark.parametrize(("text", "path"), [("/a//b/./", "a/b"), (".", ""), ("..a", "..a")])
+def test_a_path_has_one_spelling(text, path):
+    assert volume_backups.path_in_volume(text) == path
+
+
+@pytest.mark.parametrize("text", ["../etc", "a/../../etc", "..", ".restoring/old", "a\nb"])
+def test_a_path_outside_the_data_is_rejected(text):
+    with pytest.raises(ValueError, match=r"inside the volume|working directory|control character"):
+        volume_backups.path_in_volume(text)

@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 
 from diegod.internal.v1 import command_pb2 as c
+from diegod.models.volume_places import generation_of
 from diegod.v1.record_pb2 import Cell, PlacementNeeds, Volume, VolumeUse
 from tests.unit.raftbbs.core.lrps import Web
 from tests.unit.raftbbs.core.replica_board import ReplicaBoard
@@ -140,6 +141,18 @@ def test_what_moves_is_where_it_was_until_the_other_cell_has_it(board: ReplicaBo
     assert take(board, "c2", asked).unchanged
     assert use(board, "c1").message == "volume data is on cell c2"
     assert not use(board, "c2", "f2").reason
+
+
+@pytest.mark.parametrize(("cluster_format", "generation"), [(3, "f3"), (4, "f1")])
+def test_moves_keep_the_generation(tmp_path: Path, cluster_format: int, generation: str) -> None:
+    board = ReplicaBoard.open(tmp_path, cluster_format=cluster_format)
+    board = board.with_cell("c1").with_cell("c2")
+    create(board)
+    use(board, "c1", "f1")
+    take(board, "c2", move(board, "c2").volume.folders[0].move)
+    asked = move(board, "c1").volume.folders[0].move
+    [folder] = take(board, "c1", asked, folder_id="f3", copied_from="f2").volume.folders
+    assert (folder.folder_id, generation_of(folder)) == ("f3", generation)
 
 
 def test_a_move_that_is_called_off_leaves_a_copy_of_no_worth(board: ReplicaBoard) -> None:

@@ -1,0 +1,103 @@
+"""What the backup commands share: the repository's options, its snapshots, and running a task."""
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from diegod.cli.definition.attached import run_attached
+from diegod.cli.definition.flags import admitted
+from diegod.cli.definition.program_status import failure_line
+from diegod.cli.terminal.errors import FAILED, REFUSED, USAGE, CliError, one_line
+from diegod.cli.terminal.session import Session
+from diegod.models.errors import DomainError, Reason
+from diegod.models.limits import NAME_BYTES_MAX
+from diegod.specs import volume_backups, volume_snapshots
+from diegod.specs.volume_backups import Repository
+from diegod.specs.volume_snapshots import VolumeSnapshot
+from diegod.v1.definition_pb2 import TaskDefinition
+from diegod.v1.record_pb2 import Task
+from diegod.v1.stream_pb2 import LogChunk
+from diegod.world import RandomIds
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+SecretOption = Annotated[
+    str,
+    typer.Option(
+        "--repository", metavar="SECRET", help="With RESTIC_REPOSITORY and RESTIC_PASSWORD in it."
+    ),
+]
+FolderOption = Annotated[
+    str,
+    typer.Option("--folder", metavar="FOLDER", help="Use the repository in this host folder."),
+]
+
+
+async def find_repository(client: "Client", secret: str, domain: str, folder: str) -> Repository:
+    if not secret:
+        raise CliError(
+            "which repository? --repository SECRET, and for a new one: diegod secret set SECRET "
+            "RESTIC_REPOSITORY=@FILE RESTIC_PASSWORD=@FILE",
+            USAGE,
+        )
+    versions = await client.secrets.versions(secret, domain=domain)
+    repository = Repository(secret, frozenset(versions[0].keys), folder)
+    if lacking := repository.lacks:
+        keys = " ".join(f"{key}=@FILE" for key in lacking)
+        raise CliError(
+            f"secret {secret} has no {' and no '.join(lacking)}: diegod secret set {secret} {keys}",
+            REFUSED,
+        )
+    return repository
+
+
+async def read_snapshots(
+    session: Session, client: "Client", name: str, domain: str, repository: Repository, cell_id: str
+) -> Sequence[VolumeSnapshot]:
+    """All snapshots of the repository, oldest first. `cell_id`: where to read; empty: anywhere."""
+    definition = volume_backups.listing(name, domain, repository)
+    definition.task_guid = _guid(f"backups-{name}")
+    if cell_id:
+        definition.placement.cell_id = cell_id
+    await client.tasks.desire(definition, cause="diegod volume backups")
+    task, reported = Task(), False
+    async for task in client.tasks.follow(definition.task_guid):
+        if task.state == Task.PENDING and task.placement_error and not reported:
+            reported = True
+            session.say(f"task {task.task_guid} waits: {task.placement_error}")
+    output = {LogChunk.STDOUT: b"", LogChunk.STDERR: b""}
+    if task.cell_id:
+        async for chunk in client.logs(task):
+            output[chunk.stream] += chunk.data
+    await client.tasks.delete(task.task_guid, cause="diegod volume backups")
+    errors = output[LogChunk.STDERR].decode(errors="replace").strip().splitlines()
+    errors = [one_line(line) for line in errors]
+    if task.failed:
+        why = errors[-1] if errors else one_line(failure_line(task))
+        raise CliError(f"the repository can't be read: {why}", FAILED, errors[:-1])
+    for line in errors:
+        session.say(f"restic: {line}")
+    try:
+        return volume_snapshots.parse(output[LogChunk.STDOUT])
+    except ValueError as error:
+        raise CliError(f"the repository can't be read: {error}", FAILED) from None
+
+
+def _guid(name: str) -> str:
+    suffix = f"-{RandomIds().new_id()[:8]}"
+    return name[: NAME_BYTES_MAX - len(suffix)] + suffix
+
+
+async def run_task(session: Session, definition: TaskDefinition, name: str) -> int:
+    """Run it with its output on this terminal, which includes any error; the exit status."""
+    definition.task_guid = _guid(name)
+    admitted(definition)
+    try:
+        status = await run_attached(session, definition, remove=False)
+    except DomainError as error:
+        if error.reason == Reason.RESOURCE_NOT_FOUND:
+            raise CliError(error.message, REFUSED) from None
+        raise
+    return FAILED if status else 0

@@ -1,0 +1,199 @@
+"""`diegod volume backups|restore`: list a volume's snapshots, and restore one."""
+
+import re
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Annotated, Any
+
+import typer
+
+from diegod.cli.terminal.errors import FAILED, REFUSED, USAGE, CliError
+from diegod.cli.terminal.quantities import age
+from diegod.cli.terminal.render import Column, RecordView, print_rows, text_table
+from diegod.cli.terminal.session import Session
+from diegod.cli.terminal.verbs import verb
+from diegod.cli.volume.group import IndexOption, NameArgument, app, find, paused_backups
+from diegod.cli.volume.repository import (
+    FolderOption,
+    SecretOption,
+    find_repository,
+    read_snapshots,
+    run_task,
+)
+from diegod.specs import volume_backups, volume_snapshots
+from diegod.specs.volume_snapshots import (
+    AmbiguousSnapshotError,
+    BackupSource,
+    NoSnapshotError,
+    VolumeSnapshot,
+)
+from diegod.v1.record_pb2 import Volume
+from diegod.v1.volume_pb2 import VolumeStatus
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+_SNAPSHOT_ID = re.compile(r"[0-9a-f]{0,64}")
+_SOURCE = re.compile(r"(?P<name>[A-Za-z0-9_-]+)(/(?P<index>[0-9]{1,9}))?")
+
+
+@verb(app, "backups")
+async def backups(
+    session: Session,
+    name: Annotated[str, typer.Argument(metavar="NAME", help="Also of one that is gone.")],
+    repository: SecretOption = "",
+    folder: FolderOption = "",
+    index: IndexOption = 0,
+) -> None:
+    """List the verified backups of a volume.
+
+    GENERATION distinguishes the volumes that have had this name.
+    """
+    async with session.client() as client:
+        volume = await _volume_named(client, name)
+        domain = volume.domain if volume is not None else session.domain(None)
+        opened = await find_repository(client, repository, domain, folder)
+        snapshots = await read_snapshots(session, client, name, domain, opened, cell_id="")
+    source = BackupSource(domain, name, index, volume)
+    rows = volume_snapshots.backups_of(snapshots, source.full_name)
+    print_rows(session, _view(source, session.clock.wall()), rows)
+
+
+@verb(app, "restore")
+async def restore(
+    session: Session,
+    name: NameArgument,
+    repository: SecretOption = "",
+    folder: FolderOption = "",
+    snapshot: Annotated[
+        str, typer.Option("--snapshot", metavar="ID", help="Of `volume backups`; else the latest.")
+    ] = "",
+    source: Annotated[
+        str, typer.Option("--from", metavar="VOLUME[/INDEX]", help="Use another volume's backup.")
+    ] = "",
+    index: IndexOption = 0,
+) -> int:
+    """Replace the contents of a volume with a backup.
+
+    Nothing may use the volume meanwhile. One that was just created with --cell gets its data there.
+    If several backups could be meant, the command lists them and restores nothing.
+    """
+    wanted_id = "" if snapshot == "latest" else snapshot
+    if not _SNAPSHOT_ID.fullmatch(wanted_id):
+        raise CliError(f'--snapshot: "{snapshot}" is not an id of diegod volume backups', USAGE)
+    if source and not _SOURCE.fullmatch(source):
+        raise CliError(f'--from: "{source}" is not like data, or data/1 for one instance', USAGE)
+    async with session.client() as client:
+        volume = await _unused_volume(client, name)
+        opened = await find_repository(client, repository, volume.domain, folder)
+        # A host folder may differ between cells: read the one that the restore will read.
+        cell_id = _cell_of(volume, index) if folder else ""
+        snapshots = await read_snapshots(session, client, name, volume.domain, opened, cell_id)
+        wanted = await _source(client, snapshots, volume, index, source)
+        chosen = _choose(session, snapshots, wanted, wanted_id)
+        volume = await _unused_volume(client, name)  # reading the repository takes a while
+        paused = await paused_backups(client, volume)
+    taken = age(session.clock.wall() - chosen.taken_at_s)
+    session.say(f"restoring snapshot {chosen.short_id} of volume {chosen.name}, taken {taken} ago")
+    definition = volume_backups.restore(
+        volume, opened, chosen.id, index=index, only=chosen.path or ""
+    )
+    status = await run_task(session, definition, f"restore-{name}")
+    for schedule in paused if status == 0 else ():
+        session.say(f"its backups are paused: diegod task schedule resume {schedule}")
+    return status
+
+
+async def _source(
+    client: "Client", snapshots: Sequence[VolumeSnapshot], volume: Volume, index: int, text: str
+) -> BackupSource:
+    """`text`: the value of `--from`."""
+    given = _SOURCE.fullmatch(text)
+    if given is None:
+        return BackupSource(volume.domain, volume.name, index, volume)
+    name = given["name"]
+    if given["index"]:
+        index = int(given["index"])
+    else:
+        index = volume_snapshots.source_index(snapshots, name, index)
+    return BackupSource(
+        volume.domain, name, index, await _volume_named(client, name), is_explicit=True
+    )
+
+
+def _choose(
+    session: Session, snapshots: Sequence[VolumeSnapshot], source: BackupSource, wanted_id: str
+) -> VolumeSnapshot:
+    try:
+        return volume_snapshots.choose(snapshots, source, wanted_id)
+    except NoSnapshotError as error:
+        raise CliError(f"nothing was restored: {error}", FAILED) from None
+    except AmbiguousSnapshotError as error:
+        table = text_table(session, _view(source, session.clock.wall()), error.choices)
+        raise CliError(
+            f"nothing was restored: {error}. Choose a backup with --snapshot ID",
+            REFUSED,
+            [*table.lines()],
+        ) from None
+
+
+def _view(source: BackupSource, now: float) -> RecordView[VolumeSnapshot]:
+    def generation(snapshot: VolumeSnapshot) -> str:
+        note = "current" if source.is_current(snapshot) else "earlier"
+        if snapshot.domain not in ("", source.domain):
+            note = f"domain {snapshot.domain}"
+        return f"{snapshot.generation or 'unknown'} ({note})"
+
+    def form(snapshot: VolumeSnapshot) -> dict[str, Any]:
+        return {
+            **snapshot.record,
+            "volume": snapshot.name,
+            "domain": snapshot.domain,
+            "generation": snapshot.generation,
+            "current": source.is_current(snapshot),
+            "files": snapshot.files,
+        }
+
+    return RecordView(
+        columns=[
+            Column("SNAPSHOT", lambda s: s.short_id),
+            Column("AGE", lambda s: age(now - s.taken_at_s)),
+            Column("WHAT", _what),
+            Column("FILES", lambda s: "" if s.files is None else str(s.files)),
+            Column("GENERATION", generation),
+            Column("TIME", lambda s: str(s.record["time"]), wide=True),
+        ],
+        name=lambda s: s.short_id,
+        form=form,
+        nothing="no verified backups",
+    )
+
+
+def _what(snapshot: VolumeSnapshot) -> str:
+    return "nothing of the volume" if snapshot.path is None else snapshot.path or "all of it"
+
+
+def _cell_of(volume: Volume, index: int) -> str:
+    """The cell that a task with this folder runs on; empty if it may be any."""
+    cells = (folder.cell_id for folder in volume.folders if folder.index == index)
+    return "" if volume.shared else next(cells, volume.cell_id)
+
+
+async def _volume_named(client: "Client", name: str) -> Volume | None:
+    volumes = (status.volume for status in await client.volumes.list())
+    return next((volume for volume in volumes if volume.name == name), None)
+
+
+async def _unused_volume(client: "Client", name: str) -> Volume:
+    status = await find(client, name, "diegod volume restore")
+    await _reject_used(client, status)
+    return status.volume
+
+
+async def _reject_used(client: "Client", status: VolumeStatus) -> None:
+    users = [f"task {guid} uses it: diegod task cancel {guid}" for guid in status.tasks]
+    for process_guid in status.lrps:
+        reply = await client.lrps.get(process_guid)
+        if reply.instances or not reply.desired_lrp.stopped:
+            users.append(f"LRP {process_guid} uses it: diegod lrp stop {process_guid}")
+    if users:
+        raise CliError(f"volume {status.volume.name}: {users[0]}", REFUSED)

@@ -1,0 +1,73 @@
+"""A volume's cell is lost, the volume is created again, and its data comes back from a backup."""
+
+import pytest
+
+from tests.backups.restic_files import create_repository
+from tests.cluster.dev import Dev, dev_cluster
+from tests.cluster.terminal import Terminal
+from tests.cluster.waiting import until
+
+pytestmark = pytest.mark.root
+
+REPOSITORY = ("--repository", "offsite", "--folder", "shared")
+DATABASE = "echo 1 >/d/fresh; trap 'exit 0' TERM; while :; do sleep 0.1; done"
+
+
+def backups(dev: Dev) -> list[dict[str, object]]:
+    return dev.run("volume", "backups", "data", *REPOSITORY, "-o", "json").succeeded().records
+
+
+def run_schedule(dev: Dev) -> None:
+    dev.run("task", "dispatch", "backup-data", "--wait").succeeded()
+
+
+def rows(dev: Dev) -> str:
+    return dev.run("task", "run", "--rm", "-v", "data:/d", "--", "cat", "/d/rows").out
+
+
+@pytest.mark.timeout(300)
+def test_the_data_of_a_lost_cell_is_restored(terminal: Terminal) -> None:
+    with dev_cluster(terminal, "runc", name="backups") as dev:
+        repository = dev.directory / "parts/shared/domain-default/restic"
+        create_repository(repository, "pw")
+        dev.run("secret", "set", "offsite", "RESTIC_PASSWORD=-", given=b"pw").succeeded()
+        dev.run("volume", "create", "data", "--size-mb", "10", "--cell", "cell-2").succeeded()
+        dev.run("lrp", "run", "db", "-v", "data:/d", "--", "sh", "-c", DATABASE).succeeded()
+        dev.run("exec", "db/0", "--", "sh", "-c", "echo precious >/d/rows").succeeded()
+        dev.run("volume", "backup", "data", *REPOSITORY).succeeded()
+        schedule = ("--keep", "daily=7,weekly=5", "--cron", "0 0 29 2 *")
+        dev.run("volume", "backup", "data", *REPOSITORY, *schedule).succeeded()
+        [precious] = backups(dev)
+        assert (precious["current"], precious["files"]) == (True, 2)
+
+        dev.run("dev", "kill", "cell-2", "--machine", "--name", "backups").succeeded()
+        until("the loss", lambda: "(missing)" in dev.run("volume", "ls").out)
+        dev.run("cell", "rm", "cell-2", "-y").succeeded()
+        removed = dev.run("volume", "rm", "data", "--accept-loss", "-y").succeeded()
+        assert "schedule backup-data is paused" in removed.err
+        dev.run("volume", "create", "data", "--size-mb", "10").succeeded()
+        dev.run("lrp", "wait", "db").succeeded()
+        dev.run("lrp", "stop", "db").succeeded()
+        restored = dev.run("volume", "restore", "data", *REPOSITORY).succeeded()
+        assert "diegod task schedule resume backup-data" in restored.err
+        assert rows(dev) == "precious\n"
+
+        # A schedule that runs before the restore: it prunes only what it has written itself.
+        dev.run("task", "run", "--rm", "-v", "data:/d", "--", "rm", "/d/rows").succeeded()
+        for _ in range(2):
+            run_schedule(dev)
+        assert [each["current"] for each in backups(dev)][:2] == [False, True]
+        rejected = dev.run("volume", "restore", "data", *REPOSITORY)
+        assert (rejected.status, rows(dev)) == (4, "")
+        assert f"{precious['generation']} (earlier)" in rejected.err
+        chosen = ("--snapshot", str(precious["short_id"]))
+        dev.run("volume", "restore", "data", *REPOSITORY, *chosen).succeeded()
+        assert rows(dev) == "precious\n"
+
+        dev.run("volume", "create", "data-1", "--size-mb", "10").succeeded()
+        assert "--from data" in dev.run("volume", "restore", "data-1", *REPOSITORY, *chosen).err
+        assert dev.run("volume", "backup", "data", *REPOSITORY, "--only=../etc").status == 2
+        assert dev.run("volume", "backup", "data", *REPOSITORY, "--index", "1").status == 2
+        dev.run("volume", "backup", "data-1", *REPOSITORY, *schedule).succeeded()
+        taken = dev.run("volume", "backup", "data", "--index", "1", *REPOSITORY, *schedule)
+        assert (taken.status, "already backs up volume data-1" in taken.err) == (4, True)
