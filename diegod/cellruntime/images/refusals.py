@@ -159,14 +159,14 @@ def from_file(complaint: str) -> FailedTryError:
     words = _last_words(complaint)
     refused = _judged(words, _FILE_ANSWERS)
     if refused.fault is ImageFault.UNKNOWN and _UNREADABLE.search(words):
-        return FailedTryError(ImageFault.DAMAGED, f"can't be read: {words}")
+        return FailedTryError(ImageFault.DAMAGED, f"can't be read: {_short(words)}")
     return refused
 
 
 def from_unpacking(complaint: str) -> FailedTryError:
     words = _last_words(complaint)
     if _UNREADABLE.search(words) or _HARMFUL.search(words):
-        return damaged(words)
+        return damaged(_short(words))
     return _judged(words, _ANSWERS[:1])
 
 
@@ -179,7 +179,7 @@ def _judged(words: str, answers: Iterable[_Answer], host: str = "") -> FailedTry
     if "exceeded maximum allowed size" in words:
         return damaged("its manifest or config is larger than registries allow")
     return FailedTryError(
-        ImageFault.UNKNOWN, f"unknown error, will retry: {words}", is_transient=True
+        ImageFault.UNKNOWN, f"unknown error, will retry: {_short(words)}", is_transient=True
     )
 
 
@@ -246,5 +246,9 @@ def _last_words(complaint: str) -> str:
     fatal = _FATAL.findall(complaint)
     lines = fatal or [line.strip(" •⨯\t") for line in complaint.splitlines() if line.strip()]
     words = lines[-1].replace('\\"', '"') if lines else "the program that reads it gave up"
-    words = _MIRRORS.sub("", words)  # what the registry itself says counts
+    return _MIRRORS.sub("", words)  # what the registry itself says counts
+
+
+def _short(words: str) -> str:
+    """For display only: the cause may be at the start of a long message."""
     return words if len(words) <= _WORDS_MAX else f"…{words[-_WORDS_MAX:]}"

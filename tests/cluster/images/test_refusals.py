@@ -196,3 +196,11 @@ async def test_umoci_reports_a_damaged_layer(layout: Path, tmp_path: Path, damag
     with pytest.raises(FailedTryError) as refused:
         await umoci.unpack(copy, tmp_path / "rootfs", tools.Bounds(tmp_path, 1 << 30, 0))
     assert refused.value.fault is ImageFault.DAMAGED, refused.value.why
+
+
+def test_the_cause_is_found_at_the_start_of_a_long_message() -> None:
+    """skopeo prints a complete Go structure when an image is signed with another key."""
+    details = "gpgme.Signature{" + "Summary:128, " * 40 + "}"
+    complaint = f'level=fatal msg="Source image rejected: Invalid GPG signature: {details}"'
+    refused = refusals.from_registry(complaint, RegistryImage("hub.example", "app", "1"))
+    assert refused.fault is ImageFault.NOT_ALLOWED
