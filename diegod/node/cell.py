@@ -17,7 +17,7 @@ from diegod.cellruntime.disk_room import DiskRoom
 from diegod.cellruntime.exec.processes import boot_id
 from diegod.cellruntime.images.image_copies import ImageCopies
 from diegod.cellruntime.images.imported import ImportService
-from diegod.cellruntime.images.peers import Peers
+from diegod.cellruntime.images.peers import PeerCells
 from diegod.cellruntime.images.service import ImageService
 from diegod.cellruntime.images.store import ImageStore
 from diegod.cellruntime.images.tools import free_bytes
@@ -111,7 +111,7 @@ async def _serve(
     kept_by_bbs = KeptByBbs(client, bbs, lambda: agent.status().incarnation)
     volumes_of_bbs = VolumesOfBbs(client, bbs, lambda: agent.status().incarnation)
     copies = ImageCopies(cell_id, kept, kept_by_bbs, dialer, clock, _in_thread, lambda: images)
-    peers = Peers(cell_id, kept_by_bbs.list, dialer, _in_thread)
+    peers = PeerCells(cell_id, kept_by_bbs.list, dialer, _in_thread)
     images: ImageStore = make_images(
         settings, data, clock, _in_thread, logins_of(bbs), copies, peers
     )

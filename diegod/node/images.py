@@ -5,7 +5,7 @@ from pathlib import Path
 from diegod.cellruntime.images.image import ImageFault
 from diegod.cellruntime.images.image_copies import ImageCopies
 from diegod.cellruntime.images.logins import Login, Logins, no_logins
-from diegod.cellruntime.images.peers import Peers
+from diegod.cellruntime.images.peers import PeerCells
 from diegod.cellruntime.images.refusals import FailedTryError
 from diegod.cellruntime.images.settings import ImageSettings
 from diegod.cellruntime.images.store import ImageStore
@@ -23,7 +23,7 @@ def make_images(
     run_blocking: RunBlocking,
     logins: Logins = no_logins,
     copies: ImageCopies | None = None,
-    peers: Peers | None = None,
+    peers: PeerCells | None = None,
 ) -> ImageStore:
     """`data`: the cell's folder."""
     images = settings.cell.images

@@ -29,6 +29,7 @@ TARGETS = {"demo", "test", "lint", "types", "sim", "bench", "docs", "clean"}
 SITES = re.compile(
     r"[^.]+|[\d.]+|(.+\.)?example(\.com)?|www\.(apache|w3)\.org|grpc\.io|.+\.(internal|localhost)"
     r"|(.+\.)?letsencrypt\.org"
+    r"|index\.docker\.io"  # the key under which credential helpers store the login for Docker Hub
 )
 #: Put together here so that this file does not hold what it looks for.
 _PLACES = ("--index" + "-url", "--extra-index" + "-url", "file:" + "///")

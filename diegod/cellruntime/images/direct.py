@@ -14,7 +14,7 @@ from diegod.cellruntime.images.backoff import Backoff
 from diegod.cellruntime.images.host_config import HostConfig
 from diegod.cellruntime.images.logins import Login, Logins
 from diegod.cellruntime.images.manifest import DOCUMENT_BYTES_MAX, Blob
-from diegod.cellruntime.images.registry_client import Exit
+from diegod.cellruntime.images.registry_client import ClientExit
 from diegod.cellruntime.images.settings import ImageSettings, is_loopback
 from diegod.cellruntime.ports import RunBlocking
 from diegod.models.image_reference import DEFAULT_HOST, DEFAULT_TAG, RegistryImage
@@ -34,7 +34,7 @@ class NeedsSkopeoError(Exception):
 
 
 @dataclass(frozen=True)
-class Registries:
+class RegistryAccess:
     """What all requests of a cell share."""
 
     work: Path
@@ -46,20 +46,20 @@ class Registries:
     free_bytes_min: int
     backoff: Backoff
 
-    async def repository(self, image: RegistryImage) -> "Repository":
+    async def repository(self, image: RegistryImage) -> "RemoteRepository":
         """Raises FailedTryError."""
         found = await logins.for_registry(self.logins, self.settings, image.host)
         needs_skopeo = any(each.is_identity_token for each in found.values())
         needs_skopeo |= await self.run_blocking(lambda: self.host_config.has_rules_for(image.host))
-        return Repository(self, image, found, needs_skopeo=needs_skopeo)
+        return RemoteRepository(self, image, found, needs_skopeo=needs_skopeo)
 
 
-class Repository:
+class RemoteRepository:
     """For one lookup or pull. Requests raise NeedsSkopeoError or FailedTryError."""
 
     def __init__(
         self,
-        shared: Registries,
+        shared: RegistryAccess,
         image: RegistryImage,
         logins_by_host: Mapping[str, Login],
         *,
@@ -115,14 +115,16 @@ class Repository:
         done = await self._client(
             {**job, "places": [*map(self._place, locations)]}, bytes_max, silent_s_max
         )
-        if done.stop is tools.Stop.DISK_FULL or done.status == Exit.DISK_FULL:
+        if done.stop is tools.Stop.DISK_FULL or done.status == ClientExit.DISK_FULL:
             raise refusals.disk_full()
-        if done.status == Exit.DONE:
+        if done.status == ClientExit.DONE:
             shared.backoff.succeeded(self._limit(method), shared.clock.monotonic())
             return done.output
-        if done.status == Exit.THROTTLED or paused_s:
+        if done.status == ClientExit.THROTTLED or paused_s:
             raise self.throttled(method, done.output.decode(errors="replace"))
-        if done.status == Exit.INTERRUPTED or (done.stop is tools.Stop.SILENT and method == "GET"):
+        if done.status == ClientExit.INTERRUPTED or (
+            done.stop is tools.Stop.SILENT and method == "GET"
+        ):
             raise refusals.silent("", host)
         _log.info("image.left_to_skopeo", image=str(self._image), why=done.complaint[-300:])
         raise NeedsSkopeoError

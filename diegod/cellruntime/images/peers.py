@@ -28,7 +28,7 @@ _ANSWER_S_MAX = 2.0
 
 
 @dataclass(frozen=True)
-class Peers:
+class PeerCells:
     cell_id: str
     listed: Callable[[], Awaitable[ListImportedImagesReply]]
     dialer: Dialer
@@ -49,7 +49,9 @@ class Peers:
 class PeerSearch:
     """For one pull. A peer that fails is not an error: the caller uses the registry."""
 
-    def __init__(self, peers: Peers, request: FetchBlobRequest, addresses: Sequence[str]) -> None:
+    def __init__(
+        self, peers: PeerCells, request: FetchBlobRequest, addresses: Sequence[str]
+    ) -> None:
         self._peers = peers
         self._request = request
         self._addresses = addresses

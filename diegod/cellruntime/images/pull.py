@@ -10,16 +10,16 @@ from pathlib import Path
 
 from diegod.cellruntime.images import image_config, manifest, platform, refusals, tools, umoci
 from diegod.cellruntime.images.cache import ImageCache, ImageRecord, Sharing
-from diegod.cellruntime.images.direct import NeedsSkopeoError, Registries, Repository
+from diegod.cellruntime.images.direct import NeedsSkopeoError, RegistryAccess, RemoteRepository
 from diegod.cellruntime.images.image import Image, ImageFault
 from diegod.cellruntime.images.image_copies import FoundImage, ImageCopies
 from diegod.cellruntime.images.manifest import ImageIndex, ImageManifest
-from diegod.cellruntime.images.peers import Peers
+from diegod.cellruntime.images.peers import PeerCells
 from diegod.cellruntime.images.platform import Platform
 from diegod.cellruntime.images.refusals import FailedTryError, ThrottledError
 from diegod.cellruntime.images.registry_client import ARRIVING
 from diegod.cellruntime.images.skopeo import Skopeo
-from diegod.cellruntime.images.sources import DirectSource, SkopeoSource, Source
+from diegod.cellruntime.images.sources import DirectSource, ImageSource, SkopeoSource
 from diegod.cellruntime.ports import RunBlocking
 from diegod.models.image_reference import RegistryImage, registry_image, scheme_of
 
@@ -54,13 +54,13 @@ class Workshop:
     cache: ImageCache
     make_room: Callable[[int], Awaitable[None]]  # so many bytes, as far as that can be
     skopeo: Skopeo
-    registries: Registries
+    registries: RegistryAccess
     here: Platform
     limits: PullLimits
     run_blocking: RunBlocking
     turns: asyncio.Semaphore  # for what keeps disk and cores busy
     copies: ImageCopies | None = None  # of images that the cluster keeps itself
-    peers: Peers | None = None
+    peers: PeerCells | None = None
 
 
 class PullUnderWay:
@@ -124,7 +124,7 @@ class PullUnderWay:
         except ThrottledError:
             raise repository.throttled() from None
 
-    async def _directly(self, named: RegistryImage, repository: Repository) -> Image:
+    async def _directly(self, named: RegistryImage, repository: RemoteRepository) -> Image:
         try:
             digest, is_authorized = await repository.digest(), True
         except ThrottledError:
@@ -139,7 +139,7 @@ class PullUnderWay:
         source = DirectSource(named, repository, search, self._documents, self._with.run_blocking)
         return await self._from_source(source, digest)
 
-    async def _from_source(self, source: Source, digest: str) -> Image:
+    async def _from_source(self, source: ImageSource, digest: str) -> Image:
         """What is known of it is looked at first: who must refuse it, does so before it is here."""
         first = await _described(source, digest)
         chosen = await self._choose(source, first)
@@ -148,7 +148,7 @@ class PullUnderWay:
         return image
 
     async def _choose(
-        self, source: Source, first: ImageManifest | ImageIndex
+        self, source: ImageSource, first: ImageManifest | ImageIndex
     ) -> Image | tuple[ImageManifest, bytes]:
         """The image for this cell: from the cache, or as its manifest and config.
 
@@ -176,7 +176,7 @@ class PullUnderWay:
             offered.append(made_for)
         raise refusals.wrong_platform(here, offered)
 
-    async def _fetched(self, source: Source, found: ImageManifest, config: bytes) -> Image:
+    async def _fetched(self, source: ImageSource, found: ImageManifest, config: bytes) -> Image:
         cache, self._manifest = self._with.cache, found
         async with self._with.turns:
             await self._make_room(found)
@@ -285,7 +285,7 @@ class PullUnderWay:
         return (blobs or self._with.cache.blobs) / digest.replace(":", "/")
 
 
-async def _described(source: Source, digest: str) -> ImageManifest | ImageIndex:
+async def _described(source: ImageSource, digest: str) -> ImageManifest | ImageIndex:
     found = manifest.read(await source.manifest(digest))
     if digest and found.digest != digest:
         raise refusals.damaged(f"the registry answers with {found.digest}")

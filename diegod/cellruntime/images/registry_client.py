@@ -42,7 +42,7 @@ _DIGEST = re.compile(r"sha256:[0-9a-f]{64}")
 _PARAMETER = re.compile(r'(\w+)=(?:"([^"]*)"|([^\s,]*))')
 
 
-class Exit(IntEnum):
+class ClientExit(IntEnum):
     DONE = 0
     FAILED = 1
     THROTTLED = 3  # standard output has the Retry-After header
@@ -54,7 +54,7 @@ class InterruptedDownloadError(Exception):
     """The registry sent a part of a blob."""
 
 
-class Repository:
+class _Repository:
     """One repository of a registry or mirror."""
 
     def __init__(self, place: Mapping[str, Any], ca_dir: str) -> None:
@@ -184,13 +184,13 @@ def _piece(response: HTTPResponse, size: int) -> bytes:
     raise ValueError("a blob is smaller than its manifest says")
 
 
-def _download_all(repository: Repository, job: Mapping[str, Any]) -> None:
+def _download_all(repository: _Repository, job: Mapping[str, Any]) -> None:
     work, blobs = Path(job["work"]), Path(job["blobs"])
     with ThreadPoolExecutor(_DOWNLOADS_AT_ONCE) as pool:
         list(pool.map(lambda each: repository.download(each[0], each[1], work, blobs), job["list"]))
 
 
-def _do(repository: Repository, job: Mapping[str, Any]) -> bytes:
+def _do(repository: _Repository, job: Mapping[str, Any]) -> bytes:
     if job["verb"] == "head":
         return repository.digest_of(job["reference"]).encode()
     if job["verb"] == "document":
@@ -199,27 +199,27 @@ def _do(repository: Repository, job: Mapping[str, Any]) -> bytes:
     return b""
 
 
-def _attempt(place: Mapping[str, Any], job: Mapping[str, Any]) -> tuple[Exit, bytes]:
+def _attempt(place: Mapping[str, Any], job: Mapping[str, Any]) -> tuple[ClientExit, bytes]:
     try:
-        return Exit.DONE, _do(Repository(place, job["ca_dir"]), job)
+        return ClientExit.DONE, _do(_Repository(place, job["ca_dir"]), job)
     except InterruptedDownloadError as error:
         print(f"{place['host']}: {error}", file=sys.stderr)
-        return Exit.INTERRUPTED, b""
+        return ClientExit.INTERRUPTED, b""
     except (OSError, HTTPException, ValueError, KeyError, AttributeError) as error:
         print(f"{place['host']}: {error}", file=sys.stderr)
         if isinstance(error, HTTPError) and error.code == HTTPStatus.TOO_MANY_REQUESTS:
-            return Exit.THROTTLED, error.headers.get("Retry-After", "").encode()
+            return ClientExit.THROTTLED, error.headers.get("Retry-After", "").encode()
         is_full = isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT)
-        return Exit.DISK_FULL if is_full else Exit.FAILED, b""
+        return ClientExit.DISK_FULL if is_full else ClientExit.FAILED, b""
 
 
 def main() -> int:
     """Tries the places in order; the result is that of the last one that was tried."""
     job = json.load(sys.stdin.buffer)
-    status, output = Exit.FAILED, b""
+    status, output = ClientExit.FAILED, b""
     for place in job["places"]:
         status, output = _attempt(place, job)
-        if status in (Exit.DONE, Exit.DISK_FULL):
+        if status in (ClientExit.DONE, ClientExit.DISK_FULL):
             break
     sys.stdout.buffer.write(output)
     return status

@@ -8,7 +8,7 @@ from typing import Protocol
 
 from diegod.cellruntime.images import umoci
 from diegod.cellruntime.images.cache import Sharing
-from diegod.cellruntime.images.direct import NeedsSkopeoError, Repository
+from diegod.cellruntime.images.direct import NeedsSkopeoError, RemoteRepository
 from diegod.cellruntime.images.kept_images import ArrivingBlob
 from diegod.cellruntime.images.manifest import CONFIG_TYPES, Blob, ImageManifest, digest_of
 from diegod.cellruntime.images.peers import PeerSearch
@@ -25,7 +25,7 @@ _LAYERS = (
 _COMPRESSIONS = {b"\x1f\x8b\x08": "+gzip", b"\x28\xb5\x2f\xfd": "+zstd"}
 
 
-class Source(Protocol):
+class ImageSource(Protocol):
     """Methods raise FailedTryError."""
 
     async def manifest(self, digest: str) -> bytes:
@@ -57,7 +57,7 @@ class DirectSource:
     """Methods also raise NeedsSkopeoError."""
 
     image: RegistryImage
-    repository: Repository
+    repository: RemoteRepository
     peers: PeerSearch | None
     documents: MutableMapping[str, bytes]  # by digest; kept between attempts, since GETs count
     run_blocking: RunBlocking

@@ -18,13 +18,13 @@ from diegod.cellruntime.exec.processes import boot_id
 from diegod.cellruntime.images import platform, refusals, tools
 from diegod.cellruntime.images.backoff import Backoff
 from diegod.cellruntime.images.cache import ImageCache
-from diegod.cellruntime.images.direct import NeedsSkopeoError, Registries
+from diegod.cellruntime.images.direct import NeedsSkopeoError, RegistryAccess
 from diegod.cellruntime.images.host_config import HostConfig, of_this_host
 from diegod.cellruntime.images.image import CachedImage, Image, Pull
 from diegod.cellruntime.images.image_copies import ImageCopies
 from diegod.cellruntime.images.logins import Logins, no_logins, with_helpers
 from diegod.cellruntime.images.manifest import DamagedError, digest_of
-from diegod.cellruntime.images.peers import Peers
+from diegod.cellruntime.images.peers import PeerCells
 from diegod.cellruntime.images.platform import Platform
 from diegod.cellruntime.images.pull import PULL_LIMITS, PullLimits, PullUnderWay, Workshop
 from diegod.cellruntime.images.refusals import FailedTryError, ThrottledError
@@ -71,7 +71,7 @@ class ImageStore:
         limits: PullLimits = PULL_LIMITS,
         pauses_s: Sequence[float] = _PAUSES_S,
         copies: ImageCopies | None = None,
-        peers: Peers | None = None,
+        peers: PeerCells | None = None,
         host_config: HostConfig | None = None,
     ) -> None:
         self._blocking = BlockingCalls(run_blocking)
@@ -82,7 +82,9 @@ class ImageStore:
         work, spare, host = self._cache.work, limits.free_bytes_min, host_config or of_this_host()
         logins = with_helpers(logins, settings, work)
         self._skopeo = Skopeo(work, settings, logins, here, spare, host)
-        registries = Registries(work, settings, logins, host, clock, run_blocking, spare, Backoff())
+        registries = RegistryAccess(
+            work, settings, logins, host, clock, run_blocking, spare, Backoff()
+        )
         self._with = Workshop(
             cache=self._cache,
             make_room=self.make_room,

@@ -12,7 +12,7 @@ from diegod.cellruntime.images.image import ImageError, ImageFault
 from diegod.cellruntime.images.imported import ImportService
 from diegod.cellruntime.images.kept_images import KeptImages
 from diegod.cellruntime.images.logins import Login
-from diegod.cellruntime.images.peers import Peers
+from diegod.cellruntime.images.peers import PeerCells
 from diegod.cellruntime.images.store import ImageStore
 from diegod.internal.v1.blob_pb2 import FetchBlobRequest
 from diegod.models.errors import DomainError, Reason
@@ -57,7 +57,7 @@ async def cells(open_store: OpenStore, tmp_path: Path) -> AsyncIterator[Cells]:
             async def login(host: str, name: str = name) -> Login | None:
                 return cells.logins.get(name)
 
-            peers = Peers(name, cells.listed, cells, asyncio.to_thread)
+            peers = PeerCells(name, cells.listed, cells, asyncio.to_thread)
             opened = open_store(folder=name, peers=peers, logins=login, here=AMD64)
             store = cells.stores[name] = await stack.enter_async_context(opened)
             kept = KeptImages(tmp_path / f"{name}-kept")
