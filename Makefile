@@ -110,7 +110,7 @@ USING_PROGRAMS = plugins/runc/tests plugins/docker/tests tests/unit/haproxy test
 test-programs: machine
 	@$(RUN) tools.programs $(PROGRAMS)
 	@PATH="$(CURDIR)/.cache/programs/$(PROGRAMS)/bin:$$PATH"; \
-		$(call tests,-p tests.conftest $(if $(ARGS),,$(USING_PROGRAMS)))
+		$(call tests,$(if $(ARGS),,$(USING_PROGRAMS)))
 
 # One process: all of it uses the same Windows.
 test-windows: machine

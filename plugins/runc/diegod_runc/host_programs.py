@@ -23,8 +23,9 @@ RESTIC = "preloaded:restic"
 #: restic reaches other machines by ssh, and with the host's certificates of authorities.
 _BESIDE_RESTIC = ("ssh",)
 _AUTHORITIES = Path("/etc/ssl/certs/ca-certificates.crt")
-#: `libc.so.6 => /lib/x86_64-linux-gnu/libc.so.6 (0x…)`, or the loader's path alone.
-_LIBRARY = re.compile(r"^\s*(?:\S+ => )?(/\S+) \(0x")
+#: `libc.so.6 => /lib/x86_64-linux-gnu/libc.so.6 (0x…)`, or the loader's path. A loader in an
+#: unusual place, as with Nix, is printed as `/its/ld.so => /lib64/ld.so`; the first is needed.
+_LIBRARY = re.compile(r"^\s*(?:[^/\s]\S* => )?(/\S+) (?:=> \S+ )?\(0x")
 
 
 def restic_place(folder: Path) -> Path | None:

@@ -115,7 +115,7 @@ def with_program(program: str, busybox: Path, folder: Path) -> str:
     """A root file system that has a program of the host's as well, and its libraries."""
     shutil.copytree(busybox, folder, symlinks=True)
     needed = subprocess.run(["ldd", program], capture_output=True, text=True, check=True).stdout
-    for file in (program, *re.findall(r"(/\S+) \(0x", needed)):
+    for file in (program, *re.findall(r"(/\S+) (?:=> \S+ )?\(0x", needed)):
         (folder / file[1:]).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(file, folder / file[1:])
     return f"dir:{folder}"

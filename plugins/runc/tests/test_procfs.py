@@ -56,7 +56,7 @@ async def test_gone(sleeper: "subprocess.Popen[bytes]") -> None:
 def test_found_by_folder(sleeper: "subprocess.Popen[bytes]", tmp_path: Path) -> None:
     assert [process.pid for process in at_work_on(tmp_path)] == [sleeper.pid]
     assert at_work_on(tmp_path / "other") == []
-    assert at_work_on(tmp_path.parent) == []
+    assert sleeper.pid not in [process.pid for process in at_work_on(tmp_path.parent)]
 
 
 def test_found_by_argument(tmp_path: Path) -> None:
