@@ -1,6 +1,6 @@
 """Everything that a store holds, as text: what a release said of its store, a later one says, too.
 
-It uses what the first release has as well, since that one wrote `tests/releases/format-2`.
+Each release in `tests/releases` ran this on its own store, to write its `told.jsonl.gz`.
 """
 
 from collections.abc import Iterator
@@ -51,6 +51,15 @@ def told(tables: Tables, transaction: ReadTransaction) -> Iterator[Told]:
     for kind, rows in (("cell", tables.cells), ("domain", tables.domains), ("lock", tables.locks)):
         for row in rows.scan(transaction):
             yield _line(kind, row)
+    for kind, records in (
+        ("volume", tables.volumes),
+        ("secret", tables.secrets),
+        ("login", tables.logins),
+        ("user", tables.users),
+        ("imported_image", tables.imported_images),
+    ):
+        for record in records.scan(transaction):
+            yield _line(kind, record)
     yield _line("members", state.members())
     for guid, _ in transaction.scan(tables.tombstones):
         yield {"kind": "tombstone", "guid": guid.decode(), "end_ns": state.tombstone(guid.decode())}
