@@ -12,10 +12,13 @@ from diegod.v1.definition_pb2 import Dependency, LrpDefinition
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, Rollout, Task
 
 
-def unmet(snapshot: ClusterSnapshot, dependencies: Iterable[Dependency]) -> str:
-    """The first that is not met: "waits for lrp db: 1 of 2 healthy"; empty: all are."""
+def unmet(snapshot: ClusterSnapshot, dependencies: Iterable[Dependency], domain: str) -> str:
+    """The first that is not met: "waits for lrp db: 1 of 2 healthy"; empty: all are.
+
+    `domain`: of the work that waits, whose users will read the answer.
+    """
     for dependency in dependencies:
-        if why := _unmet(snapshot, dependency):
+        if why := _unmet(snapshot, dependency, domain):
             return why
     return ""
 
@@ -24,18 +27,18 @@ def met_at(snapshot: ClusterSnapshot, dependencies: Iterable[Dependency]) -> flo
     """When the last of them was met; None: one is not."""
     latest = 0.0
     for dependency in dependencies:
-        if _unmet(snapshot, dependency):
+        if _unmet(snapshot, dependency, ""):
             return None
         latest = max(latest, _met_at(snapshot, dependency))
     return latest
 
 
-def in_vain(snapshot: ClusterSnapshot, dependencies: Iterable[Dependency]) -> str:
+def in_vain(snapshot: ClusterSnapshot, dependencies: Iterable[Dependency], domain: str) -> str:
     """Why one of them can never be met any more; empty: each of them may be."""
     for dependency in dependencies:
         task = snapshot.tasks.get(dependency.task)
         if task is not None and _has_ended(task) and not _suffices(task, dependency):
-            return f"task {dependency.task} failed: {task.failure_reason}"
+            return f"task {dependency.task} failed{_reason(task, domain)}"
     return ""
 
 
@@ -82,11 +85,11 @@ def _met_at(snapshot: ClusterSnapshot, dependency: Dependency) -> float:
     return max((seconds(row.since) for row in rows if _serves(row)), default=0.0)
 
 
-def _unmet(snapshot: ClusterSnapshot, dependency: Dependency) -> str:
+def _unmet(snapshot: ClusterSnapshot, dependency: Dependency, domain: str) -> str:
     if dependency.lrp:
         lacks = _lrp_lacks(snapshot, dependency.lrp)
         return lacks and f"waits for lrp {dependency.lrp}: {lacks}"
-    lacks = _task_lacks(snapshot, dependency)
+    lacks = _task_lacks(snapshot, dependency, domain)
     return lacks and f"waits for task {dependency.task}: {lacks}"
 
 
@@ -113,13 +116,18 @@ def _serves(row: ActualLrp) -> bool:
     return is_ordinary and row.state == ActualLrp.RUNNING and row.routable
 
 
-def _task_lacks(snapshot: ClusterSnapshot, dependency: Dependency) -> str:
+def _task_lacks(snapshot: ClusterSnapshot, dependency: Dependency, domain: str) -> str:
     task = snapshot.tasks.get(dependency.task)
     if task is None:
         return "there is none"
     if not _has_ended(task):
         return f"it is {Task.State.Name(task.state)}"
-    return "" if _suffices(task, dependency) else f"it failed: {task.failure_reason}"
+    return "" if _suffices(task, dependency) else f"it failed{_reason(task, domain)}"
+
+
+def _reason(task: Task, domain: str) -> str:
+    """A failure reason may quote a URL or an image, so it stays within its own domain."""
+    return f": {task.failure_reason}" if task.domain == domain else f" in domain {task.domain}"
 
 
 def _has_ended(task: Task) -> bool:

@@ -58,7 +58,7 @@ def explain_task(
     if task is None:
         return Explanation(task_guid, "", f"there is no task {task_guid}")
     due, deadline = _next(snapshot, task_key(task_guid), now, limits)
-    placement, waits_for = None, unmet(snapshot, task.depends_on)
+    placement, waits_for = None, unmet(snapshot, task.depends_on, task.domain)
     if task.state in (Task.PENDING, Task.RUNNING):
         work_item = pending_task(snapshot, task)
         placement = _placement(snapshot, task, work_item, rules, now)
@@ -85,7 +85,7 @@ def explain_instance(
     if not rows:
         return Explanation(title, "", _why_none(desired, process_guid, index), "", due, deadline)
     row, placement = rows[0], None
-    waits_for = unmet(snapshot, gates(desired)) if desired else ""
+    waits_for = unmet(snapshot, gates(desired), desired.domain) if desired else ""
     if row.state != ActualLrp.CRASHED:
         work_item = pending_instance(row, blames_cells=may_blame_cells(snapshot, process_guid))
         placement = _placement(snapshot, row, work_item, rules, now)
@@ -108,7 +108,9 @@ def explain_process(
         return Explanation(process_guid, "", f"there is no LRP {process_guid}")
     due, deadline = _next(snapshot, process_key(process_guid), now, limits)
     state = Rollout.State.Name(desired.rollout.state)
-    return Explanation(process_guid, state, unmet(snapshot, gates(desired)), "", due, deadline)
+    return Explanation(
+        process_guid, state, unmet(snapshot, gates(desired), desired.domain), "", due, deadline
+    )
 
 
 def _created(row: Row) -> Change:

@@ -145,7 +145,7 @@ def pending_task(snapshot: ClusterSnapshot, task: Task) -> PendingWork:
         task.provenance.revision,
         task.needs.strategy,
         task.placement_error,
-        unmet(snapshot, task.depends_on),
+        unmet(snapshot, task.depends_on, task.domain),
         seconds(task.created_at),
         task.domain,
         value_of(task.needs, "priority"),
@@ -156,7 +156,7 @@ def pending_task(snapshot: ClusterSnapshot, task: Task) -> PendingWork:
 def pending_instances(snapshot: ClusterSnapshot, process_guid: str) -> list[PendingWork]:
     """Of one process; all its instances wait for the same."""
     desired = snapshot.desired.get(process_guid)
-    waits_for = unmet(snapshot, gates(desired)) if desired else ""
+    waits_for = unmet(snapshot, gates(desired), desired.domain) if desired else ""
     making_way = snapshot.making_way.values()
     leaving = [(row.index, row.cell_id) for row in making_way if row.process_guid == process_guid]
     rows = snapshot.unclaimed_of(process_guid)

@@ -91,7 +91,7 @@ def _withdraw_if_not_taken_up(planner: RepairPlanner, key: Key, task: Task) -> N
 
 
 def _fail_if_it_waits_in_vain(planner: RepairPlanner, key: Key, task: Task) -> None:
-    why = in_vain(planner.snapshot, task.depends_on)
+    why = in_vain(planner.snapshot, task.depends_on, task.domain)
     if not why and (guid := vanished(planner.snapshot, task.depends_on)):
         if not planner.is_due(key, planner.deadline(seconds(task.created_at), DEPENDENCY_GRACE_S)):
             return

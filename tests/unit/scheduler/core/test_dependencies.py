@@ -67,7 +67,7 @@ STOPPING = an_instance("db", 1, stopping=True)
 def test_an_lrp_is_healthy_when_as_many_as_desired_run_and_are_routable(
     rows: list[Row], text: str
 ) -> None:
-    assert unmet(a_snapshot(*rows), [on_lrp("db")]) == text
+    assert unmet(a_snapshot(*rows), [on_lrp("db")], "") == text
 
 
 @pytest.mark.parametrize(
@@ -91,12 +91,12 @@ def test_an_lrp_is_healthy_when_as_many_as_desired_run_and_are_routable(
 def test_a_task_is_waited_for_until_it_has_succeeded_or_just_ended(
     task: Task | None, condition: Dependency.Condition, text: str
 ) -> None:
-    assert unmet(a_snapshot(*[task] if task else []), [on_task("seed", condition)]) == text
+    assert unmet(a_snapshot(*[task] if task else []), [on_task("seed", condition)], "") == text
 
 
 def test_the_first_that_is_not_met_is_named() -> None:
     snapshot = a_snapshot(a_task("seed", Task.COMPLETED))
-    text = unmet(snapshot, [on_task("seed"), on_lrp("db"), on_task("other")])
+    text = unmet(snapshot, [on_task("seed"), on_lrp("db"), on_task("other")], "")
     assert text == "waits for lrp db: there is none"
 
 
@@ -107,6 +107,13 @@ class TestATask:
         assert decision.action.failure == Task.DEPENDENCY
         assert decision.action.failure_reason == "task seed failed: exit status 3"
         assert not decision.action.outcome_unknown
+
+    def test_it_is_not_told_why_a_task_of_another_domain_failed(self) -> None:
+        seed = a_task("seed", Task.COMPLETED, failed=True, failure_reason="hush", domain="shop")
+        waiting = a_task(depends_on=[on_task("seed")])
+        (decision,) = _about("t", seed, waiting)
+        assert decision.action.failure_reason == "task seed failed in domain shop"
+        assert "hush" not in unmet(a_snapshot(seed), waiting.depends_on, waiting.domain)
 
     def test_it_does_not_mind_a_failure_if_it_only_waits_for_the_end(self) -> None:
         seed = a_task("seed", Task.COMPLETED, failed=True)
