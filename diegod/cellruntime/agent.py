@@ -12,6 +12,7 @@ from collections import deque
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 
 import structlog
 
@@ -26,6 +27,7 @@ from diegod.cellruntime.core.machine import CellMachine
 from diegod.cellruntime.core.states import CellFacts
 from diegod.cellruntime.disk_watch import DiskWatch
 from diegod.cellruntime.executor import Executor
+from diegod.cellruntime.host_access import HostGuard
 from diegod.cellruntime.inside.input_watch import InputWatch
 from diegod.cellruntime.inside.running import ReachableContainer
 from diegod.cellruntime.log_rotation import LogRotation
@@ -100,6 +102,7 @@ class Agent:
         volumes: CellVolumes | None = None,
         actions: ContainerActions | None = None,
         services: CellServices | None = None,
+        host_guard: HostGuard | None = None,
     ) -> None:
         """`backend`: the one, or several by name, in order of preference.
 
@@ -152,6 +155,7 @@ class Agent:
             actions=actions,
             services=services,
             volume_users=self.volumes_in_use,
+            check_host_access=partial((host_guard or HostGuard()).check, self._cell),
         )
         self._services = services
         self._volumes = volumes

@@ -72,8 +72,10 @@ class Executor:
         actions: ContainerActions | None = None,
         services: CellServices | None = None,
         volume_users: backup_tasks.VolumeUsers = lambda: None,
+        check_host_access: Callable[[ContainerWork], None] = lambda work: None,
     ) -> None:
         self._volume_users = volume_users
+        self._check_host_access = check_host_access
         self._services = services
         self._backends = backends
         self._checks = checks
@@ -140,6 +142,7 @@ class Executor:
 
     async def _prepare(self, instruction: i.Prepare) -> e.Event:
         handle, work = instruction.handle, instruction.work
+        self._check_host_access(work)
         name = self._backends.choose(handle, work.definition.rootfs)
         image = await self._image(work)  # not among what is made at a time: it may take minutes
         work = replace(work, image=image.config) if image else work

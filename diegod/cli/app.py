@@ -203,6 +203,7 @@ def run(arguments: Sequence[str]) -> int:
 def report(error: Exception, invocation: Invocation | None = None) -> int:
     """Say what went wrong; the exit status."""
     invocation = invocation or Invocation()
+    error = errors.first_of(error)
     if isinstance(error, errors.EXPECTED):
         return _failed(as_cli_error(error), invocation)
     # A defect: still one line, and a way to see the rest.

@@ -12,7 +12,7 @@ from diegod.cli.terminal.quantities import memory_mb
 from diegod.cli.terminal.render import Column, RecordView, print_fields, print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import command_group, verb
-from diegod.models.limits import QUOTA_MEMORY_MB_MAX
+from diegod.models.limits import PRIORITY_MAX, QUOTA_MEMORY_MB_MAX
 from diegod.models.timestamps import seconds
 from diegod.specs.json_form import json_form
 from diegod.v1.definition_pb2 import DomainQuota
@@ -71,6 +71,7 @@ def _quota_text(status: DomainStatus) -> str:
         f"{used.tasks_pending} of {quota.tasks_pending} tasks that wait"
         if quota.tasks_pending
         else "",
+        f"priority up to {quota.max_priority}" if quota.HasField("max_priority") else "",
     ]
     return ", ".join(part for part in parts if part) or "no limit"
 
@@ -105,6 +106,7 @@ async def show(session: Session, name: NameArgument) -> None:
             ("LRPs", str(status.lrps)),
             ("tasks", str(status.tasks)),
             ("quota", _quota_text(status)),
+            *([("host names", " ".join(domain.hostnames))] if domain.hostnames else []),
             ("last changed by", domain.provenance.by),
             ("because", domain.provenance.cause),
         ]
@@ -145,6 +147,16 @@ async def quota(
         int | None,
         typer.Option("--tasks", metavar="N", min=0, max=2**31, help="That wait to be started."),
     ] = None,
+    max_priority: Annotated[
+        int | None,
+        typer.Option(
+            "--max-priority",
+            metavar="N",
+            min=0,
+            max=PRIORITY_MAX,
+            help="Highest priority that its operators may set (default: 50).",
+        ),
+    ] = None,
     default: Annotated[
         bool, typer.Option("--default", help="Forget what was said: the cluster's settings hold.")
     ] = False,
@@ -165,11 +177,45 @@ async def quota(
             wanted.instances = instances
         if tasks is not None:
             wanted.tasks_pending = tasks
+        if max_priority is not None:
+            wanted.max_priority = max_priority
         await client.domains.set_quota(name, wanted, "diegod domain quota")
         status = await find(client, name)
     session.say(f"domain {name} has {_quota_text(status)}")
     if session.output not in (Output.TABLE, Output.WIDE):
         print_row(session, domain_view(session.clock.wall()), status)
+
+
+@verb(app, "hosts")
+async def hosts(
+    session: Session,
+    name: NameArgument,
+    add: Annotated[
+        list[str] | None,
+        typer.Option("--add", metavar="HOST", help="Grant a host name or a wildcard (repeatable)."),
+    ] = None,
+    remove: Annotated[
+        list[str] | None,
+        typer.Option("--rm", metavar="HOST", help="Withdraw a grant (repeatable). Routes stay."),
+    ] = None,
+) -> None:
+    """Grant host names to a domain, or list its grants.
+
+    A host name belongs to the first domain that routes it. A grant reserves a name for a domain, or
+    lets it share one with another domain. The name * stands for the requests that match no route.
+    """
+    async with session.client() as client:
+        if add or remove:
+            cause = "diegod domain hosts"
+            domain = await client.domains.grant_hostnames(name, add or (), remove or (), cause)
+        else:
+            domain = (await find(client, name)).domain
+    if session.output not in (Output.TABLE, Output.WIDE):
+        print_row(session, _row_view(), domain)
+    elif domain.hostnames:
+        print("\n".join(domain.hostnames))
+    else:
+        session.say(f"domain {domain.domain} has no granted host names")
 
 
 def _memory_of(text: str) -> int:

@@ -53,6 +53,25 @@ class Domains:
         reply: domain_pb2.UpsertDomainReply = await self._call("Upsert", request)
         return reply.domain
 
+    async def grant_hostnames(
+        self, domain: str, add: Sequence[str] = (), remove: Sequence[str] = (), cause: str = ""
+    ) -> record_pb2.Domain:
+        """Grant host names to a domain, or withdraw grants. Only an admin may.
+
+        The domain's routes may use a granted name even if another domain does, and no other domain
+        can start to use it without a grant of its own.
+        """
+        request = domain_pb2.UpsertDomainRequest(
+            request_id=self._ids.new_id(),
+            domain=domain,
+            cause=cause,
+            keep_freshness=True,
+            add_hostnames=add,
+            remove_hostnames=remove,
+        )
+        reply: domain_pb2.UpsertDomainReply = await self._call("Upsert", request)
+        return reply.domain
+
     async def list(self) -> list[domain_pb2.DomainStatus]:
         """Every domain that has a row, or in which something is, as of one revision."""
         reply: domain_pb2.ListDomainsReply = await self._call(

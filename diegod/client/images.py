@@ -15,11 +15,14 @@ class ClusterImages:
         self._cluster = cluster
         self._timeout_s = timeout_s
 
-    async def resolve(self, image: str) -> str:
-        """`docker://nginx:1.27` with the digest that it has now; a cell asks the registry."""
+    async def resolve(self, image: str, *, domain: str = "") -> str:
+        """`docker://nginx:1.27` with the digest that it has now; a cell asks the registry.
+
+        `domain`: whose imported images apply, here and below; by default the caller's domains'.
+        """
         reply: image_pb2.ResolveImageReply = await self._cluster.call(
             f"{_SERVICE}/Resolve",
-            image_pb2.ResolveImageRequest(image=image),
+            image_pb2.ResolveImageRequest(image=image, domain=domain),
             time_to_desire(self._timeout_s, [image]),
         )
         return reply.image
@@ -44,21 +47,23 @@ class ClusterImages:
         )
         return reply
 
-    def pull(self, image: str, cell_id: str = "") -> AsyncIterator[image_pb2.PullImageReply]:
+    def pull(
+        self, image: str, cell_id: str = "", *, domain: str = ""
+    ) -> AsyncIterator[image_pb2.PullImageReply]:
         """Have one cell fetch it, or all; how far each is, until each has ended.
 
         Whoever stops listening ends the pulls that nobody else waits for.
         """
-        request = image_pb2.PullImageRequest(image=image, cell_id=cell_id)
+        request = image_pb2.PullImageRequest(image=image, cell_id=cell_id, domain=domain)
         replies = self._cluster.stream(f"{_SERVICE}/Pull", request)
         return begun_within(replies, time_to_desire(self._timeout_s, [image]))
 
-    async def exposed_ports(self, image: str) -> Sequence[int]:
+    async def exposed_ports(self, image: str, *, domain: str = "") -> Sequence[int]:
         """Of TCP, as the image says, the lowest first. One cell fetches it for that.
 
         Raises IMAGE_NOT_AVAILABLE where that cell can't have it.
         """
-        request = image_pb2.PullImageRequest(image=image, one_cell=True)
+        request = image_pb2.PullImageRequest(image=image, one_cell=True, domain=domain)
         replies = self._cluster.stream(f"{_SERVICE}/Pull", request)
         last = image_pb2.PullImageReply()
         async for reply in begun_within(replies, time_to_desire(self._timeout_s, [image])):

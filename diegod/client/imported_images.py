@@ -33,11 +33,19 @@ class ImportedImages:
         self._timeout_s = timeout_s
 
     async def add(
-        self, image: "ArchivedImage", name: str, cause: str = "", tell: Tell = _nobody
+        self,
+        image: "ArchivedImage",
+        name: str,
+        cause: str = "",
+        tell: Tell = _nobody,
+        *,
+        domain: str = "",
     ) -> api.ImportedImage:
         """From now on `name` means this image. One cell has it then; another one copies it.
 
-        `tell` hears how many bytes are sent, and of how many.
+        `tell` hears how many bytes are sent, and of how many. `domain` owns the name: only its
+        work gets the image by it. By default the name keeps its owners, and a new name belongs to
+        the caller's domains, or to all domains if the caller is not limited to some.
         """
         cell_id = await self._sent(image, tell)
         request = api.KeepImageRequest(
@@ -47,6 +55,7 @@ class ImportedImages:
             size=image.size,
             cell_id=cell_id,
             cause=cause,
+            domain=domain,
         )
         reply: api.KeepImageReply = await self._call("Keep", request)
         return reply.image

@@ -269,6 +269,16 @@ class CellSettings:
     router: bool = setting(
         False, rules.boolean, "it leads requests from outside, too, as [router] says"
     )
+    exec_domains: tuple[str, ...] = setting(
+        (),
+        rules.list_of(rules.text),
+        'domains whose operators may run programs on this host through the exec backend; "*": all',
+    )
+    rootfs_paths: Mapping[str, HostFolder] = names(
+        rules.host_folder,
+        'NAME = { path = "PATH" }: directories in which operators may name a dir:, oci: or archive '
+        "rootfs; with domains = [...], only those domains. Admins may name any path",
+    )
     images: ImagesSettings = section(ImagesSettings)
     volumes: VolumesSettings = section(VolumesSettings)
     downloads: DownloadsSettings = section(DownloadsSettings)

@@ -14,6 +14,7 @@ from diegod.dev.layout import HOST, Layout
 from diegod.haproxy.proxy import PROGRAM
 from diegod.process.ports import is_free
 from diegod.router.haproxy_emitter import HaproxyEmitter
+from diegod.router.registration import keep_registered
 from diegod.router.service import Router
 from diegod.rpc.channel import GrpcDialer
 from diegod.rpc.client import ClusterClient
@@ -47,6 +48,7 @@ async def opened(layout: Layout, clock: Clock, ids: Ids) -> AsyncIterator[str]:
     emitter = HaproxyEmitter(_folder(layout), {"address": HOST, "http_port": port})
     router = Router(ServiceFeed(bbs), {PROGRAM: emitter}, DOMAIN)
     telling = asyncio.create_task(TrafficReports(bbs, router.requests, from_outside=True).keep())
+    registering = asyncio.create_task(keep_registered(bbs, router.registration))
     running = asyncio.create_task(router.run())
     try:
         with suppress(TimeoutError):
@@ -56,7 +58,8 @@ async def opened(layout: Layout, clock: Clock, ids: Ids) -> AsyncIterator[str]:
     finally:
         running.cancel()
         telling.cancel()
-        await asyncio.wait([running, telling])
+        registering.cancel()
+        await asyncio.wait([running, telling, registering])
         await bbs.close()
         await dialer.close()
         await remove(layout)

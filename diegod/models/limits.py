@@ -67,6 +67,7 @@ DISK_MB_MAX = 1024 * 1024 * 1024  # `disk_mb`
 CPU_PERCENT_MAX = 102_400  # `container.cpu_percent`
 SHM_MB_MAX = MEMORY_MB_MAX  # `container.shm_mb`
 QUOTA_MEMORY_MB_MAX = 2**40  # the quota of a domain
+DOMAIN_HOSTNAMES_MAX = 1000  # host names and wildcards that are granted to one domain
 PRIORITY_MAX = 100  # `priority`
 PIDS_MAX = 4_194_304  # `max_pids`
 CONSTRAINTS_MAX = 32  # `placement.constraints` and `placement.preferences` together

@@ -48,7 +48,7 @@ def route_problems(path: str, lrp: LrpDefinition) -> Iterator[Problem]:
         yield Problem(path, "lead to a port, and the definition has none: ports")
     for number, http in enumerate(routes.http):
         place = f"{path}.http[{number}]"
-        yield from _hostname(f"{place}.hostname", http.hostname)
+        yield from hostname_problems(f"{place}.hostname", http.hostname)
         yield from _path(f"{place}.path", http.path)
         yield from _port(f"{place}.port", http.port, ports)
     for number, tcp in enumerate(routes.tcp):
@@ -72,7 +72,7 @@ def fill_routes(lrp: LrpDefinition) -> None:
         tcp.port = tcp.port or first
 
 
-def _hostname(path: str, value: str) -> Iterator[Problem]:
+def hostname_problems(path: str, value: str) -> Iterator[Problem]:
     if not value:
         yield from rules.required(path, value)
     elif not _HOSTNAME.fullmatch(value):

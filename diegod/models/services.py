@@ -6,6 +6,7 @@ which blocks are taken (`raftbbs.core.virtual_addresses`), and what becomes of a
 """
 
 import hashlib
+import re
 from collections.abc import Iterator
 from ipaddress import IPv4Address, IPv4Network
 
@@ -42,3 +43,12 @@ def names(process_guid: str, domain: str) -> list[str]:
     short = labels[0]
     is_long_possible = all(0 < len(label) <= _LABEL_BYTES_MAX for label in labels)
     return [short, ".".join(labels)] if is_long_possible else [short]
+
+
+def variable_name(process_guid: str) -> str:
+    """Return the environment variable by which containers of its domain find a service."""
+    return f"DIEGOD_SERVICE_{variable_part(process_guid)}"
+
+
+def variable_part(name: str) -> str:
+    return re.sub(r"[^A-Z0-9]", "_", name.upper())

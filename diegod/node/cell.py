@@ -15,6 +15,7 @@ from diegod.cellruntime.agent import Agent
 from diegod.cellruntime.directories import FileDirectories
 from diegod.cellruntime.disk_room import DiskRoom
 from diegod.cellruntime.exec.processes import boot_id
+from diegod.cellruntime.host_access import HostGuard
 from diegod.cellruntime.images.image_copies import ImageCopies
 from diegod.cellruntime.images.imported import ImportService
 from diegod.cellruntime.images.peers import PeerCells
@@ -64,6 +65,9 @@ _MIB = 1024 * 1024
 #: The names that images have for them.
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 _HOST_SHARE = 0.1
+_ALL_PORTS = range(1, 65_536)
+#: Through these every other directory can be reached.
+_KERNEL_DIRECTORIES = ("/proc", "/sys", "/dev")
 _OWNER_FILE = "owner-id"
 _STORE = "store"  # of a BBS member, as `raftbbs` calls it, which a cell does not load
 
@@ -147,6 +151,7 @@ async def _serve(
         volumes,
         actions,
         services_here,
+        HostGuard(_own_directories(settings), lambda: listened_to(_ALL_PORTS)),
     )
     caller_rules = CallerRules()
     server = Server(
@@ -298,7 +303,24 @@ def _described(settings: Settings) -> Cell:
         host_folders=[
             HostFolder(name=name, **asdict(folder)) for name, folder in cell.volumes.host.items()
         ],
+        rootfs_paths=[
+            HostFolder(name=name, **asdict(folder)) for name, folder in cell.rootfs_paths.items()
+        ],
+        exec_domains=cell.exec_domains,
     )
+
+
+def _own_directories(settings: Settings) -> list[Path]:
+    """Where this node keeps data, keys and sockets, and where volume drivers keep volumes."""
+    of_drivers = (given.get("path") for given in settings.cell.volumes.drivers.values())
+    paths = (
+        *(settings.node.data_dir, settings.node.run_dir, settings.tls.dir),
+        *settings.bbs.encryption.keys.values(),
+        *(settings.bbs.backup.directory, settings.router.certificates, settings.alerts.to_file),
+        *(path for path in of_drivers if isinstance(path, str)),
+        *_KERNEL_DIRECTORIES,
+    )
+    return [Path(path) for path in paths if path]
 
 
 def _of_host(amount: int) -> int:

@@ -23,6 +23,7 @@ from diegod.process.renewal import keep_certificate, keep_in_touch, kept_in_touc
 from diegod.process.statuses import NOT_CURABLE, StartError
 from diegod.router.acme import AcmeCertificates, SharedCertificates
 from diegod.router.lego import Lego
+from diegod.router.registration import keep_registered
 from diegod.router.service import Router
 from diegod.rpc.client import ClusterClient
 from diegod.rpc.ring import RingClient
@@ -57,7 +58,10 @@ async def run(settings: Settings, clock: Clock, ids: Ids, ready: Ready) -> None:
         return of_router(status, who.source, traffic.counts)
 
     keeping = keep_in_touch(who.source, cluster, clock, ids, data)
-    telling = asyncio.gather(traffic.keep(), *([mesh.keep()] if mesh is not None else []))
+    registering = keep_registered(bbs, router.registration)
+    telling = asyncio.gather(
+        traffic.keep(), registering, *([mesh.keep()] if mesh is not None else [])
+    )
     announcing = asyncio.create_task(_announce(router, lambda: ready(health)))
     try:
         async with kept_in_touch(keeping):
@@ -95,6 +99,7 @@ async def router_beside(
         keeping.append(keep_certificate(who.source, cluster, clock, ids))
     router = make_router(settings, feed_of(bbs, mesh), sharing, clock)
     keeping.append(TrafficReports(bbs, router.requests, from_outside=True).keep())
+    keeping.append(keep_registered(bbs, router.registration))
     running = [asyncio.create_task(each) for each in (_run_again_and_again(router), *keeping)]
     try:
         yield

@@ -30,6 +30,7 @@ from diegod.raftbbs.api.mesh import MeshService
 from diegod.raftbbs.api.permissions import Permissions
 from diegod.raftbbs.api.registries import RegistryService
 from diegod.raftbbs.api.ring import RingService
+from diegod.raftbbs.api.routers import RouterService
 from diegod.raftbbs.api.schedules import TaskScheduleService
 from diegod.raftbbs.api.secrets import SecretService
 from diegod.raftbbs.api.services import ServiceWatch
@@ -208,6 +209,7 @@ def handlers(
         **ServiceWatch(access).handlers(),
         **CertificateService(access).handlers(),
         **MeshService(access).handlers(),
+        **RouterService(access).handlers(),
         **ClusterService(access, connected, dialer).handlers(),
         **MemberService(access, connected).handlers(),
         **BackupService(access).handlers(),

@@ -59,6 +59,10 @@ class HaproxyEmitter:
         self._tally = ProxyTally()
         self._owners: dict[str, str] = {}  # backend -> process guid
 
+    @property
+    def http_ports(self) -> frozenset[int]:
+        return self._doors.ports
+
     async def emit(self, table: RouteTable) -> None:
         doors = await asyncio.to_thread(self._with_certificates, table.certificates)
         refused = {

@@ -16,6 +16,7 @@ from diegod.contracts.routes import CountsRequests, RouteEmitter, RouteEmitterEr
 from diegod.models.traffic import RequestCounts
 from diegod.router.acme import AcmeCertificates
 from diegod.router.certificates import Found, names_of, read_folder
+from diegod.router.registration import registration_of
 from diegod.router.table import RouteTables
 from diegod.rpc.service_feed import ServiceFeed
 from diegod.rpc.traffic import Counts
@@ -64,6 +65,7 @@ class Router:
         self._table = RouteTable()
         self._emitting = {name: _Emitting(emitter) for name, emitter in emitters.items()}
         self._call_max_s = call_max_s
+        self.registration = registration_of(domain, emitters.values())
 
     def status(self) -> RouterStatus:
         return RouterStatus(

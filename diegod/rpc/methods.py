@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
-from diegod.internal.v1 import blob_pb2, raft_pb2, ring_pb2, volume_copy_pb2
+from diegod.internal.v1 import blob_pb2, command_pb2, raft_pb2, ring_pb2, volume_copy_pb2
 from diegod.v1 import (
     audit_pb2,
     brain_pb2,
@@ -345,6 +345,10 @@ _ROWS: Iterable[Method] = (
     ),
     Method(
         f"{_RING}/KeepMeshNode", ring_pb2.KeepMeshNodeRequest, ring_pb2.KeepMeshNodeReply,
+        ROUTERS | {"cell"}, 10.0, repeatable=True, leader_only=True,
+    ),
+    Method(
+        f"{_RING}/RegisterRouter", command_pb2.RegisterRouter, ring_pb2.RegisterRouterReply,
         ROUTERS | {"cell"}, 10.0, repeatable=True, leader_only=True,
     ),
     Method(

@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 
-from diegod.internal.v1.command_pb2 import Command, Outcome
+from diegod.internal.v1.command_pb2 import Command, Outcome, RegisterRouter
 from diegod.internal.v1.ring_pb2 import (
     KeepCertificateReply,
     KeepCertificateRequest,
@@ -27,6 +27,7 @@ from diegod.internal.v1.ring_pb2 import (
     WatchServicesRequest,
 )
 from diegod.models.errors import DomainError, Reason
+from diegod.models.features import ROUTER_FEATURES
 from diegod.rpc.client import ClusterClient
 from diegod.v1.event_pb2 import WatchReply, WatchRequest
 
@@ -40,6 +41,7 @@ _KEEP_CERTIFICATE = "diegod.internal.v1.RingService/KeepCertificate"
 _READ_MESH = "diegod.internal.v1.RingService/ReadMesh"
 _KEEP_MESH_NODE = "diegod.internal.v1.RingService/KeepMeshNode"
 _TELL_TRAFFIC = "diegod.internal.v1.RingService/TellTraffic"
+_REGISTER_ROUTER = "diegod.internal.v1.RingService/RegisterRouter"
 _RENEW_TIMEOUT_S = 3.0
 
 
@@ -60,8 +62,14 @@ class RingClient:
 
     def watch_services(self, from_revision: int) -> AsyncIterator[WatchServicesReply]:
         """All services and what changes; for brains and cells. Raises DomainError if compacted."""
-        request = WatchServicesRequest(from_revision=from_revision)
+        request = WatchServicesRequest(
+            from_revision=from_revision, features=sorted(ROUTER_FEATURES)
+        )
         return self._client.follow(_WATCH_SERVICES, request)
+
+    async def register_router(self, request: RegisterRouter) -> None:
+        """Report the names and ports that this node's router serves."""
+        await self._client.call(_REGISTER_ROUTER, request)
 
     async def read_login(self, host: str) -> ReadLoginReply:
         """Who this cluster is to a registry; for cells alone."""

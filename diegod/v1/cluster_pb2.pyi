@@ -9,6 +9,7 @@ from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from google.protobuf import timestamp_pb2 as _timestamp_pb2
 from google.protobuf.internal import containers as _containers
+from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 import builtins as _builtins
 import sys
 import typing as _typing
@@ -656,6 +657,7 @@ class GetStatusReply(_message.Message):
     FAILING_SCHEDULES_FIELD_NUMBER: _builtins.int
     FULL_DOMAINS_FIELD_NUMBER: _builtins.int
     STANDSTILLS_FIELD_NUMBER: _builtins.int
+    COLLISIONS_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
     lrps: _builtins.int
     short_lrps_total: _builtins.int
@@ -711,6 +713,10 @@ class GetStatusReply(_message.Message):
     def standstills(self) -> _containers.RepeatedCompositeFieldContainer[_event_pb2.Standstill]:
         """the last ones, the oldest first: deadlines of work are later by them"""
 
+    @_builtins.property
+    def collisions(self) -> _containers.RepeatedCompositeFieldContainer[Global___NameCollision]:
+        """at most 100"""
+
     def __init__(
         self,
         *,
@@ -732,14 +738,62 @@ class GetStatusReply(_message.Message):
         failing_schedules: _abc.Iterable[_builtins.str] | None = ...,
         full_domains: _abc.Iterable[_builtins.str] | None = ...,
         standstills: _abc.Iterable[_event_pb2.Standstill] | None = ...,
+        collisions: _abc.Iterable[Global___NameCollision] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["bbs", b"bbs", "mass_loss", b"mass_loss", "oldest_ended_task", b"oldest_ended_task"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["bbs", b"bbs", "brain_id", b"brain_id", "cells", b"cells", "collected_tasks", b"collected_tasks", "failing_schedules", b"failing_schedules", "full_domains", b"full_domains", "instances", b"instances", "lrps", b"lrps", "mass_loss", b"mass_loss", "notices", b"notices", "oldest_ended_task", b"oldest_ended_task", "revision", b"revision", "rollouts", b"rollouts", "short_lrps", b"short_lrps", "short_lrps_total", b"short_lrps_total", "stale_domains", b"stale_domains", "standstills", b"standstills", "tasks", b"tasks"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["bbs", b"bbs", "brain_id", b"brain_id", "cells", b"cells", "collected_tasks", b"collected_tasks", "collisions", b"collisions", "failing_schedules", b"failing_schedules", "full_domains", b"full_domains", "instances", b"instances", "lrps", b"lrps", "mass_loss", b"mass_loss", "notices", b"notices", "oldest_ended_task", b"oldest_ended_task", "revision", b"revision", "rollouts", b"rollouts", "short_lrps", b"short_lrps", "short_lrps_total", b"short_lrps_total", "stale_domains", b"stale_domains", "standstills", b"standstills", "tasks", b"tasks"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___GetStatusReply: _TypeAlias = GetStatusReply  # noqa: Y015
+
+@_typing.final
+class NameCollision(_message.Message):
+    """A name that several LRPs or domains hold. It keeps working, but resolves to only one of them."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    class _Kind:
+        ValueType = _typing.NewType("ValueType", _builtins.int)
+        V: _TypeAlias = ValueType  # noqa: Y015
+
+    class _KindEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[NameCollision._Kind.ValueType], _builtins.type):
+        DESCRIPTOR: _descriptor.EnumDescriptor
+        INVALID: NameCollision._Kind.ValueType  # 0
+        DNS_NAME: NameCollision._Kind.ValueType  # 1
+        VARIABLE: NameCollision._Kind.ValueType  # 2
+        HOST_NAME: NameCollision._Kind.ValueType  # 3
+
+    class Kind(_Kind, metaclass=_KindEnumTypeWrapper): ...
+    INVALID: NameCollision.Kind.ValueType  # 0
+    DNS_NAME: NameCollision.Kind.ValueType  # 1
+    VARIABLE: NameCollision.Kind.ValueType  # 2
+    HOST_NAME: NameCollision.Kind.ValueType  # 3
+
+    KIND_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    HOLDERS_FIELD_NUMBER: _builtins.int
+    kind: Global___NameCollision.Kind.ValueType
+    name: _builtins.str
+    @_builtins.property
+    def holders(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """process guids; of a HOST_NAME, domains"""
+
+    def __init__(
+        self,
+        *,
+        kind: Global___NameCollision.Kind.ValueType = ...,
+        name: _builtins.str = ...,
+        holders: _abc.Iterable[_builtins.str] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["holders", b"holders", "kind", b"kind", "name", b"name"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___NameCollision: _TypeAlias = NameCollision  # noqa: Y015
 
 @_typing.final
 class CellNotice(_message.Message):

@@ -2280,31 +2280,39 @@ class DomainQuota(_message.Message):
     MEMORY_MB_FIELD_NUMBER: _builtins.int
     INSTANCES_FIELD_NUMBER: _builtins.int
     TASKS_PENDING_FIELD_NUMBER: _builtins.int
+    MAX_PRIORITY_FIELD_NUMBER: _builtins.int
     memory_mb: _builtins.int
     """of what LRPs ask for, and of tasks that run; 0: no limit"""
     instances: _builtins.int
     """of its LRPs; 0: no limit"""
     tasks_pending: _builtins.int
     """tasks that have not begun; 0: no limit"""
+    max_priority: _builtins.int
+    """the highest `priority` that users other than admins may give its work; default 50"""
     def __init__(
         self,
         *,
         memory_mb: _builtins.int | None = ...,
         instances: _builtins.int | None = ...,
         tasks_pending: _builtins.int | None = ...,
+        max_priority: _builtins.int | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_instances", b"_instances", "_memory_mb", b"_memory_mb", "_tasks_pending", b"_tasks_pending", "instances", b"instances", "memory_mb", b"memory_mb", "tasks_pending", b"tasks_pending"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_instances", b"_instances", "_max_priority", b"_max_priority", "_memory_mb", b"_memory_mb", "_tasks_pending", b"_tasks_pending", "instances", b"instances", "max_priority", b"max_priority", "memory_mb", b"memory_mb", "tasks_pending", b"tasks_pending"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_instances", b"_instances", "_memory_mb", b"_memory_mb", "_tasks_pending", b"_tasks_pending", "instances", b"instances", "memory_mb", b"memory_mb", "tasks_pending", b"tasks_pending"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_instances", b"_instances", "_max_priority", b"_max_priority", "_memory_mb", b"_memory_mb", "_tasks_pending", b"_tasks_pending", "instances", b"instances", "max_priority", b"max_priority", "memory_mb", b"memory_mb", "tasks_pending", b"tasks_pending"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__instances: _TypeAlias = _typing.Literal["instances"]  # noqa: Y015
     _WhichOneofArgType__instances: _TypeAlias = _typing.Literal["_instances", b"_instances"]  # noqa: Y015
+    _WhichOneofReturnType__max_priority: _TypeAlias = _typing.Literal["max_priority"]  # noqa: Y015
+    _WhichOneofArgType__max_priority: _TypeAlias = _typing.Literal["_max_priority", b"_max_priority"]  # noqa: Y015
     _WhichOneofReturnType__memory_mb: _TypeAlias = _typing.Literal["memory_mb"]  # noqa: Y015
     _WhichOneofArgType__memory_mb: _TypeAlias = _typing.Literal["_memory_mb", b"_memory_mb"]  # noqa: Y015
     _WhichOneofReturnType__tasks_pending: _TypeAlias = _typing.Literal["tasks_pending"]  # noqa: Y015
     _WhichOneofArgType__tasks_pending: _TypeAlias = _typing.Literal["_tasks_pending", b"_tasks_pending"]  # noqa: Y015
     @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__instances) -> _WhichOneofReturnType__instances | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__max_priority) -> _WhichOneofReturnType__max_priority | None: ...
     @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__memory_mb) -> _WhichOneofReturnType__memory_mb | None: ...
     @_typing.overload

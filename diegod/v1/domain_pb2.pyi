@@ -31,6 +31,8 @@ class UpsertDomainRequest(_message.Message):
     EGRESS_FIELD_NUMBER: _builtins.int
     QUOTA_FIELD_NUMBER: _builtins.int
     KEEP_FRESHNESS_FIELD_NUMBER: _builtins.int
+    ADD_HOSTNAMES_FIELD_NUMBER: _builtins.int
+    REMOVE_HOSTNAMES_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     domain: _builtins.str
     ttl_s: _builtins.int
@@ -46,6 +48,14 @@ class UpsertDomainRequest(_message.Message):
     def quota(self) -> _definition_pb2.DomainQuota:
         """absent: it stays as it is; empty: it has none of its own"""
 
+    @_builtins.property
+    def add_hostnames(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """grant it these: NAME, *.NAME, or * for requests that match no route"""
+
+    @_builtins.property
+    def remove_hostnames(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """withdraw these grants; routes that use them stay"""
+
     def __init__(
         self,
         *,
@@ -56,10 +66,12 @@ class UpsertDomainRequest(_message.Message):
         egress: _record_pb2.DomainEgress | None = ...,
         quota: _definition_pb2.DomainQuota | None = ...,
         keep_freshness: _builtins.bool = ...,
+        add_hostnames: _abc.Iterable[_builtins.str] | None = ...,
+        remove_hostnames: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["egress", b"egress", "quota", b"quota"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "domain", b"domain", "egress", b"egress", "keep_freshness", b"keep_freshness", "quota", b"quota", "request_id", b"request_id", "ttl_s", b"ttl_s"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["add_hostnames", b"add_hostnames", "cause", b"cause", "domain", b"domain", "egress", b"egress", "keep_freshness", b"keep_freshness", "quota", b"quota", "remove_hostnames", b"remove_hostnames", "request_id", b"request_id", "ttl_s", b"ttl_s"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -24,16 +24,20 @@ class ResolveImageRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     IMAGE_FIELD_NUMBER: _builtins.int
+    DOMAIN_FIELD_NUMBER: _builtins.int
     image: _builtins.str
     """as a definition's `rootfs`: docker://nginx:1.27"""
+    domain: _builtins.str
+    """whose imported names apply; empty: those of the caller's domains"""
     def __init__(
         self,
         *,
         image: _builtins.str = ...,
+        domain: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["image", b"image"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["domain", b"domain", "image", b"image"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -262,21 +266,25 @@ class PullImageRequest(_message.Message):
     IMAGE_FIELD_NUMBER: _builtins.int
     CELL_ID_FIELD_NUMBER: _builtins.int
     ONE_CELL_FIELD_NUMBER: _builtins.int
+    DOMAIN_FIELD_NUMBER: _builtins.int
     image: _builtins.str
     cell_id: _builtins.str
     """empty: all cells that fetch images"""
     one_cell: _builtins.bool
     """any one of them is enough: who asks wants to know what it says"""
+    domain: _builtins.str
+    """as in a ResolveImageRequest"""
     def __init__(
         self,
         *,
         image: _builtins.str = ...,
         cell_id: _builtins.str = ...,
         one_cell: _builtins.bool = ...,
+        domain: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "image", b"image", "one_cell", b"one_cell"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "domain", b"domain", "image", b"image", "one_cell", b"one_cell"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

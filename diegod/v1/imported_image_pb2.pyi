@@ -84,6 +84,7 @@ class KeepImageRequest(_message.Message):
     SIZE_FIELD_NUMBER: _builtins.int
     CELL_ID_FIELD_NUMBER: _builtins.int
     CAUSE_FIELD_NUMBER: _builtins.int
+    DOMAIN_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     name: _builtins.str
     """as people write it: app, app:1.2, HOST/app:1.2"""
@@ -94,6 +95,8 @@ class KeepImageRequest(_message.Message):
     cell_id: _builtins.str
     """which has it"""
     cause: _builtins.str
+    domain: _builtins.str
+    """that owns the name. Empty: its present owners, else the caller's domains, else all"""
     def __init__(
         self,
         *,
@@ -103,10 +106,11 @@ class KeepImageRequest(_message.Message):
         size: _builtins.int = ...,
         cell_id: _builtins.str = ...,
         cause: _builtins.str = ...,
+        domain: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "cell_id", b"cell_id", "digest", b"digest", "name", b"name", "request_id", b"request_id", "size", b"size"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "cell_id", b"cell_id", "digest", b"digest", "domain", b"domain", "name", b"name", "request_id", b"request_id", "size", b"size"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -231,6 +235,7 @@ class ImportedImage(_message.Message):
     CELL_IDS_FIELD_NUMBER: _builtins.int
     SINCE_FIELD_NUMBER: _builtins.int
     BY_FIELD_NUMBER: _builtins.int
+    OWNERS_FIELD_NUMBER: _builtins.int
     digest: _builtins.str
     """sha256:… of its manifest"""
     size: _builtins.int
@@ -247,6 +252,10 @@ class ImportedImage(_message.Message):
 
     @_builtins.property
     def since(self) -> _timestamp_pb2.Timestamp: ...
+    @_builtins.property
+    def owners(self) -> _containers.RepeatedCompositeFieldContainer[Global___ImageOwner]:
+        """of its names. A name without an entry is older than cluster format 4"""
+
     def __init__(
         self,
         *,
@@ -256,14 +265,42 @@ class ImportedImage(_message.Message):
         cell_ids: _abc.Iterable[_builtins.str] | None = ...,
         since: _timestamp_pb2.Timestamp | None = ...,
         by: _builtins.str = ...,
+        owners: _abc.Iterable[Global___ImageOwner] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["since", b"since"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["by", b"by", "cell_ids", b"cell_ids", "digest", b"digest", "names", b"names", "since", b"since", "size", b"size"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["by", b"by", "cell_ids", b"cell_ids", "digest", b"digest", "names", b"names", "owners", b"owners", "since", b"since", "size", b"size"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___ImportedImage: _TypeAlias = ImportedImage  # noqa: Y015
+
+@_typing.final
+class ImageOwner(_message.Message):
+    """For whose work an imported name means the image, and who may replace or remove the name."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NAME_FIELD_NUMBER: _builtins.int
+    DOMAINS_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    @_builtins.property
+    def domains(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """none: it is for all domains, and only users of all domains may change it"""
+
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        domains: _abc.Iterable[_builtins.str] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["domains", b"domains", "name", b"name"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ImageOwner: _TypeAlias = ImageOwner  # noqa: Y015
 
 @_typing.final
 class ImageHolder(_message.Message):

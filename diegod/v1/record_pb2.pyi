@@ -865,6 +865,7 @@ class TaskSchedule(_message.Message):
     LAST_RETRY_FIELD_NUMBER: _builtins.int
     NEXT_RETRY_AT_FIELD_NUMBER: _builtins.int
     LAST_RETRIED_AT_FIELD_NUMBER: _builtins.int
+    LAST_SLOT_BLOCKED_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     domain: _builtins.str
     cron: _builtins.str
@@ -891,6 +892,8 @@ class TaskSchedule(_message.Message):
     retries_left: _builtins.int
     """Of the slot that was fired last: how often it may still be made again, and how often it was."""
     last_retry: _builtins.int
+    last_slot_blocked: _builtins.bool
+    """another task had the guid of its latest slot, which did not run"""
     @_builtins.property
     def parameters(self) -> _containers.RepeatedCompositeFieldContainer[_definition_pb2.TaskParameter]: ...
     @_builtins.property
@@ -960,10 +963,11 @@ class TaskSchedule(_message.Message):
         last_retry: _builtins.int = ...,
         next_retry_at: _timestamp_pb2.Timestamp | None = ...,
         last_retried_at: _timestamp_pb2.Timestamp | None = ...,
+        last_slot_blocked: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "definition", b"definition", "last_retried_at", b"last_retried_at", "last_skipped_slot", b"last_skipped_slot", "last_slot", b"last_slot", "next_retry_at", b"next_retry_at", "provenance", b"provenance", "task", b"task"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["allow_overlap", b"allow_overlap", "created_at", b"created_at", "cron", b"cron", "definition", b"definition", "domain", b"domain", "fired", b"fired", "last_failure", b"last_failure", "last_outcome", b"last_outcome", "last_retried_at", b"last_retried_at", "last_retry", b"last_retry", "last_skip_reason", b"last_skip_reason", "last_skipped_slot", b"last_skipped_slot", "last_slot", b"last_slot", "last_task_guid", b"last_task_guid", "last_task_guids", b"last_task_guids", "late_ms", b"late_ms", "max_running", b"max_running", "missed", b"missed", "name", b"name", "next_retry_at", b"next_retry_at", "parameters", b"parameters", "paused", b"paused", "provenance", b"provenance", "retries", b"retries", "retries_left", b"retries_left", "retry_backoff_ms", b"retry_backoff_ms", "skipped", b"skipped", "steps", b"steps", "task", b"task", "time_zone", b"time_zone"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["allow_overlap", b"allow_overlap", "created_at", b"created_at", "cron", b"cron", "definition", b"definition", "domain", b"domain", "fired", b"fired", "last_failure", b"last_failure", "last_outcome", b"last_outcome", "last_retried_at", b"last_retried_at", "last_retry", b"last_retry", "last_skip_reason", b"last_skip_reason", "last_skipped_slot", b"last_skipped_slot", "last_slot", b"last_slot", "last_slot_blocked", b"last_slot_blocked", "last_task_guid", b"last_task_guid", "last_task_guids", b"last_task_guids", "late_ms", b"late_ms", "max_running", b"max_running", "missed", b"missed", "name", b"name", "next_retry_at", b"next_retry_at", "parameters", b"parameters", "paused", b"paused", "provenance", b"provenance", "retries", b"retries", "retries_left", b"retries_left", "retry_backoff_ms", b"retry_backoff_ms", "skipped", b"skipped", "steps", b"steps", "task", b"task", "time_zone", b"time_zone"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1768,6 +1772,7 @@ class Domain(_message.Message):
     PROVENANCE_FIELD_NUMBER: _builtins.int
     EGRESS_RULES_FIELD_NUMBER: _builtins.int
     QUOTA_FIELD_NUMBER: _builtins.int
+    HOSTNAMES_FIELD_NUMBER: _builtins.int
     domain: _builtins.str
     ttl_s: _builtins.int
     """0: always fresh"""
@@ -1783,6 +1788,10 @@ class Domain(_message.Message):
     def quota(self) -> _definition_pb2.DomainQuota:
         """its own; what it leaves out, the settings of the cluster say"""
 
+    @_builtins.property
+    def hostnames(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """that an admin has granted it: its routes may use them, whoever else does"""
+
     def __init__(
         self,
         *,
@@ -1792,10 +1801,11 @@ class Domain(_message.Message):
         provenance: Global___Provenance | None = ...,
         egress_rules: _abc.Iterable[_definition_pb2.EgressRule] | None = ...,
         quota: _definition_pb2.DomainQuota | None = ...,
+        hostnames: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["fresh_until", b"fresh_until", "provenance", b"provenance", "quota", b"quota"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["domain", b"domain", "egress_rules", b"egress_rules", "fresh_until", b"fresh_until", "provenance", b"provenance", "quota", b"quota", "ttl_s", b"ttl_s"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["domain", b"domain", "egress_rules", b"egress_rules", "fresh_until", b"fresh_until", "hostnames", b"hostnames", "provenance", b"provenance", "quota", b"quota", "ttl_s", b"ttl_s"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

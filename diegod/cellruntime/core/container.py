@@ -19,6 +19,7 @@ from diegod.cellruntime.core.lifecycle import State
 from diegod.cellruntime.core.work import ContainerWork, Definition
 from diegod.contracts.backend import Exit, PortSpec
 from diegod.internal.v1.command_pb2 import Command
+from diegod.models.host_access import access_of
 from diegod.v1.definition_pb2 import Check, EgressRule
 from diegod.v1.record_pb2 import ActualLrp, Task
 
@@ -138,6 +139,7 @@ class Container:
             self.fencing_token,
             self.image,
             self.domain_egress,
+            access_of(self.row.needs) if self.row is not None else None,
         )
 
     def record(self, phase: Phase) -> ContainerRecord:

@@ -3,6 +3,7 @@
 from diegod.cellruntime.core.image_config import NO_IMAGE, ImageConfig
 from diegod.cellruntime.core.keys import InstanceKey, TaskKey
 from diegod.contracts.backend import PortSpec
+from diegod.models.host_access import HostAccess
 from diegod.models.values import value
 from diegod.v1.definition_pb2 import EgressRule, LrpDefinition, TaskDefinition
 
@@ -18,6 +19,7 @@ class ContainerWork:
     fencing_token: int = 0  # of a task; known once its start is granted
     image: ImageConfig = NO_IMAGE  # known once it is prepared
     domain_egress: tuple[EgressRule, ...] = ()  # more than this its domain does not allow
+    host_access: HostAccess | None = None  # None: it may use whatever the cell offers
 
     @property
     def handle(self) -> str:

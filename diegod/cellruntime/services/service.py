@@ -6,7 +6,6 @@ before all services are known again. Where one of them is missing, the cell work
 
 import asyncio
 import hashlib
-import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -34,7 +33,7 @@ from diegod.haproxy.proxy import PROGRAM, Haproxy, HaproxyError
 from diegod.haproxy.slots import Slots
 from diegod.haproxy.traffic import ProxyTally
 from diegod.internal.v1.ring_pb2 import Service
-from diegod.models.services import NETWORK, ZONE, names
+from diegod.models.services import NETWORK, ZONE, names, variable_name, variable_part
 from diegod.rpc.service_feed import ServiceFeed
 from diegod.rpc.traffic import Counts
 from diegod.world import background
@@ -242,11 +241,3 @@ def loopback_address(owner_id: str) -> str:
     """An address of its own for each cell of a host: 127.0.0.0/8 is all there without a word."""
     one, two, three = hashlib.blake2b(owner_id.encode(), digest_size=3).digest()
     return f"127.{1 + one % 254}.{two}.{1 + three % 254}"
-
-
-def variable_name(process_guid: str) -> str:
-    return f"DIEGOD_SERVICE_{variable_part(process_guid)}"
-
-
-def variable_part(name: str) -> str:
-    return re.sub(r"[^A-Z0-9]", "_", name.upper())

@@ -68,6 +68,10 @@ def cell_fields(status: CellStatus, now: float) -> Iterator[tuple[str, str]]:
     downloads = (progress(pull) for pull in cell.pulls if pull.work_guid and pull.image)
     yield "downloads", "; ".join(downloads)
     yield "rootfs", " ".join(cell.rootfs_providers)
+    if cell.rootfs_paths:
+        yield "rootfs paths", " ".join(each.path for each in cell.rootfs_paths)
+    if cell.exec_domains:
+        yield "exec domains", " ".join(cell.exec_domains)
     yield "host folders", " ".join(folder.name for folder in cell.host_folders)
     yield (
         "volume drivers",

@@ -39,7 +39,8 @@ async def ask_images(session: Session, client: "Client", services: Iterable[LrpD
         name = service.process_guid
         session.say(f"{name}: fetching its image, to see which ports it exposes")
         try:
-            ports = (await client.images.exposed_ports(service.rootfs))[:PORTS_MAX]
+            exposed = await client.images.exposed_ports(service.rootfs, domain=service.domain)
+            ports = exposed[:PORTS_MAX]
         except DomainError as error:
             why = one_line(error.message)
             session.say(f"{name}: has no ports unless `expose` names them: {why}")

@@ -9,6 +9,7 @@ from diegod.cli.record.views import since
 from diegod.cli.terminal.render import Column, RecordView, print_rows
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
+from diegod.models.image_owners import owners_of
 from diegod.specs.json_form import json_form
 from diegod.v1.imported_image_pb2 import ImportedImage
 
@@ -23,6 +24,7 @@ def imported_view(now: float) -> RecordView[ImportedImage]:
             Column("SIZE", lambda image: f"{image.size / _MB:.1f} MB"),
             Column("CELLS", lambda image: ", ".join(image.cell_ids)),
             Column("SINCE", lambda image: since(image.since, now)),
+            Column("DOMAINS", _domains, wide=True),
             Column("BY", lambda image: image.by, wide=True),
             Column("DIGEST", lambda image: image.digest, wide=True),
         ],
@@ -53,6 +55,12 @@ async def forget(
 
 def _names(image: ImportedImage) -> str:
     return ", ".join(map(short_name, image.names))
+
+
+def _domains(image: ImportedImage) -> str:
+    """For whose work its names mean it."""
+    owners = [owners_of(image, name) or ["all"] for name in image.names]
+    return ", ".join(dict.fromkeys(domain for each in owners for domain in each))
 
 
 def short_name(name: str) -> str:

@@ -44,17 +44,32 @@ async def import_(
     wait: Annotated[
         bool, typer.Option("--wait", help="Until a second cell has it, too, and one may be lost.")
     ] = False,
+    domain: Annotated[
+        str,
+        typer.Option(
+            "--domain", "-d", metavar="NAME", help="Domain that owns the name (default: yours)."
+        ),
+    ] = "",
 ) -> None:
     """Put an image into the cluster, for --image NAME: docker save app | diegod image import -
 
     FILE is what docker save or podman save wrote, an OCI archive, or a root file system as tar,
     which needs --name. Two cells keep the image. Layers that are there are not sent again.
     """
-    await import_archive(session, file, name, "diegod image import", command, wait=wait)
+    await import_archive(
+        session, file, name, "diegod image import", command, wait=wait, domain=domain
+    )
 
 
 async def import_archive(
-    session: Session, file: str, name: str, cause: str, command: str = "", *, wait: bool = False
+    session: Session,
+    file: str,
+    name: str,
+    cause: str,
+    command: str = "",
+    *,
+    wait: bool = False,
+    domain: str = "",
 ) -> None:
     """Each image of the archive, by `name` or its own; then the records, for programs."""
     kept = []
@@ -71,7 +86,7 @@ async def import_archive(
             for each, image in named:
                 shown = short_name(each)
                 tell = partial(_tell, meter, shown)
-                added = await client.imported_images.add(image, each, cause, tell)
+                added = await client.imported_images.add(image, each, cause, tell, domain=domain)
                 record, where = await _settled(client, added, meter, wait=wait)
                 kept.append(record)
                 meter.show("")

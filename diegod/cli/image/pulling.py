@@ -26,13 +26,17 @@ async def pull(
     session: Session,
     image: Annotated[str, typer.Argument(metavar="IMAGE", help="As --image has it.")],
     cell: CellOption = "",
+    domain: Annotated[
+        str,
+        typer.Option("--domain", "-d", metavar="NAME", help="Use this domain's imported images."),
+    ] = "",
 ) -> None:
     """Fetch an image before it is needed, on all cells at a time. Ctrl-C ends that."""
     rootfs = from_flag(image)
     ended: list[PullImageReply] = []
     told: dict[str, str] = {}
     async with session.client() as client:
-        async for reply in client.images.pull(rootfs, cell):
+        async for reply in client.images.pull(rootfs, cell, domain=domain):
             if reply.ended:
                 ended.append(reply)
             line = _line(rootfs, reply)

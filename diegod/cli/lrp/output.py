@@ -84,6 +84,8 @@ class LrpOutput:
                 await (copy_labelled(logs, instance_ref(row)) if is_labelled else copy_output(logs))
                 return
             except DomainError as error:
+                if error.reason is Reason.PERMISSION_DENIED:
+                    raise
                 if error.reason is not Reason.RESOURCE_NOT_FOUND:
                     self._session.say(f"{instance_ref(row)}: {error.message}")
                     return

@@ -98,7 +98,9 @@ async def _run_newer_image(session: Session, name: str, *, detach: bool) -> bool
         definition.CopyFrom(before.definition)
         if registry_image(definition.rootfs) is None:
             raise CliError(f"{name} runs {definition.rootfs}, which no registry has", USAGE)
-        definition.rootfs = await client.images.resolve(without_digest(definition.rootfs))
+        definition.rootfs = await client.images.resolve(
+            without_digest(definition.rootfs), domain=definition.domain
+        )
         if definition.rootfs == before.definition.rootfs:
             session.say(f"{without_digest(definition.rootfs)} is still the same image")
             return False

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from diegod.cli.record.views import since
 from diegod.models.timestamps import seconds
-from diegod.v1.cluster_pb2 import GetStatusReply, MassLoss
+from diegod.v1.cluster_pb2 import GetStatusReply, MassLoss, NameCollision
 from diegod.v1.domain_pb2 import DomainStatus
 from diegod.v1.record_pb2 import Cell
 
@@ -59,6 +59,19 @@ def told(reply: GetStatusReply, now: float) -> Iterator[Concern]:
         yield Concern(each.cell_id, f"{each.what} ({since(each.at, now)} ago)")
     for alarm in reply.bbs.alarms:
         yield Concern("alarm", alarm)
+    yield from map(_collision, reply.collisions[:SHOWN_MAX])
+    if len(reply.collisions) > SHOWN_MAX:
+        more = f"{len(reply.collisions) - SHOWN_MAX} more."
+        yield Concern("name collision", more, "diegod status -o json")
+
+
+def _collision(collision: NameCollision) -> Concern:
+    name, holders = collision.name, listed(collision.holders)
+    if collision.kind == NameCollision.HOST_NAME:
+        text = f"domains {holders} all serve {name}. Remove a route, or allow it:"
+        return Concern("name collision", text, f"diegod domain hosts DOMAIN --add '{name}'")
+    text = f"LRPs {holders} all have {name}, which resolves to only one of them. Rename the others."
+    return Concern("name collision", text)
 
 
 def _lost(loss: MassLoss, now: float) -> str:

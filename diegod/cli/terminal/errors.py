@@ -49,6 +49,13 @@ EXPECTED = (
 )
 
 
+def first_of(error: Exception) -> Exception:
+    """Return the first failure of a group of concurrent tasks, if all of them were foreseen."""
+    if not isinstance(error, ExceptionGroup) or error.split(EXPECTED)[1] is not None:
+        return error
+    return first_of(error.exceptions[0])
+
+
 def as_cli_error(error: Exception) -> CliError:
     """The status and the line of any failure that was foreseen."""
     if isinstance(error, CliError):

@@ -1395,6 +1395,8 @@ class UpsertDomain(_message.Message):
     EGRESS_FIELD_NUMBER: _builtins.int
     QUOTA_FIELD_NUMBER: _builtins.int
     KEEP_FRESHNESS_FIELD_NUMBER: _builtins.int
+    ADD_HOSTNAMES_FIELD_NUMBER: _builtins.int
+    REMOVE_HOSTNAMES_FIELD_NUMBER: _builtins.int
     domain: _builtins.str
     ttl_s: _builtins.int
     keep_freshness: _builtins.bool
@@ -1407,6 +1409,10 @@ class UpsertDomain(_message.Message):
     def quota(self) -> _definition_pb2.DomainQuota:
         """absent: it stays as it is"""
 
+    @_builtins.property
+    def add_hostnames(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
+    @_builtins.property
+    def remove_hostnames(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
     def __init__(
         self,
         *,
@@ -1415,10 +1421,12 @@ class UpsertDomain(_message.Message):
         egress: _record_pb2.DomainEgress | None = ...,
         quota: _definition_pb2.DomainQuota | None = ...,
         keep_freshness: _builtins.bool = ...,
+        add_hostnames: _abc.Iterable[_builtins.str] | None = ...,
+        remove_hostnames: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["egress", b"egress", "quota", b"quota"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["domain", b"domain", "egress", b"egress", "keep_freshness", b"keep_freshness", "quota", b"quota", "ttl_s", b"ttl_s"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["add_hostnames", b"add_hostnames", "domain", b"domain", "egress", b"egress", "keep_freshness", b"keep_freshness", "quota", b"quota", "remove_hostnames", b"remove_hostnames", "ttl_s", b"ttl_s"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1820,6 +1828,58 @@ class UseToken(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___UseToken: _TypeAlias = UseToken  # noqa: Y015
+
+@_typing.final
+class StoredRouter(_message.Message):
+    """No row: what a router serves without any route asking for it."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NODE_ID_FIELD_NUMBER: _builtins.int
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    HTTP_PORTS_FIELD_NUMBER: _builtins.int
+    node_id: _builtins.str
+    domain: _builtins.str
+    """[router] domain: each service is also reached as NAME.DOMAIN"""
+    @_builtins.property
+    def http_ports(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]: ...
+    def __init__(
+        self,
+        *,
+        node_id: _builtins.str = ...,
+        domain: _builtins.str = ...,
+        http_ports: _abc.Iterable[_builtins.int] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["domain", b"domain", "http_ports", b"http_ports", "node_id", b"node_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___StoredRouter: _TypeAlias = StoredRouter  # noqa: Y015
+
+@_typing.final
+class RegisterRouter(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    HOSTS_DOMAIN_FIELD_NUMBER: _builtins.int
+    HTTP_PORTS_FIELD_NUMBER: _builtins.int
+    hosts_domain: _builtins.str
+    @_builtins.property
+    def http_ports(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]: ...
+    def __init__(
+        self,
+        *,
+        hosts_domain: _builtins.str = ...,
+        http_ports: _abc.Iterable[_builtins.int] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["hosts_domain", b"hosts_domain", "http_ports", b"http_ports"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RegisterRouter: _TypeAlias = RegisterRouter  # noqa: Y015
 
 @_typing.final
 class RemoveMachine(_message.Message):
@@ -2398,6 +2458,7 @@ class Command(_message.Message):
     SAVE_USER_FIELD_NUMBER: _builtins.int
     REMOVE_USER_FIELD_NUMBER: _builtins.int
     TELL_ALERTS_FIELD_NUMBER: _builtins.int
+    REGISTER_ROUTER_FIELD_NUMBER: _builtins.int
     by: _builtins.str
     """set by the edge from the certificate, never by the caller"""
     cause: _builtins.str
@@ -2567,6 +2628,8 @@ class Command(_message.Message):
     def remove_user(self) -> Global___RemoveUser: ...
     @_builtins.property
     def tell_alerts(self) -> Global___TellAlerts: ...
+    @_builtins.property
+    def register_router(self) -> Global___RegisterRouter: ...
     def __init__(
         self,
         *,
@@ -2656,12 +2719,13 @@ class Command(_message.Message):
         save_user: Global___SaveUser | None = ...,
         remove_user: Global___RemoveUser | None = ...,
         tell_alerts: Global___TellAlerts | None = ...,
+        register_router: Global___RegisterRouter | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["acquire_lock", b"acquire_lock", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "await_promotion", b"await_promotion", "cancel_task", b"cancel_task", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_instance", b"create_instance", "create_volume", b"create_volume", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "hold_image", b"hold_image", "keep_image", b"keep_image", "move_volume", b"move_volume", "place_instance", b"place_instance", "place_task", b"place_task", "raise_format", b"raise_format", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "reopen_task", b"reopen_task", "report_leaving", b"report_leaving", "report_pulls", b"report_pulls", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "save_authority", b"save_authority", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "skip_slots", b"skip_slots", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "unclaim_instance", b"unclaim_instance", "unname_image", b"unname_image", "unsuspect_instance", b"unsuspect_instance", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["acquire_lock", b"acquire_lock", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "await_promotion", b"await_promotion", "cancel_task", b"cancel_task", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_instance", b"create_instance", "create_volume", b"create_volume", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "hold_image", b"hold_image", "keep_image", b"keep_image", "move_volume", b"move_volume", "place_instance", b"place_instance", "place_task", b"place_task", "raise_format", b"raise_format", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "reopen_task", b"reopen_task", "report_leaving", b"report_leaving", "report_pulls", b"report_pulls", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "save_authority", b"save_authority", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "skip_slots", b"skip_slots", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "unclaim_instance", b"unclaim_instance", "unname_image", b"unname_image", "unsuspect_instance", b"unsuspect_instance", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["acquire_lock", b"acquire_lock", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "await_promotion", b"await_promotion", "by", b"by", "cancel_task", b"cancel_task", "cause", b"cause", "cell_incarnation", b"cell_incarnation", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_instance", b"create_instance", "create_volume", b"create_volume", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "hold_image", b"hold_image", "keep_image", b"keep_image", "lock_name", b"lock_name", "lock_token", b"lock_token", "move_volume", b"move_volume", "place_instance", b"place_instance", "place_task", b"place_task", "raise_format", b"raise_format", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "reopen_task", b"reopen_task", "report_leaving", b"report_leaving", "report_pulls", b"report_pulls", "request_id", b"request_id", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "save_authority", b"save_authority", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "skip_slots", b"skip_slots", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "unclaim_instance", b"unclaim_instance", "unname_image", b"unname_image", "unsuspect_instance", b"unsuspect_instance", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["acquire_lock", b"acquire_lock", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "await_promotion", b"await_promotion", "by", b"by", "cancel_task", b"cancel_task", "cause", b"cause", "cell_incarnation", b"cell_incarnation", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_instance", b"create_instance", "create_volume", b"create_volume", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "hold_image", b"hold_image", "keep_image", b"keep_image", "lock_name", b"lock_name", "lock_token", b"lock_token", "move_volume", b"move_volume", "place_instance", b"place_instance", "place_task", b"place_task", "raise_format", b"raise_format", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "reopen_task", b"reopen_task", "report_leaving", b"report_leaving", "report_pulls", b"report_pulls", "request_id", b"request_id", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "save_authority", b"save_authority", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "skip_slots", b"skip_slots", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "unclaim_instance", b"unclaim_instance", "unname_image", b"unname_image", "unsuspect_instance", b"unsuspect_instance", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    _WhichOneofReturnType_command: _TypeAlias = _typing.Literal["desire_task", "cancel_task", "delete_task", "place_task", "refuse_task", "withdraw_task", "fail_task", "expire_task", "start_task", "reject_task", "complete_task", "resolve_task", "claim_callback", "finish_callback", "reopen_task", "desire_schedule", "control_schedule", "fire_schedule", "skip_slots", "retry_slot", "desire_lrp", "scale_lrp", "remove_lrp", "create_instance", "place_instance", "refuse_instance", "withdraw_instance", "unclaim_instance", "suspect_instance", "unsuspect_instance", "retire_instance", "claim_instance", "start_instance", "crash_instance", "remove_instance", "reject_instance", "adopt_instance", "evacuate_instance", "reinstate_instance", "register_cell", "expire_cell", "acquire_lock", "expire_lock", "release_lock", "upsert_domain", "remove_domain", "control_cell", "report_leaving", "report_pulls", "change_members", "raise_format", "save_login", "remove_login", "keep_image", "hold_image", "unname_image", "remove_image", "save_secret", "remove_secret", "control_lrp", "retire_index", "finish_rollout", "await_promotion", "fail_rollout", "forget_lrp", "create_volume", "remove_volume", "use_volume", "drop_volume_folder", "move_volume", "take_volume_folder", "address_lrp", "save_token", "remove_token", "use_token", "save_authority", "remove_machine", "save_user", "remove_user", "tell_alerts"]  # noqa: Y015
+    _WhichOneofReturnType_command: _TypeAlias = _typing.Literal["desire_task", "cancel_task", "delete_task", "place_task", "refuse_task", "withdraw_task", "fail_task", "expire_task", "start_task", "reject_task", "complete_task", "resolve_task", "claim_callback", "finish_callback", "reopen_task", "desire_schedule", "control_schedule", "fire_schedule", "skip_slots", "retry_slot", "desire_lrp", "scale_lrp", "remove_lrp", "create_instance", "place_instance", "refuse_instance", "withdraw_instance", "unclaim_instance", "suspect_instance", "unsuspect_instance", "retire_instance", "claim_instance", "start_instance", "crash_instance", "remove_instance", "reject_instance", "adopt_instance", "evacuate_instance", "reinstate_instance", "register_cell", "expire_cell", "acquire_lock", "expire_lock", "release_lock", "upsert_domain", "remove_domain", "control_cell", "report_leaving", "report_pulls", "change_members", "raise_format", "save_login", "remove_login", "keep_image", "hold_image", "unname_image", "remove_image", "save_secret", "remove_secret", "control_lrp", "retire_index", "finish_rollout", "await_promotion", "fail_rollout", "forget_lrp", "create_volume", "remove_volume", "use_volume", "drop_volume_folder", "move_volume", "take_volume_folder", "address_lrp", "save_token", "remove_token", "use_token", "save_authority", "remove_machine", "save_user", "remove_user", "tell_alerts", "register_router"]  # noqa: Y015
     _WhichOneofArgType_command: _TypeAlias = _typing.Literal["command", b"command"]  # noqa: Y015
     def WhichOneof(self, oneof_group: _WhichOneofArgType_command) -> _WhichOneofReturnType_command | None: ...
 

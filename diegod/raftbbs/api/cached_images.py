@@ -10,9 +10,11 @@ from typing import Any
 
 from diegod.models import field_rules as rules
 from diegod.models.errors import DomainError, Problem, Reason
+from diegod.models.host_access import host_path
 from diegod.models.image_reference import DOCKER, is_image
 from diegod.raftbbs.api.access import Access, invalid
 from diegod.raftbbs.api.images import ImageNames
+from diegod.raftbbs.api.permissions import require_admin
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
 from diegod.rpc.methods import method
@@ -59,10 +61,14 @@ class CachedImages:
         """All cells at a time, and all the same bytes."""
         if problems := list(_problems(request)):
             raise invalid(problems)
+        if path := host_path(request.image):
+            with self._access.state() as state:
+                require_admin(state, caller, f"cells read {path}")
         cells = await self._cells(request.cell_id)
         if request.one_cell:
             cells = [min(cells, key=lambda cell: (bool(cell.unhealthy_reason), cell.cordoned))]
-        named = await self._names.resolve(api.ResolveImageRequest(image=request.image), caller)
+        asked = api.ResolveImageRequest(image=request.image, domain=request.domain)
+        named = await self._names.resolve(asked, caller)
         wanted = api.PullImageRequest(image=named.image)
         replies: asyncio.Queue[api.PullImageReply] = asyncio.Queue(maxsize=len(cells))
         pulls = [asyncio.create_task(self._follow(cell, wanted, replies)) for cell in cells]

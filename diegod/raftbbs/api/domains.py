@@ -5,13 +5,16 @@ from collections.abc import Mapping
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models import domain_freshness
 from diegod.models import field_rules as rules
+from diegod.models.claims import ANY_HOST
 from diegod.models.defaults import DEFAULT_DOMAIN
 from diegod.models.egress_rules import egress_rules
 from diegod.models.errors import Problem
-from diegod.models.limits import DOMAIN_TTL_S_MAX, QUOTA_MEMORY_MB_MAX
+from diegod.models.limits import DOMAIN_TTL_S_MAX, PRIORITY_MAX, QUOTA_MEMORY_MB_MAX
 from diegod.models.quotas import holding, use_of
+from diegod.models.routes import hostname_problems
 from diegod.raftbbs.api.access import Access, invalid, unhurried
 from diegod.raftbbs.api.permissions import require_admin
+from diegod.raftbbs.core.formats import OWNERS_FROM
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
@@ -43,7 +46,11 @@ class DomainService:
             raise invalid(problems)
         self._require_admin_for_bounds(request, caller)
         upsert = c.UpsertDomain(
-            domain=request.domain, ttl_s=request.ttl_s, keep_freshness=request.keep_freshness
+            domain=request.domain,
+            ttl_s=request.ttl_s,
+            keep_freshness=request.keep_freshness,
+            add_hostnames=[name.lower() for name in request.add_hostnames],
+            remove_hostnames=[name.lower() for name in request.remove_hostnames],
         )
         if request.HasField("egress"):
             upsert.egress.CopyFrom(request.egress)
@@ -64,15 +71,24 @@ class DomainService:
                 require_admin(state, caller, f"another quota for domain {request.domain}")
             if request.HasField("egress") and [*request.egress.rules] != [*row.egress_rules]:
                 require_admin(state, caller, f"other egress rules for domain {request.domain}")
+            if request.add_hostnames or request.remove_hostnames:
+                require_admin(state, caller, f"other host names for domain {request.domain}")
 
     def _too_new(self, request: api.UpsertDomainRequest) -> list[Problem]:
         """Members of an earlier release would call the domain fresh, and forget the quota."""
-        if not request.HasField("quota") and not request.keep_freshness:
-            return []
         with self._access.state() as state:
-            if state.cluster_format() >= _QUOTA_FROM_FORMAT:
-                return []
-        return [Problem("quota", "not every member of the cluster knows quotas yet")]
+            cluster_format = state.cluster_format()
+        if cluster_format < _QUOTA_FROM_FORMAT and (
+            request.HasField("quota") or request.keep_freshness
+        ):
+            return [Problem("quota", "not every member of the cluster knows quotas yet")]
+        used = {
+            "hostnames": bool(request.add_hostnames or request.remove_hostnames),
+            "quota.max_priority": request.quota.HasField("max_priority"),
+        }
+        why = "needs cluster format 4: upgrade every BBS member first"
+        is_old = cluster_format < OWNERS_FROM
+        return [Problem(field, why) for field, is_used in used.items() if is_used and is_old]
 
     async def list(
         self, request: api.ListDomainsRequest, caller: Principal
@@ -98,7 +114,14 @@ def _problems(request: api.UpsertDomainRequest) -> list[Problem]:
         *rules.domain("domain", request.domain),
         *rules.between("ttl_s", request.ttl_s, 0, DOMAIN_TTL_S_MAX),
         *rules.between("quota.memory_mb", request.quota.memory_mb, 0, QUOTA_MEMORY_MB_MAX),
+        *rules.between("quota.max_priority", request.quota.max_priority, 0, PRIORITY_MAX),
         *egress_rules("egress.rules", request.egress.rules),
+        *(
+            problem
+            for name in request.add_hostnames
+            if name != ANY_HOST
+            for problem in hostname_problems("hostnames", name)
+        ),
     ]
 
 

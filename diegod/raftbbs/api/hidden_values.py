@@ -8,13 +8,15 @@ from google.protobuf.message import Message
 from diegod.v1.options_pb2 import secret
 
 HIDDEN = "(hidden)"
+#: The value of an environment variable too. A mark in the proto would hide it from `show -o yaml`.
+_ALSO = frozenset({"diegod.v1.TaskParameter.default_value"})
 
 
 def without_secrets(message: Any) -> Any:
     """The same message. Names stay: those of environment variables, say."""
     for field, value in message.ListFields():
         entry = _map_entry(field)
-        if field.GetOptions().Extensions[secret]:
+        if field.GetOptions().Extensions[secret] or field.full_name in _ALSO:
             _hide(message, field, value, entry)
         elif entry is not None:
             if entry.fields_by_name["value"].message_type is not None:

@@ -8,10 +8,12 @@ import asyncio
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 
+from diegod.models.defaults import DEFAULT_DOMAIN
 from diegod.models.errors import DomainError, Reason
 from diegod.models.image_reference import DOCKER, is_same_image, needs_resolving
 from diegod.raftbbs.api.access import Access
 from diegod.raftbbs.api.imported_images import pinned
+from diegod.raftbbs.api.permissions import require_domains
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
 from diegod.rpc.methods import method
@@ -57,37 +59,49 @@ class ImageNames:
         if not needs_resolving(request.image):
             return ResolveImageReply(image=request.image)
         await self._access.read(stale=False)  # it may have been imported a moment ago
+        with self._access.state() as state:
+            user = state.user(caller.id)
+        domains = [request.domain] if request.domain else user.domains if user is not None else ()
+        require_domains(user, domains)
         answer = self._answers.get(request.image)
         if answer is not None and answer.came_at is not None:
             del self._answers[request.image]
-        return ResolveImageReply(image=await self._known(request.image))
+        return ResolveImageReply(image=await self._known(request.image, domains))
 
     async def pin(
-        self, definitions: Iterable[TaskDefinition | LrpDefinition], stored: Collection[str] = ()
+        self,
+        definitions: Iterable[TaskDefinition | LrpDefinition],
+        stored: Collection[str] = (),
+        domain: str = "",
     ) -> None:
         """Give each image its digest, in place; raises DomainError for one that can't be had.
 
         `stored`: those that the same work has now. What it has stays what it runs, until somebody
-        asks for another name, or for the same one anew.
+        asks for another name, or for the same one anew. `domain`: of definitions that name none.
         """
         for each in definitions:
             if needs_resolving(each.rootfs):
                 same = (known for known in stored if is_same_image(known, each.rootfs))
-                each.rootfs = next(same, None) or await self._known(each.rootfs)
+                each.rootfs = next(same, None) or await self._known(
+                    each.rootfs, [each.domain or domain or DEFAULT_DOMAIN]
+                )
 
     async def ask_for(self, definitions: Iterable[TaskDefinition]) -> None:
         """Ask for all of them at a time, so that `pin` need not wait for one after the other."""
-        names = {each.rootfs for each in definitions if needs_resolving(each.rootfs)}
-        await asyncio.gather(*map(self._known, sorted(names)), return_exceptions=True)
+        names = {
+            (e.rootfs, e.domain or DEFAULT_DOMAIN) for e in definitions if needs_resolving(e.rootfs)
+        }
+        asked = (self._known(rootfs, [domain]) for rootfs, domain in sorted(names))
+        await asyncio.gather(*asked, return_exceptions=True)
 
     def forget(self) -> None:
         """What registries answer from now on may differ: somebody has logged in, say."""
         self._answers.clear()
 
-    async def _known(self, rootfs: str) -> str:
-        """An image that the cluster keeps itself wins over a registry's."""
+    async def _known(self, rootfs: str, domains: Collection[str]) -> str:
+        """An image that the cluster keeps for these domains wins over a registry's."""
         with self._access.state() as state:
-            imported = pinned(state, rootfs)
+            imported = pinned(state, rootfs, domains)
         return imported or await self._looked_up(rootfs)
 
     async def _looked_up(self, rootfs: str) -> str:

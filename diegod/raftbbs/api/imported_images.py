@@ -9,8 +9,11 @@ from collections.abc import AsyncIterator, Collection, Iterator, Sequence
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models import field_rules as rules
 from diegod.models.errors import DomainError, Problem, Reason
+from diegod.models.image_owners import digest_of
 from diegod.models.image_reference import full_name, is_digest, with_digest
 from diegod.raftbbs.api.access import Access, invalid, unhurried
+from diegod.raftbbs.api.permissions import require_domains
+from diegod.raftbbs.core.formats import OWNERS_FROM
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
@@ -56,6 +59,9 @@ class ImportedImageService:
             size=request.size,
             cell_ids=[request.cell_id],
         )
+        if request.domain:
+            self._check_domain(caller, request.domain)
+            image.owners.add(name=image.names[0], domains=[request.domain])
         command = c.Command(keep_image=c.KeepImage(image=image))
         await self._access.write(caller, request, command)
         await self._remove_unused(caller, request)
@@ -87,6 +93,13 @@ class ImportedImageService:
         await self._remove_unused(caller, request)
         return api.RemoveImageReply(revision=outcome.revision)
 
+    def _check_domain(self, caller: Principal, domain: str) -> None:
+        with self._access.state() as state:
+            require_domains(state.user(caller.id), [domain])
+            if state.cluster_format() < OWNERS_FROM:
+                why = "needs cluster format 4: upgrade every BBS member first"
+                raise invalid([Problem("domain", why)])
+
     def _taker(self) -> Cell:
         """All new images go to one cell while it is here: it has the layers that they share."""
         with self._access.state() as state:
@@ -113,11 +126,10 @@ class ImportedImageService:
                     raise
 
 
-def pinned(state: StateView, rootfs: str) -> str | None:
-    """A name with the digest of the imported image that it means; None: it means none."""
+def pinned(state: StateView, rootfs: str, domains: Collection[str]) -> str | None:
+    """A name with the digest of the imported image that it means for these domains; None: none."""
     name = full_name(rootfs.removeprefix("docker://"))
-    found = (image.digest for image in state.imported_images() if name in image.names)
-    digest = next(found, None)
+    digest = digest_of(state.imported_images(), name, domains)
     return None if digest is None else with_digest(rootfs, digest)
 
 
@@ -153,3 +165,4 @@ def _problems(request: api.KeepImageRequest) -> Iterator[Problem]:
     if not is_digest(request.digest):
         yield Problem("digest", "is not sha256: and 64 digits of 0-9a-f")
     yield from rules.required("cell_id", request.cell_id)
+    yield from rules.domain("domain", request.domain)

@@ -4,6 +4,7 @@ from collections.abc import AsyncIterator, Iterator
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models import admission, limits
+from diegod.models.defaults import value_of
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.former_defaults import is_same_document
 from diegod.models.in_place import changed_in_place
@@ -16,6 +17,7 @@ from diegod.raftbbs.api.access import (
     unhurried,
 )
 from diegod.raftbbs.api.images import ImageNames
+from diegod.raftbbs.api.restrictions import restrict
 from diegod.raftbbs.core.versions import history
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
@@ -57,6 +59,9 @@ class LrpService:
         is_same = bool(stored) and is_same_document(before, request.definition)
         in_place = None if is_same else changed_in_place(before, request.definition)
         row, encoded = _encoded(request.definition)
+        with self._access.state() as state:
+            present = value_of(before, "priority") if stored else 0
+            restrict(state, caller, request.definition, row.needs, present)
         if in_place is not None:
             encoded = _encoded(in_place)[1]
         desire = c.DesireLrp(

@@ -4,6 +4,7 @@ from collections import defaultdict
 from dataclasses import dataclass
 
 from diegod.models.brain_lock import BRAIN_LOCK
+from diegod.models.collisions import Collisions
 from diegod.models.standstills import told
 from diegod.models.timestamps import NS_PER_S, nanoseconds
 from diegod.raftbbs.api.access import unhurried
@@ -28,6 +29,7 @@ SHORTFALLS_MAX = 100
 ROLLOUTS_MAX = 100
 _FAILING_MAX = 100
 _FULL_MAX = 100
+_COLLISIONS_MAX = 100
 _NOTICES_MAX = 20
 _NOTICES_OF_NS = 86_400 * NS_PER_S
 
@@ -113,11 +115,17 @@ async def _count_instances(
 async def _count_lrps(
     state: StateView, reply: GetStatusReply, counted: dict[str, _Counted]
 ) -> None:
+    collisions = Collisions(router.domain for router in state.routers())
     async for _, desired in unhurried(state.tables.desired_lrps.scan(state.transaction)):
         reply.lrps += 1
+        collisions.note(desired)
         if desired.rollout.state != Rollout.DONE and len(reply.rollouts) < ROLLOUTS_MAX:
             reply.rollouts.append(desired.process_guid)
         _note_shortfall(reply, desired, counted[desired.process_guid])
+    reply.collisions.extend(collisions.of_lrps())
+    if any(user.domains for user in state.users()):  # otherwise a domain is no boundary
+        reply.collisions.extend(collisions.of_hosts(state.tables.domains.scan(state.transaction)))
+    del reply.collisions[_COLLISIONS_MAX:]
 
 
 def _note_shortfall(reply: GetStatusReply, desired: DesiredLrp, counted: _Counted) -> None:

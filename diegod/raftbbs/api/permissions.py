@@ -1,20 +1,20 @@
 """What a user may do, by what is written down about them: looked up before each call and during it.
 
 As long as nobody is written down, users may do everything. Rows of all domains can be seen by every
-user: names, states and places. What work is made of, what it says and what may be done to it is for
-the users of its domain. Does not belong here: which roles may call a method (`rpc.methods`).
+user, as far as `other_domains` lists their fields. Definitions, output and changes are for
+the users of the domain. Does not belong here: which roles may call a method (`rpc.methods`).
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Iterable, Iterator
+from collections.abc import AsyncIterator, Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
 from google.protobuf.message import Message
 
-from diegod.models.defaults import DEFAULT_DOMAIN
 from diegod.models.errors import DomainError, Reason
+from diegod.raftbbs.api import other_domains
 from diegod.raftbbs.api.access import Access
 from diegod.raftbbs.api.hidden_values import without_secrets
 from diegod.raftbbs.api.request_domains import domains_of, goes_on, subject_of
@@ -22,11 +22,7 @@ from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handler, Handlers
 from diegod.rpc.methods import CLIENTS, Method, method
 from diegod.security.identity import Principal, Role
-from diegod.v1.event_pb2 import WatchReply
-from diegod.v1.record_pb2 import Task, Volume
-from diegod.v1.task_pb2 import ListTasksReply
 from diegod.v1.user_pb2 import User
-from diegod.v1.volume_pb2 import ListVolumesReply
 
 #: How long a call may go on after its user was removed.
 LOOK_AGAIN_S = 15.0
@@ -38,7 +34,7 @@ _ANYBODY = frozenset(
         *("LrpService/ListInstances", "DomainService/List", "VolumeService/List"),
         "LrpService/GetTraffic",
         *("CellService/List", "CellService/Get", "ContainerService/GetUsage"),
-        *("EventService/Watch", "BrainService/Explain", "UserService/List"),
+        *("EventService/Watch", "UserService/List"),
         *("RegistryService/List", "SecretService/List", "ImportedImageService/List"),
         *("ImageService/Resolve", "ImageService/ListCached"),
         *("MachineService/ListEndpoints", "MachineService/IssueCertificate"),
@@ -50,6 +46,7 @@ _READERS = frozenset(
     {
         *("TaskService/Get", "TaskScheduleService/Get", "LrpService/Get", "LrpService/History"),
         *("EventService/Story", "LogService/Read", "SecretService/Get"),
+        "BrainService/Explain",
     }
 )
 #: Those who may change work of its domain.
@@ -65,7 +62,7 @@ _OPERATORS = frozenset(
         "SecretService/Remove",
     }
 )
-#: Images are of no domain.
+#: Their handlers check who owns an image's name; the cache belongs to the whole cluster.
 _OF_IMAGES = frozenset(
     {
         *("ImageService/Pull", "ImageService/RemoveCached", "ImportedImageService/Send"),
@@ -74,12 +71,13 @@ _OF_IMAGES = frozenset(
 )
 
 
-@dataclass(frozen=True)
+@dataclass
 class _OpenCall:
     caller: Principal
     method: Method
     carried_by: "asyncio.Task[Any]"
     domains: set[str]  # whose work it is about, as far as that is known by now
+    user: User | None  # as of the last check: a stream shows no more than the user may see now
 
 
 class Permissions:
@@ -98,10 +96,10 @@ class Permissions:
             await asyncio.sleep(LOOK_AGAIN_S)
             for number, call in [*self._open.items()]:
                 try:
-                    user = self._check(call.caller, call.method)
-                    _require_domains(user, call.domains)
+                    call.user = self._check(call.caller, call.method)
+                    require_domains(call.user, call.domains)
                 except DomainError as error:
-                    self._ended[number] = error
+                    self._ended[number] = _refusal("access was revoked", error.message)
                     call.carried_by.cancel()
 
     def _guarded(self, called: Method, handler: Handler) -> Handler:
@@ -113,7 +111,7 @@ class Permissions:
         async def call(request: Any, caller: Principal) -> Any:
             await self._catch_up(caller, called, request)
             user = self._check(caller, called, request)
-            return _shown(await handler(request, caller), user)
+            return self._shown(await handler(request, caller), user)
 
         return call
 
@@ -134,10 +132,10 @@ class Permissions:
             task = asyncio.current_task()
             assert task is not None
             number = id(task)
-            self._open[number] = _OpenCall(caller, called, task, domains)
+            opened = self._open[number] = _OpenCall(caller, called, task, domains, user)
             try:
                 async for reply in handler(request, caller):
-                    yield _shown(reply, user)
+                    yield self._shown(reply, opened.user)
             except asyncio.CancelledError:
                 if (error := self._ended.get(number)) is None:
                     raise
@@ -162,9 +160,17 @@ class Permissions:
             domains.update(self._about(called, request))
             yield request
 
+    def _shown(self, reply: Any, user: User | None) -> Any:
+        if user is None:
+            return reply
+        if user.domains and type(reply) in other_domains.FILTERED:
+            with self._access.state() as state:
+                other_domains.hide(reply, user.domains, state)
+        return without_secrets(reply) if user.role == User.READER else reply
+
     def _about(self, called: Method, request: Any) -> set[str]:
         """The domains of what is followed or talked to: of what is written nothing goes on."""
-        if called.leader_only or not _needs(called)[1] or not subject_of(request).ByteSize():
+        if called.leader_only or not needs_of(called)[1] or not subject_of(request).ByteSize():
             return set()
         with suppress(DomainError), self._access.state() as state:
             return set(domains_of(state, called, request))
@@ -172,7 +178,7 @@ class Permissions:
 
     async def _catch_up(self, caller: Principal, called: Method, request: Any) -> None:
         """A member that is behind does not know yet whose work it is that is asked for."""
-        if called.leader_only or caller.role is not Role.USER or not _needs(called)[1]:
+        if called.leader_only or caller.role is not Role.USER or not needs_of(called)[1]:
             return
         about = subject_of(request)
         if not about.ByteSize() or getattr(about, "stale", False) or goes_on(about):
@@ -194,16 +200,17 @@ class Permissions:
                 if state.has_users():
                     raise _refusal(f"{caller.id} is no user of this cluster", _HOW_TO_ADD)
                 return None
-            least, has_domain = _needs(called)
+            least, has_domain = needs_of(called)
             if user.role < least:
                 role = User.Role.Name(least).lower()
                 raise _refusal(f"{_who(user)} may not do this", f"it takes an {role}")
             if user.domains and has_domain and request is not None:
-                _require_domains(user, domains_of(state, called, request))
+                require_domains(user, domains_of(state, called, request))
         return user
 
 
-def _require_domains(user: User | None, domains: Iterable[str]) -> None:
+def require_domains(user: User | None, domains: Iterable[str]) -> None:
+    """Raises DomainError if the user is limited to other domains."""
     if user is None or not user.domains:
         return
     for domain in domains:
@@ -221,7 +228,7 @@ def require_admin(state: StateView, caller: Principal, what: str) -> None:
 _HOW_TO_ADD = "an admin adds them: diegod user add NAME --role reader"
 
 
-def _needs(called: Method) -> tuple[User.Role.ValueType, bool]:
+def needs_of(called: Method) -> tuple[User.Role.ValueType, bool]:
     """The least role, and whether it is about the work of a domain. What is not listed above is
     for admins."""
     name = called.name.rpartition(".")[2]
@@ -230,36 +237,6 @@ def _needs(called: Method) -> tuple[User.Role.ValueType, bool]:
     if name in _OPERATORS or name in _OF_IMAGES:
         return User.OPERATOR, name in _OPERATORS
     return User.ADMIN, False
-
-
-def _shown(reply: Any, user: User | None) -> Any:
-    if user is None:
-        return reply
-    if user.domains:
-        for task in _listed_tasks(reply):
-            if (task.domain or DEFAULT_DOMAIN) not in user.domains:
-                task.ClearField("result")  # its output
-        for volume in _listed_volumes(reply):
-            if volume.domain not in user.domains:
-                without_secrets(volume)
-    return without_secrets(reply) if user.role == User.READER else reply
-
-
-def _listed_tasks(reply: Any) -> Iterator[Task]:
-    """Of lists that have the rows of all domains."""
-    if isinstance(reply, ListTasksReply):
-        yield from reply.tasks
-    elif isinstance(reply, WatchReply):
-        changes = (*reply.rows, *reply.changes)
-        yield from (each.task for each in changes if each.HasField("task"))
-
-
-def _listed_volumes(reply: Any) -> Iterator[Volume]:
-    if isinstance(reply, ListVolumesReply):
-        yield from (each.volume for each in reply.volumes)
-    elif isinstance(reply, WatchReply):
-        changes = (*reply.rows, *reply.changes)
-        yield from (each.volume for each in changes if each.HasField("volume"))
 
 
 def _who(user: User) -> str:

@@ -4,13 +4,15 @@ import hashlib
 from collections.abc import AsyncIterator, Iterator, Mapping
 
 from diegod.internal.v1 import command_pb2 as c
-from diegod.models import admission, schedule_rules
+from diegod.models import admission, host_access, schedule_rules
+from diegod.models.defaults import value_of
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.schedule_retries import next_retry_at
 from diegod.models.schedule_steps import of_slot, without_steps
 from diegod.models.timestamps import NS_PER_S
 from diegod.raftbbs.api.access import Access, invalid, unhurried
 from diegod.raftbbs.api.images import ImageNames
+from diegod.raftbbs.api.restrictions import restrict
 from diegod.raftbbs.api.secret_references import unresolved
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
@@ -47,8 +49,16 @@ class TaskScheduleService:
                 # Said before it is proposed: members of an earlier release would store it.
                 raise invalid([Problem("steps", "not every member of the cluster knows them yet")])
             stored = _tasks(_definition(state, request.definition.name))
-        await self._images.pin(_tasks(request.definition), [each.rootfs for each in stored])
-        command = _desired(request.definition, request.expected_revision)
+        rootfs = [each.rootfs for each in stored]
+        await self._images.pin(_tasks(request.definition), rootfs, request.definition.domain)
+        admission.fill_defaults(request.definition)
+        row = admission.schedule_row(request.definition)
+        with self._access.state() as state:
+            old = state.task_schedule(row.name)
+            present = max(value_of(t.needs, "priority") for t in _rows_of(old)) if old else 0
+            for task, task_row in zip(_tasks(request.definition), _rows_of(row), strict=True):
+                restrict(state, caller, task, task_row.needs, present)
+        command = _desired(request.definition, row, request.expected_revision)
         outcome = await self._access.write(caller, request, command)
         reply = api.DesireScheduleReply(already_there=outcome.unchanged)
         reply.schedule.CopyFrom(outcome.task_schedule)
@@ -112,10 +122,10 @@ class TaskScheduleService:
             yield api.ListSchedulesReply(schedules=rows, revision=revision, page_token=token)
 
 
-def _desired(definition: TaskScheduleDefinition, expected_revision: int) -> c.Command:
+def _desired(
+    definition: TaskScheduleDefinition, row: TaskSchedule, expected_revision: int
+) -> c.Command:
     """The command that stores both definitions, encoded, beside the row made of them."""
-    admission.fill_defaults(definition)
-    row = admission.schedule_row(definition)
     if definition.steps:
         tasks = (without_steps(step.task, definition.steps) for step in definition.steps)
         encoded = [each.SerializeToString(deterministic=True) for each in tasks]
@@ -165,12 +175,21 @@ def _desired_task(
         definition.environment_variables[schedule_rules.PAYLOAD_VARIABLE] = payload
     row = admission.task_row(definition)
     row.schedule_name = schedule.name
+    # Every step has the restriction of the user who stored the schedule, not of its dispatcher.
+    if domain := _rows_of(schedule)[0].needs.restricted_domain:
+        host_access.restrict(row.needs, domain, definition.rootfs)
     encoded = definition.SerializeToString(deterministic=True)
     return c.Command(desire_task=c.DesireTask(task=row, definition=encoded))
 
 
 def tell_outcome(state: StateView, schedule: TaskSchedule) -> None:
     """What became of the slot that was fired last, and when it is made again."""
+    if schedule.last_slot_blocked:
+        schedule.last_outcome, schedule.last_failure = (
+            TaskSchedule.FAILED,
+            schedule.last_skip_reason,
+        )
+        return
     guids = schedule.last_task_guids or [schedule.last_task_guid]
     rows = [state.task(guid) for guid in guids if guid]
     if (retry_at := next_retry_at(schedule, rows)) is not None:
@@ -188,6 +207,11 @@ def tell_outcome(state: StateView, schedule: TaskSchedule) -> None:
 
 def _tasks(definition: TaskScheduleDefinition) -> list[TaskDefinition]:
     return [step.task for step in definition.steps] or [definition.task]
+
+
+def _rows_of(schedule: TaskSchedule) -> list[Task]:
+    """The scheduling parts of its tasks, in the order of `_tasks`."""
+    return list(schedule.steps) or [schedule.task]
 
 
 def _definition(state: StateView, name: str) -> TaskScheduleDefinition:

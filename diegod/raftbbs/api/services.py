@@ -11,6 +11,7 @@ from diegod.internal.v1.ring_pb2 import (
     WatchServicesReply,
     WatchServicesRequest,
 )
+from diegod.models import features
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.api.access import Access, unhurried
 from diegod.raftbbs.feed import FeedWatcher, Interest
@@ -34,7 +35,7 @@ class ServiceWatch:
     async def watch(
         self, request: WatchServicesRequest, caller: Principal
     ) -> AsyncIterator[WatchServicesReply]:
-        feed = self._access.member.feed
+        feed, supported = self._access.member.feed, features.of_router(request.features)
         if not request.from_revision:
             await self._access.read(stale=False)
         # Subscribed before anything is read: what happens meanwhile waits in the queue.
@@ -43,9 +44,9 @@ class ServiceWatch:
             position = request.from_revision
             async for reply in self._beginning(request.from_revision):
                 position = max(position, reply.revision)
-                yield reply
+                yield _servable(reply, supported)
             async for reply in self._live(watcher, position):
-                yield reply
+                yield _servable(reply, supported)
         finally:
             feed.unsubscribe(watcher)
 
@@ -83,6 +84,15 @@ class ServiceWatch:
                 if reply.services or reply.instances:
                     reply.revision = position
                     yield reply
+
+
+def _servable(reply: WatchServicesReply, supported: frozenset[str]) -> WatchServicesReply:
+    """Leave out the routes that an older router would serve without one of their fields."""
+    if not supported >= features.ROUTER_FEATURES:
+        for service in reply.services:
+            if service.HasField("routes"):
+                service.routes.CopyFrom(features.servable(service.routes, supported))
+    return reply
 
 
 def _reply(changes: Sequence[Change], after: int) -> WatchServicesReply:

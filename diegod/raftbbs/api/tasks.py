@@ -15,6 +15,7 @@ from diegod.raftbbs.api.access import (
 )
 from diegod.raftbbs.api.bulk import Answer, Write, in_bulk
 from diegod.raftbbs.api.images import ImageNames
+from diegod.raftbbs.api.restrictions import restrict
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
 from diegod.v1 import task_pb2 as api
@@ -46,7 +47,7 @@ class TaskService:
     async def desire(
         self, request: api.DesireTaskRequest, caller: Principal
     ) -> api.DesireTaskReply:
-        command = await self._desired(request.definition)
+        command = await self._desired(request.definition, caller)
         reply = api.DesireTaskReply()
         _answer(reply, await self._access.write(caller, request, command))
         stored = TaskDefinition.FromString(command.desire_task.definition)
@@ -138,13 +139,13 @@ class TaskService:
 
     async def _write(self, request: api.DesireTaskRequest, caller: Principal) -> Write:
         try:
-            command = envelope(caller, request, await self._desired(request.definition))
+            command = envelope(caller, request, await self._desired(request.definition, caller))
             await self._access.quotas.admit(self._access, command)
             return command
         except DomainError as error:
             return error
 
-    async def _desired(self, definition: TaskDefinition) -> c.Command:
+    async def _desired(self, definition: TaskDefinition, caller: Principal) -> c.Command:
         """The command that stores the definition, encoded, beside the row made of it."""
         await self._access.admit(definition)
         if needs_resolving(definition.rootfs):
@@ -154,6 +155,8 @@ class TaskService:
         desire = command.desire_task
         desire.definition = definition.SerializeToString(deterministic=True)
         desire.task.CopyFrom(admission.task_row(definition))
+        with self._access.state() as state:
+            restrict(state, caller, definition, desire.task.needs)
         return command
 
     def _rootfs_of(self, task_guid: str) -> str:

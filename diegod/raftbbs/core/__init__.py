@@ -24,6 +24,7 @@ from diegod.raftbbs.core import (
     membership,
     registration,
     rollouts,
+    routers,
     schedules,
     secrets,
     slot_retries,
@@ -139,6 +140,7 @@ RULES: dict[str, tuple[str, Rule]] = {
     "use_token": (JOIN, machines.use_token),
     "save_authority": (USER, machines.save_authority),
     "remove_machine": (USER, machines.remove_machine),
+    "register_router": (ROUTER, routers.register),
 }
 
 #: Commands that the first release does not know, with the format that brings them. Its members
@@ -170,10 +172,11 @@ FROM_FORMAT: Mapping[str, int] = {
     "save_user": 3,
     "remove_user": 3,
     "tell_alerts": 3,
+    "register_router": 4,
 }
 
 #: Who else may say something; each rule tells of what.
-_ALSO: Mapping[str, tuple[str, ...]] = {"save_secret": (ROUTER, CELL)}
+_ALSO: Mapping[str, tuple[str, ...]] = {"save_secret": (ROUTER, CELL), "register_router": (CELL,)}
 
 #: What a brain may say before it holds the lock.
 _WITHOUT_LOCK = ("acquire_lock", "release_lock")

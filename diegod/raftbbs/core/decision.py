@@ -6,6 +6,7 @@ from diegod.internal.v1.command_pb2 import (
     Members,
     StoredAuthority,
     StoredLogin,
+    StoredRouter,
     StoredSecret,
     StoredToken,
 )
@@ -72,6 +73,7 @@ Record: TypeAlias = (
     | StoredAuthority
     | User
     | RemovedMachine
+    | StoredRouter
 )
 
 

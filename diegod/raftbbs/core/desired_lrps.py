@@ -9,7 +9,7 @@ belong here: what is done to an LRP without a new definition (`control`).
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
 from diegod.models.timestamps import set_stamp
-from diegod.raftbbs.core import routes, versions, virtual_addresses
+from diegod.raftbbs.core import owners, routes, versions, virtual_addresses
 from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed, created, removed
 from diegod.raftbbs.core.formats import knows_health
 from diegod.raftbbs.core.guards import not_found, stale_row
@@ -25,7 +25,7 @@ def desire(view: View, command: c.DesireLrp, context: CommandContext) -> Decisio
     old = view.desired_lrp(new.process_guid)
     if refusal := unexpected(old, new.process_guid, command.expected_revision):
         return refusal
-    if refusal := routes.taken(view, new):
+    if refusal := routes.taken(view, new) or owners.taken_names(view, old, new, context):
         return refusal
     if old is None:
         return _created(view, new, command.definition, context)

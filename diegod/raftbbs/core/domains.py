@@ -1,8 +1,11 @@
 """The rules of domains: somebody vouches, for a time, that what is desired in one is complete."""
 
 from diegod.internal.v1 import command_pb2 as c
+from diegod.models.errors import Reason
+from diegod.models.limits import DOMAIN_HOSTNAMES_MAX
 from diegod.models.timestamps import NS_PER_S, set_stamp, stamp
-from diegod.raftbbs.core.decision import Decision, changed, created, removed
+from diegod.raftbbs.core.decision import Decision, Refused, changed, created, removed
+from diegod.raftbbs.core.formats import OWNERS_FROM
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.definition_pb2 import DomainQuota
@@ -23,6 +26,14 @@ def upsert_domain(view: View, command: c.UpsertDomain, context: CommandContext) 
         known = old.egress_rules if old is not None else ()
         domain.egress_rules.extend(command.egress.rules if command.HasField("egress") else known)
         _set_quota(domain, old, command)
+    if view.cluster_format() >= OWNERS_FROM:
+        granted = {*(old.hostnames if old is not None else ()), *command.add_hostnames}
+        domain.hostnames.extend(sorted(granted.difference(command.remove_hostnames)))
+        if len(domain.hostnames) > DOMAIN_HOSTNAMES_MAX:
+            return Refused(
+                Reason.RESOURCE_EXHAUSTED,
+                f"a domain can be granted {DOMAIN_HOSTNAMES_MAX} host names: use a wildcard",
+            )
     return created(domain) if old is None else changed(domain)
 
 

@@ -118,8 +118,8 @@ def _cell(cell: Cell, opening: Opening, revision: int) -> bool:
 
 
 def _domain(domain: Domain, opening: Opening, revision: int) -> bool | None:
-    """Nobody vouches for it any more; its quota and what its containers may reach still hold."""
-    if not domain.egress_rules and not domain.HasField("quota"):
+    """Nobody vouches for it any more; its quota, egress rules and host names still hold."""
+    if not (domain.egress_rules or domain.hostnames or domain.HasField("quota")):
         return None
     domain.ttl_s = domain.ttl_s or 1
     domain.fresh_until.CopyFrom(stamp(opening.at_ns))

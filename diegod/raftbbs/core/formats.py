@@ -14,7 +14,8 @@ is quarantined. So whatever a rule decides anew is decided only from a format on
         with ports have virtual addresses, and no two LRPs have the same route; machines join by
         tokens, and the CA's key may be kept
     4   work is placed only on cells that support its features and grant it what it needs of the
-        host
+        host; host names, service names, imported image names and the task names of schedules have
+        owners; routers are recorded
 
 `if view.cluster_format() >= 3` asks for it within a rule, a row of `core.FROM_FORMAT` for a command
 as a whole. The leader raises the format once every member can read the next one. A cluster is born

@@ -2,16 +2,22 @@
 
 A name means one image at a time. One that lost its last name stays for what still runs it, until
 somebody finds that nothing does (`api.imported_images`). They are no rows: nobody watches them.
+From cluster format 4 each name has owners (`models.image_owners`).
 """
+
+from collections.abc import Collection
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
+from diegod.models.image_owners import owners_of
 from diegod.models.limits import IMPORTED_IMAGES_MAX
 from diegod.models.timestamps import set_stamp
 from diegod.raftbbs.core.decision import Decision, RecordRemoved, RecordsKept, Refused
+from diegod.raftbbs.core.formats import OWNERS_FROM
 from diegod.raftbbs.core.guards import not_found
+from diegod.raftbbs.core.owners import restricted_user
 from diegod.raftbbs.core.view import CommandContext, View
-from diegod.v1.imported_image_pb2 import ImportedImage
+from diegod.v1.imported_image_pb2 import ImageOwner, ImportedImage
 
 
 def keep(view: View, command: c.KeepImage, context: CommandContext) -> Decision:
@@ -20,6 +26,10 @@ def keep(view: View, command: c.KeepImage, context: CommandContext) -> Decision:
     for cell_id in given.cell_ids:
         if view.cell(cell_id) is None:
             return not_found("cell", cell_id)
+    for name in given.names:
+        if refusal := _not_own(view, name, context):
+            return refusal
+    owners = [_owner(view, given, name, context) for name in given.names]
     kept = view.imported_image(given.digest)
     if kept is None:
         if len(view.imported_images()) >= IMPORTED_IMAGES_MAX:
@@ -32,6 +42,9 @@ def keep(view: View, command: c.KeepImage, context: CommandContext) -> Decision:
     set_stamp(kept.since, context.at_ns)
     kept.names.extend(name for name in given.names if name not in kept.names)
     kept.cell_ids.extend(each for each in given.cell_ids if each not in kept.cell_ids)
+    if view.cluster_format() >= OWNERS_FROM:
+        _disown(kept, given.names)
+        kept.owners.extend(owners)
     others = [
         image
         for name in given.names
@@ -53,6 +66,8 @@ def hold(view: View, command: c.HoldImage, context: CommandContext) -> Decision:
 
 
 def unname(view: View, command: c.UnnameImage, context: CommandContext) -> Decision:
+    if refusal := _not_own(view, command.image_name, context):
+        return refusal
     changed = _without(view, command.image_name)
     if not changed:
         return not_found("imported image", command.image_name)
@@ -74,4 +89,41 @@ def _without(view: View, name: str) -> list[ImportedImage]:
     named = [image for image in view.imported_images() if name in image.names]
     for image in named:
         image.names.remove(name)
+        _disown(image, [name])
     return named
+
+
+def _disown(image: ImportedImage, names: Collection[str]) -> None:
+    for index in reversed(range(len(image.owners))):
+        if image.owners[index].name in names:
+            del image.owners[index]
+
+
+def _named(view: View, name: str) -> ImportedImage | None:
+    return next((image for image in view.imported_images() if name in image.names), None)
+
+
+def _not_own(view: View, name: str, context: CommandContext) -> Refused | None:
+    """A user who is limited to some domains changes only the names that those domains own."""
+    user, image = restricted_user(view, context), _named(view, name)
+    if user is None or not user.domains or image is None:
+        return None
+    owners = owners_of(image, name)
+    if owners is None:  # older than cluster format 4: it belongs to the domains of its importer
+        importer = view.user(image.by.partition("/")[2])
+        owners = importer.domains if importer is not None else ()
+    if owners and set(owners) <= set(user.domains):
+        return None
+    whose = f"domain {', '.join(owners)}" if owners else "all domains"
+    return Refused(
+        Reason.PERMISSION_DENIED,
+        f"the imported image {name} belongs to {whose}. Use another name, or ask an admin",
+    )
+
+
+def _owner(view: View, given: ImportedImage, name: str, context: CommandContext) -> ImageOwner:
+    """The domains that were asked for, else the name's present ones, else the user's."""
+    user, image = restricted_user(view, context), _named(view, name)
+    present = owners_of(image, name) if image is not None else None
+    domains = owners_of(given, name) or present or (user.domains if user is not None else ())
+    return ImageOwner(name=name, domains=domains)

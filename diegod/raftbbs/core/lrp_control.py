@@ -92,7 +92,7 @@ def _roll_back(asked: _ControlRequest) -> Decision:
         return Unchanged(desired)
     stable = versions.stable_before(desired)
     versions.go_back(desired, target)
-    routes.leave_taken(asked.view, desired)
+    routes.leave_taken(asked.view, desired, asked.context)
     versions.begin_rollout(desired, stable, asked.context)
     entries = versions.next_version(desired, past, asked.context, copy_of=target.version)
     return changed(desired, versions=entries)

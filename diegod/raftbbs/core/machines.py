@@ -83,7 +83,8 @@ _ANOTHER = "Make another: diegod token create"
 def remove_machine(view: View, command: c.RemoveMachine, context: CommandContext) -> Decision:
     """What it has by now counts no more. What it gets by joining again is newer."""
     removed = RemovedMachine(node_id=command.node_id, since=stamp(context.at_ns), by=context.by)
-    return RecordsKept((removed,), context.revision)
+    routers = tuple(each for each in view.routers() if each.node_id == command.node_id)
+    return RecordsKept((removed,), context.revision, forgotten=routers)
 
 
 def save_authority(view: View, command: c.SaveAuthority, context: CommandContext) -> Decision:

@@ -64,7 +64,7 @@ def fail(view: View, command: c.FailRollout, context: CommandContext) -> Decisio
         desired.rollout.reason = reason
         return changed(desired, versions=failed)
     versions.go_back(desired, target)
-    routes.leave_taken(view, desired)
+    routes.leave_taken(view, desired, context)
     versions.begin_rollout(desired, target.definition_revision, context)
     desired.rollout.rolled_back = True
     desired.rollout.reason = reason

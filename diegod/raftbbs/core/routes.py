@@ -3,10 +3,14 @@
 Does not belong here: what a route is, and when two are the same (`models.routes`).
 """
 
+from collections.abc import Iterator
+
 from diegod.models.errors import Reason
-from diegod.models.routes import claims
+from diegod.models.routes import claims, http_claim
+from diegod.raftbbs.core import owners
 from diegod.raftbbs.core.decision import Refused
-from diegod.raftbbs.core.view import View
+from diegod.raftbbs.core.formats import OWNERS_FROM
+from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.definition_pb2 import Routes
 from diegod.v1.record_pb2 import DesiredLrp
 
@@ -23,18 +27,34 @@ def taken(view: View, desired: DesiredLrp) -> Refused | None:
     )
 
 
-def leave_taken(view: View, desired: DesiredLrp) -> None:
-    """Of an earlier version, whose routes another LRP may have got since: it keeps them."""
-    lost = _others(view, desired)
+def leave_taken(view: View, desired: DesiredLrp, context: CommandContext) -> None:
+    """Of an earlier version, drop the routes that another LRP or domain has got since."""
+    lost = {*_others(view, desired), *_of_other_domains(view, desired, context)}
     if not lost:
         return
     kept = Routes(
         http=[
-            each for each in desired.routes.http if not lost.keys() & claims(Routes(http=[each]))
+            each
+            for each in desired.routes.http
+            if not lost.intersection(claims(Routes(http=[each])))
         ],
-        tcp=[each for each in desired.routes.tcp if not lost.keys() & claims(Routes(tcp=[each]))],
+        tcp=[
+            each for each in desired.routes.tcp if not lost.intersection(claims(Routes(tcp=[each])))
+        ],
     )
     desired.routes.CopyFrom(kept)
+
+
+def _of_other_domains(view: View, desired: DesiredLrp, context: CommandContext) -> Iterator[str]:
+    """Routes on host names that its domain has lost. A rollback by the brain is checked too."""
+    if view.cluster_format() < OWNERS_FROM or not view.users():
+        return
+    user = owners.restricted_user(view, context)
+    if context.role == "user" and (user is None or not user.domains):
+        return
+    for each in desired.routes.http:
+        if owners.foreign_owner(view, each.hostname, desired.domain, user.domains if user else ()):
+            yield http_claim(each.hostname, each.path)
 
 
 def _others(view: View, desired: DesiredLrp) -> dict[str, str]:

@@ -18,7 +18,7 @@ from diegod.raftbbs.core.decision import (
     changed,
     removed,
 )
-from diegod.raftbbs.core.formats import knows_health
+from diegod.raftbbs.core.formats import OWNERS_FROM, knows_health
 from diegod.raftbbs.core.guards import not_found, stale_row
 from diegod.raftbbs.core.slot_tasks import slot_guid, step_guids, taken, tasks_of_slot
 from diegod.raftbbs.core.task_rows import shortened
@@ -31,7 +31,7 @@ _SLOT_NS_MAX = 253_402_300_799 * NS_PER_S
 #: What a schedule keeps that is changed; moments and lists aside.
 _HISTORY = (
     *("paused", "last_task_guid", "fired", "skipped", "missed", "last_skip_reason"),
-    "last_retry",
+    *("last_retry", "last_slot_blocked"),
 )
 
 
@@ -82,7 +82,10 @@ def fire(view: View, command: c.FireSchedule, context: CommandContext) -> Decisi
         return schedule
     _move_to(schedule, command.slot_ns)
     guids = step_guids(schedule, slot_guid(schedule.name, command.slot_ns))
-    if why := taken(view, guids.values(), context):
+    why = taken(view, guids.values(), context)
+    if view.cluster_format() >= OWNERS_FROM:
+        schedule.last_slot_blocked = bool(why)
+    if why:
         note_skip(schedule, command.slot_ns, why)
         schedule.skipped += 1
         return changed(schedule)

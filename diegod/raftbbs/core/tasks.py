@@ -14,6 +14,7 @@ from diegod.models.former_defaults import as_completed_now
 from diegod.models.timestamps import NS_PER_S, set_stamp
 from diegod.raftbbs.core.decision import Changed, Decision, Refused, Unchanged, created, removed
 from diegod.raftbbs.core.guards import not_found
+from diegod.raftbbs.core.owners import reserved_guid
 from diegod.raftbbs.core.task_rows import changed_to, failed, illegal, repairable
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.definition_pb2 import TaskDefinition
@@ -35,6 +36,7 @@ def desire(view: View, command: c.DesireTask, context: CommandContext) -> Decisi
             f"task {old.task_guid} exists with another definition; it is not replaced",
         )
     refusal = kept_guid(view, command.task.task_guid, context)
+    refusal = refusal or reserved_guid(view, command.task, context)
     return refusal or created(pending(command.task, context), command.definition)
 
 

@@ -7,6 +7,7 @@ from diegod.internal.v1.command_pb2 import (
     Members,
     StoredAuthority,
     StoredLogin,
+    StoredRouter,
     StoredSecret,
     StoredToken,
 )
@@ -23,6 +24,13 @@ from diegod.v1.record_pb2 import (
     Volume,
 )
 from diegod.v1.user_pb2 import User
+
+
+class Claimant(NamedTuple):
+    """One holder of a claim (`models.claims`)."""
+
+    domain: str
+    process_guid: str  # empty: the domain itself, by an admin's grant
 
 
 class View(Protocol):
@@ -52,6 +60,12 @@ class View(Protocol):
 
     def route_owner(self, claim: str) -> str:
         """The guid of the desired LRP that has this route; "": none."""
+
+    def claimants(self, claim: str) -> Sequence[Claimant]:
+        """One from each domain that holds it; none before cluster format 4."""
+
+    def routers(self) -> Sequence[StoredRouter]:
+        """All of them: they are few."""
 
     def lrp_versions(self, process_guid: str) -> Sequence[LrpVersion]:
         """The history that is kept, the oldest first."""
@@ -94,6 +108,8 @@ class View(Protocol):
 
     def authority(self) -> StoredAuthority | None:
         """The CA, where the cluster has its key."""
+
+    def user(self, name: str) -> User | None: ...
 
     def users(self) -> Sequence[User]:
         """All of them: they are few."""

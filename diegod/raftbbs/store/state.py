@@ -13,6 +13,7 @@ from diegod.internal.v1.command_pb2 import (
     Members,
     StoredAuthority,
     StoredLogin,
+    StoredRouter,
     StoredSecret,
     StoredToken,
 )
@@ -21,6 +22,9 @@ from diegod.models.standstills import Standstill
 from diegod.models.timestamps import stamp
 from diegod.raftbbs.core.agreement import Comparison
 from diegod.raftbbs.core.decision import KIND_OF, Record, Row, RowChange
+from diegod.raftbbs.core.formats import OWNERS_FROM
+from diegod.raftbbs.core.view import Claimant
+from diegod.raftbbs.store import claims as claim_index
 from diegod.raftbbs.store import members, schedules, standstills, stories, tombstones, versions
 from diegod.raftbbs.store.counters import CLUSTER_FORMAT, HASH_BYTES, Counters
 from diegod.raftbbs.store.environment import ReadTransaction, WriteTransaction
@@ -138,6 +142,12 @@ class StateView:
     def route_owner(self, claim: str) -> str:
         found = self.transaction.get(self.tables.routes, route_key(claim))
         return "" if found is None else found.decode()
+
+    def claimants(self, claim: str) -> Sequence[Claimant]:
+        return claim_index.claimants(self.tables, self.transaction, claim)
+
+    def routers(self) -> Sequence[StoredRouter]:
+        return list(self.tables.routers.scan(self.transaction))
 
     def lrp_versions(self, process_guid: str) -> Sequence[LrpVersion]:
         number = self.tables.desired_lrps.number(self.transaction, process_guid)
@@ -267,6 +277,8 @@ class StateWriter(StateView):
         self.transaction.digest = self._hash
         for key, _ in list(self.transaction.scan(self.tables.comparisons)):
             self.transaction.delete(self.tables.comparisons, key)
+        if cluster_format == OWNERS_FROM:
+            claim_index.build(self.tables, self.transaction)
 
     def record(self, changes: Sequence[RowChange], provenance: Provenance) -> list[Change]:
         """Write the changes of one command under the revision of its provenance."""
@@ -317,6 +329,8 @@ class StateWriter(StateView):
         row = decided.row
         row.provenance.CopyFrom(provenance)
         stories.tell(self, decided.verb, row, self._at)
+        if isinstance(row, DesiredLrp | Domain) and self.now.cluster_format >= OWNERS_FROM:
+            self._index_claims(row, is_removed=decided.verb == Change.REMOVED)
         if decided.verb == Change.REMOVED:
             self._remove(row)
             self._keep_guid(decided)
@@ -333,6 +347,15 @@ class StateWriter(StateView):
         self.transaction.put(self.tables.changes, key, change.SerializeToString(), append=True)
         self.now.changes += 1
         return change
+
+    def _index_claims(self, row: DesiredLrp | Domain, *, is_removed: bool) -> None:
+        """Before the row is written: the index follows the difference from the stored one."""
+        old = (
+            self.domain(row.domain)
+            if isinstance(row, Domain)
+            else self.desired_lrp(row.process_guid)
+        )
+        claim_index.update(self.tables, self.transaction, old, None if is_removed else row)
 
     def _keep_guid(self, decided: RowChange) -> None:
         """Of a task that was deleted. What was kept long enough goes, a few at a time."""

@@ -16,6 +16,7 @@ from diegod.internal.v1.command_pb2 import (
     Members,
     StoredAuthority,
     StoredLogin,
+    StoredRouter,
     StoredSecret,
     StoredToken,
 )
@@ -155,6 +156,7 @@ class Tables:
     desired_lrps: NumberedRows[DesiredLrp]
     virtual_addresses: Table  # address of a service -> process guid
     routes: Table  # digest of a route -> process guid
+    claims: Table  # see store/claims.py
     lrp_definitions: Table  # number, definition revision -> definition
     lrp_versions: Table  # number, version -> entry of the LRP's history (store/versions.py)
     actual_lrps: NumberedRows[ActualLrp]
@@ -173,6 +175,7 @@ class Tables:
     authorities: KeyedRows[StoredAuthority]  # at most one
     users: KeyedRows[User]
     removed_machines: KeyedRows[RemovedMachine]
+    routers: KeyedRows[StoredRouter]
     changes: Table  # revision, ordinal -> change
     audits: Table  # revision -> who changed what (store/audits.py)
     counters: Table
@@ -195,6 +198,7 @@ class Tables:
             desired_lrps=NumberedRows(DesiredLrp, table("desired_lrp"), table("desired_number")),
             virtual_addresses=table("virtual_address"),
             routes=table("route"),
+            claims=table("claim"),
             lrp_definitions=table("lrp_definition"),
             lrp_versions=table("lrp_version"),
             actual_lrps=NumberedRows(ActualLrp, table("actual_lrp"), table("actual_number")),
@@ -213,6 +217,7 @@ class Tables:
             authorities=KeyedRows(StoredAuthority, table("authority")),
             users=KeyedRows(User, table("user")),
             removed_machines=KeyedRows(RemovedMachine, table("removed_machine")),
+            routers=KeyedRows(StoredRouter, table("router")),
             changes=environment.table("change"),
             audits=environment.table("audit"),
             counters=environment.table("counters"),
@@ -229,6 +234,7 @@ class Tables:
             self.authorities,
             self.users,
             self.removed_machines,
+            self.routers,
         )
         kept = {each.message: each for each in places}
         return kept[type(record)], KEY_OF[type(record)](record)
@@ -262,4 +268,5 @@ KEY_OF: dict[type[Any], Callable[[Any], str]] = {
     StoredAuthority: lambda stored: AUTHORITY_KEY,
     User: lambda user: str(user.name),
     RemovedMachine: lambda machine: str(machine.node_id),
+    StoredRouter: lambda router: str(router.node_id),
 }

@@ -24,10 +24,13 @@ from google.protobuf.message import DecodeError
 from diegod.internal.v1.command_pb2 import (
     StoredAuthority,
     StoredLogin,
+    StoredRouter,
     StoredSecret,
     StoredToken,
 )
 from diegod.models.routes import claims
+from diegod.raftbbs.core.formats import OWNERS_FROM
+from diegod.raftbbs.store import claims as claim_index
 from diegod.raftbbs.store import freshness, tombstones
 from diegod.raftbbs.store.counters import HASH_BYTES, Counters
 from diegod.raftbbs.store.envelope import EnvelopeError
@@ -141,6 +144,8 @@ class Verification:
             lambda: self._keyed(tables.users, KEY_OF[User]),
             lambda: self._keyed(tables.removed_machines, KEY_OF[RemovedMachine]),
             lambda: self._keyed(tables.volumes, lambda volume: volume.name),
+            lambda: self._keyed(tables.routers, KEY_OF[StoredRouter]),
+            self._claims,
             self._changes,
             self._latest,
             self._stories,
@@ -240,6 +245,15 @@ class Verification:
         for key, guid in self._scan(tables.routes):
             found.add(key + guid)
         _require(found == routes, tables.routes, "is not of the LRPs that are")
+
+    def _claims(self) -> None:
+        tables, expected, found = self._tables, _Sum(), _Sum()
+        if self._counters.cluster_format >= OWNERS_FROM:
+            for key in claim_index.expected_keys(tables, self._transaction):
+                expected.add(key)
+        for key, _ in self._scan(tables.claims):
+            found.add(key)
+        _require(found == expected, tables.claims, "does not match the LRPs and domains")
 
     def _lrp_versions(self) -> None:
         """Of each LRP the last ones up to its present one, each with its definition.

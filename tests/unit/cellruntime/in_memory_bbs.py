@@ -98,6 +98,12 @@ class InMemoryBbs:
     def route_owner(self, claim: str) -> str:
         return ""
 
+    def user(self, name: str) -> None:
+        """A cluster without users: no name has an owner."""
+
+    def users(self) -> tuple[()]:
+        return ()
+
     def lrp_versions(self, process_guid: str) -> Sequence[LrpVersion]:
         return []
 

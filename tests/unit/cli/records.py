@@ -3,6 +3,7 @@
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from diegod.models.admission import fill_defaults, lrp_row, task_row
+from diegod.models.features import CELL_FEATURES
 from diegod.v1.cell_pb2 import CellStatus
 from diegod.v1.cluster_pb2 import (
     BbsMember,
@@ -136,7 +137,9 @@ def a_cell(cell_id: str = "cell-1", **changes: object) -> CellStatus:
         "provenance": by(3, f"cell/{cell_id}"),
     } | changes
     used = Resources(memory_mb=512, disk_mb=1024, containers=4)
-    return CellStatus(cell=Cell(**given), used=used, tasks=1, instances=3)  # type: ignore[arg-type]
+    return CellStatus(
+        cell=Cell(features=sorted(CELL_FEATURES), **given), used=used, tasks=1, instances=3
+    )  # type: ignore[arg-type]
 
 
 def a_status(leader: str = "bbs-1") -> GetBbsStatusReply:

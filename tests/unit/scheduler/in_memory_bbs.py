@@ -103,6 +103,12 @@ class BrainTestBbs:
         rows = (row for row in self.rows.values() if isinstance(row, r.DesiredLrp))
         return next((row.process_guid for row in rows if claim in claims(row.routes)), "")
 
+    def user(self, name: str) -> None:
+        """A cluster without users: no name has an owner."""
+
+    def users(self) -> tuple[()]:
+        return ()
+
     def lrp_versions(self, process_guid: str) -> Sequence[r.LrpVersion]:
         kept = [version for (guid, _), version in self._versions.items() if guid == process_guid]
         return [r.LrpVersion.FromString(version.SerializeToString()) for version in kept]

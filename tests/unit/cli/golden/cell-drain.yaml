@@ -38,7 +38,17 @@ cell:
   os_version: ""
   arch: ""
   short_of_disk: false
-  features: []
+  features:
+  - action-trees
+  - container-options
+  - egress-rules
+  - grpc-and-plugin-checks
+  - host-access
+  - mounts
+  - port-options
+  - run-before
+  - secrets
+  - standard-input
   rootfs_paths: []
   exec_rootfs_providers: []
   exec_domains: []

@@ -10,6 +10,7 @@ domain:
     request_id: r8
   egress_rules: []
   quota:
+  hostnames: []
 fresh: true
 lrps: 1
 tasks: 2

@@ -9,3 +9,4 @@ provenance:
   request_id: r8
 egress_rules: []
 quota:
+hostnames: []

@@ -139,3 +139,4 @@ retries_left: 2
 last_retry: 1
 next_retry_at: "2026-11-22T12:01:30Z"
 last_retried_at:
+last_slot_blocked: false

@@ -223,3 +223,16 @@ def test_open_client_reads_the_certificate_of_the_target(home: Path) -> None:
     with pytest.raises(CliError) as caught:
         open_client(target, 1.0)
     assert caught.value.status == 5
+
+
+def test_a_failure_of_concurrent_tasks_is_reported_as_itself(
+    cluster: FakeCluster, run: Run
+) -> None:
+    revoked = DomainError(Reason.PERMISSION_DENIED, "access was revoked")
+
+    def fail(request: object) -> None:
+        raise ExceptionGroup("tasks", [ExceptionGroup("inner", [revoked]), revoked])
+
+    cluster.calls = {"LrpService/Get": fail}
+    result = run("lrp", "show", "web")
+    assert (result.status, result.err) == (4, "diegod: access was revoked\n")

@@ -153,16 +153,16 @@ async def test_instances_that_nobody_desires_are_still_of_their_domain(member: G
         assert list(found) == ["pay"]
 
 
-def test_results_are_for_those_of_their_domain() -> None:
+async def test_results_are_for_those_of_their_domain(member: Guarded) -> None:
     rows = [Task(task_guid=each, domain=each, result="said") for each in ("shop", "pay")]
     bob = User(name="bob", role=User.OPERATOR, domains=["shop"])
-    listed = permissions._shown(task_pb2.ListTasksReply(tasks=rows), bob)
+    listed = member.permissions._shown(task_pb2.ListTasksReply(tasks=rows), bob)
     assert [task.result for task in listed.tasks] == ["said", ""]
-    seen = permissions._shown(WatchReply(changes=[Change(task=row) for row in rows]), bob)
+    seen = member.permissions._shown(WatchReply(changes=[Change(task=row) for row in rows]), bob)
     assert [change.task.result for change in seen.changes] == ["said", ""]
 
 
-def test_what_a_volume_s_driver_is_told_is_for_those_of_its_domain() -> None:
+async def test_what_a_volume_s_driver_is_told_is_for_those_of_its_domain(member: Guarded) -> None:
     volumes = [
         Volume(name=each, domain=each, driver_options={"password": "hush"})
         for each in ("shop", "pay")
@@ -170,15 +170,15 @@ def test_what_a_volume_s_driver_is_told_is_for_those_of_its_domain() -> None:
     listed = volume_pb2.ListVolumesReply(volumes=[{"volume": each} for each in volumes])
     changes = WatchReply(changes=[Change(volume=each) for each in volumes])
     for role, domains, seen in (
-        (User.OPERATOR, ["shop"], ["hush", HIDDEN]),
+        (User.OPERATOR, ["shop"], ["hush", None]),
         (User.OPERATOR, [], ["hush", "hush"]),
         (User.READER, [], [HIDDEN, HIDDEN]),
     ):
         who = User(name="bob", role=role, domains=domains)
-        shown = permissions._shown(deepcopy(listed), who).volumes
-        assert [each.volume.driver_options["password"] for each in shown] == seen
-        told = permissions._shown(deepcopy(changes), who).changes
-        assert [each.volume.driver_options["password"] for each in told] == seen
+        shown = member.permissions._shown(deepcopy(listed), who).volumes
+        assert [each.volume.driver_options.get("password") for each in shown] == seen
+        told = member.permissions._shown(deepcopy(changes), who).changes
+        assert [each.volume.driver_options.get("password") for each in told] == seen
 
 
 async def _each(*requests):
@@ -254,7 +254,7 @@ ADMINS = {
 def test_every_method_of_users_has_its_least_role() -> None:
     """A new one that nobody has thought about is for admins alone."""
     of_users = [row for row in METHODS.values() if "user" in row.roles]
-    admins = [row.name for row in of_users if permissions._needs(row)[0] == User.ADMIN]
+    admins = [row.name for row in of_users if permissions.needs_of(row)[0] == User.ADMIN]
     assert {name.rpartition(".")[2] for name in admins} == ADMINS
 
 

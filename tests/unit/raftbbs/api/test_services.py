@@ -90,3 +90,15 @@ async def test_what_is_not_kept_is_said(tmp_path: Path) -> None:
         assert await refusal_of_stream(ServiceWatch(bbs.access).watch(request, C1)) == (
             Reason.COMPACTED
         )
+
+
+async def test_a_router_gets_only_the_routes_whose_features_it_reports(tmp_path: Path) -> None:
+    tcp = [{"external_port": 1}, {"external_port": 2, "proxy_protocol": True}]
+    async with running(tmp_path / "m1") as bbs:
+        lrp = an_lrp(ports=_PORTS, routes={"tcp": tcp})
+        await bbs.lrps.desire(DesireLrpRequest(definition=lrp), ANN)
+        for reported, ports in (([], [1, 2]), (["proxy-protocol"], [1, 2]), (["other"], [1])):
+            replies = ServiceWatch(bbs.access).watch(WatchServicesRequest(features=reported), C1)
+            [service] = (await _next(replies)).services
+            await replies.aclose()
+            assert [each.external_port for each in service.routes.tcp] == ports

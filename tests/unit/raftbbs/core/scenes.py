@@ -370,6 +370,7 @@ GOOD |= {
     "use_token": ("a token", "join/t1", {"token_id": "t1", "node_id": "m1"}),
     "save_authority": ("pending", ANN, {"authority": c.StoredAuthority(certificate=b"c")}),
     "remove_machine": ("pending", ANN, {"node_id": "m1"}),
+    "register_router": ("pending", "router/r1", {"hosts_domain": "apps.test", "http_ports": [80]}),
     "save_user": ("pending", ANN, {"name": "bob", "role": 1, "domains": ["d"]}),
     "remove_user": ("a user", ANN, {"name": "bob"}),
     "keep_image": ("pending", ANN, {"image": _IMAGE}),

@@ -30,6 +30,8 @@ def test_only_its_own_role_gives_a_command(board: ReplicaBoard, kind: str, role:
         return
     if (role, kind) == ("cell", "save_secret"):  # its own key for the mesh alone: test_mesh
         return
+    if (role, kind) == ("cell", "register_router"):  # a router may run beside a cell's agent
+        return
     body = c.Command.DESCRIPTOR.fields_by_name[kind].message_type.name
     outcome = board.say(f"{role}/x", **{kind: getattr(c, body)()})
     assert outcome.reason == "PermissionDenied"
@@ -135,6 +137,8 @@ def _commands(draw: st.DrawFn) -> c.Command:
             getattr(body, field.name).extend(draw(st.lists(_GUIDS, max_size=2)))
         elif field.type == field.TYPE_STRING:
             setattr(body, field.name, draw(_GUIDS))
+        elif field.type == field.TYPE_UINT32 and field.is_repeated:
+            getattr(body, field.name).extend(draw(st.lists(st.integers(0, 8), max_size=2)))
         elif field.type in (field.TYPE_UINT64, field.TYPE_UINT32):
             setattr(body, field.name, draw(st.integers(0, 8)))
     if kind == "raise_format":  # a member that does not know it has to stop

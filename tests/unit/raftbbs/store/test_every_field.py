@@ -21,6 +21,7 @@ from diegod.internal.v1.command_pb2 import (
     Batch,
     StoredAuthority,
     StoredLogin,
+    StoredRouter,
     StoredSecret,
     StoredToken,
 )
@@ -59,10 +60,12 @@ ROOTS: tuple[type[Message], ...] = (
     *(Change, LrpVersion, Transition, StoredLogin, StoredSecret, StoredToken, StoredAuthority),
     User,
     RemovedMachine,
+    StoredRouter,
 )
 
 #: What a message is found by. Keys of the store can't be encrypted: it sorts by them.
 KEYS = {
+    "diegod.internal.v1.StoredRouter.node_id",
     "diegod.v1.Task.task_guid",
     "diegod.v1.DesiredLrp.process_guid",
     "diegod.v1.DesiredLrp.virtual_address",
@@ -205,7 +208,7 @@ def write_state(made: Parts) -> None:
                 user = planted.message
                 user.name = user.name or f"key-{revision}"
                 writer.keep_records([user], revision)
-            elif planted.root is RemovedMachine:
+            elif planted.root in (RemovedMachine, StoredRouter):
                 removed = planted.message
                 removed.node_id = removed.node_id or f"key-{revision}"
                 writer.keep_records([removed], revision)

@@ -1,4 +1,4 @@
-"""A store that the first release wrote is opened by this version, with everything in it."""
+"""The store that each release wrote is opened by this version, with everything in it."""
 
 import gzip
 import json
@@ -17,24 +17,38 @@ from diegod.raftbbs.store.tables import Tables
 from diegod.world.ids import SeededIds
 from tests.unit.raftbbs.store.released_store import told
 
-KEPT = Path(__file__).parents[3] / "releases" / "format-2"
-KINDS = {
+RELEASES = Path(__file__).parents[3] / "releases"
+_FIRST_KINDS = {
     *("counters", "task", "schedule", "lrp", "instance", "cell", "domain", "lock", "members"),
     "tombstone",
 }
+KINDS = {
+    "format-2": _FIRST_KINDS,
+    "format-3": _FIRST_KINDS | {"volume", "secret", "login", "user", "imported_image"},
+}
+STATES = {
+    "format-2": {"PENDING", "RUNNING", "COMPLETED", "RESOLVING"},
+    "format-3": {"PENDING", "RUNNING", "COMPLETED"},
+}
+
+
+@pytest.fixture(params=sorted(KINDS))
+def release(request: pytest.FixtureRequest) -> str:
+    return request.param
 
 
 @pytest.fixture
-def environment(tmp_path: Path) -> Iterator[Environment]:
-    (tmp_path / DATA_FILE).write_bytes(gzip.decompress((KEPT / "data.mdb.gz").read_bytes()))
+def environment(tmp_path: Path, release: str) -> Iterator[Environment]:
+    packed = (RELEASES / release / "data.mdb.gz").read_bytes()
+    (tmp_path / DATA_FILE).write_bytes(gzip.decompress(packed))
     environment, _ = open_verified(tmp_path, member_id="bbs-1")
     yield environment
     environment.close()
 
 
-def _kept() -> list[dict[str, Any]]:
+def _kept(release: str) -> list[dict[str, Any]]:
     """What that release said of it."""
-    text = gzip.decompress((KEPT / "told.jsonl.gz").read_bytes()).decode()
+    text = gzip.decompress((RELEASES / release / "told.jsonl.gz").read_bytes()).decode()
     return [json.loads(line) for line in text.splitlines()]
 
 
@@ -47,13 +61,13 @@ def _known(now: Any, said: Any) -> Any:
     return now
 
 
-def test_everything_is_what_the_release_said_it_is(environment: Environment) -> None:
-    said, tables = _kept(), Tables.open(environment)
+def test_everything_is_what_the_release_said_it_is(environment: Environment, release: str) -> None:
+    said, tables = _kept(release), Tables.open(environment)
     with environment.begin_read() as transaction:
         now = list(told(tables, transaction))
-    assert {line["kind"] for line in said} == KINDS
+    assert {line["kind"] for line in said} == KINDS[release]
     states = {line["row"].get("state", "PENDING") for line in said if line["kind"] == "task"}
-    assert states >= {"PENDING", "RUNNING", "COMPLETED", "RESOLVING"}
+    assert states >= STATES[release]
     assert len(now) == len(said)
     for one, other in zip(now, said, strict=True):
         assert _known(one, other) == other

@@ -1,0 +1,133 @@
+"""Who may take a cluster-wide name: host names, service names and the task names of schedules.
+
+These rules hold from cluster format 4, for users who are not admins. They apply only to names that
+a command adds, so names that collide already keep working. They are part of `apply` so that two
+requests at the same moment can't both take a name. The names of imported images are in
+`imported_images`.
+"""
+
+import re
+from collections.abc import Iterable, Iterator
+
+from diegod.models import claims
+from diegod.models.errors import Reason
+from diegod.models.services import ZONE, names
+from diegod.raftbbs.core.decision import Refused
+from diegod.raftbbs.core.formats import OWNERS_FROM
+from diegod.raftbbs.core.view import CommandContext, View
+from diegod.v1.record_pb2 import DesiredLrp, Task
+from diegod.v1.user_pb2 import User
+
+#: What follows a schedule's name in the guids of its tasks: a slot or a dispatch, then any step.
+_AFTER_SCHEDULE = re.compile(r"(?=-(?:[0-9]{8}T[0-9]{6}Z|dispatched-[0-9a-f]{12})(?:-|$))")
+
+
+def restricted_user(view: View, context: CommandContext) -> User | None:
+    """Return the user who sent the command, or None if no rule of this module applies to it."""
+    if context.role != "user" or view.cluster_format() < OWNERS_FROM:
+        return None
+    user = view.user(context.caller_id)
+    return user if user is not None and user.role != User.ADMIN else None
+
+
+def taken_names(
+    view: View, old: DesiredLrp | None, new: DesiredLrp, context: CommandContext
+) -> Refused | None:
+    """Reject an LRP that would take a name, a host name or the catch-all from another holder."""
+    user = restricted_user(view, context)
+    if user is None:
+        return None
+    added = claims.of_lrp(new) - claims.of_lrp(old)
+    if why := next(_collisions(view, new, added), ""):
+        return Refused(Reason.RESOURCE_CONFLICT, f"{new.process_guid} {why}. Choose another name")
+    if not user.domains:
+        return None
+    for hostname in _added_hostnames(view, old, new, added):
+        if owner := foreign_owner(view, hostname, new.domain, user.domains):
+            return Refused(
+                Reason.PERMISSION_DENIED,
+                f"{new.process_guid} can't have {owner}. An admin can allow it: "
+                f"diegod domain hosts {new.domain} --add '{hostname}'",
+            )
+    return None
+
+
+def foreign_owner(view: View, hostname: str, domain: str, own_domains: Iterable[str] = ()) -> str:
+    """Return who holds this host name instead of `domain`, as a phrase, or "" if it may use it.
+
+    `own_domains`: those of the user, who takes nothing from anyone by moving names between them.
+    """
+    owners = _owners(view, hostname)
+    if domain in owners:
+        return ""
+    if hostname == claims.ANY_HOST:
+        return "an HTTP port of the routers, which gets the requests that match no route"
+    if any(hostname == f"*.{router.domain}" for router in view.routers()):
+        return f"{hostname}, which has the automatic host names of all domains"
+    if not owners and hostname.startswith("*."):
+        owners = _domains(view, claims.below(hostname))
+    others = sorted(owners.difference([domain], own_domains))
+    return f"host name {hostname}, which domain {others[0]} holds or overlaps" if others else ""
+
+
+def reserved_guid(view: View, task: Task, context: CommandContext) -> Refused | None:
+    """Reject a task whose guid a schedule would give to one of its own tasks."""
+    for found in _AFTER_SCHEDULE.finditer(task.task_guid):
+        name = task.task_guid[: found.start()]
+        if name == task.schedule_name or restricted_user(view, context) is None:
+            continue
+        if view.task_schedule(name) is not None:
+            return Refused(
+                Reason.RESOURCE_CONFLICT,
+                f"the guid {task.task_guid} is reserved for the tasks of schedule {name}. Choose "
+                "another guid",
+            )
+    return None
+
+
+def _collisions(view: View, row: DesiredLrp, added: frozenset[str]) -> Iterator[str]:
+    """How the names that the LRP adds collide with those of other LRPs."""
+    pairs: list[tuple[str, str, str]] = []  # its claim, the claim that it collides with, the name
+    for name in names(row.process_guid, row.domain):
+        own, shown = claims.service(name), f"the DNS name {name}.{ZONE}"
+        pairs += [(own, own, shown), (own, claims.instance_of(name), f"a name in {shown}")]
+    zone = row.domain.lower()
+    shown = f"the DNS name {row.process_guid}.{zone}.{ZONE}"
+    pairs.append((claims.instance_of(zone), claims.service(zone), shown))
+    for name in claims.variables_of(row):
+        own = claims.variable(row.domain, name)
+        pairs.append((own, own, f"the variable {name}"))
+    for own, other, shown in pairs:
+        for holder in view.claimants(other) if own in added else ():
+            yield f"would share {shown} with LRP {holder.process_guid} of domain {holder.domain}"
+
+
+def _added_hostnames(
+    view: View, old: DesiredLrp | None, new: DesiredLrp, added: frozenset[str]
+) -> Iterator[str]:
+    """Those of its routes, those that routers give it automatically, and the catch-all."""
+    yield from (each.hostname for each in new.routes.http if claims.host(each.hostname) in added)
+    ports = {each.external_port for each in new.routes.tcp}
+    ports -= {each.external_port for each in old.routes.tcp} if old is not None else set()
+    for router in view.routers():
+        if ports.intersection(router.http_ports):
+            yield claims.ANY_HOST
+        for name in names(new.process_guid, new.domain) if router.domain and old is None else ():
+            # Only an exact route is in the way: a wildcard never had the automatic names.
+            if view.claimants(claims.host(hostname := f"{name}.{router.domain}")):
+                yield hostname
+
+
+def _owners(view: View, hostname: str) -> set[str]:
+    """The domains that hold this very name, or else those that hold the wildcard over it."""
+    owners = _domains(view, claims.host(hostname))
+    for router in view.routers():
+        if router.domain and hostname.endswith(f".{router.domain}"):
+            owners |= _domains(view, claims.service(hostname.removesuffix(f".{router.domain}")))
+    if owners or not (wildcard := claims.wildcard_over(hostname)):
+        return owners
+    return _domains(view, claims.host(wildcard))
+
+
+def _domains(view: View, claim: str) -> set[str]:
+    return {each.domain for each in view.claimants(claim)}

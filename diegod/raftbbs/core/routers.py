@@ -1,0 +1,16 @@
+"""The record of each router: the names and ports that it serves without any route asking for them.
+
+`owners` needs them to protect automatic host names. A record goes when its machine is removed.
+"""
+
+from diegod.internal.v1 import command_pb2 as c
+from diegod.raftbbs.core.decision import Decision, RecordsKept
+from diegod.raftbbs.core.view import CommandContext, View
+
+
+def register(view: View, command: c.RegisterRouter, context: CommandContext) -> Decision:
+    """A router writes only its own record: the id comes from its certificate."""
+    router = c.StoredRouter(
+        node_id=context.caller_id, domain=command.hosts_domain, http_ports=command.http_ports
+    )
+    return RecordsKept((router,), context.revision)

@@ -1,0 +1,70 @@
+"""The index of claims (`models.claims`): which domains hold a name, and through which LRP.
+
+A key is the digest of the claim, the domain, a NUL and the LRP's guid. The guid is empty where the
+domain holds a host name by an admin's grant. Keys are not encrypted, hence the digest. The index is
+empty before cluster format 4, and is built when the cluster reaches it.
+"""
+
+import hashlib
+from collections.abc import Iterator
+
+from diegod.models import claims
+from diegod.raftbbs.core.view import Claimant
+from diegod.raftbbs.store.environment import ReadTransaction, WriteTransaction
+from diegod.raftbbs.store.tables import Tables
+from diegod.v1.record_pb2 import DesiredLrp, Domain
+
+_DIGEST_BYTES = 16
+_NOTHING = b"\0"
+
+
+def claimants(tables: Tables, transaction: ReadTransaction, claim: str) -> list[Claimant]:
+    """Return one holder from each domain that has the claim. It costs one seek per domain."""
+    prefix, found = _digest(claim), []
+    start, stop = prefix, prefix + b"\xff"
+    while entry := next(transaction.scan(tables.claims, start=start, stop=stop), None):
+        domain, _, guid = entry[0][_DIGEST_BYTES:].partition(b"\0")
+        found.append(Claimant(domain.decode(), guid.decode()))
+        start = prefix + domain + b"\1"
+    return found
+
+
+def keys_of(row: DesiredLrp | Domain | None) -> frozenset[bytes]:
+    if row is None:
+        return frozenset()
+    if isinstance(row, Domain):
+        held, holder = claims.of_domain(row), f"{row.domain}\0"
+    else:
+        held, holder = claims.of_lrp(row), f"{row.domain}\0{row.process_guid}"
+    return frozenset(_digest(claim) + holder.encode() for claim in held)
+
+
+def update(
+    tables: Tables,
+    transaction: WriteTransaction,
+    old: DesiredLrp | Domain | None,
+    new: DesiredLrp | Domain | None,
+) -> None:
+    """Follow the change of one row. Keys are written in order: writes go into the state hash."""
+    before, after = keys_of(old), keys_of(new)
+    for key in sorted(before - after):
+        transaction.delete(tables.claims, key)
+    for key in sorted(after - before):
+        transaction.put(tables.claims, key, _NOTHING)
+
+
+def build(tables: Tables, transaction: WriteTransaction) -> None:
+    """Index every row."""
+    for key in sorted(expected_keys(tables, transaction)):
+        transaction.put(tables.claims, key, _NOTHING)
+
+
+def expected_keys(tables: Tables, transaction: ReadTransaction) -> Iterator[bytes]:
+    for _, desired in tables.desired_lrps.scan(transaction):
+        yield from keys_of(desired)
+    for domain in tables.domains.scan(transaction):
+        yield from keys_of(domain)
+
+
+def _digest(claim: str) -> bytes:
+    return hashlib.blake2b(claim.encode(), digest_size=_DIGEST_BYTES).digest()

@@ -1,0 +1,47 @@
+"""A router reports its automatic host names and its HTTP ports, so the BBS can protect them."""
+
+import asyncio
+from collections.abc import Collection, Iterable
+from typing import Protocol, runtime_checkable
+
+import structlog
+
+from diegod.internal.v1.command_pb2 import RegisterRouter
+from diegod.models.errors import DomainError
+
+#: Repeated, because a restore of the store may lose the record.
+_EVERY_S = 60.0
+#: Until the cluster has format 4, the BBS rejects it.
+_AGAIN_S = 5.0
+
+_log = structlog.get_logger("router")
+
+
+@runtime_checkable
+class HasHttpPorts(Protocol):
+    """An emitter on whose HTTP ports a TCP route gets the requests that match no other route."""
+
+    @property
+    def http_ports(self) -> Collection[int]: ...
+
+
+class RouterRegistry(Protocol):
+    async def register_router(self, request: RegisterRouter) -> None:
+        """Raises DomainError."""
+
+
+def registration_of(domain: str, emitters: Iterable[object]) -> RegisterRouter:
+    ports = {p for each in emitters if isinstance(each, HasHttpPorts) for p in each.http_ports}
+    return RegisterRouter(hosts_domain=domain.lower(), http_ports=sorted(ports))
+
+
+async def keep_registered(bbs: RouterRegistry, registration: RegisterRouter) -> None:
+    """Runs until it is cancelled."""
+    while True:
+        try:
+            await bbs.register_router(registration)
+        except DomainError as error:
+            _log.debug("router.not_registered", why=error.message)
+            await asyncio.sleep(_AGAIN_S)
+        else:
+            await asyncio.sleep(_EVERY_S)
