@@ -12,6 +12,7 @@ from tests.mutants.machines import MACHINES
 from tests.mutants.members import MEMBERS
 from tests.mutants.messages import MESSAGES
 from tests.mutants.mutant import Mutant
+from tests.mutants.owners import OWNERS
 from tests.mutants.shared_volumes import SHARED_VOLUMES
 from tests.mutants.speakers import SPEAKERS
 from tests.mutants.state import STATE
@@ -30,5 +31,5 @@ def _by_name(*tables: tuple[Mutant, ...]) -> dict[str, Mutant]:
 
 MUTANTS = _by_name(
     *(DURABILITY, MESSAGES, ELECTIONS, MEMBERS, STATE, COMPARING, COPIES, AT_REST, EPOCHS),
-    *(LEASES, GUARDS, MACHINES, SHARED_VOLUMES, SPEAKERS, LIVES),
+    *(LEASES, GUARDS, MACHINES, OWNERS, SHARED_VOLUMES, SPEAKERS, LIVES),
 )

@@ -19,12 +19,13 @@ from diegod.raftbbs.raft.api import LogLimits, Timing
 from diegod.rpc.dialer import Dialer
 from diegod.security.identity import Principal, Role
 from diegod.v1.event_pb2 import WatchRequest
-from tests.sim import checkers
+from tests.sim import bbs_teams, checkers
 from tests.sim.bbs_faults import WEATHER, BbsNemesis
 from tests.sim.bbs_member import BbsMember
 from tests.sim.bbs_people import CountingDialer, Person, Reader
 from tests.sim.bbs_promises import BbsHistory, WatchChecks
 from tests.sim.bbs_speakers import SimpleBrain, SimpleCell, Watching
+from tests.sim.history import FORMAT
 from tests.sim.host import Machine, Process
 from tests.sim.loop import VirtualLoop
 from tests.sim.nemesis import Weather
@@ -43,6 +44,8 @@ _FIVE = 0.15
 _PRODUCTION_TIMING = 0.15
 #: in so many whoever is away for a moment needs the state of another, in pieces, some of them lost;
 _STORM = 0.4
+#: in so many there are users, and two teams compete for host names;
+_TEAMS = 0.25
 #: and in so many little history is kept, so that watchers must begin anew.
 _SHORT_HISTORY = 0.3
 
@@ -73,6 +76,7 @@ COUNTS = (
     "leases renewed",
     "leases run out",
     "messages lost",
+    "host names denied",
 )
 
 
@@ -177,6 +181,8 @@ class Bbs(SimulatedSystem):
     async def tell(self, weather: Weather = WEATHER) -> float:
         for member in self.members:
             member.start()
+        if self.chance("teams").random() < _TEAMS:
+            await self._begin_teams()
         self._begin_clients()
         self._compare_again()
         await BbsNemesis(self).strike_until(self.faults_end_s, weather)
@@ -189,6 +195,17 @@ class Bbs(SimulatedSystem):
         await self._must_agree()
         self._check_end()
         return served_after_s
+
+    async def _begin_teams(self) -> None:
+        """Before any other client starts: one that is not a user yet would be denied."""
+        others = [each.name for each in (*self.people, self.reader, *self.watchers)]
+        admin = self._client("admin")
+        await self.clients["admin"].spawn(bbs_teams.add_users(admin, others))
+        await self.until(lambda: self.history.cluster_format >= FORMAT, WRITE_WITHIN_S, 0.05)
+        await asyncio.sleep(1.0)  # followers know the users too
+        for team in bbs_teams.TEAMS:
+            client = self._client(team)
+            self.clients[team].spawn(bbs_teams.compete(self, team, client))
 
     def _begin_clients(self) -> None:
         for person in self.people:
@@ -285,6 +302,8 @@ class Bbs(SimulatedSystem):
                 state = member.state()
                 with state.transaction:
                     self.history.check_state(member.name, state)
+        for complaint in bbs_teams.shared_hostnames(self.history.feed)[:1]:
+            self.complain(complaint)
         self.violations.extend(self.network.complaints)
 
     def _compare_again(self) -> None:

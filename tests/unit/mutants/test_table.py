@@ -44,9 +44,8 @@ WITHOUT_GUARD = {
     "remove_secret",
     "remove_token",
     "remove_machine",
-    "keep_image",
+    "register_router",
     "hold_image",
-    "unname_image",
     "control_schedule",
 }
 #: Names of fields by which a command says what its speaker believed.
