@@ -50,6 +50,7 @@ LEFT_OUT = (
     "tests/cluster/test_members.py",
     "tests/cluster/test_quarantine.py",
     "tests/cluster/test_releases.py",
+    "tests/cluster/test_upgrade_from_format_3.py",
     "tests/cluster/test_renewal.py",
     "tests/cluster/test_routes.py",
     "tests/cluster/test_secrecy.py",
@@ -57,6 +58,7 @@ LEFT_OUT = (
     "tests/cluster/test_service_moves.py",
     "tests/cluster/test_start_failures.py",
     "tests/cluster/test_volume_backups.py",
+    "tests/cluster/test_two_teams.py",
     "tests/cluster/test_volume_drivers.py",
     "tests/cluster/test_volumes.py",
     "tests/cluster/test_wheels.py",
@@ -68,6 +70,7 @@ LEFT_OUT = (
 #: What is left out and yet is in each part: what users were promised first.
 IN_EACH_PART = (
     "tests/cluster/test_releases.py",
+    "tests/cluster/test_upgrade_from_format_3.py",
     "tests/repo/test_docs.py::test_a_page_does_what_it_shows[README.md]",
 )
 #: Whose tests are handed out one by one.

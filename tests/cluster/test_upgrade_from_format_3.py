@@ -1,0 +1,134 @@
+"""Members, a brain and a cell of cluster format 3 beside current ones: no member is quarantined.
+
+While an old member is left, current members must decide every command exactly as it does, or their
+state hashes differ. So this sends, through an old and through a current leader, the commands for
+which format 4 has other rules. A change of `apply` adds its commands to `_use`.
+"""
+
+import asyncio
+
+import pytest
+
+from diegod.client import Client
+from diegod.client.tasks import task_definition
+from diegod.models.errors import DomainError, Reason
+from diegod.raftbbs.store.counters import CLUSTER_FORMAT
+from diegod.raftbbs.store.quarantine import MARK_FILE
+from diegod.raftbbs.store.state import COMPARED_EVERY
+from diegod.v1.definition_pb2 import DomainQuota, LrpDefinition, TaskScheduleDefinition
+from diegod.v1.imported_image_pb2 import KeepImageRequest
+from diegod.v1.lrp_pb2 import ControlLrpRequest
+from tests.cluster.mixed import MEMBERS, NEW, OLD, founded_by
+
+OTHERS = {"brain-1": "brain", "cell-old": "cell", "cell-new": "cell"}
+BUSYBOX = "preloaded:busybox"
+
+
+@pytest.fixture
+def mixed(tmp_path):
+    with founded_by(3, tmp_path, OTHERS) as made:
+        del made.processes.releases["cell-new"]
+        made.processes.start(*OTHERS)
+        for team in ("shop", "blog"):
+            made.site.issue("user", team, made.site.folder / team)
+        yield made
+
+
+def _as(mixed, user):
+    return Client(mixed.site.endpoints(), mixed.site.folder / user, timeout_s=30.0)
+
+
+def _service(guid, domain, hostname, path="/"):
+    lrp = LrpDefinition(process_guid=guid, domain=domain, rootfs=BUSYBOX, instances=0)
+    lrp.action.run.path = "true"
+    lrp.ports.add(container_port=80)
+    lrp.routes.http.add(hostname=hostname, path=path)
+    return lrp
+
+
+async def _import(client, name, digit):
+    keep = KeepImageRequest(name=name, digest=f"sha256:{digit * 64}", cell_id="cell-new")
+    await client.connection.cluster.call("diegod.v1.ImportedImageService/Keep", keep, 30.0)
+
+
+async def _use(mixed, name):
+    """blog takes shop's names, which format 3 allows. Both cells run work of an operator."""
+    async with _as(mixed, "shop") as shop, _as(mixed, "blog") as blog:
+        await shop.lrps.desire(_service(name.upper(), "shop", f"{name}.test"))
+        await blog.lrps.desire(_service(name, "blog", f"{name}.test", "/login"))
+        moved = _service(name, "blog", f"other-{name}.test")
+        moved.memory_mb = 99
+        await blog.lrps.desire(moved)
+        await blog.lrps.control(name, ControlLrpRequest.ROLLBACK, to_version=1)
+        await _import(shop, name, "1")
+        await _import(blog, name, "2")
+        task = task_definition("", rootfs=BUSYBOX, argv=["true"], domain="shop")
+        await shop.schedules.desire(TaskScheduleDefinition(name=name, domain="shop", task=task))
+        await shop.domains.upsert("shop", 60)
+        for cell_id in ("cell-old", "cell-new"):
+            job = task_definition(
+                f"{name}-20300101T000000Z-{cell_id}", rootfs=BUSYBOX, argv=["true"], domain="blog"
+            )
+            job.placement.cell_id, job.priority, job.container.init = cell_id, 100, False
+            await blog.tasks.desire(job)
+            assert not (await blog.tasks.wait(job.task_guid)).failed
+
+
+async def _compare_states(mixed):
+    """Write until the members compare their hashes. All of them must have the same one."""
+    async with mixed.site.client(timeout_s=30.0) as client:
+        begun = (await client.bbs_status()).applied_index
+        for _ in range(COMPARED_EVERY - begun % COMPARED_EVERY + 10):
+            await client.domains.upsert("filler")
+    hashes = set()
+    for id_ in MEMBERS:
+        async with mixed.site.client(mixed.site.nodes[id_].address, timeout_s=30.0) as client:
+            await client.domains.list()  # linearizable: it has caught up
+            status = await client.bbs_status()
+        hashes.add((status.hash_index, status.hash))
+    [(index, _)] = hashes
+    assert index > begun
+    assert [id_ for id_ in MEMBERS if [*mixed.site.nodes[id_].data.rglob(MARK_FILE)]] == []
+
+
+@pytest.mark.timeout(400)
+async def test_an_upgrade_from_format_3(mixed):
+    async with mixed.site.client(timeout_s=30.0) as admin:
+        while await mixed.cluster_format(OLD) < 3:
+            await asyncio.sleep(0.1)
+        for team in ("shop", "blog"):
+            await admin.users.set(team, "operator", [team])
+    for id_ in NEW:
+        mixed.upgrade(id_)
+
+    for leader, name in ((OLD, "first"), (NEW[0], "second")):
+        async with mixed.site.client(timeout_s=30.0) as admin:
+            if await mixed.leader() != leader:
+                await admin.members.transfer(leader)
+        assert await mixed.leader() == leader
+        await _use(mixed, name)
+    async with mixed.site.client(mixed.site.nodes[NEW[0]].address) as admin:
+        with pytest.raises(DomainError) as too_new:
+            await admin.domains.set_quota("blog", DomainQuota(max_priority=60))
+    assert too_new.value.reason is Reason.INVALID_REQUEST
+    await _compare_states(mixed)
+    assert {await mixed.cluster_format(id_) for id_ in MEMBERS} == {3}
+
+    mixed.upgrade(OLD)
+    async with asyncio.timeout(30):
+        while {await mixed.cluster_format(id_) for id_ in MEMBERS} != {CLUSTER_FORMAT}:
+            await asyncio.sleep(0.1)
+    async with mixed.site.client(timeout_s=30.0) as admin, _as(mixed, "blog") as blog:
+        reported = {each.name for each in (await admin.status()).collisions}
+        assert reported == {"first.internal", "first.test", "second.internal", "second.test"}
+        with pytest.raises(DomainError) as on_host:  # neither cell names blog in exec_domains
+            await blog.tasks.desire(
+                task_definition("late", rootfs=BUSYBOX, argv=["true"], domain="blog")
+            )
+        assert on_host.value.reason is Reason.PERMISSION_DENIED
+        # The old brain still places an admin's work on the old cell.
+        job = task_definition("of-admin", rootfs=BUSYBOX, argv=["true"])
+        job.placement.cell_id = "cell-old"
+        await admin.tasks.desire(job)
+        assert not (await admin.tasks.wait(job.task_guid)).failed
+    await _compare_states(mixed)
