@@ -3,6 +3,7 @@
 Nobody else's table is touched. A new container is one element of the map; elements of several
 containers that come at the same moment go into one transaction. The rules are in nft's own
 language, which people can read; all that is put into them are names and numbers of ours.
+The syntax is that of the oldest supported nft: `make test-programs PROGRAMS=oldest` checks it.
 """
 
 import asyncio
@@ -26,6 +27,9 @@ Target = tuple[str, int]  # address and port of a container
 #: By the address of a container, for those that have any: all that it reaches outside.
 Limits = Mapping[str, Sequence[Destination]]
 _NO_LIMITS: Limits = {}
+_TO_MAPPED_PORT = (
+    "fib daddr type local meta l4proto { tcp, udp } dnat ip addr . port to th dport map @ports"
+)
 
 
 @dataclass(frozen=True)
@@ -55,8 +59,8 @@ class Rules:
 
         `early` comes before everything: what a container sends to 127.0.0.1 must never get
         through, as the bridge has route_localnet (that is how the host's own 127.0.0.1:PORT
-        reaches a container), and nobody may use another's address. `limits` comes before ports are
-        mapped: what is reached by a port of a cell counts as that cell's.
+        reaches a container), and nobody may use another's address. `limiting` comes before ports
+        are mapped: what is reached by a port of a cell counts as that cell's.
         """
         return dedent(f"""\
             add table inet {self.table}
@@ -78,7 +82,7 @@ class Rules:
                 iifname "{self.bridge}" ip daddr 127.0.0.0/8 drop
                 iifname "{self.bridge}" ip saddr != {self.subnet} drop
               }}
-              chain limits {{
+              chain limiting {{
                 type filter hook prerouting priority -150;
                 iifname "{self.bridge}" ct state new ip saddr @limited jump within_limits
               }}
@@ -91,11 +95,11 @@ class Rules:
                 type nat hook prerouting priority -100;
                 {self._to_services()}
                 {self._to_instances()}
-                fib daddr type local meta l4proto {{ tcp, udp }} dnat ip to th dport map @ports
+                {_TO_MAPPED_PORT}
               }}
               chain local {{
                 type nat hook output priority -100;
-                fib daddr type local meta l4proto {{ tcp, udp }} dnat ip to th dport map @ports
+                {_TO_MAPPED_PORT}
               }}
               chain leaving {{
                 type nat hook postrouting priority 100;
@@ -110,7 +114,7 @@ class Rules:
                 {self._not_a_router()}
                 {self._outside_only()}
                 iifname "{self.bridge}" accept
-                oifname "{self.bridge}" ct state new ct status ! dnat drop
+                oifname "{self.bridge}" ct state new ct status & dnat == 0 drop
               }}
               chain to_host {{
                 type filter hook input priority 0;
@@ -136,7 +140,7 @@ class Rules:
         """By chance, for each sender anew. What has nowhere to go is refused like a closed port."""
         return "; ".join(
             f'iifname "{self.bridge}" ip daddr {port.address} udp dport {port.port} '
-            f"dnat ip to numgen random mod {len(port.targets)} map {{ "
+            f"dnat ip addr . port to numgen random mod {len(port.targets)} map {{ "
             + ", ".join(f"{n} : {ip} . {at}" for n, (ip, at) in enumerate(port.targets))
             + " }"
             for port in self.datagrams
@@ -184,7 +188,7 @@ class Rules:
         if not self.uplinks:
             return ""
         links = ", ".join(f'"{link}"' for link in (self.bridge, *self.uplinks))
-        new = f'iifname "{self.bridge}" ct state new ct status ! dnat'
+        new = f'iifname "{self.bridge}" ct state new ct status & dnat == 0'
         return f"{new} ip saddr != @limited oifname != {{ {links} }} drop"
 
     def _host_rules(self) -> str:
@@ -218,12 +222,16 @@ def _listed(networks: Sequence[IPv4Network]) -> str:
 def _ranges(limits: Limits, inside: Sequence[IPv4Network] = ()) -> list[str]:
     """What containers reach; `inside`: of that, what names nothing else than one of these."""
     return [
-        f"{address} . {protocols[0]}-{protocols[1]} . {IPv4Address(to[0])}-{IPv4Address(to[1])}"
-        f" . {at[0]}-{at[1]}"
+        f"{address} . {_range(*protocols)} . {_range(*map(IPv4Address, to))} . {_range(*at)}"
         for address, destinations in limits.items()
         for protocols, to, at in destinations
         if not inside or any(_is_inside(to, network) for network in inside)
     ]
+
+
+def _range(first: object, last: object) -> str:
+    """nft 0.9.8 rejects a range of one value."""
+    return str(first) if first == last else f"{first}-{last}"
 
 
 def _is_inside(addresses: tuple[int, int], network: IPv4Network) -> bool:
@@ -344,7 +352,7 @@ class MappedPorts:
         after, limits = dict(self._wanted), dict(self._limits)
         made = await processes.run([self._nft, "-f", "-"], self._rules.text(after, limits))
         if made.status != 0:
-            first = next(iter(made.output.splitlines()), "no message")
+            first = next(iter(made.output.splitlines()), f"exit status {made.status}")
             raise BackendError(f"nft refused the table {self._rules.table}: {first}")
         self._applied, self._limits_applied = after, limits
         self._rules_count = (await self._listed())[0]

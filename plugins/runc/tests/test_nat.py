@@ -48,7 +48,7 @@ def test_what_only_a_rule_opens_that_names_it() -> None:
         "10.1.0.2": [Destination((6, 6), named, (80, 80))],
         "10.1.0.3": [Destination((6, 6), all_of_them, (0, 65535))],
     }
-    only = "10.1.0.2 . 6-6 . 169.254.169.254-169.254.169.254 . 80-80"
+    only = "10.1.0.2 . 6 . 169.254.169.254 . 80"
     assert f"elements = {{ {only} }}" in closed.text({}, limits)
     added = limit_changes("t", {}, limits, closed.unless_named)
     assert f"add element inet t named {{ {only} }}" in added
@@ -82,7 +82,7 @@ def test_the_host_does_not_become_a_router() -> None:
 def test_other_networks_of_the_host_are_for_those_who_have_rules() -> None:
     rules = Rules("t", "dgab", RULES.subnet, (), host_access=True, uplinks=("eth0",))
     assert (
-        'iifname "dgab" ct state new ct status ! dnat ip saddr != @limited'
+        'iifname "dgab" ct state new ct status & dnat == 0 ip saddr != @limited'
         ' oifname != { "dgab", "eth0" } drop'
     ) in rules.text({})
 
