@@ -105,12 +105,13 @@ USING_PROGRAMS = plugins/runc/tests plugins/docker/tests tests/unit/haproxy test
 	tests/unit/cellruntime/services tests/unit/cellruntime/images tests/unit/wireguard \
 	tests/repo/test_programs.py \
 	$(patsubst %,tests/cluster/test_%.py,actions compose database images imported_images \
-		image_configs inside routes services service_machines volumes)
+		image_configs inside mesh routes services service_machines volumes)
 
 test-programs: machine
 	@$(RUN) tools.programs $(PROGRAMS)
-	@PATH="$(CURDIR)/.cache/programs/$(PROGRAMS)/bin:$$PATH"; \
-		$(call tests,$(if $(ARGS),,$(USING_PROGRAMS)))
+	@bin="$(CURDIR)/.cache/programs/$(PROGRAMS)/bin"; \
+		export PATH="$$bin:$$PATH" CONTAINERS_HELPER_BINARY_DIR="$$bin"; \
+		$(call tests,$(if $(ARGS),,$(USING_PROGRAMS)),sh tools/own_network.sh)
 
 # One process: all of it uses the same Windows.
 test-windows: machine
@@ -134,7 +135,7 @@ test-vm: export DIEGOD_TEST_VM = 1
 
 # Its folders are its own: pytest clears those of earlier runs, and another run may be using them.
 tests = folder=$$(mktemp -d /tmp/diegod-test.XXXXXX) && \
-	$(RUN) pytest -n $(WORKERS) --basetemp $$folder/t $(1) $(ARGS); \
+	$(2) $(RUN) pytest -n $(WORKERS) --basetemp $$folder/t $(1) $(ARGS); \
 	status=$$?; rm -rf $$folder; exit $$status
 
 lint: environment

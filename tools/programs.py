@@ -26,16 +26,20 @@ _SUITES = {
     "oldest": (("oldoldstable",),),
 }
 _ON_CONDA_FORGE = ("runc", "conmon", "skopeo", "restic", "buildah")
-#: These must match the host: its init system, and the commands that its own scripts call.
-_FROM_HOST = ("systemctl", "cp")
+#: The init system and coreutils must match the host. A static busybox that was built with a glibc
+#: before 2.34, as in Debian 11, can't resolve host names.
+_FROM_HOST = {"newest": ("systemctl", "cp"), "oldest": ("systemctl", "cp", "busybox")}
 #: Programs that must come from the same release as the one that starts them.
 _COMPANIONS = {
     "dockerd": ("containerd", "containerd-shim-runc-v2", "docker-proxy"),
+    "buildah": ("netavark",),
     "setpriv": ("prlimit", "ionice"),
 }
 _LIBC = ("libc.so", "libpthread.so", "libdl.so", "libresolv.so")
 _KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
-_BIN_DIRECTORIES = ("usr/bin", "usr/sbin", "bin", "sbin", "usr/libexec/docker")
+_BIN_DIRECTORIES = ("usr/bin", "usr/sbin", "bin", "sbin", "usr/lib/podman")
+#: Packages that a program needs in these tests, and that its own package only recommends.
+_MORE_PACKAGES = ("netavark", "docker-cli")
 
 
 def main(arguments: list[str]) -> int:
@@ -45,7 +49,7 @@ def main(arguments: list[str]) -> int:
     [choice] = arguments
     directory = ROOT / ".cache/programs" / choice
     programs = list({each.name: each for _, each in declared()}.values())
-    wanted = [each for each in programs if each.name not in _FROM_HOST]
+    wanted = [each for each in programs if each.name not in _FROM_HOST[choice]]
     try:
         trees = _fetch(directory, choice, wanted)
     except (OSError, subprocess.CalledProcessError) as error:
@@ -62,7 +66,7 @@ def main(arguments: list[str]) -> int:
 def _fetch(directory: Path, choice: str, programs: Sequence[OutsideProgram]) -> list[Path]:
     """Unpack the packages, unless that was done today. Returns the trees."""
     trees, stamp = directory / "trees", directory / "fetched"
-    packages = sorted({each.package for each in programs})
+    packages = sorted({*(each.package for each in programs), *_MORE_PACKAGES})
     contents = f"{date.today()} {directory} {packages}"
     if not stamp.exists() or stamp.read_text() != contents:
         shutil.rmtree(directory, ignore_errors=True)
@@ -130,7 +134,8 @@ def _link(program: OutsideProgram, trees: Sequence[Path], links: Path, choice: s
     version, tree = pick(candidates, key=lambda each: each[0] or ())
     if tree is not None:
         for name in (program.name, *_COMPANIONS.get(program.name, ())):
-            if file := _runnable(tree, name):
+            # Debian experimental has only some packages, so a companion may be in another tree.
+            if file := next(filter(None, (_runnable(each, name) for each in (tree, *trees))), None):
                 (links / name).symlink_to(file)
     shown = version_text(version) if version else "(prints no version)"
     note = ", newer than its `newest`" if program.support(version) is Support.UNTESTED else ""
