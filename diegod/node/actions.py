@@ -1,6 +1,5 @@
 """What the actions of containers need of their cell, from its settings."""
 
-from collections.abc import Callable
 from ipaddress import ip_network
 from pathlib import Path
 
@@ -17,12 +16,7 @@ _GIB = 1024**3
 
 
 def make_actions(
-    settings: Settings,
-    data: Path,
-    clock: Clock,
-    run_blocking: RunBlocking,
-    bbs: CellBbs,
-    has_users: Callable[[], bool],
+    settings: Settings, data: Path, clock: Clock, run_blocking: RunBlocking, bbs: CellBbs
 ) -> ContainerActions:
     """`data`: the cell's folder."""
     downloads = settings.cell.downloads
@@ -30,19 +24,11 @@ def make_actions(
     bytes_max = downloads.cache_gb * _GIB
     cache = DownloadCache(data / "downloads", clock, bytes_max=bytes_max, allowed=allowed)
     secrets = SecretHeaders(bbs)
-    return ContainerActions(
-        data / "programs", cache, run_blocking, clock, secrets=secrets, has_users=has_users
-    )
+    return ContainerActions(data / "programs", cache, run_blocking, clock, secrets=secrets)
 
 
 def make_uploads(
-    settings: Settings,
-    data: Path,
-    running: ReachableContainers,
-    bbs: CellBbs,
-    has_users: Callable[[], bool],
+    settings: Settings, data: Path, running: ReachableContainers, bbs: CellBbs
 ) -> UploadService:
     allowed = [ip_network(each) for each in settings.cell.downloads.inside]
-    return UploadService(
-        data / "containers", running, SecretHeaders(bbs), allowed=allowed, has_users=has_users
-    )
+    return UploadService(data / "containers", running, SecretHeaders(bbs), allowed=allowed)

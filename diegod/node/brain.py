@@ -66,7 +66,7 @@ async def run(settings: Settings, clock: Clock, ids: Ids, ready: Ready) -> None:
         filters_of(plugins, clock, settings.brain.ignored_filters),
         settings.brain.strategy,
         ConvergenceLimits(full_pass_s=settings.brain.converge_every_s),
-        sender=HttpCallbackSender(has_users=lambda: caller_rules.has_users),
+        sender=HttpCallbackSender(),
         on_settled=set_rows_aside,
         starting_max=settings.brain.starting_max,
         ignored_filters=settings.brain.ignored_filters,

@@ -124,7 +124,7 @@ async def _serve(
     volume_copies = VolumeCopies(
         cell_id, volumes, volumes_of_bbs, dialer, lambda: agent.volumes_in_use(), _in_thread
     )
-    actions = make_actions(settings, data, clock, _in_thread, bbs, lambda: agent.has_users)
+    actions = make_actions(settings, data, clock, _in_thread, bbs)
     mesh = make_mesh(settings, bbs)
     services_here = CellServices(
         feed_of(bbs, mesh),
@@ -186,7 +186,7 @@ async def _serve(
             (images.make_room, actions.make_room, directories.make_room),
             agent.row.tell_of_disk,
         )
-        uploads = make_uploads(settings, data, agent, bbs, lambda: agent.has_users)
+        uploads = make_uploads(settings, data, agent, bbs)
         kept_on = (copies.keep, volume_copies.keep, uploads.keep, room.keep_watching, traffic.keep)
         keeping = asyncio.create_task(_keep_services(agent, kept_on))
         encrypting = asyncio.create_task(mesh.keep()) if mesh is not None else None

@@ -2249,7 +2249,7 @@ class DomainDefinition(_message.Message):
     """it is fresh for so long; 0: always"""
     @_builtins.property
     def egress_rules(self) -> _containers.RepeatedCompositeFieldContainer[Global___EgressRule]:
-        """the most that its containers may reach; in a cluster with users, also its callbacks, downloads and uploads"""
+        """the most that its containers may reach; also callbacks, downloads and uploads, unless an admin submitted the work"""
 
     @_builtins.property
     def quota(self) -> Global___DomainQuota:

@@ -133,6 +133,18 @@ def dev_cluster(
         end_dev(dev)
 
 
+def add_operator(dev: Dev, name: str, domain: str) -> Terminal:
+    """A terminal of a new operator of one domain. The cluster's own user becomes an admin."""
+    dev.run("user", "add", name, "--role", "operator", "--domain", domain).succeeded()
+    ca = str(dev.directory / "ca")
+    dev.run("ca", "issue", "user", name, "--dir", ca, "--out", name).succeeded()
+    cluster = json.loads((dev.directory / "cluster.json").read_text())
+    port = next(part["port"] for part in cluster["parts"] if part["role"] == "bbs")
+    address = f"127.0.0.1:{port}"
+    dev.run("context", "add", name, "--address", address, "--cert", name, "-d", domain).succeeded()
+    return dev.terminal.with_environ(DIEGOD_CONTEXT=name)
+
+
 def end_dev(dev: Dev) -> None:
     """Stop it in the way that is left, then remove it. Fails if something can't be removed."""
     if dev.process.poll() is None:

@@ -3,13 +3,14 @@
 import json
 import threading
 from collections.abc import Iterator
+from dataclasses import replace
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from itertools import count
 from pathlib import Path
 
 import pytest
 
-from tests.cluster.dev import Dev, dev_cluster
+from tests.cluster.dev import Dev, add_operator, dev_cluster
 from tests.cluster.terminal import Terminal
 from tests.cluster.waiting import until
 
@@ -76,15 +77,15 @@ def reached(dev: Dev, server: Server) -> set[str]:
     return {path.split("/")[2] for path in [*server.paths] if path.startswith(f"/{guid}/")}
 
 
-def test_they_apply_once_the_cluster_has_users(terminal: Terminal, server: Server) -> None:
+def test_they_limit_an_operators_task_and_not_an_admins(terminal: Terminal, server: Server) -> None:
     everything = {"download", "upload", "callback"}
     with dev_cluster(terminal, "runc", "--cells", "1") as dev:
         rules = [{"protocol": "tcp", "destinations": ["127.0.0.2"]}]
         apply(dev, kind="domain", egress_rules=rules)
         assert reached(dev, server) == everything
-        dev.run("user", "add", "blogger", "--role", "operator", "--domain", "blog").succeeded()
-        until("that no request arrives", lambda: not reached(dev, server), 90)
-        assert [reached(dev, server) for _ in range(3)] == [set()] * 3
+        blogger = replace(dev, terminal=add_operator(dev, "blogger", "blog"))
+        assert reached(blogger, server) == set()
+        assert reached(dev, server) == everything
         rules.append({"protocol": "tcp", "destinations": ["127.0.0.1"]})
         apply(dev, kind="domain", egress_rules=rules)
-        assert reached(dev, server) == everything
+        assert reached(blogger, server) == everything

@@ -7,7 +7,7 @@ import urllib.request
 
 import pytest
 
-from tests.cluster.dev import dev_cluster
+from tests.cluster.dev import add_operator, dev_cluster
 from tests.cluster.terminal import ended, new_terminal
 from tests.cluster.waiting import until
 
@@ -20,14 +20,8 @@ REFUSED = 4
 def dev(tmp_path_factory):
     terminal = new_terminal(tmp_path_factory.mktemp("teams") / "home")
     with dev_cluster(terminal, "runc", "--cells", "1") as dev:
-        address = re.search(r"leader (\S+)", dev.output)[1]
         for user, domain in (("shop", "shop"), ("blog", "blog"), ("leaver", "shop")):
-            dev.run("user", "add", user, "--role", "operator", "--domain", domain).succeeded()
-            ca = str(dev.directory / "ca")
-            dev.run("ca", "issue", "user", user, "--dir", ca, "--out", user).succeeded()
-            dev.run(
-                "context", "add", user, "--address", address, "--cert", user, "-d", domain
-            ).succeeded()
+            add_operator(dev, user, domain)
         as_user(dev, "shop").run(
             *web("shopweb", "shop"), "--route", "shop.test", *serve("shop")
         ).succeeded()

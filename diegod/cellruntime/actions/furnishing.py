@@ -79,13 +79,8 @@ class ContainerActions:
         clock: Clock,
         pauses_s: Sequence[float] = _PAUSES_S,
         secrets: SecretHeaders | None = None,
-        has_users: Callable[[], bool] = lambda: True,
     ) -> None:
-        """`secrets`: without them work that names any for its headers is refused.
-
-        The egress rules of a domain apply to downloads only if the cluster `has_users`.
-        """
-        self._has_users = has_users
+        """`secrets`: without them work that names any for its headers is refused."""
         self._secrets = secrets
         self._programs = programs
         self._downloads = downloads
@@ -158,7 +153,7 @@ class ContainerActions:
     ) -> None:
         """Again after a pause, where that may help."""
         given_up = Event()
-        domain, rules = work.definition.domain, work.domain_egress if self._has_users() else ()
+        domain, rules = work.definition.domain, work.transfer_egress
         try:
             for pause_s in (*pauses_s, None):
                 try:
@@ -210,7 +205,7 @@ class ContainerActions:
         for name in (*made.pipes, ASK):
             _make_pipe(folder / name)
         _write(folder / _SCRIPT, made.text)
-        _write_uploads(spec.directory / UPLOADS, tree, work.domain_egress)
+        _write_uploads(spec.directory / UPLOADS, tree, work.transfer_egress)
         mounts = spec.options.mounts
         if here == _IN_CONTAINER:
             mounts = (*mounts, Mount(_IN_CONTAINER, folder, read_only=True))

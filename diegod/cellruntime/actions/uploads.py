@@ -50,10 +50,7 @@ _log = structlog.get_logger(__name__)
 
 
 class UploadService:
-    """`containers`: the folder of all their folders.
-
-    The egress rules of a domain apply only if the cluster `has_users`.
-    """
+    """`containers`: the folder of all their folders."""
 
     def __init__(
         self,
@@ -64,9 +61,7 @@ class UploadService:
         allowed: Iterable[Network] = (),
         tls: ssl.SSLContext | None = None,
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
-        has_users: Callable[[], bool] = lambda: True,
     ) -> None:
-        self._has_users = has_users
         self._containers = containers
         self._running = running
         self._secrets = secrets
@@ -202,7 +197,7 @@ class UploadService:
                 return "it is no file", False
             body = Body(cast(BinaryIO, content), member.size)
             request = HttpRequest(upload["method"], upload["to"], upload["headers"], body)
-            rules = upload.get("domain_egress", ()) if self._has_users() else ()
+            rules = upload.get("domain_egress", ())
             refusal = destinations(self._allowed, [ParseDict(each, EgressRule()) for each in rules])
             try:
                 with asked(request, refusal, self._tls) as response:

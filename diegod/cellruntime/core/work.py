@@ -24,3 +24,8 @@ class ContainerWork:
     @property
     def handle(self) -> str:
         return self.key.handle
+
+    @property
+    def transfer_egress(self) -> tuple[EgressRule, ...]:
+        """The rules for the downloads and uploads that the cell makes. An admin's work has none."""
+        return self.domain_egress if self.host_access is not None else ()

@@ -6,8 +6,10 @@ that allows it. Nothing applies before cluster format 4, or in a cluster without
 """
 
 from diegod.models import host_access
+from diegod.models.actions import kind_of, of_definition
 from diegod.models.defaults import DEFAULT_PRIORITY, value_of
 from diegod.models.errors import DomainError, Reason
+from diegod.models.features import HOST_ACCESS
 from diegod.raftbbs.core.formats import OWNERS_FROM
 from diegod.raftbbs.store.state import StateView
 from diegod.security.identity import Principal
@@ -34,6 +36,22 @@ def restrict(
     _check_priority(state, definition.domain, value_of(needs, "priority"), present_priority)
     host_access.restrict(needs, definition.domain, definition.rootfs)
     _check_cells(state, definition.rootfs, needs)
+    if _is_checked_by_the_cell(state, definition, needs):
+        needs.features.append(HOST_ACCESS)
+
+
+def _is_checked_by_the_cell(
+    state: StateView, definition: TaskDefinition | LrpDefinition, needs: PlacementNeeds
+) -> bool:
+    """Whether it has a fixed host port, or a transfer to which its domain's egress rules apply."""
+    if needs.host_ports:
+        return True
+    if not any(
+        kind_of(action) in ("download", "upload") for _, action in of_definition(definition)
+    ):
+        return False
+    domain = state.domain(definition.domain)
+    return domain is not None and bool(domain.egress_rules)
 
 
 def _check_priority(state: StateView, domain: str, priority: int, present: int) -> None:

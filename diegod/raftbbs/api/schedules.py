@@ -4,7 +4,7 @@ import hashlib
 from collections.abc import AsyncIterator, Iterator, Mapping
 
 from diegod.internal.v1 import command_pb2 as c
-from diegod.models import admission, host_access, schedule_rules
+from diegod.models import admission, schedule_rules
 from diegod.models.defaults import value_of
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.schedule_retries import next_retry_at
@@ -152,19 +152,23 @@ def _dispatched(
     digest = hashlib.blake2b(request.request_id.encode(), digest_size=_DISPATCHED_ID_BYTES)
     base = f"{schedule.name}-dispatched-{digest.hexdigest()}"
     if not definition.steps:
-        return [_desired_task(schedule, definition.task, base, variables)]
+        return [_desired_task(schedule, schedule.task, definition.task, base, variables)]
     guids = {step.name: f"{base}-{step.name}" for step in definition.steps}
     commands = []
-    for step in definition.steps:
+    for step, stored in zip(definition.steps, schedule.steps, strict=True):
         every, _ = of_slot(step.task.depends_on, guids)
         del step.task.depends_on[:]
         step.task.depends_on.extend(every)
-        commands.append(_desired_task(schedule, step.task, guids[step.name], variables))
+        commands.append(_desired_task(schedule, stored, step.task, guids[step.name], variables))
     return commands
 
 
 def _desired_task(
-    schedule: TaskSchedule, definition: TaskDefinition, guid: str, given: Mapping[str, str]
+    schedule: TaskSchedule,
+    stored: Task,
+    definition: TaskDefinition,
+    guid: str,
+    given: Mapping[str, str],
 ) -> c.Command:
     definition.task_guid, variables = guid, dict(given)
     payload = variables.pop(schedule_rules.PAYLOAD_VARIABLE, None)
@@ -175,9 +179,8 @@ def _desired_task(
         definition.environment_variables[schedule_rules.PAYLOAD_VARIABLE] = payload
     row = admission.task_row(definition)
     row.schedule_name = schedule.name
-    # Every step has the restriction of the user who stored the schedule, not of its dispatcher.
-    if domain := _rows_of(schedule)[0].needs.restricted_domain:
-        host_access.restrict(row.needs, domain, definition.rootfs)
+    if stored.needs.restricted_domain:  # it is that of the user who stored the schedule
+        row.needs.CopyFrom(stored.needs)
     encoded = definition.SerializeToString(deterministic=True)
     return c.Command(desire_task=c.DesireTask(task=row, definition=encoded))
 

@@ -63,19 +63,14 @@ async def dialled(address: str, port: int, tls: ssl.SSLContext | None, host: str
 
 
 class HttpCallbackSender:
-    """`resolve` and `dial` are how it reaches the world; `tls` is whom it trusts there.
-
-    The egress rules of a domain apply only if the cluster `has_users`.
-    """
+    """`resolve` and `dial` are how it reaches the world; `tls` is whom it trusts there."""
 
     def __init__(
         self,
         tls: ssl.SSLContext | None = None,
         resolve: Resolve = resolved,
         dial: Dial = dialled,
-        has_users: Callable[[], bool] = lambda: True,
     ) -> None:
-        self._has_users = has_users
         self._tls = tls
         self._resolve = resolve
         self._dial = dial
@@ -88,10 +83,9 @@ class HttpCallbackSender:
         idempotency_key: str,
         domain_egress: Sequence[EgressRule] = (),
     ) -> CallbackResponse:
-        rules = domain_egress if self._has_users() else ()
         try:
             async with asyncio.timeout(timeout_s):
-                return await self._post(HttpUrl.parse(url), body, idempotency_key, rules)
+                return await self._post(HttpUrl.parse(url), body, idempotency_key, domain_egress)
         except TimeoutError:
             return CallbackResponse(error=f"no answer within {timeout_s:g} s")
         except NotPostedError as error:

@@ -70,7 +70,8 @@ class Callbacks:
         """A claim that was granted is posted; the row that it made says all there is to say."""
         action = decision.action
         if isinstance(action, ClaimCallback) and not outcome.reason:
-            domain = snapshot.domains.get(outcome.task.domain)
+            # An admin's task has no restricted domain, so no rules limit its callback.
+            domain = snapshot.domains.get(outcome.task.needs.restricted_domain)
             rules = [*domain.egress_rules] if domain is not None else []
             posting = self._post(decision.about, outcome.task, rules)
             self._posts[decision.about] = asyncio.create_task(posting)

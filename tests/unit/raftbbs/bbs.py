@@ -166,14 +166,24 @@ async def _led(member: Member, task: "asyncio.Task[None]") -> None:
 
 def a_task(guid: str = "t1", **fields: Any) -> TaskDefinition:
     run = RunAction(path="/bin/true")
-    given = {"domain": "default", "rootfs": "preloaded:busybox", **fields}
-    return TaskDefinition(task_guid=guid, action=Action(run=run), **given)
+    given = {
+        "domain": "default",
+        "rootfs": "preloaded:busybox",
+        "action": Action(run=run),
+        **fields,
+    }
+    return TaskDefinition(task_guid=guid, **given)
 
 
 def an_lrp(guid: str = "web", instances: int = 1, **fields: Any) -> LrpDefinition:
     run = RunAction(path="/bin/true")
-    given = {"domain": "default", "rootfs": "preloaded:busybox", **fields}
-    return LrpDefinition(process_guid=guid, instances=instances, action=Action(run=run), **given)
+    given = {
+        "domain": "default",
+        "rootfs": "preloaded:busybox",
+        "action": Action(run=run),
+        **fields,
+    }
+    return LrpDefinition(process_guid=guid, instances=instances, **given)
 
 
 async def collected(replies: AsyncIterator[Any]) -> list[Any]:

@@ -3,6 +3,7 @@
 import asyncio
 import threading
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from ipaddress import ip_network
 from pathlib import Path
@@ -18,6 +19,7 @@ from diegod.cellruntime.core.work import ContainerWork
 from diegod.cellruntime.pull_report import PullReport
 from diegod.contracts.backend import BackendError
 from diegod.internal.v1.command_pb2 import Command
+from diegod.models.host_access import HostAccess
 from diegod.v1.definition_pb2 import Action, DownloadAction, EgressRule, TaskDefinition
 from diegod.world import SystemClock
 
@@ -162,7 +164,9 @@ def limited(url: str, port: int) -> ContainerWork:
     rule = EgressRule(protocol="tcp", destinations=["127.0.0.1"], ports=[str(port)])
     definition = work(url).definition
     definition.egress_rules.add(protocol="icmp")
-    return ContainerWork(TaskKey("job", 7), definition, domain_egress=(rule,))
+    return ContainerWork(
+        TaskKey("job", 7), definition, domain_egress=(rule,), host_access=HostAccess("blog")
+    )
 
 
 async def test_the_rules_of_the_domain_apply_and_those_of_the_task_do_not(
@@ -173,6 +177,13 @@ async def test_the_rules_of_the_domain_apply_and_those_of_the_task_do_not(
         await actions.fetch(limited(f"http://localhost:{port}/x", port + 1), tmp_path)
     assert origin.asked == 0
     await actions.fetch(limited(f"http://localhost:{port}/x", port), tmp_path)
+    assert origin.asked == 1
+
+
+async def test_the_rules_of_the_domain_do_not_limit_an_admins_download(
+    actions: ContainerActions, origin: Origin, tmp_path: Path
+) -> None:
+    await actions.fetch(replace(limited(origin.url, 1), host_access=None), tmp_path)
     assert origin.asked == 1
 
 

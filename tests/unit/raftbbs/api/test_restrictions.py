@@ -3,7 +3,7 @@
 import pytest
 
 from diegod.models.errors import Reason
-from diegod.v1.definition_pb2 import DomainQuota, ScheduleStep, TaskScheduleDefinition
+from diegod.v1.definition_pb2 import Action, DomainQuota, ScheduleStep, TaskScheduleDefinition
 from diegod.v1.record_pb2 import HostFolder
 from tests.unit.raftbbs.api.teams import ADMIN, BLOG, EVERY, SHOP, Teams, two_teams
 from tests.unit.raftbbs.bbs import C2, a_task, an_lrp, refused, running
@@ -112,3 +112,17 @@ async def test_an_update_may_keep_the_priority_that_an_admin_set(teams):
     await as_lrp(teams, ADMIN, "blog", priority=90)
     assert (await as_lrp(teams, BLOG, "blog", priority=90, memory_mb=99)).priority == 90
     await refused(as_lrp(teams, BLOG, "blog", priority=91))
+
+
+@every_kind
+async def test_a_transfer_under_egress_rules_needs_a_cell_that_applies_them(teams, submit):
+    rules = {"rules": [{"protocol": "icmp"}]}
+    await teams.call(ADMIN, "DomainService/Upsert", domain="blog", egress=rules)
+    download = {"download": {"from": "https://example.com/a.tar", "to": "/a"}}
+    action = Action(serial={"actions": [download, {"run": {"path": "true"}}]})
+    assert "host-access" in (await submit(teams, BLOG, "blog", action=action)).features
+
+
+async def test_a_fixed_host_port_needs_a_cell_that_checks_it(teams):
+    ports = [{"container_port": 80, "host_port": 443}]
+    assert "host-access" in (await as_lrp(teams, BLOG, "blog", ports=ports)).features

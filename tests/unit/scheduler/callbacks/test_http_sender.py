@@ -334,7 +334,3 @@ class TestEgressRulesOfTheDomain:
         answer = await world.sender().post("http://hook.example/", b"", 10, "k", self.RULES)
         assert f"egress_rules do not allow {OUTSIDE}, TCP port 81" in answer.error
         assert len(site.heads) == 1
-
-    async def test_they_do_not_apply_in_a_cluster_without_users(self, site: Site) -> None:
-        sender = HttpCallbackSender(has_users=lambda: False)
-        assert await sender.post(site.url(), b"", 10, "k", self.RULES) == CallbackResponse(200)
