@@ -167,8 +167,11 @@ async def _statuses(state: StateView, name: str = "") -> Mapping[str, api.Volume
 def _used(
     statuses: Mapping[str, api.VolumeStatus], needs: PlacementNeeds
 ) -> Iterable[api.VolumeStatus]:
-    names = dict.fromkeys(use.volume for use in needs.volumes)
-    return [statuses[name] for name in names if name in statuses]
+    """Work of another domain never gets the volume, so it does not block a removal or a restore."""
+    domains = {use.volume: use.domain for use in needs.volumes if use.volume in statuses}
+    return [
+        statuses[name] for name, domain in domains.items() if statuses[name].volume.domain == domain
+    ]
 
 
 def _absent(state: StateView, volume: Volume) -> list[str]:

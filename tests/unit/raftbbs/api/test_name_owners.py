@@ -239,3 +239,15 @@ async def test_a_router_is_recorded_once_and_forgotten_with_its_machine(teams):
         assert state.counters().revision == revision
     await teams.bbs.done(ADMIN, remove_machine=c.RemoveMachine(node_id="r1"))
     await teams.lrp(BLOG, service("blog", "blog", "shopweb.apps.test"))
+
+
+async def test_work_that_names_another_domains_volume_does_not_keep_it_in_use(teams):
+    await teams.call(SHOP, "VolumeService/Create", name="data", domain="shop", size_mb=1)
+    mounts = [{"path": "/data", "volume": "data"}]
+    await teams.lrp(BLOG, service("blog", "blog", volume_mounts=mounts))
+    await teams.call(
+        BLOG, "TaskService/Desire", definition=a_task(domain="blog", volume_mounts=mounts)
+    )
+    [status] = (await teams.call(SHOP, "VolumeService/List")).volumes
+    assert (status.lrps, status.tasks) == ([], [])
+    assert (await teams.call(SHOP, "VolumeService/Remove", name="data")).revision
