@@ -103,9 +103,9 @@ test-docker: machine
 # The tests that run outside programs. With ARGS it runs what they name.
 USING_PROGRAMS = plugins/runc/tests plugins/docker/tests tests/unit/haproxy tests/unit/router \
 	tests/unit/cellruntime/services tests/unit/cellruntime/images tests/unit/wireguard \
-	tests/repo/test_programs.py \
+	tests/repo/test_programs.py tests/backups \
 	$(patsubst %,tests/cluster/test_%.py,actions compose database images imported_images \
-		image_configs inside mesh routes services service_machines volumes)
+		image_configs inside mesh routes services service_machines volumes volume_backups)
 
 test-programs: machine
 	@$(RUN) tools.programs $(PROGRAMS)

@@ -135,3 +135,13 @@ def test_each_domain_gets_its_own_repository_in_a_host_folder(empty_site: Site) 
     assert len(os.listdir(site.repository("..") / "snapshots")) == 2
     assert site.snapshots() == []
     assert "wrong password" in site.start(tasks[0], volumes[0], password="a third").failed()
+
+
+@pytest.mark.long
+def test_a_repository_with_an_address_is_created_once(empty_site: Site) -> None:
+    data = empty_site.create()
+    task = volume_backups.backup(data.volume, REPOSITORY)
+    task.environment_variables["RESTIC_REPOSITORY"] = "local:/repository/elsewhere"
+    assert "created a new repository" in empty_site.start(task, data).succeeded()
+    assert "wrong password" in empty_site.start(task, data, password="another").failed()
+    assert len(os.listdir(empty_site.folder / "elsewhere/keys")) == 1

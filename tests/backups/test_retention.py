@@ -18,7 +18,7 @@ def test_a_volume_of_the_same_name_prunes_only_its_own_snapshots(site: Site) -> 
     new = site.create()
     assert choose(site.snapshots(), new.source).generation == lost.generation
     new.write({"fresh": b"1"})
-    schedule = volume_backups.backup(lost.volume, REPOSITORY, keep={"daily": 7})
+    schedule = volume_backups.backup(lost.volume, REPOSITORY, keep={"last": 1})
     for _ in range(2):
         site.start(schedule, new).succeeded()
     old, fresh = snapshots = site.snapshots()
@@ -38,6 +38,7 @@ def test_retention_is_per_path(site: Site) -> None:
     assert [each.path for each in site.snapshots()] == ["", "", "a,b *.sql"]
 
 
+@pytest.mark.long
 def test_an_empty_backup_prunes_nothing(site: Site) -> None:
     data = site.create()
     data.write(PRECIOUS)
@@ -47,6 +48,7 @@ def test_an_empty_backup_prunes_nothing(site: Site) -> None:
     assert [each.files for each in site.snapshots()] == [1, 0]
 
 
+@pytest.mark.long
 def test_a_snapshot_from_the_future_does_not_displace_the_new_one(site: Site) -> None:
     data = site.create()
     data.write({"rows": b"old"})
