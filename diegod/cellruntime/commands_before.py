@@ -4,11 +4,14 @@ It runs once the start is granted and before anything of the task is made: shoul
 has not run, and may be placed anew.
 """
 
+from dataclasses import replace
+
 from diegod.cellruntime.core.keys import InstanceKey
 from diegod.cellruntime.core.work import ContainerWork
 from diegod.cellruntime.inside.running import ReachableContainer, ReachableContainers
 from diegod.contracts.backend import BackendError
 from diegod.models.defaults import value_of
+from diegod.models.host_access import HostAccess, host_path
 from diegod.v1.definition_pb2 import CommandBefore, TaskDefinition
 
 
@@ -17,6 +20,16 @@ def command_of(work: ContainerWork) -> CommandBefore | None:
     if isinstance(definition, TaskDefinition) and definition.HasField("run_before"):
         return definition.run_before
     return None
+
+
+def as_if_in(work: ContainerWork, containers: ReachableContainers) -> ContainerWork:
+    """Return the task with the root file system in which its command runs, to check host access."""
+    command, domain = command_of(work), work.definition.domain
+    if command is None or work.host_access is None:
+        return work
+    rootfs = _container(containers, command.lrp, domain).rootfs
+    access = HostAccess(domain, host_path(rootfs))
+    return replace(work, definition=TaskDefinition(rootfs=rootfs), host_access=access)
 
 
 async def run_before(command: CommandBefore, domain: str, containers: ReachableContainers) -> None:

@@ -94,11 +94,11 @@ class LogService:
             )
         match request.WhichOneof("of"):
             case "task_guid":
-                return await self._handle_of_task(request.task_guid)
+                return await self._handle_of_task(request.task_guid, request.attempt)
             case _:
                 return await self._handle_of_instance(request.instance_guid)
 
-    async def _handle_of_task(self, task_guid: str) -> str:
+    async def _handle_of_task(self, task_guid: str, wanted: int) -> str:
         prefix = task_handle_prefix(task_guid)
         logged = await self._run_blocking(lambda: self._files.logged_handles(prefix))
         attempts = [
@@ -106,6 +106,7 @@ class LogService:
             for handle in (*self._live.handles_of_task(task_guid), *logged)
             if handle.removeprefix(prefix).isdecimal()
         ]
+        attempts = [each for each in attempts if wanted in (0, each)]
         if not attempts:
             raise self._nothing(f"task {task_guid}")
         return f"{prefix}{max(attempts)}"

@@ -44,8 +44,8 @@ class ImportedImages:
         """From now on `name` means this image. One cell has it then; another one copies it.
 
         `tell` hears how many bytes are sent, and of how many. `domain` owns the name: only its
-        work gets the image by it. By default the name keeps its owners, and a new name belongs to
-        the caller's domains, or to all domains if the caller is not limited to some.
+        work gets the image by it. By default it belongs to the caller's domains, or to all domains
+        if the caller is not limited to some. A cluster without users has no owners.
         """
         cell_id = await self._sent(image, tell)
         request = api.KeepImageRequest(

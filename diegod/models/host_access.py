@@ -10,8 +10,10 @@ import posixpath
 from typing import NamedTuple
 
 from diegod.models import features
+from diegod.models.actions import kind_of, of_definition
 from diegod.models.image_reference import FILE_SCHEMES, SCHEMES
-from diegod.v1.record_pb2 import Cell, HostFolder, PlacementNeeds
+from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
+from diegod.v1.record_pb2 import Cell, Domain, HostFolder, PlacementNeeds
 
 #: In `exec_domains`: every domain.
 ANY_DOMAIN = "*"
@@ -32,9 +34,19 @@ def access_of(needs: PlacementNeeds) -> HostAccess | None:
     return HostAccess(needs.restricted_domain, needs.rootfs_path)
 
 
-def restrict(needs: PlacementNeeds, domain: str, rootfs: str) -> None:
-    """Record that a user other than an admin submitted this work."""
-    needs.restricted_domain, needs.rootfs_path = domain, host_path(rootfs)
+def restrict(
+    needs: PlacementNeeds, definition: TaskDefinition | LrpDefinition, domain: Domain | None
+) -> None:
+    """Record that a user other than an admin submitted this work. `domain`: its domain's row."""
+    needs.restricted_domain, needs.rootfs_path = definition.domain, host_path(definition.rootfs)
+    # Only the cell checks a fixed host port, and applies egress rules to downloads and uploads.
+    has_limited_transfers = (
+        domain is not None
+        and domain.egress_rules
+        and any(kind_of(each) in ("download", "upload") for _, each in of_definition(definition))
+    )
+    if (needs.host_ports or has_limited_transfers) and features.HOST_ACCESS not in needs.features:
+        needs.features.append(features.HOST_ACCESS)
 
 
 def host_path(rootfs: str) -> str:

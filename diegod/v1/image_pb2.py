@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from google.protobuf import timestamp_pb2 as google_dot_protobuf_dot_timestamp__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15\x64iegod/v1/image.proto\x12\tdiegod.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"4\n\x13ResolveImageRequest\x12\r\n\x05image\x18\x01 \x01(\t\x12\x0e\n\x06\x64omain\x18\x02 \x01(\t\"\"\n\x11ResolveImageReply\x12\r\n\x05image\x18\x01 \x01(\t\"*\n\x17ListCachedImagesRequest\x12\x0f\n\x07\x63\x65ll_id\x18\x01 \x01(\t\"h\n\x15ListCachedImagesReply\x12&\n\x06images\x18\x01 \x03(\x0b\x32\x16.diegod.v1.CachedImage\x12\'\n\x07unheard\x18\x02 \x03(\x0b\x32\x16.diegod.v1.UnheardCell\"\xb4\x01\n\x0b\x43\x61\x63hedImage\x12\x0f\n\x07\x63\x65ll_id\x18\x01 \x01(\t\x12\r\n\x05image\x18\x02 \x01(\t\x12\x0e\n\x06\x64igest\x18\x03 \x01(\t\x12\x12\n\nsize_bytes\x18\x04 \x01(\x04\x12+\n\x07used_at\x18\x05 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12%\n\x07used_by\x18\x06 \x03(\x0b\x32\x14.diegod.v1.ImageUser\x12\r\n\x05names\x18\x07 \x03(\t\"Z\n\tImageUser\x12\x11\n\ttask_guid\x18\x01 \x01(\t\x12\x15\n\rinstance_guid\x18\x02 \x01(\t\x12\x14\n\x0cprocess_guid\x18\x03 \x01(\t\x12\r\n\x05index\x18\x04 \x01(\r\".\n\x0bUnheardCell\x12\x0f\n\x07\x63\x65ll_id\x18\x01 \x01(\t\x12\x0e\n\x06reason\x18\x02 \x01(\t\"=\n\x19RemoveCachedImagesRequest\x12\x0f\n\x07\x63\x65ll_id\x18\x01 \x01(\t\x12\x0f\n\x07\x64igests\x18\x02 \x03(\t\"\x93\x01\n\x17RemoveCachedImagesReply\x12\'\n\x07removed\x18\x01 \x03(\x0b\x32\x16.diegod.v1.CachedImage\x12&\n\x06in_use\x18\x02 \x03(\x0b\x32\x16.diegod.v1.CachedImage\x12\'\n\x07unheard\x18\x03 \x03(\x0b\x32\x16.diegod.v1.UnheardCell\"T\n\x10PullImageRequest\x12\r\n\x05image\x18\x01 \x01(\t\x12\x0f\n\x07\x63\x65ll_id\x18\x02 \x01(\t\x12\x10\n\x08one_cell\x18\x03 \x01(\x08\x12\x0e\n\x06\x64omain\x18\x04 \x01(\t\"\x8f\x01\n\x0ePullImageReply\x12\x0f\n\x07\x63\x65ll_id\x18\x01 \x01(\t\x12\x12\n\nbytes_done\x18\x02 \x01(\x04\x12\x13\n\x0b\x62ytes_total\x18\x03 \x01(\x04\x12\r\n\x05\x65nded\x18\x04 \x01(\x08\x12\r\n\x05\x65rror\x18\x05 \x01(\t\x12\x0e\n\x06\x64igest\x18\x06 \x01(\t\x12\x15\n\rexposed_ports\x18\x07 \x03(\r2\xc7\x02\n\x0cImageService\x12G\n\x07Resolve\x12\x1e.diegod.v1.ResolveImageRequest\x1a\x1c.diegod.v1.ResolveImageReply\x12R\n\nListCached\x12\".diegod.v1.ListCachedImagesRequest\x1a .diegod.v1.ListCachedImagesReply\x12X\n\x0cRemoveCached\x12$.diegod.v1.RemoveCachedImagesRequest\x1a\".diegod.v1.RemoveCachedImagesReply\x12@\n\x04Pull\x12\x1b.diegod.v1.PullImageRequest\x1a\x19.diegod.v1.PullImageReply0\x01\x42\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15\x64iegod/v1/image.proto\x12\tdiegod.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"4\n\x13ResolveImageRequest\x12\r\n\x05image\x18\x01 \x01(\t\x12\x0e\n\x06\x64omain\x18\x02 \x01(\t\"\"\n\x11ResolveImageReply\x12\r\n\x05image\x18\x01 \x01(\t\"*\n\x17ListCachedImagesRequest\x12\x0f\n\x07\x63\x65ll_id\x18\x01 \x01(\t\"h\n\x15ListCachedImagesReply\x12&\n\x06images\x18\x01 \x03(\x0b\x32\x16.diegod.v1.CachedImage\x12\'\n\x07unheard\x18\x02 \x03(\x0b\x32\x16.diegod.v1.UnheardCell\"\xc9\x01\n\x0b\x43\x61\x63hedImage\x12\x0f\n\x07\x63\x65ll_id\x18\x01 \x01(\t\x12\r\n\x05image\x18\x02 \x01(\t\x12\x0e\n\x06\x64igest\x18\x03 \x01(\t\x12\x12\n\nsize_bytes\x18\x04 \x01(\x04\x12+\n\x07used_at\x18\x05 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12%\n\x07used_by\x18\x06 \x03(\x0b\x32\x14.diegod.v1.ImageUser\x12\r\n\x05names\x18\x07 \x03(\t\x12\x13\n\x0bis_imported\x18\x08 \x01(\x08\"Z\n\tImageUser\x12\x11\n\ttask_guid\x18\x01 \x01(\t\x12\x15\n\rinstance_guid\x18\x02 \x01(\t\x12\x14\n\x0cprocess_guid\x18\x03 \x01(\t\x12\r\n\x05index\x18\x04 \x01(\r\".\n\x0bUnheardCell\x12\x0f\n\x07\x63\x65ll_id\x18\x01 \x01(\t\x12\x0e\n\x06reason\x18\x02 \x01(\t\"=\n\x19RemoveCachedImagesRequest\x12\x0f\n\x07\x63\x65ll_id\x18\x01 \x01(\t\x12\x0f\n\x07\x64igests\x18\x02 \x03(\t\"\x93\x01\n\x17RemoveCachedImagesReply\x12\'\n\x07removed\x18\x01 \x03(\x0b\x32\x16.diegod.v1.CachedImage\x12&\n\x06in_use\x18\x02 \x03(\x0b\x32\x16.diegod.v1.CachedImage\x12\'\n\x07unheard\x18\x03 \x03(\x0b\x32\x16.diegod.v1.UnheardCell\"T\n\x10PullImageRequest\x12\r\n\x05image\x18\x01 \x01(\t\x12\x0f\n\x07\x63\x65ll_id\x18\x02 \x01(\t\x12\x10\n\x08one_cell\x18\x03 \x01(\x08\x12\x0e\n\x06\x64omain\x18\x04 \x01(\t\"\x8f\x01\n\x0ePullImageReply\x12\x0f\n\x07\x63\x65ll_id\x18\x01 \x01(\t\x12\x12\n\nbytes_done\x18\x02 \x01(\x04\x12\x13\n\x0b\x62ytes_total\x18\x03 \x01(\x04\x12\r\n\x05\x65nded\x18\x04 \x01(\x08\x12\r\n\x05\x65rror\x18\x05 \x01(\t\x12\x0e\n\x06\x64igest\x18\x06 \x01(\t\x12\x15\n\rexposed_ports\x18\x07 \x03(\r2\xc7\x02\n\x0cImageService\x12G\n\x07Resolve\x12\x1e.diegod.v1.ResolveImageRequest\x1a\x1c.diegod.v1.ResolveImageReply\x12R\n\nListCached\x12\".diegod.v1.ListCachedImagesRequest\x1a .diegod.v1.ListCachedImagesReply\x12X\n\x0cRemoveCached\x12$.diegod.v1.RemoveCachedImagesRequest\x1a\".diegod.v1.RemoveCachedImagesReply\x12@\n\x04Pull\x12\x1b.diegod.v1.PullImageRequest\x1a\x19.diegod.v1.PullImageReply0\x01\x42\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -42,19 +42,19 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_LISTCACHEDIMAGESREPLY']._serialized_start=203
   _globals['_LISTCACHEDIMAGESREPLY']._serialized_end=307
   _globals['_CACHEDIMAGE']._serialized_start=310
-  _globals['_CACHEDIMAGE']._serialized_end=490
-  _globals['_IMAGEUSER']._serialized_start=492
-  _globals['_IMAGEUSER']._serialized_end=582
-  _globals['_UNHEARDCELL']._serialized_start=584
-  _globals['_UNHEARDCELL']._serialized_end=630
-  _globals['_REMOVECACHEDIMAGESREQUEST']._serialized_start=632
-  _globals['_REMOVECACHEDIMAGESREQUEST']._serialized_end=693
-  _globals['_REMOVECACHEDIMAGESREPLY']._serialized_start=696
-  _globals['_REMOVECACHEDIMAGESREPLY']._serialized_end=843
-  _globals['_PULLIMAGEREQUEST']._serialized_start=845
-  _globals['_PULLIMAGEREQUEST']._serialized_end=929
-  _globals['_PULLIMAGEREPLY']._serialized_start=932
-  _globals['_PULLIMAGEREPLY']._serialized_end=1075
-  _globals['_IMAGESERVICE']._serialized_start=1078
-  _globals['_IMAGESERVICE']._serialized_end=1405
+  _globals['_CACHEDIMAGE']._serialized_end=511
+  _globals['_IMAGEUSER']._serialized_start=513
+  _globals['_IMAGEUSER']._serialized_end=603
+  _globals['_UNHEARDCELL']._serialized_start=605
+  _globals['_UNHEARDCELL']._serialized_end=651
+  _globals['_REMOVECACHEDIMAGESREQUEST']._serialized_start=653
+  _globals['_REMOVECACHEDIMAGESREQUEST']._serialized_end=714
+  _globals['_REMOVECACHEDIMAGESREPLY']._serialized_start=717
+  _globals['_REMOVECACHEDIMAGESREPLY']._serialized_end=864
+  _globals['_PULLIMAGEREQUEST']._serialized_start=866
+  _globals['_PULLIMAGEREQUEST']._serialized_end=950
+  _globals['_PULLIMAGEREPLY']._serialized_start=953
+  _globals['_PULLIMAGEREPLY']._serialized_end=1096
+  _globals['_IMAGESERVICE']._serialized_start=1099
+  _globals['_IMAGESERVICE']._serialized_end=1426
 # @@protoc_insertion_point(module_scope)

@@ -119,12 +119,15 @@ class CachedImage(_message.Message):
     USED_AT_FIELD_NUMBER: _builtins.int
     USED_BY_FIELD_NUMBER: _builtins.int
     NAMES_FIELD_NUMBER: _builtins.int
+    IS_IMPORTED_FIELD_NUMBER: _builtins.int
     cell_id: _builtins.str
     image: _builtins.str
     """as it was fetched first; empty: by an earlier release"""
     digest: _builtins.str
     """of the manifest for the cell's platform"""
     size_bytes: _builtins.int
+    is_imported: _builtins.bool
+    """it came from `image import`, not from a registry"""
     @_builtins.property
     def used_at(self) -> _timestamp_pb2.Timestamp:
         """when a container began or ended with it last"""
@@ -145,10 +148,11 @@ class CachedImage(_message.Message):
         used_at: _timestamp_pb2.Timestamp | None = ...,
         used_by: _abc.Iterable[Global___ImageUser] | None = ...,
         names: _abc.Iterable[_builtins.str] | None = ...,
+        is_imported: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["used_at", b"used_at"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "digest", b"digest", "image", b"image", "names", b"names", "size_bytes", b"size_bytes", "used_at", b"used_at", "used_by", b"used_by"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "digest", b"digest", "image", b"image", "is_imported", b"is_imported", "names", b"names", "size_bytes", b"size_bytes", "used_at", b"used_at", "used_by", b"used_by"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

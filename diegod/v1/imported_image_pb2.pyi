@@ -96,7 +96,7 @@ class KeepImageRequest(_message.Message):
     """which has it"""
     cause: _builtins.str
     domain: _builtins.str
-    """that owns the name. Empty: its present owners, else the caller's domains, else all"""
+    """that owns the name, in a cluster with users. Empty: the caller's domains, or all"""
     def __init__(
         self,
         *,

@@ -31,6 +31,7 @@ class ReadLogsRequest(_message.Message):
     STREAMS_FIELD_NUMBER: _builtins.int
     CELL_ID_FIELD_NUMBER: _builtins.int
     RESUME_FROM_FIELD_NUMBER: _builtins.int
+    ATTEMPT_FIELD_NUMBER: _builtins.int
     task_guid: _builtins.str
     instance_guid: _builtins.str
     follow: _builtins.bool
@@ -41,6 +42,8 @@ class ReadLogsRequest(_message.Message):
     """where an instance ran that has no row any more"""
     resume_from: _builtins.str
     """`place` of an earlier reply: go on behind it; tail_lines is ignored"""
+    attempt: _builtins.int
+    """of the task; the member sets it. 0: its latest on the cell"""
     @_builtins.property
     def streams(self) -> _containers.RepeatedScalarFieldContainer[Global___LogChunk.Stream.ValueType]:
         """empty: STDOUT and STDERR"""
@@ -55,10 +58,11 @@ class ReadLogsRequest(_message.Message):
         streams: _abc.Iterable[Global___LogChunk.Stream.ValueType] | None = ...,
         cell_id: _builtins.str = ...,
         resume_from: _builtins.str = ...,
+        attempt: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["instance_guid", b"instance_guid", "of", b"of", "task_guid", b"task_guid"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "follow", b"follow", "instance_guid", b"instance_guid", "of", b"of", "resume_from", b"resume_from", "streams", b"streams", "tail_lines", b"tail_lines", "task_guid", b"task_guid"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempt", b"attempt", "cell_id", b"cell_id", "follow", b"follow", "instance_guid", b"instance_guid", "of", b"of", "resume_from", b"resume_from", "streams", b"streams", "tail_lines", b"tail_lines", "task_guid", b"task_guid"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType_of: _TypeAlias = _typing.Literal["task_guid", "instance_guid"]  # noqa: Y015
     _WhichOneofArgType_of: _TypeAlias = _typing.Literal["of", b"of"]  # noqa: Y015

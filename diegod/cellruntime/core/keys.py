@@ -6,7 +6,7 @@ A handle is never used twice: an attempt is a revision, and an instance guid is 
 from diegod.models.values import value
 
 #: With prefix and attempt a handle stays below the 128 bytes of `ContainerSpec.handle`. A shortened
-#: guid is no danger: the attempt alone is unique in the cluster.
+#: guid is no danger: the attempt alone is unique in the cluster, and logs are looked up by it.
 _GUID_IN_HANDLE_MAX = 96
 
 

@@ -110,6 +110,7 @@ class ImageService:
             names=image.names,
             digest=image.digest,
             size_bytes=image.size,
+            is_imported=image.is_imported,
             used_at=stamp(int(image.used_at * NS_PER_S)),
         )
         for handle in sorted(image.holders):

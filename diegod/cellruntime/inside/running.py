@@ -16,6 +16,7 @@ class ReachableContainer:
     backend_name: str
     backend: ContainerBackend
     domain: str = ""  # of its definition; empty: the BBS has not said it yet
+    rootfs: str = ""  # likewise
 
 
 class ReachableContainers(Protocol):

@@ -105,7 +105,7 @@ async def deploy(
             return FAILED
         await create_volumes(client, project, volumes, _CAUSE)
         await set_secrets(session, client, project, _CAUSE)
-        await import_images(session, client, built.values(), _CAUSE)
+        await import_images(session, client, built.values(), project.name, _CAUSE)
         changed = {
             ref_of(each)
             for each, plan in zip(documents, plans, strict=True)

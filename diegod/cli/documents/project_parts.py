@@ -12,6 +12,7 @@ from diegod.cli.image.builders import BuiltImage, build_image
 from diegod.cli.image.importing import import_archive
 from diegod.cli.lrp.group import present
 from diegod.cli.terminal.session import Session
+from diegod.models.image_owners import visible_names
 from diegod.models.image_reference import full_name
 from diegod.specs.apply_order import Document, ref_of
 from diegod.specs.compose.mounts import SECRET_KEY
@@ -39,17 +40,25 @@ def build_images(builds: Iterable[ImageBuild]) -> dict[ImageBuild, tuple[str, Bu
 
 
 async def import_images(
-    session: Session, client: "Client", images: Collection[tuple[str, BuiltImage]], cause: str
+    session: Session,
+    client: "Client",
+    images: Collection[tuple[str, BuiltImage]],
+    domain: str,
+    cause: str,
 ) -> None:
-    """Those that the cluster does not have."""
-    known = {name for each in await client.imported_images.list() for name in each.names}
+    """Those that the cluster does not have for this domain, which then owns them."""
+    known = {
+        name
+        for each in await client.imported_images.list()
+        for name in visible_names(each, [domain])
+    }
     for name, image in images:
         if full_name(name) in known:
             continue
         with tempfile.TemporaryDirectory(prefix="diegod-build-") as scratch:
             archive = Path(scratch) / "image.tar"
             image.save(archive)
-            await import_archive(session, str(archive), name, cause)
+            await import_archive(session, str(archive), name, cause, domain=domain)
 
 
 async def lacking_volumes(client: "Client", project: ComposeProject) -> list[str]:

@@ -8,7 +8,7 @@ import typer
 
 from diegod.cli.image.builders import build_image
 from diegod.cli.image.group import app
-from diegod.cli.image.importing import import_archive
+from diegod.cli.image.importing import OwnerOption, import_archive
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
@@ -28,6 +28,7 @@ async def build(
     build_arg: Annotated[
         list[str] | None, typer.Option("--build-arg", metavar="NAME=VALUE", help="For its ARGs.")
     ] = None,
+    domain: OwnerOption = "",
 ) -> None:
     """Build a Dockerfile, and put the image into the cluster, for --image NAME.
 
@@ -42,4 +43,4 @@ async def build(
     with tempfile.TemporaryDirectory(prefix="diegod-build-") as scratch:
         archive = Path(scratch) / "image.tar"
         image.save(archive)
-        await import_archive(session, str(archive), name, "diegod image build")
+        await import_archive(session, str(archive), name, "diegod image build", domain=domain)

@@ -20,6 +20,7 @@ from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
 from diegod.client import image_archives
 from diegod.client.image_archives import ArchivedImage, ArchiveError
+from diegod.models.image_owners import owners_of
 from diegod.models.image_reference import full_name
 from diegod.status.images import kept_where
 from diegod.v1.imported_image_pb2 import ImportedImage
@@ -29,6 +30,13 @@ if TYPE_CHECKING:
 
 _MB = 1_000_000
 _LOOK_AGAIN_S = 0.5
+
+OwnerOption = Annotated[
+    str,
+    typer.Option(
+        "--domain", "-d", metavar="NAME", help="Domain that owns the name (default: all of yours)."
+    ),
+]
 
 
 @verb(app, "import")
@@ -44,12 +52,7 @@ async def import_(
     wait: Annotated[
         bool, typer.Option("--wait", help="Until a second cell has it, too, and one may be lost.")
     ] = False,
-    domain: Annotated[
-        str,
-        typer.Option(
-            "--domain", "-d", metavar="NAME", help="Domain that owns the name (default: yours)."
-        ),
-    ] = "",
+    domain: OwnerOption = "",
 ) -> None:
     """Put an image into the cluster, for --image NAME: docker save app | diegod image import -
 
@@ -91,6 +94,8 @@ async def import_archive(
                 kept.append(record)
                 meter.show("")
                 session.say(f"{shown} is in the cluster, {image.size / _MB:.1f} MB, {where}")
+                if owners := owners_of(added, full_name(each)):
+                    session.say(f"{shown} is for the work of domain {', '.join(owners)} only")
     if session.output not in (Output.TABLE, Output.WIDE):
         print_rows(session, imported_view(session.clock.wall()), kept)
 

@@ -3,6 +3,7 @@
 from collections.abc import AsyncIterator
 
 from diegod.raftbbs.api.access import Access
+from diegod.raftbbs.api.restrictions import check_exec
 from diegod.raftbbs.api.whereabouts import whereabouts
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
@@ -30,6 +31,9 @@ class ContainerRelay:
         # What goes on need not wait for a leader: its cell was named by who began it.
         await self._access.read(stale=first.begin.goes_on)
         cell = whereabouts(self._access, first.begin, "does not run")
+        if not first.begin.goes_on:
+            with self._access.state() as state:
+                check_exec(state, caller, first.begin, cell)
 
         async def heard() -> AsyncIterator[ExecRequest]:
             yield first

@@ -12,7 +12,7 @@ from diegod.models.defaults import DEFAULT_DOMAIN
 from diegod.models.errors import DomainError, Reason
 from diegod.models.image_reference import DOCKER, is_same_image, needs_resolving
 from diegod.raftbbs.api.access import Access
-from diegod.raftbbs.api.imported_images import pinned
+from diegod.raftbbs.api.imported_images import owning_domains, pinned
 from diegod.raftbbs.api.permissions import require_domains
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
@@ -60,9 +60,15 @@ class ImageNames:
             return ResolveImageReply(image=request.image)
         await self._access.read(stale=False)  # it may have been imported a moment ago
         with self._access.state() as state:
-            user = state.user(caller.id)
+            user, owners = state.user(caller.id), owning_domains(state, request.image)
         domains = [request.domain] if request.domain else user.domains if user is not None else ()
         require_domains(user, domains)
+        if owners and not domains:  # either answer could deploy the wrong image
+            raise DomainError(
+                Reason.INVALID_REQUEST,
+                f"{request.image} is an imported image of domain {owners[0]}, and a registry's "
+                "image for other domains. Name the domain: -d DOMAIN",
+            )
         answer = self._answers.get(request.image)
         if answer is not None and answer.came_at is not None:
             del self._answers[request.image]

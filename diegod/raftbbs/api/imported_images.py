@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Collection, Iterator, Sequence
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models import field_rules as rules
 from diegod.models.errors import DomainError, Problem, Reason
-from diegod.models.image_owners import digest_of
+from diegod.models.image_owners import digest_of, owners_of
 from diegod.models.image_reference import full_name, is_digest, with_digest
 from diegod.raftbbs.api.access import Access, invalid, unhurried
 from diegod.raftbbs.api.permissions import require_domains
@@ -59,8 +59,7 @@ class ImportedImageService:
             size=request.size,
             cell_ids=[request.cell_id],
         )
-        if request.domain:
-            self._check_domain(caller, request.domain)
+        if request.domain and self._has_owners(caller, request.domain):
             image.owners.add(name=image.names[0], domains=[request.domain])
         command = c.Command(keep_image=c.KeepImage(image=image))
         await self._access.write(caller, request, command)
@@ -93,12 +92,11 @@ class ImportedImageService:
         await self._remove_unused(caller, request)
         return api.RemoveImageReply(revision=outcome.revision)
 
-    def _check_domain(self, caller: Principal, domain: str) -> None:
+    def _has_owners(self, caller: Principal, domain: str) -> bool:
+        """Whether names have owners in this cluster. Raises if the caller may not name this one."""
         with self._access.state() as state:
             require_domains(state.user(caller.id), [domain])
-            if state.cluster_format() < OWNERS_FROM:
-                why = "needs cluster format 4: upgrade every BBS member first"
-                raise invalid([Problem("domain", why)])
+            return state.has_users() and state.cluster_format() >= OWNERS_FROM
 
     def _taker(self) -> Cell:
         """All new images go to one cell while it is here: it has the layers that they share."""
@@ -131,6 +129,12 @@ def pinned(state: StateView, rootfs: str, domains: Collection[str]) -> str | Non
     name = full_name(rootfs.removeprefix("docker://"))
     digest = digest_of(state.imported_images(), name, domains)
     return None if digest is None else with_digest(rootfs, digest)
+
+
+def owning_domains(state: StateView, rootfs: str) -> Sequence[str]:
+    """Return the domains that own this imported name; none if it is not imported, or is for all."""
+    name = full_name(rootfs.removeprefix("docker://"))
+    return [domain for image in state.imported_images() for domain in owners_of(image, name) or ()]
 
 
 def _takers(state: StateView) -> Sequence[Cell]:

@@ -28,5 +28,9 @@ class LogRelay:
     ) -> AsyncIterator[ReadLogsReply]:
         await self._access.read(stale=False)
         cell = whereabouts(self._access, request, "has no output")
+        with self._access.state() as state:
+            # A cell shortens long guids, so only the attempt tells two such tasks apart.
+            task = state.task(request.task_guid)
+            request.attempt = task.attempt if task is not None else 0
         async for reply in self._dialer.stream(cell.address, method(READ), request, None):
             yield reply

@@ -90,6 +90,7 @@ _ENVELOPES: Mapping[type[Message], tuple[str, ...]] = {
     cell_pb2.ListCellsReply: ("cells",),
     cell_pb2.GetCellReply: ("cell",),
     imported_image_pb2.ListImportedImagesReply: (),
+    imported_image_pb2.KeepImageReply: (),
     image_pb2.ListCachedImagesReply: (),
     image_pb2.RemoveCachedImagesReply: (),
 }
@@ -101,6 +102,8 @@ def hide(reply: Any, domains: Collection[str], state: StateView) -> None:
     """Remove from a reply, in place, what a user of these domains may not see."""
     if isinstance(reply, imported_image_pb2.ListImportedImagesReply):
         _keep(reply.images, [each for each in reply.images if _keep_own_names(each, domains)])
+    elif isinstance(reply, imported_image_pb2.KeepImageReply):
+        _keep_own_names(reply.image, domains)
     elif isinstance(reply, image_pb2.ListCachedImagesReply):
         _hide_cached(reply.images, domains, state)
     elif isinstance(reply, image_pb2.RemoveCachedImagesReply):
@@ -169,7 +172,13 @@ def _keep_own_names(image: imported_image_pb2.ImportedImage, domains: Collection
 
 def _hide_cached(images: Any, domains: Collection[str], state: StateView) -> None:
     """Images of registries stay: the cache and the logins belong to the whole cluster."""
-    _keep(images, [e for e in images if _may_see(e.digest, e.image, domains, state)])
+
+    def may_see(image: image_pb2.CachedImage) -> bool:
+        if image.is_imported and state.imported_image(image.digest) is None:
+            return False  # it has lost its name, and with that its owners
+        return _may_see(image.digest, image.image, domains, state)
+
+    _keep(images, [*filter(may_see, images)])
 
 
 def _is_own_pull(pull: r.ImagePull, domains: Collection[str], state: StateView) -> bool:

@@ -6,16 +6,14 @@ that allows it. Nothing applies before cluster format 4, or in a cluster without
 """
 
 from diegod.models import host_access
-from diegod.models.actions import kind_of, of_definition
-from diegod.models.defaults import DEFAULT_PRIORITY, value_of
 from diegod.models.errors import DomainError, Reason
-from diegod.models.features import HOST_ACCESS
-from diegod.raftbbs.core.formats import OWNERS_FROM
+from diegod.models.rows import rootfs_provider
+from diegod.raftbbs.core.owners import above_cap, restricted_user
 from diegod.raftbbs.store.state import StateView
 from diegod.security.identity import Principal
+from diegod.v1.container_pb2 import ExecBeginning
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
-from diegod.v1.record_pb2 import PlacementNeeds
-from diegod.v1.user_pb2 import User
+from diegod.v1.record_pb2 import Cell, PlacementNeeds
 
 
 def restrict(
@@ -30,40 +28,12 @@ def restrict(
     `definition` has its defaults. `present_priority`: of the work that it replaces, which an admin
     may have set above the cap; an update may keep it.
     """
-    user = state.user(caller.id)
-    if user is None or user.role == User.ADMIN or state.cluster_format() < OWNERS_FROM:
+    if restricted_user(state, str(caller)) is None:
         return
-    _check_priority(state, definition.domain, value_of(needs, "priority"), present_priority)
-    host_access.restrict(needs, definition.domain, definition.rootfs)
+    if refusal := above_cap(state, definition.domain, needs, present_priority):
+        raise DomainError(refusal.reason, refusal.message)
+    host_access.restrict(needs, definition, state.domain(definition.domain))
     _check_cells(state, definition.rootfs, needs)
-    if _is_checked_by_the_cell(state, definition, needs):
-        needs.features.append(HOST_ACCESS)
-
-
-def _is_checked_by_the_cell(
-    state: StateView, definition: TaskDefinition | LrpDefinition, needs: PlacementNeeds
-) -> bool:
-    """Whether it has a fixed host port, or a transfer to which its domain's egress rules apply."""
-    if needs.host_ports:
-        return True
-    if not any(
-        kind_of(action) in ("download", "upload") for _, action in of_definition(definition)
-    ):
-        return False
-    domain = state.domain(definition.domain)
-    return domain is not None and bool(domain.egress_rules)
-
-
-def _check_priority(state: StateView, domain: str, priority: int, present: int) -> None:
-    row = state.domain(domain)
-    has_cap = row is not None and row.quota.HasField("max_priority")
-    cap = row.quota.max_priority if row is not None and has_cap else DEFAULT_PRIORITY
-    if priority > max(cap, present):
-        raise DomainError(
-            Reason.PERMISSION_DENIED,
-            f"priority {priority} is above the cap of domain {domain}, which is {cap}. Lower it, "
-            f"or ask an admin for: diegod domain quota {domain} --max-priority {priority}",
-        )
 
 
 def _check_cells(state: StateView, rootfs: str, needs: PlacementNeeds) -> None:
@@ -81,4 +51,27 @@ def _check_cells(state: StateView, rootfs: str, needs: PlacementNeeds) -> None:
             Reason.PERMISSION_DENIED,
             f"only an admin may run {rootfs} on these cells: {why}. An admin can change that in "
             "the cell's diegod.toml",
+        )
+
+
+def check_exec(state: StateView, caller: Principal, begin: ExecBeginning, cell: Cell) -> None:
+    """A command in an admin's work must not give an operator more of the host than its own would.
+
+    Raises PERMISSION_DENIED.
+    """
+    if restricted_user(state, str(caller)) is None:
+        return
+    definition: TaskDefinition | LrpDefinition
+    if instance := state.actual_lrp(begin.instance_guid):
+        stored = state.lrp_definition(instance.process_guid, instance.definition_revision)
+        definition = LrpDefinition.FromString(stored or b"")
+    else:
+        definition = TaskDefinition.FromString(state.task_definition(begin.task_guid) or b"")
+    rootfs = definition.rootfs
+    access = host_access.HostAccess(definition.domain, host_access.host_path(rootfs))
+    if why := host_access.refusal(cell, rootfs_provider(rootfs), access):
+        raise DomainError(
+            Reason.PERMISSION_DENIED,
+            f"only an admin may run commands in work with rootfs {rootfs}: "
+            f"cell {cell.cell_id} {why}",
         )

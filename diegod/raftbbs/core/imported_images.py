@@ -105,7 +105,7 @@ def _named(view: View, name: str) -> ImportedImage | None:
 
 def _not_own(view: View, name: str, context: CommandContext) -> Refused | None:
     """A user who is limited to some domains changes only the names that those domains own."""
-    user, image = restricted_user(view, context), _named(view, name)
+    user, image = restricted_user(view, context.by), _named(view, name)
     if user is None or not user.domains or image is None:
         return None
     owners = owners_of(image, name)
@@ -122,8 +122,11 @@ def _not_own(view: View, name: str, context: CommandContext) -> Refused | None:
 
 
 def _owner(view: View, given: ImportedImage, name: str, context: CommandContext) -> ImageOwner:
-    """The domains that were asked for, else the name's present ones, else the user's."""
-    user, image = restricted_user(view, context), _named(view, name)
+    """The domain that was asked for, else the name's present ones, else the user's.
+
+    A user of all domains imports for all: the present owner may only have been first.
+    """
+    user, image = restricted_user(view, context.by), _named(view, name)
     present = owners_of(image, name) if image is not None else None
-    domains = owners_of(given, name) or present or (user.domains if user is not None else ())
-    return ImageOwner(name=name, domains=domains)
+    default = (present or user.domains) if user is not None and user.domains else ()
+    return ImageOwner(name=name, domains=owners_of(given, name) or default)

@@ -10,12 +10,14 @@ from typing import NamedTuple
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models import rollout_lifecycle
+from diegod.models.defaults import value_of
 from diegod.models.errors import Reason
 from diegod.models.timestamps import set_stamp, stamp
 from diegod.raftbbs.core import routes, versions
 from diegod.raftbbs.core.decision import Changed, Decision, Refused, Unchanged, changed
 from diegod.raftbbs.core.desired_lrps import being_removed, unexpected
 from diegod.raftbbs.core.guards import not_found
+from diegod.raftbbs.core.owners import restrict_rollback
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.lrp_pb2 import ControlLrpRequest
 from diegod.v1.record_pb2 import DesiredLrp, LrpVersion, Rollout
@@ -90,8 +92,10 @@ def _roll_back(asked: _ControlRequest) -> Decision:
         return target
     if target.definition_revision == desired.definition_revision:
         return Unchanged(desired)
-    stable = versions.stable_before(desired)
+    stable, priority = versions.stable_before(desired), value_of(desired.needs, "priority")
     versions.go_back(desired, target)
+    if refusal := restrict_rollback(asked.view, desired, priority, asked.context):
+        return refusal
     routes.leave_taken(asked.view, desired, asked.context)
     versions.begin_rollout(desired, stable, asked.context)
     entries = versions.next_version(desired, past, asked.context, copy_of=target.version)

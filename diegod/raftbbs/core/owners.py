@@ -9,32 +9,61 @@ requests at the same moment can't both take a name. The names of imported images
 import re
 from collections.abc import Iterable, Iterator
 
-from diegod.models import claims
+from diegod.models import claims, host_access
+from diegod.models.defaults import DEFAULT_PRIORITY, value_of
 from diegod.models.errors import Reason
 from diegod.models.services import ZONE, names
 from diegod.raftbbs.core.decision import Refused
 from diegod.raftbbs.core.formats import OWNERS_FROM
 from diegod.raftbbs.core.view import CommandContext, View
-from diegod.v1.record_pb2 import DesiredLrp, Task
+from diegod.v1.definition_pb2 import LrpDefinition
+from diegod.v1.record_pb2 import DesiredLrp, PlacementNeeds, Task
 from diegod.v1.user_pb2 import User
 
 #: What follows a schedule's name in the guids of its tasks: a slot or a dispatch, then any step.
 _AFTER_SCHEDULE = re.compile(r"(?=-(?:[0-9]{8}T[0-9]{6}Z|dispatched-[0-9a-f]{12})(?:-|$))")
 
 
-def restricted_user(view: View, context: CommandContext) -> User | None:
-    """Return the user who sent the command, or None if no rule of this module applies to it."""
-    if context.role != "user" or view.cluster_format() < OWNERS_FROM:
+def restricted_user(view: View, by: str) -> User | None:
+    """Return the user who is `by` (role/ID), or None if no rule of this module applies to them."""
+    role, _, name = by.partition("/")
+    user = view.user(name) if role == "user" else None
+    if user is None or user.role == User.ADMIN or view.cluster_format() < OWNERS_FROM:
         return None
-    user = view.user(context.caller_id)
-    return user if user is not None and user.role != User.ADMIN else None
+    return user
+
+
+def above_cap(view: View, domain: str, needs: PlacementNeeds, present: int) -> Refused | None:
+    """Reject a priority above the domain's cap. Work may keep its `present` priority."""
+    row, priority = view.domain(domain), value_of(needs, "priority")
+    has_cap = row is not None and row.quota.HasField("max_priority")
+    cap = row.quota.max_priority if row is not None and has_cap else DEFAULT_PRIORITY
+    if priority <= max(cap, present):
+        return None
+    return Refused(
+        Reason.PERMISSION_DENIED,
+        f"priority {priority} is above the cap of domain {domain}, which is {cap}. Lower it, or "
+        f"ask an admin for: diegod domain quota {domain} --max-priority {priority}",
+    )
+
+
+def restrict_rollback(
+    view: View, desired: DesiredLrp, present_priority: int, context: CommandContext
+) -> Refused | None:
+    """An earlier version, which an admin may have stored, gets what its new submitter may have."""
+    if restricted_user(view, context.by) is None:
+        return None
+    stored = view.lrp_definition(desired.process_guid, desired.definition_revision)
+    definition, needs = LrpDefinition.FromString(stored or b""), desired.needs
+    host_access.restrict(needs, definition, view.domain(desired.domain))
+    return above_cap(view, desired.domain, needs, present_priority)
 
 
 def taken_names(
     view: View, old: DesiredLrp | None, new: DesiredLrp, context: CommandContext
 ) -> Refused | None:
     """Reject an LRP that would take a name, a host name or the catch-all from another holder."""
-    user = restricted_user(view, context)
+    user = restricted_user(view, context.by)
     if user is None:
         return None
     added = claims.of_lrp(new) - claims.of_lrp(old)
@@ -62,19 +91,29 @@ def foreign_owner(view: View, hostname: str, domain: str, own_domains: Iterable[
         return ""
     if hostname == claims.ANY_HOST:
         return "an HTTP port of the routers, which gets the requests that match no route"
-    if any(hostname == f"*.{router.domain}" for router in view.routers()):
-        return f"{hostname}, which has the automatic host names of all domains"
+    for router in view.routers():
+        zone = hostname.removeprefix("*.").removesuffix(f".{router.domain}")
+        if hostname == f"*.{router.domain}":
+            return f"{hostname}, which has the automatic host names of all domains"
+        if hostname == f"*.{zone}.{router.domain}" and zone != domain.lower():
+            return f"{hostname}, which has the automatic host names of domain {zone}"
     if not owners and hostname.startswith("*."):
         owners = _domains(view, claims.below(hostname))
     others = sorted(owners.difference([domain], own_domains))
     return f"host name {hostname}, which domain {others[0]} holds or overlaps" if others else ""
 
 
+def catch_all_ports(view: View, row: DesiredLrp | None) -> set[int]:
+    """Return the HTTP ports of routers that the LRP publishes."""
+    published = {each.external_port for each in row.routes.tcp} if row is not None else set()
+    return {port for router in view.routers() for port in router.http_ports if port in published}
+
+
 def reserved_guid(view: View, task: Task, context: CommandContext) -> Refused | None:
     """Reject a task whose guid a schedule would give to one of its own tasks."""
     for found in _AFTER_SCHEDULE.finditer(task.task_guid):
         name = task.task_guid[: found.start()]
-        if name == task.schedule_name or restricted_user(view, context) is None:
+        if name == task.schedule_name or restricted_user(view, context.by) is None:
             continue
         if view.task_schedule(name) is not None:
             return Refused(
@@ -107,11 +146,9 @@ def _added_hostnames(
 ) -> Iterator[str]:
     """Those of its routes, those that routers give it automatically, and the catch-all."""
     yield from (each.hostname for each in new.routes.http if claims.host(each.hostname) in added)
-    ports = {each.external_port for each in new.routes.tcp}
-    ports -= {each.external_port for each in old.routes.tcp} if old is not None else set()
+    if catch_all_ports(view, new) - catch_all_ports(view, old):
+        yield claims.ANY_HOST
     for router in view.routers():
-        if ports.intersection(router.http_ports):
-            yield claims.ANY_HOST
         for name in names(new.process_guid, new.domain) if router.domain and old is None else ():
             # Only an exact route is in the way: a wildcard never had the automatic names.
             if view.claimants(claims.host(hostname := f"{name}.{router.domain}")):

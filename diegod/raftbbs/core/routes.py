@@ -5,13 +5,13 @@ Does not belong here: what a route is, and when two are the same (`models.routes
 
 from collections.abc import Iterator
 
+from diegod.models.claims import ANY_HOST
 from diegod.models.errors import Reason
 from diegod.models.routes import claims, http_claim
 from diegod.raftbbs.core import owners
 from diegod.raftbbs.core.decision import Refused
-from diegod.raftbbs.core.formats import OWNERS_FROM
 from diegod.raftbbs.core.view import CommandContext, View
-from diegod.v1.definition_pb2 import Routes
+from diegod.v1.definition_pb2 import Routes, TcpRoute
 from diegod.v1.record_pb2 import DesiredLrp
 
 
@@ -46,15 +46,20 @@ def leave_taken(view: View, desired: DesiredLrp, context: CommandContext) -> Non
 
 
 def _of_other_domains(view: View, desired: DesiredLrp, context: CommandContext) -> Iterator[str]:
-    """Routes on host names that its domain has lost. A rollback by the brain is checked too."""
-    if view.cluster_format() < OWNERS_FROM or not view.users():
-        return
-    user = owners.restricted_user(view, context)
+    """Routes that its domain has lost. The brain acts for the user who stored that version."""
+    user = owners.restricted_user(view, context.by)
     if context.role == "user" and (user is None or not user.domains):
         return
+    if context.role != "user" and not desired.needs.restricted_domain:
+        return
+    own_domains = user.domains if user is not None else ()
     for each in desired.routes.http:
-        if owners.foreign_owner(view, each.hostname, desired.domain, user.domains if user else ()):
+        if owners.foreign_owner(view, each.hostname, desired.domain, own_domains):
             yield http_claim(each.hostname, each.path)
+    present = owners.catch_all_ports(view, view.desired_lrp(desired.process_guid))
+    for port in owners.catch_all_ports(view, desired) - present:
+        if owners.foreign_owner(view, ANY_HOST, desired.domain):
+            yield from claims(Routes(tcp=[TcpRoute(external_port=port)]))
 
 
 def _others(view: View, desired: DesiredLrp) -> dict[str, str]:

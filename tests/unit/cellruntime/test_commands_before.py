@@ -6,12 +6,16 @@ from dataclasses import dataclass, field, replace
 
 import pytest
 
-from diegod.cellruntime.commands_before import run_before
+from diegod.cellruntime.commands_before import as_if_in, run_before
 from diegod.cellruntime.core import events as e
 from diegod.cellruntime.core import instructions as i
 from diegod.cellruntime.core.keys import InstanceKey, TaskKey
+from diegod.cellruntime.core.work import ContainerWork
+from diegod.cellruntime.host_access import HostGuard
 from diegod.cellruntime.inside.running import ReachableContainer
 from diegod.contracts.backend import BackendError, ExecResult
+from diegod.models.host_access import HostAccess
+from diegod.v1 import record_pb2
 from diegod.v1.definition_pb2 import CommandBefore, TaskDefinition
 from tests.unit.cellruntime.test_executor import WORK, Cell
 
@@ -42,7 +46,7 @@ class Programs:
             TaskKey("db", 9): "shop",
         }
         return {
-            key.handle: ReachableContainer(key.handle, key, 64, "", self, domain)  # type: ignore[arg-type]
+            key.handle: ReachableContainer(key.handle, key, 64, "", self, domain, "dir:/")  # type: ignore[arg-type]
             for key, domain in keys.items()
         }
 
@@ -83,3 +87,11 @@ async def test_a_task_that_is_cancelled_ends_it() -> None:
         work.handle, e.ContainerStep.CREATE, "run_before was ended: the task is not wanted"
     )
     await cell.host.close()
+
+
+def test_an_operators_command_is_checked_against_the_rootfs_that_it_runs_in() -> None:
+    task = TaskDefinition(domain="shop", rootfs="preloaded:busybox", run_before=DUMP)
+    work = ContainerWork(TaskKey("job", 1), task, host_access=HostAccess("shop"))
+    HostGuard().check(record_pb2.Cell(), work)
+    with pytest.raises(BackendError, match="rootfs_paths"):
+        HostGuard().check(record_pb2.Cell(), as_if_in(work, Programs()))

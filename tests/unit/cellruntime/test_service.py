@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 
+from diegod.cellruntime.core.keys import TaskKey
 from diegod.cellruntime.directories import FileDirectories
 from diegod.cellruntime.service import LogService
 from diegod.models.errors import DomainError, Reason
@@ -65,6 +66,13 @@ async def test_a_task_is_meant_in_its_latest_attempt(cell: Cell) -> None:
     assert await cell.read(task_guid="job") == b"t-job-10\n"
     await cell.files.discard("t-job-10")
     assert await cell.read(task_guid="job") == b"t-job-10\n"
+
+
+async def test_tasks_whose_long_guids_start_alike_have_their_own_logs(cell: Cell) -> None:
+    blog, shop = TaskKey("x" * 96 + "-blog", 5), TaskKey("x" * 96 + "-shop", 9)
+    await cell.says(blog.handle, b"blog")
+    await cell.says(shop.handle, b"shop")
+    assert await cell.read(task_guid=blog.task_guid, attempt=5) == b"blog\n"
 
 
 async def test_following_ends_with_the_container(cell: Cell) -> None:

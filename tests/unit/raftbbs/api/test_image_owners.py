@@ -5,14 +5,14 @@ import pytest
 from diegod.models.errors import Reason
 from diegod.v1.definition_pb2 import ScheduleStep, TaskScheduleDefinition
 from diegod.v1.image_pb2 import CachedImage, ListCachedImagesReply, ResolveImageReply
-from tests.unit.raftbbs.api.teams import ADMIN, BLOG, BOTH, EVERY, SHOP, two_teams
-from tests.unit.raftbbs.bbs import a_task, refused
+from tests.unit.raftbbs.api.teams import ADMIN, BLOG, BOTH, EVERY, SHOP, Teams, two_teams
+from tests.unit.raftbbs.bbs import a_task, refused, running
 
 OF_SHOP, OF_BLOG, OF_REGISTRY = (f"sha256:{digit * 64}" for digit in "123")
 
 
 class Cell:
-    """Answers for a cell whose registry has every name, and that has unpacked three images."""
+    """Answers for a cell whose registry has every name, and that has unpacked some images."""
 
     async def call(self, address, called, request, timeout_s):
         if called.name.endswith("/Resolve"):
@@ -21,7 +21,8 @@ class Cell:
             CachedImage(image=f"docker://app@{digest}", digest=digest)
             for digest in (OF_SHOP, OF_BLOG, OF_REGISTRY)
         ]
-        return ListCachedImagesReply(images=[*images, CachedImage(image="oci:/srv/private")])
+        replaced = CachedImage(image="docker://app", digest=f"sha256:{'4' * 64}", is_imported=True)
+        return ListCachedImagesReply(images=[*images, replaced, CachedImage(image="oci:/private")])
 
 
 @pytest.fixture
@@ -55,8 +56,8 @@ async def test_another_domain_can_neither_replace_nor_remove_the_name(teams):
     assert await digest_for(teams, "shop", "shop/app:1") == OF_SHOP
 
 
-@pytest.mark.parametrize("caller", [SHOP, BOTH, EVERY, ADMIN])
-async def test_its_users_and_admins_replace_it_and_it_keeps_its_owner(teams, caller):
+@pytest.mark.parametrize("caller", [SHOP, BOTH])
+async def test_its_users_replace_it_and_it_keeps_its_owner(teams, caller):
     reply = await keep(teams, caller, "shop/app:1", OF_BLOG)
     assert [list(each.domains) for each in reply.image.owners] == [["shop"]]
     assert await digest_for(teams, "shop", "shop/app:1") == OF_BLOG
@@ -68,7 +69,6 @@ async def test_an_import_does_not_hide_a_registrys_image_from_other_domains(team
     assert await digest_for(teams, "blog", "nginx", "t2") == OF_BLOG
     for caller, domain, digest in (
         (SHOP, "", OF_REGISTRY),
-        (ADMIN, "", OF_REGISTRY),
         (ADMIN, "shop", OF_REGISTRY),
         (ADMIN, "blog", OF_BLOG),
         (BLOG, "", OF_BLOG),
@@ -77,6 +77,8 @@ async def test_an_import_does_not_hide_a_registrys_image_from_other_domains(team
             caller, "ImageService/Resolve", image="docker://nginx", domain=domain
         )
         assert reply.image.endswith(digest)
+    ambiguous = await refused(teams.call(ADMIN, "ImageService/Resolve", image="docker://nginx"))
+    assert ambiguous.reason is Reason.INVALID_REQUEST
 
 
 async def test_the_steps_of_a_schedule_get_the_images_of_its_domain(teams):
@@ -102,4 +104,31 @@ async def test_another_domain_does_not_learn_the_digest(teams):
     assert [each.digest for each in imported.images] == [OF_BLOG]
     cached = await teams.call(BLOG, "ImageService/ListCached")
     assert [each.digest for each in cached.images] == [OF_BLOG, OF_REGISTRY]
-    assert len((await teams.call(ADMIN, "ImageService/ListCached")).images) == 4
+    assert len((await teams.call(ADMIN, "ImageService/ListCached")).images) == 5
+
+
+@pytest.mark.parametrize("caller", [EVERY, ADMIN])
+async def test_an_import_for_all_domains_takes_the_name_from_its_first_owner(teams, caller):
+    await keep(teams, BLOG, "shop/app:2", OF_BLOG)
+    await keep(teams, caller, "shop/app:2", OF_SHOP)
+    assert await digest_for(teams, "shop", "shop/app:2") == OF_SHOP
+    await refused(keep(teams, BLOG, "shop/app:2", OF_BLOG))
+
+
+async def test_an_admin_imports_for_one_domain(teams):
+    await keep(teams, ADMIN, "built", OF_SHOP, domain="shop")
+    assert await digest_for(teams, "blog", "built") == OF_REGISTRY
+
+
+async def test_a_cluster_without_users_has_no_owners(tmp_path):
+    async with running(tmp_path / "m1") as bbs:
+        teams = Teams(bbs)
+        await teams.register()
+        await keep(teams, ADMIN, "built", OF_SHOP, domain="shop")
+        assert await digest_for(teams, "blog", "built") == OF_SHOP
+
+
+async def test_the_same_image_under_another_name_does_not_show_the_first_name(teams):
+    assert (await keep(teams, BLOG, "copy", OF_SHOP)).image.names == [
+        "docker.io/library/copy:latest"
+    ]

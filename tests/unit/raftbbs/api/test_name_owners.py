@@ -40,6 +40,7 @@ TAKEN = [
     "shopweb.apps.test",
     "shopweb.shop.apps.test/login",
     "*.apps.test",
+    "*.shop.apps.test",
 ]
 
 
@@ -73,6 +74,7 @@ async def test_a_cluster_without_users_has_no_owners(tmp_path, route):
         (SHOP, "shop", "www.shop.test"),
         (SHOP, "shop", "shopweb.apps.test/admin"),
         (BLOG, "blog", "blog.test"),
+        (BLOG, "blog", "*.blog.apps.test"),
         (BLOG, "blog", "a.b.shop.test"),  # a wildcard matches one label
         (BLOG, "blog", "other.apps.test/x"),
         (BOTH, "blog", "shop.test/blog"),
@@ -251,3 +253,25 @@ async def test_work_that_names_another_domains_volume_does_not_keep_it_in_use(te
     [status] = (await teams.call(SHOP, "VolumeService/List")).volumes
     assert (status.lrps, status.tasks) == ([], [])
     assert (await teams.call(SHOP, "VolumeService/Remove", name="data")).revision
+
+
+async def test_a_rollback_does_not_take_back_the_catch_all_port(teams):
+    first = service("blog", "blog")
+    first.routes.tcp.add(external_port=80)
+    first.routes.tcp.add(external_port=5432)
+    await teams.lrp(ADMIN, first)
+    await teams.lrp(ADMIN, service("blog", "blog", memory_mb=99))
+    back = {"process_guid": "blog", "verb": ControlLrpRequest.ROLLBACK, "to_version": 1}
+    row = (await teams.call(BLOG, "LrpService/Control", **back)).desired_lrp
+    assert [each.external_port for each in row.routes.tcp] == [5432]
+
+
+async def test_a_failed_update_goes_back_to_the_routes_that_an_admin_gave_it(teams):
+    await teams.bbs.with_brain()
+    row = await teams.lrp(ADMIN, service("blog", "blog", "shop.test/blog"))
+    seen = {"process_guid": "blog", "row_revision": row.provenance.revision}
+    await teams.bbs.done(BRAIN, finish_rollout=seen)
+    row = await teams.lrp(BLOG, service("blog", "blog", "blog.test", memory_mb=99))
+    seen["row_revision"] = row.provenance.revision
+    row = (await teams.bbs.done(BRAIN, fail_rollout=seen)).desired_lrp
+    assert [each.hostname for each in row.routes.http] == ["shop.test"]

@@ -3,10 +3,22 @@
 import pytest
 
 from diegod.models.errors import Reason
+from diegod.v1.container_pb2 import ExecReply, ExecRequest
 from diegod.v1.definition_pb2 import Action, DomainQuota, ScheduleStep, TaskScheduleDefinition
+from diegod.v1.lrp_pb2 import ControlLrpRequest
 from diegod.v1.record_pb2 import HostFolder
 from tests.unit.raftbbs.api.teams import ADMIN, BLOG, EVERY, SHOP, Teams, two_teams
-from tests.unit.raftbbs.bbs import C2, a_task, an_lrp, refused, running
+from tests.unit.raftbbs.bbs import (
+    BRAIN,
+    C1,
+    C2,
+    a_task,
+    an_lrp,
+    collected,
+    refused,
+    running,
+    stream_of,
+)
 
 PROVIDERS = ["preloaded:busybox", "dir", "oci", "oci-archive", "docker-archive"]
 HOST_PATHS = ["dir:{}", "oci:{}", "oci:{}:v1", "oci-archive:{}/a.tar", "docker-archive:{}/a.tar"]
@@ -126,3 +138,68 @@ async def test_a_transfer_under_egress_rules_needs_a_cell_that_applies_them(team
 async def test_a_fixed_host_port_needs_a_cell_that_checks_it(teams):
     ports = [{"container_port": 80, "host_port": 443}]
     assert "host-access" in (await as_lrp(teams, BLOG, "blog", ports=ports)).features
+
+
+def roll_back(teams, caller):
+    back = {"process_guid": "web", "verb": ControlLrpRequest.ROLLBACK, "to_version": 1}
+    return teams.call(caller, "LrpService/Control", **back)
+
+
+async def test_an_operators_rollback_does_not_bring_back_an_admins_host_path(teams):
+    await as_lrp(teams, ADMIN, "blog", rootfs="dir:/var/lib/diegod")
+    await as_lrp(teams, ADMIN, "blog")
+    needs = (await roll_back(teams, BLOG)).desired_lrp.needs
+    assert (needs.restricted_domain, needs.rootfs_path) == ("blog", "/var/lib/diegod")
+
+
+async def test_an_operators_rollback_does_not_bring_back_an_admins_priority(teams):
+    await as_lrp(teams, ADMIN, "blog", priority=100)
+    await as_lrp(teams, ADMIN, "blog")
+    assert (await refused(roll_back(teams, BLOG))).reason is Reason.PERMISSION_DENIED
+    assert (await roll_back(teams, ADMIN)).desired_lrp.needs.priority == 100
+
+
+class Cell:
+    """Answers each conversation at once."""
+
+    async def duplex(self, address, called, requests, timeout_s, caller):
+        yield ExecReply(received=1)
+
+
+@pytest.mark.parametrize(
+    ("rootfs", "is_allowed"),
+    [
+        ("preloaded:busybox", True),
+        ("dir:/srv/blog/root", True),
+        ("preloaded:host", False),
+        ("dir:/", False),
+    ],
+)
+async def test_exec_in_an_admins_work_gives_an_operator_no_more_of_the_host(
+    tmp_path, rootfs, is_allowed
+):
+    async with two_teams(tmp_path / "m1", Cell()) as teams:
+        listed = [HostFolder(path="/srv/blog")]
+        await teams.register(rootfs_paths=listed, exec_rootfs_providers=["preloaded:host"])
+        await teams.bbs.with_brain()
+        definition = a_task(domain="blog", rootfs=rootfs)
+        task = (await teams.call(ADMIN, "TaskService/Desire", definition=definition)).task
+        revision = task.provenance.revision
+        place = {
+            "task_guid": "t1",
+            "row_revision": revision,
+            "cell_id": "c1",
+            "cell_incarnation": 1,
+        }
+        placed = await teams.bbs.done(BRAIN, place_task=place)
+        await teams.bbs.done(C1, start_task={"task_guid": "t1", "attempt": placed.task.attempt})
+
+        def run(caller):
+            requests = stream_of([ExecRequest(begin={"task_guid": "t1", "command": ["sh"]})])
+            return collected(teams.handlers["diegod.v1.ContainerService/Exec"](requests, caller))
+
+        assert await run(ADMIN)
+        if is_allowed:
+            assert await run(BLOG)
+        else:
+            assert (await refused(run(BLOG))).reason is Reason.PERMISSION_DENIED
