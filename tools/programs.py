@@ -14,10 +14,9 @@ from datetime import date
 from pathlib import Path
 
 from diegod.contracts.programs import OutsideProgram, Support, Version, version_text
-from diegod.node.programs import read_version
+from diegod.node.plugins import load_all_plugins
+from diegod.node.programs import PROGRAMS, read_version
 from diegod.world.background import find_program
-
-from .reference.programs import declared
 
 ROOT = Path(__file__).resolve().parent.parent
 #: Each entry is one unpacked tree: the suite to take programs from, then those of its libraries.
@@ -48,7 +47,10 @@ def main(arguments: list[str]) -> int:
         return 2
     [choice] = arguments
     directory = ROOT / ".cache/programs" / choice
-    programs = list({each.name: each for _, each in declared()}.values())
+    of_backends = (
+        each for plugin in load_all_plugins().backends.values() for each in plugin.programs
+    )
+    programs = {each.name: each for each in (*of_backends, *PROGRAMS)}.values()
     wanted = [each for each in programs if each.name not in _FROM_HOST[choice]]
     try:
         trees = _fetch(directory, choice, wanted)

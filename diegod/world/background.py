@@ -49,13 +49,14 @@ def is_one(pid: int, program: str, file: Path) -> bool:
     return False
 
 
-def begin(argv: Sequence[str]) -> None:
+def begin(argv: Sequence[str], open_files_max: int = 0) -> None:
     """Run what goes into the background by itself once it works. It gets nothing of our
-    environment. Raises BackgroundError."""
+    environment. `open_files_max`: its soft limit; 0: ours. Raises BackgroundError."""
+    limited = ("sh", "-c", f'ulimit -Sn {open_files_max}; exec "$@"', "sh")
     with tempfile.TemporaryFile() as said:
         try:
             done = subprocess.run(
-                argv,
+                [*limited, *argv] if open_files_max else argv,
                 stdin=subprocess.DEVNULL,
                 stdout=said,
                 stderr=subprocess.STDOUT,

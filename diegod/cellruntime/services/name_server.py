@@ -21,6 +21,9 @@ _TTL_S = 5
 #: dnsmasq rejects every outside name while this many forwarded queries are unanswered (150 by
 #: default). It counts each for 10 s, so one container at its limit holds at most 11 seconds' worth.
 _FORWARDED_MAX = 16 * DNS_QUERIES_PER_S_MAX
+#: dnsmasq opens a socket for each forwarded query, up to a third of its limit on open files, and
+#: then shares them. It polls all of them for every packet: with thousands it falls behind.
+_OPEN_FILES_MAX = 384
 
 
 @dataclass
@@ -68,7 +71,7 @@ class NameServer:
                 "dnsmasq is not in PATH. On Debian: apt-get install dnsmasq-base"
             )
         self._write("dnsmasq.conf", self._settings())
-        background.begin([program, "-C", str(self._file)])
+        background.begin([program, "-C", str(self._file)], _OPEN_FILES_MAX)
 
     def _settings(self) -> str:
         """As nobody, if nobody can read its files: they are read anew with each change."""

@@ -79,5 +79,7 @@ def test_unanswered_queries_of_one_client_leave_room_for_others(tmp_path: Path) 
                 assert b"silent" in upstream.recv(512)
             assert answer(names, "other.test") is None
             assert b"other" in upstream.recv(512)
+            [pid] = background.running(PROGRAM, tmp_path / "dnsmasq.conf")
+            assert len(list(Path(f"/proc/{pid}/fd").iterdir())) < 200
         finally:
             names.end()
