@@ -187,8 +187,13 @@ def _builder(dev: Dev, folder: Path) -> Terminal:
     storage = folder / "storage.conf"
     places = f'runroot = "{folder}/run"\ngraphroot = "{folder}/graph"\n'
     storage.write_text(f'[storage]\ndriver = "vfs"\n{places}')
+    # Recent versions raise these limits by default, which root can't do inside a container.
+    limits = folder / "containers.conf"
+    limits.write_text('[containers]\ndefault_ulimits = ["nofile=1024:1024", "nproc=1024:1024"]\n')
     return dev.terminal.with_environ(
-        CONTAINERS_STORAGE_CONF=str(storage), BUILDAH_ISOLATION="chroot"
+        CONTAINERS_STORAGE_CONF=str(storage),
+        CONTAINERS_CONF_OVERRIDE=str(limits),
+        BUILDAH_ISOLATION="chroot",
     )
 
 
