@@ -251,7 +251,9 @@ def address_of_another_machine(stage: Stage) -> list[str]:
 
 
 def runc_missing(stage: Stage) -> list[str]:
-    return runc_cell(stage, "/dev/null")
+    """Hidden by a plain file: /dev/null is executable on some hosts."""
+    (stage.site.folder / "runc").touch()
+    return runc_cell(stage, str(stage.site.folder / "runc"))
 
 
 def runc_useless(stage: Stage) -> list[str]:
