@@ -17,7 +17,7 @@ from urllib.request import Request, urlopen
 
 from tests.images.registry import Registry
 
-_PASSED_ON = ("Content-Type", "Docker-Content-Digest")
+_PASSED_ON = ("Content-Type", "Docker-Content-Digest", "Content-Range")
 
 
 @dataclass
@@ -26,7 +26,11 @@ class Hub:
     password: str = ""  # of any user; empty: the images are public
     throttled: tuple[str, ...] = ()  # methods that get 429 for manifests
     retry_after: str = ""
+    bursts: int = 0  # so many blob requests get 429, as at a limit of requests per second
     cuts_blobs: int = 0  # so many layers break off in the middle
+    cuts_after: int = 1000  # bytes
+    serves_ranges: bool = False
+    ignored_agent: str = ""  # the storage service does not answer this User-Agent
     requests: list[tuple[str, str]] = field(default_factory=list)  # with a valid token
 
     def count(self, method: str, kind: str) -> int:
@@ -44,7 +48,9 @@ def hub_before(registry: Registry) -> Iterator[Hub]:
                 given = base64.b64decode(authorization.removeprefix("Basic ")).decode()
                 self._token(given.partition(":")[2])
             elif self.path.startswith("/storage"):
-                if authorization and self.headers["Host"] != hub.address:
+                if self.headers["User-Agent"] == hub.ignored_agent:
+                    self.rfile.read()
+                elif authorization and self.headers["Host"] != hub.address:
                     self._answer(400, {}, b"only one kind of authorization is allowed")
                 else:
                     self._pass_on(self.path.removeprefix("/storage"))
@@ -69,6 +75,9 @@ def hub_before(registry: Registry) -> Iterator[Hub]:
             hub.requests.append((self.command, self.path))
             if "/manifests/" in self.path and self.command in hub.throttled:
                 self._answer(429, {"Retry-After": hub.retry_after}, b"")
+            elif "/blobs/" in self.path and hub.bursts:
+                hub.bursts -= 1
+                self._answer(429, {"Retry-After": hub.retry_after}, b"")
             elif "/blobs/" in self.path:
                 storage = hub.address.replace("127.0.0.1", "localhost")
                 self._answer(307, {"Location": f"http://{storage}/storage{self.path}"}, b"")
@@ -76,9 +85,11 @@ def hub_before(registry: Registry) -> Iterator[Hub]:
                 self._pass_on(self.path)
 
         def _pass_on(self, path: str) -> None:
-            accept = {"Accept": ", ".join(self.headers.get_all("Accept", ["*/*"]))}
+            sent = {"Accept": ", ".join(self.headers.get_all("Accept", ["*/*"]))}
+            if hub.serves_ranges and "Range" in self.headers:
+                sent["Range"] = self.headers["Range"]
             try:
-                response = urlopen(Request(f"http://{registry.address}{path}", None, accept))
+                response = urlopen(Request(f"http://{registry.address}{path}", None, sent))
             except HTTPError as error:
                 response = error
             with response:
@@ -92,7 +103,7 @@ def hub_before(registry: Registry) -> Iterator[Hub]:
                     self.send_header(name, value)
             self.end_headers()
             if hub.cuts_blobs and len(body) > 100_000:
-                hub.cuts_blobs, body = hub.cuts_blobs - 1, body[:1000]
+                hub.cuts_blobs, body = hub.cuts_blobs - 1, body[: hub.cuts_after]
             with suppress(ConnectionError):
                 self.wfile.write(b"" if self.command == "HEAD" else body)
 

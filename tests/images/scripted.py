@@ -37,7 +37,8 @@ class Scripted:
 
 
 @contextmanager
-def scripted(answers: dict[str, Answer]) -> Iterator[Scripted]:
+def scripted(answers: dict[str, Answer], *, serves_head: bool = False) -> Iterator[Scripted]:
+    """Without HEAD a cell leaves the pull to skopeo."""
     script = Scripted({"/v2/": Answer(), **answers})
 
     class Handler(BaseHTTPRequestHandler):
@@ -52,9 +53,14 @@ def scripted(answers: dict[str, Answer]) -> Iterator[Scripted]:
             for name, value in answer.headers.items():
                 self.send_header(name, value)
             self.end_headers()
+            if self.command == "HEAD":
+                return
             with suppress(ConnectionError):  # who asked may have heard enough
                 for part in [answer.body] if isinstance(answer.body, bytes) else answer.body:
                     self.wfile.write(part)
+
+        if serves_head:
+            do_HEAD = do_GET  # noqa: N815
 
         def log_message(self, *args: object) -> None:
             """Says nothing."""
@@ -77,8 +83,9 @@ def answers_for(layout: Path, tag: str) -> tuple[dict[str, Any], dict[str, Answe
     document = run("skopeo", "inspect", "--raw", f"oci:{layout}:{tag}").encode()
     manifest = json.loads(document)
     kind = "application/vnd.oci.image.manifest.v1+json"
-    names = (tag, f"sha256:{sha256(document).hexdigest()}")
-    answers = {f"/manifests/{name}": Answer(body=document, kind=kind) for name in names}
+    digest = f"sha256:{sha256(document).hexdigest()}"
+    answer = Answer(body=document, kind=kind, headers={"Docker-Content-Digest": digest})
+    answers = {f"/manifests/{name}": answer for name in (tag, digest)}
     for blob in [manifest["config"], *manifest["layers"]]:
         content = (layout / "blobs" / blob["digest"].replace(":", "/")).read_bytes()
         answers[f"/blobs/{blob['digest']}"] = Answer(body=content, kind="application/octet-stream")

@@ -3,7 +3,8 @@
 from collections.abc import Hashable
 from dataclasses import dataclass
 
-FIRST_PAUSE_S = 60.0
+#: Short, because some registries limit the requests per second.
+FIRST_PAUSE_S = 1.0
 PAUSE_S_MAX = 900.0
 
 
@@ -23,14 +24,16 @@ class Backoff:
         pause = self._pauses.get(key)
         return 0.0 if pause is None else max(0.0, pause.ends_at - now)
 
-    def throttled(self, key: Hashable, now: float, retry_after: str = "") -> float:
+    def throttled(
+        self, key: Hashable, now: float, retry_after: str = "", first_s: float = FIRST_PAUSE_S
+    ) -> float:
         """Starts a pause and returns its length: the Retry-After header, or twice the last one."""
         if left_s := self.left_s(key, now):  # requests that were in flight together count once
             return left_s
         last = self._pauses.get(key)
-        length_s = max(FIRST_PAUSE_S, 2 * last.length_s if last else 0.0)
+        length_s = max(first_s, 2 * last.length_s if last else 0.0)
         if retry_after.isascii() and retry_after.isdigit():
-            length_s = float(retry_after)
+            length_s = max(FIRST_PAUSE_S, float(retry_after))
         length_s = min(length_s, PAUSE_S_MAX)
         self._pauses[key] = _Pause(length_s, now + length_s)
         return length_s

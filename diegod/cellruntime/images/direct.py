@@ -22,7 +22,10 @@ from diegod.world import Clock
 
 _DOCKER_HUB_API = "registry-1.docker.io"
 _HEAD_SILENT_S_MAX = 10.0
-_SILENT_S_MAX = 120.0
+#: Then skopeo takes over: it waits longer, and skips addresses and mirrors that do not answer.
+_SILENT_S_MAX = 30.0
+#: skopeo has already retried when it reports a 429.
+_AFTER_SKOPEO_S = 60.0
 #: Besides the blobs: tokens, headers, TLS, the interpreter's own files.
 _OVERHEAD_BYTES_MAX = 64 << 20
 
@@ -92,10 +95,10 @@ class RemoteRepository:
         if left_s and not self._shared.settings.mirrors.get(self._image.host):
             raise refusals.throttled(self._image.host, left_s)
 
-    def throttled(self, method: str = "GET", retry_after: str = "") -> refusals.ThrottledError:
-        """Starts a pause."""
-        now = self._shared.clock.monotonic()
-        pause_s = self._shared.backoff.throttled(self._limit(method), now, retry_after)
+    def throttled(self) -> refusals.ThrottledError:
+        """Starts a pause after skopeo has given up."""
+        now, backoff = self._shared.clock.monotonic(), self._shared.backoff
+        pause_s = backoff.throttled(self._limit("GET"), now, first_s=_AFTER_SKOPEO_S)
         return refusals.throttled(self._image.host, pause_s)
 
     def _limit(self, method: str) -> Hashable:
@@ -120,11 +123,11 @@ class RemoteRepository:
         if done.status == ClientExit.DONE:
             shared.backoff.succeeded(self._limit(method), shared.clock.monotonic())
             return done.output
-        if done.status == ClientExit.THROTTLED or paused_s:
-            raise self.throttled(method, done.output.decode(errors="replace"))
-        if done.status == ClientExit.INTERRUPTED or (
-            done.stop is tools.Stop.SILENT and method == "GET"
-        ):
+        if done.status == ClientExit.THROTTLED or (paused_s and done.status == ClientExit.ABSENT):
+            now, retry_after = shared.clock.monotonic(), done.output.decode(errors="replace")
+            pause_s = shared.backoff.throttled(self._limit(method), now, retry_after)
+            raise refusals.throttled(host, pause_s)
+        if done.status == ClientExit.INTERRUPTED:
             raise refusals.silent("", host)
         _log.info("image.left_to_skopeo", image=str(self._image), why=done.complaint[-300:])
         raise NeedsSkopeoError
@@ -147,5 +150,4 @@ class RemoteRepository:
             "path": f"{prefix}/{self._image.path}" if prefix else self._image.path,
             "login": f"{login.user}:{login.password}" if login else "",
             "is_insecure": host in self._shared.settings.insecure or is_loopback(host),
-            "is_loopback": is_loopback(host),
         }

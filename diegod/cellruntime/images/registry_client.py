@@ -11,13 +11,15 @@ that it starts quickly. It reads its job as JSON from standard input.
 import base64
 import errno
 import hashlib
+import ipaddress
 import json
 import os
 import re
 import ssl
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from enum import IntEnum
 from http import HTTPStatus
 from http.client import HTTPException, HTTPResponse
@@ -32,6 +34,9 @@ ARRIVING = "oci-put-blob"
 _DOCUMENT_BYTES_MAX = 4 << 20
 _PIECE_BYTES = 1 << 20
 _DOWNLOADS_AT_ONCE = 3  # as Docker
+#: A download is resumed if its connection delivered at least this much.
+_PROGRESS_BYTES_MIN = 64 << 10
+_ABSENT_STATUSES = (404, 500, 502, 503, 504)
 _ACCEPTED = (
     "application/vnd.oci.image.index.v1+json",
     "application/vnd.oci.image.manifest.v1+json",
@@ -44,10 +49,11 @@ _PARAMETER = re.compile(r'(\w+)=(?:"([^"]*)"|([^\s,]*))')
 
 class ClientExit(IntEnum):
     DONE = 0
-    FAILED = 1
+    FAILED = 1  # skopeo may succeed at the same place
     THROTTLED = 3  # standard output has the Retry-After header
     INTERRUPTED = 4  # in the middle of a blob
     DISK_FULL = 5
+    ABSENT = 6  # the place is down, or does not have it
 
 
 class InterruptedDownloadError(Exception):
@@ -89,11 +95,8 @@ class _Repository:
         if (blobs / name).exists():
             return
         arriving, found = work / f"{ARRIVING}-{name}", hashlib.sha256()
-        with self._open("GET", f"blobs/{digest}") as response, arriving.open("wb") as file:
-            left = size
-            while left:
-                piece = _piece(response, min(left, _PIECE_BYTES))
-                left -= len(piece)
+        with arriving.open("wb") as file:
+            for piece in self._pieces(digest, size):
                 found.update(piece)
                 file.write(piece)
             if found.hexdigest() != name:
@@ -102,27 +105,42 @@ class _Repository:
             os.fsync(file.fileno())
         arriving.rename(blobs / name)
 
-    def _open(self, method: str, rest: str) -> HTTPResponse:
+    def _pieces(self, digest: str, size: int) -> Iterator[bytes]:
+        done = 0
+        while done < size:
+            start = done
+            with self._open("GET", f"blobs/{digest}", start) as response:
+                if start and response.status != HTTPStatus.PARTIAL_CONTENT:
+                    raise InterruptedDownloadError("the registry can't resume a download")
+                try:
+                    while done < size:
+                        yield (piece := _piece(response, min(size - done, _PIECE_BYTES)))
+                        done += len(piece)
+                except InterruptedDownloadError:
+                    if done - start < _PROGRESS_BYTES_MIN:
+                        raise
+
+    def _open(self, method: str, rest: str, offset: int = 0) -> HTTPResponse:
         """A token may also expire between two requests."""
         try:
-            return self._send(method, rest)
+            return self._send(method, rest, offset)
         except HTTPError as error:
             is_own = urlsplit(error.url).netloc == self._host  # not the target of a redirect
             if error.code != HTTPStatus.UNAUTHORIZED or not is_own:
                 raise
             self._authorization = self._authorize(error.headers.get("WWW-Authenticate", ""))
-        return self._send(method, rest)
+        return self._send(method, rest, offset)
 
-    def _send(self, method: str, rest: str) -> HTTPResponse:
+    def _send(self, method: str, rest: str, offset: int) -> HTTPResponse:
         scheme, *others = self._schemes
         url = f"{scheme}://{self._host}/v2/{self._path}/{rest}"
         try:
-            return self._request(method, url, self._authorization)
+            return self._request(method, url, self._authorization, offset)
         except URLError as error:
             if isinstance(error, HTTPError) or not others:
                 raise
             self._schemes = others
-        return self._send(method, rest)
+        return self._send(method, rest, offset)
 
     def _authorize(self, challenge: str) -> str:
         basic = f"Basic {base64.b64encode(self._login.encode()).decode()}" if self._login else ""
@@ -140,13 +158,31 @@ class _Repository:
             answer = json.loads(response.read(_DOCUMENT_BYTES_MAX))
         return f"Bearer {answer.get('token') or answer['access_token']}"
 
-    def _request(self, method: str, url: str, authorization: str) -> HTTPResponse:
+    def _request(self, method: str, url: str, authorization: str, offset: int = 0) -> HTTPResponse:
         headers = {"Accept": ", ".join((*_ACCEPTED, "*/*")), "User-Agent": "diegod"}
+        headers |= {"Range": f"bytes={offset}-"} if offset else {}
         request = http.Request(url, headers=headers, method=method)  # noqa: S310 - see _opener
         if authorization:  # never for the storage service that a registry redirects to
             request.add_unredirected_header("Authorization", authorization)
         response: HTTPResponse = self._opener.open(request)
         return response
+
+
+class _ProxyHandler(http.ProxyHandler):
+    """Also exempts what skopeo and Docker do: loopback, and networks and `*.NAME` in NO_PROXY."""
+
+    def proxy_open(self, req: http.Request, proxy: str, type: str) -> Any:  # noqa: A002
+        host = urlsplit(req.full_url).hostname or ""
+        entries = ["127.0.0.0/8", "::1", *http.getproxies().get("no", "").lower().split(",")]
+        if host == "localhost" or any(_matches(host, each.strip()) for each in entries):
+            return None
+        return super().proxy_open(req, proxy, type)
+
+
+def _matches(host: str, entry: str) -> bool:
+    with suppress(ValueError):
+        return ipaddress.ip_address(host) in ipaddress.ip_network(entry, strict=False)
+    return entry.startswith("*.") and host.endswith(entry[1:])
 
 
 def _opener(place: Mapping[str, Any], ca_dir: str) -> http.OpenerDirector:
@@ -160,7 +196,7 @@ def _opener(place: Mapping[str, Any], ca_dir: str) -> http.OpenerDirector:
             tls.load_verify_locations(authority)
     opener = http.OpenerDirector()
     for handler in (
-        http.ProxyHandler({} if place["is_loopback"] else None),
+        _ProxyHandler(),
         http.HTTPHandler(),
         http.HTTPSHandler(context=tls),
         http.UnknownHandler(),
@@ -209,8 +245,16 @@ def _attempt(place: Mapping[str, Any], job: Mapping[str, Any]) -> tuple[ClientEx
         print(f"{place['host']}: {error}", file=sys.stderr)
         if isinstance(error, HTTPError) and error.code == HTTPStatus.TOO_MANY_REQUESTS:
             return ClientExit.THROTTLED, error.headers.get("Retry-After", "").encode()
-        is_full = isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT)
-        return ClientExit.DISK_FULL if is_full else ClientExit.FAILED, b""
+        if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT):
+            return ClientExit.DISK_FULL, b""
+        return ClientExit.ABSENT if _is_absent(error) else ClientExit.FAILED, b""
+
+
+def _is_absent(error: Exception) -> bool:
+    """Not after a TLS error: only skopeo reads client certificates and the host's certs.d."""
+    if isinstance(error, HTTPError):
+        return error.code in _ABSENT_STATUSES
+    return isinstance(error, URLError) and not isinstance(error.reason, ssl.SSLError)
 
 
 def main() -> int:
@@ -219,7 +263,7 @@ def main() -> int:
     status, output = ClientExit.FAILED, b""
     for place in job["places"]:
         status, output = _attempt(place, job)
-        if status in (ClientExit.DONE, ClientExit.DISK_FULL):
+        if status in (ClientExit.DONE, ClientExit.DISK_FULL, ClientExit.FAILED):
             break
     sys.stdout.buffer.write(output)
     return status

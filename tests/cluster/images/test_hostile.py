@@ -95,7 +95,7 @@ async def test_a_layer_that_is_not_what_its_digest_says(
     manifest, blobs = answers_for(layout, "app")
     layer = manifest["layers"][0]["digest"]
     blobs[f"/blobs/{layer}"] = replace(blobs[f"/blobs/{layer}"], body=bytes(1000))
-    with scripted(blobs) as liar:
+    with scripted(blobs, serves_head=True) as liar:
         async with open_store() as store:
             with pytest.raises(ImageError, match="is damaged") as refused:
                 await store.provide(f"docker://{liar.address}/app:app", "a")
@@ -107,7 +107,7 @@ async def test_a_layer_without_end(open_store: OpenStore, layout: Path, tmp_path
     manifest, blobs = answers_for(layout, "app")
     endless: Iterator[bytes] = repeat(bytes(MIB))
     blobs[f"/blobs/{manifest['layers'][0]['digest']}"] = Answer(body=endless)
-    with scripted(blobs) as liar:
+    with scripted(blobs, serves_head=True) as liar:
         async with open_store() as store:
             with pytest.raises(ImageError, match="larger than its manifest says"):
                 await store.provide(f"docker://{liar.address}/app:app", "a")
@@ -119,9 +119,10 @@ async def test_a_document_without_end(
     open_store: OpenStore, layout: Path, tmp_path: Path, what: str
 ) -> None:
     manifest, blobs = answers_for(layout, "app")
-    end = {"manifest": "/manifests/app", "config": f"/blobs/{manifest['config']['digest']}"}[what]
-    blobs[end] = replace(blobs[end], body=repeat(b"[" * MIB))
-    with scripted(blobs) as liar:
+    start = {"manifest": "/manifests/", "config": f"/blobs/{manifest['config']['digest']}"}[what]
+    for path in [each for each in blobs if each.startswith(start)]:
+        blobs[path] = replace(blobs[path], body=repeat(b"[" * MIB))
+    with scripted(blobs, serves_head=True) as liar:
         async with open_store() as store:
             with pytest.raises(ImageError) as refused:
                 await store.provide(f"docker://{liar.address}/app:app", "a")

@@ -53,14 +53,25 @@ async def test_a_download_that_breaks_off_costs_no_second_get(
     assert (hub.cuts_blobs, hub.count("GET", "manifests")) == (0, 1)
 
 
+@pytest.mark.parametrize("retry_after", ["", "0"])
+async def test_a_single_429_does_not_fail_a_pull(
+    open_store: OpenStore, hub: Hub, retry_after: str
+) -> None:
+    """Some registries limit the requests per second."""
+    hub.bursts, hub.retry_after = 1, retry_after
+    async with open_store(pauses_s=(1.0,)) as store:
+        assert (await store.provide(f"docker://{hub.address}/app:1", "a")).root.is_dir()
+    assert (hub.bursts, hub.count("GET", "manifests")) == (0, 1)
+
+
 async def test_after_a_429_the_cell_pauses_for_longer_each_time(
     open_store: OpenStore, hub: Hub, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     now = 0.0
     monkeypatch.setattr(SystemClock, "monotonic", lambda self: now)
     hub.throttled, name = ("GET",), f"docker://{hub.address}/app:1"
-    async with open_store() as store:
-        for now, pause_s, gets in ((0.0, 60, 1), (10.0, 50, 1), (61.0, 120, 2)):  # noqa: B007
+    async with open_store(pauses_s=()) as store:
+        for now, pause_s, gets in ((0.0, 1, 1), (1.0, 2, 2), (2.0, 1, 2), (3.0, 4, 3)):  # noqa: B007
             with pytest.raises(ImageError, match=rf"429, too many requests.* for {pause_s} s"):
                 await store.provide(name, "a")
             assert hub.count("GET", "manifests") == gets
@@ -88,7 +99,7 @@ async def test_retry_after_sets_the_pause_and_a_login_ends_it(
 async def test_a_mirror_is_used_while_the_registry_is_paused(
     open_store: OpenStore, registry: Registry, hub: Hub, layout: Path
 ) -> None:
-    hub.throttled = ("GET", "HEAD")
+    hub.throttled, hub.retry_after = ("GET", "HEAD"), "60"
     registry.push(f"oci:{layout}:base", "mirror/base:1")
     settings = ImageSettings(mirrors={hub.address: [f"{registry.address}/mirror"]})
     async with open_store(settings) as store:
