@@ -34,6 +34,9 @@ _OPTIONS = [
     # In spite of its name, how long one attempt to connect may take: three round trips and more.
     ("grpc.min_reconnect_backoff_ms", 5_000),
 ]
+#: gRPC sizes its window with pings while data arrives. On a slow network they wait behind that
+#: data for longer than PING_TIMEOUT_S. Without them, it pings only when nothing arrives.
+_FIXED_WINDOW = [("grpc.http2.bdp_probe", 0), ("grpc.http2.lookahead_bytes", 4 << 20)]
 
 
 def _options(*, is_transfer: bool) -> list[tuple[str, int]]:
@@ -41,6 +44,7 @@ def _options(*, is_transfer: bool) -> list[tuple[str, int]]:
     timeout_ms = int((TRANSFER_PING_TIMEOUT_S if is_transfer else PING_TIMEOUT_S) * 1000)
     return [
         *_OPTIONS,
+        *([] if is_transfer else _FIXED_WINDOW),
         ("grpc.keepalive_time_ms", int(PING_EVERY_S * 1000)),
         ("grpc.keepalive_timeout_ms", timeout_ms),
         ("grpc.http2.ping_timeout_ms", timeout_ms),

@@ -197,3 +197,13 @@ async def test_a_transfer_survives_pings_that_queue_behind_its_data(place: Place
     source = Source(4, 0, bytes(1 << 20))
     async with serving(place, FETCH, source) as (dialer, port), line_to(port, 3e6) as line:
         assert await counted(replies(dialer, line.port, FETCH)) == 4
+
+
+async def test_logs_and_lists_survive_a_slow_network(
+    place: Place, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """gRPC would measure the bandwidth with pings, and their answers queue behind the data."""
+    monkeypatch.setattr(channel, "PING_TIMEOUT_S", 0.3)
+    source = Source(4, 0, bytes(1 << 20))
+    async with serving(place, NO_TRANSFER, source) as (dialer, port), line_to(port, 3e6) as line:
+        assert await counted(replies(dialer, line.port, NO_TRANSFER)) == 4
