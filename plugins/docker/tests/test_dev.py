@@ -48,6 +48,34 @@ def test_a_task_and_its_secret(diegod: Diegod) -> None:
     assert "executable file not found" in missing.stderr
 
 
+@pytest.mark.parametrize("is_serial", [False, True])
+def test_variables_and_secrets_of_any_name_arrive(
+    diegod: Diegod, tmp_path: Path, is_serial: bool
+) -> None:
+    """They pass the shell that reads the secrets, and then the one that runs the actions."""
+    name = f"names-{int(is_serial)}"
+    (tmp_path / "password").write_text("it's $x")
+    assert diegod("secret", "set", name, f"pw=@{tmp_path}/password").returncode == 0
+    env = dict.fromkeys(("user", "discovery.type", "PWD", "IFS"), "plain")
+    secret = dict.fromkeys(("PW", "db.password", "UID", "RANDOM"), "it's $x")
+    run = {"run": {"path": "env"}}
+    spec = {
+        "kind": "task",
+        "task_guid": name,
+        "rootfs": "preloaded:busybox",
+        "environment_variables": env,
+        "secrets": [{"name": name, "key": "pw", "environment_variable": each} for each in secret],
+        "action": {"serial": {"actions": [run]}} if is_serial else run,
+    }
+    (tmp_path / "task.json").write_text(json.dumps(spec))
+    applied = diegod("apply", f"{tmp_path}/task.json")
+    assert applied.returncode == 0, applied.stderr
+    ended = diegod("task", "wait", name)
+    assert ended.returncode == 0, ended.stderr
+    shown = diegod("task", "logs", name).stdout.splitlines()
+    assert {f"{key}={value}" for key, value in (env | secret).items()} <= set(shown)
+
+
 def test_an_image_runs_what_it_says(diegod: Diegod, busybox: Path, tmp_path: Path) -> None:
     config = ("--config.entrypoint=echo", "--config.cmd=said", "--config.env=A=b")
     pack(tmp_path / "layout", "one", busybox, *config)
