@@ -1790,7 +1790,7 @@ class Domain(_message.Message):
 
     @_builtins.property
     def hostnames(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """that an admin has granted it: its routes may use them, whoever else does"""
+        """that an admin has granted it: its routes may use them even if another domain does"""
 
     def __init__(
         self,
