@@ -38,15 +38,22 @@ class SiteOnMachines:
         return done.stdout
 
     def container_on(self, cell_id: str, guid: str) -> int:
-        """A process of this LRP there. By its instance: other tests have the same names."""
+        """A process of this LRP there. Other tests have the same names and instance guids."""
         rows = map(json.loads, self.run("lrp", "ps", "-o", "json", guid).splitlines())
         [instance] = [row["instance_guid"] for row in rows if row["cell_id"] == cell_id]
         wanted = f"INSTANCE_GUID={instance}".encode()
         for process in Path("/proc").glob("[0-9]*"):
             with suppress(OSError):
-                if wanted in (process / "environ").read_bytes().split(b"\0"):
+                environment = (process / "environ").read_bytes().split(b"\0")
+                if wanted in environment and _runs_for(process, self.site.nodes[cell_id]):
                     return int(process.name)
         raise AssertionError(f"no container of {guid} on {cell_id}")
+
+
+def _runs_for(process: Path, cell: Node) -> bool:
+    """Whether its parent is a conmon of this cell, which has the cell's directory in arguments."""
+    parent = int((process / "stat").read_bytes().rpartition(b")")[2].split()[1])
+    return bytes(cell.folder) in Path(f"/proc/{parent}/cmdline").read_bytes()
 
 
 def furnish(site: Site, node: Node, more: Mapping[str, Mapping[str, object]]) -> None:
