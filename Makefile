@@ -105,7 +105,7 @@ USING_PROGRAMS = plugins/runc/tests plugins/docker/tests tests/unit/haproxy test
 	tests/unit/cellruntime/services tests/unit/cellruntime/images tests/unit/wireguard \
 	tests/repo/test_programs.py tests/backups \
 	$(patsubst %,tests/cluster/test_%.py,actions compose database images imported_images \
-		image_configs inside mesh routes services service_machines volumes volume_backups)
+		image_configs inside join mesh routes services service_machines volumes volume_backups)
 
 test-programs: machine
 	@$(RUN) tools.programs $(PROGRAMS)
