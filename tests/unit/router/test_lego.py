@@ -24,9 +24,9 @@ if words[0].startswith("-"):
 flag = lambda name: words[words.index(name) + 1]
 with Path(__file__).with_name("calls").open("a") as calls:
     print(words[words[0] == "accounts"], file=calls)
-if flag("--server") != "https://ca.test:8443/dir":
+if flag("--server") != "https://ca.example.com:8443/dir":
     sys.exit("ERROR a text of a later version")
-account = Path(flag("--path"), "accounts/ca.test_8443/a@b.test")
+account = Path(flag("--path"), "accounts/ca.example.com_8443/a@b.test")
 if words[:2] == ["accounts", "register"]:
     ca.write_text("a generated key")
 elif words[:2] == ["accounts", "keyrollover"]:
@@ -54,7 +54,7 @@ def calls(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 async def test_the_routers_key_is_registered_once_and_used_for_every_order(calls: Path) -> None:
-    lego = Lego("a@b.test", "https://ca.test:8443/dir")
+    lego = Lego("a@b.test", "https://ca.example.com:8443/dir")
     for hostname in ("one.test", "two.test"):
         assert await lego.order(hostname, b"our key") == "for our key"
     assert calls.read_text().split() == ["run", "register", "keyrollover", "run", "run"]
@@ -62,5 +62,5 @@ async def test_the_routers_key_is_registered_once_and_used_for_every_order(calls
 
 async def test_an_unknown_error_is_reported_and_registers_no_account(calls: Path) -> None:
     with pytest.raises(OrderError, match="a text of a later version"):
-        await Lego("a@b.test", "https://other.test/dir").order("one.test", b"our key")
+        await Lego("a@b.test", "https://other.example.com/dir").order("one.test", b"our key")
     assert calls.read_text().split() == ["run"]
