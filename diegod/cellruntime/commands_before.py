@@ -12,29 +12,29 @@ from diegod.cellruntime.inside.running import ReachableContainer, ReachableConta
 from diegod.contracts.backend import BackendError
 from diegod.models.defaults import value_of
 from diegod.models.host_access import HostAccess, host_path
-from diegod.v1.definition_pb2 import CommandBefore, TaskDefinition
+from diegod.v1.definition_pb2 import TaskDefinition
 
 
-def command_of(work: ContainerWork) -> CommandBefore | None:
+def task_with_command(work: ContainerWork) -> TaskDefinition | None:
     definition = work.definition
     if isinstance(definition, TaskDefinition) and definition.HasField("run_before"):
-        return definition.run_before
+        return definition
     return None
 
 
 def as_if_in(work: ContainerWork, containers: ReachableContainers) -> ContainerWork:
     """Return the task with the root file system in which its command runs, to check host access."""
-    command, domain = command_of(work), work.definition.domain
-    if command is None or work.host_access is None:
+    task = task_with_command(work)
+    if task is None or work.host_access is None:
         return work
-    rootfs = _container(containers, command.lrp, domain).rootfs
-    access = HostAccess(domain, host_path(rootfs))
+    rootfs = _container(containers, task).rootfs
+    access = HostAccess(task.domain, host_path(rootfs))
     return replace(work, definition=TaskDefinition(rootfs=rootfs), host_access=access)
 
 
-async def run_before(command: CommandBefore, domain: str, containers: ReachableContainers) -> None:
+async def run_before(task: TaskDefinition, containers: ReachableContainers) -> None:
     """Raises BackendError where there is no such container in this domain, or the command fails."""
-    container = _container(containers, command.lrp, domain)
+    command, container = task.run_before, _container(containers, task)
     told = f"run_before: {command.path} in {_name(container)}"
     timeout_s = value_of(command, "timeout_ms") / 1000
     try:
@@ -49,17 +49,21 @@ async def run_before(command: CommandBefore, domain: str, containers: ReachableC
         raise BackendError(f"{told} ended with status {done.status}{said}")
 
 
-def _container(
-    containers: ReachableContainers, process_guid: str, domain: str
-) -> ReachableContainer:
+def _container(containers: ReachableContainers, task: TaskDefinition) -> ReachableContainer:
+    """The instance whose folder of a per-instance volume the task mounts; else the lowest."""
+    process_guid = task.run_before.lrp
     found = [
         each
         for each in containers.running().values()
         if isinstance(each.key, InstanceKey)
-        and (each.key.process_guid, each.domain) == (process_guid, domain)
+        and (each.key.process_guid, each.domain) == (process_guid, task.domain)
     ]
     if not found:
         raise BackendError(f"run_before: no instance of LRP {process_guid} runs on this cell")
+    index = next((mount.index for mount in task.volume_mounts if mount.per_instance), None)
+    found = [each for each in found if index in (None, _index(each))]
+    if not found:
+        raise BackendError(f"run_before: instance {process_guid}/{index} does not run on this cell")
     return min(found, key=_index)
 
 

@@ -16,7 +16,7 @@ from diegod.cellruntime import backup_tasks
 from diegod.cellruntime.actions.furnishing import ContainerActions
 from diegod.cellruntime.actions.tree import is_plain
 from diegod.cellruntime.backends import Backends
-from diegod.cellruntime.commands_before import as_if_in, command_of, run_before
+from diegod.cellruntime.commands_before import as_if_in, run_before, task_with_command
 from diegod.cellruntime.core import events as e
 from diegod.cellruntime.core import instructions as i
 from diegod.cellruntime.core.states import CellFacts
@@ -219,13 +219,11 @@ class Executor:
 
     async def _run_before(self, work: ContainerWork) -> None:
         """It may take long, so it is not among what is made at a time."""
-        command = command_of(work)
-        if command is None or self._containers is None:
+        task = task_with_command(work)
+        if task is None or self._containers is None:
             return
         self._check_host_access(as_if_in(work, self._containers))
-        running = asyncio.ensure_future(
-            run_before(command, work.definition.domain, self._containers)
-        )
+        running = asyncio.ensure_future(run_before(task, self._containers))
         self._commands[work.handle] = running
         try:
             await running

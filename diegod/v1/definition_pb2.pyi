@@ -996,7 +996,7 @@ class CommandBefore(_message.Message):
     ARGS_FIELD_NUMBER: _builtins.int
     TIMEOUT_MS_FIELD_NUMBER: _builtins.int
     lrp: _builtins.str
-    """a process_guid; of several instances on the cell, the one with the lowest index"""
+    """a process_guid; the instance whose per-instance folder the task mounts, else the lowest on the cell"""
     path: _builtins.str
     """as in an action"""
     timeout_ms: _builtins.int

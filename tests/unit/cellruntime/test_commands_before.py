@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass, field, replace
 
 import pytest
@@ -53,7 +54,7 @@ class Programs:
 
 async def test_it_runs_in_the_lowest_instance_of_the_same_domain() -> None:
     programs = Programs()
-    await run_before(DUMP, "shop", programs)
+    await run_before(TaskDefinition(domain="shop", run_before=DUMP), programs)
     assert programs.run == [("l-i1", ("dump", "all"))]
 
 
@@ -69,7 +70,7 @@ async def test_what_keeps_the_task_from_its_start(
     programs: Programs, domain: str, why: str
 ) -> None:
     with pytest.raises(BackendError, match=why):
-        await run_before(DUMP, domain, programs)
+        await run_before(TaskDefinition(domain=domain, run_before=DUMP), programs)
 
 
 async def test_a_task_that_is_cancelled_ends_it() -> None:
@@ -95,3 +96,16 @@ def test_an_operators_command_is_checked_against_the_rootfs_that_it_runs_in() ->
     HostGuard().check(record_pb2.Cell(), work)
     with pytest.raises(BackendError, match="rootfs_paths"):
         HostGuard().check(record_pb2.Cell(), as_if_in(work, Programs()))
+
+
+@pytest.mark.parametrize(("index", "handles"), [(3, ["l-i3"]), (2, [])])
+async def test_it_runs_in_the_instance_whose_folder_the_task_mounts(
+    index: int, handles: list[str]
+) -> None:
+    """In any other instance it would leave an outdated dump in the folder that is backed up."""
+    programs = Programs()
+    task = TaskDefinition(domain="shop", run_before=DUMP)
+    task.volume_mounts.add(path="/volume", volume="data", per_instance=True, index=index)
+    with nullcontext() if handles else pytest.raises(BackendError, match="db/2 does not run"):
+        await run_before(task, programs)
+    assert [handle for handle, _ in programs.run] == handles
