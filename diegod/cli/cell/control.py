@@ -13,7 +13,9 @@ from diegod.cli.terminal.errors import FAILED, REFUSED, CliError
 from diegod.cli.terminal.render import print_row
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
+from diegod.models.errors import DomainError, Reason
 from diegod.v1.cell_pb2 import CellStatus, ControlCellReply, ControlCellRequest
+from diegod.v1.imported_image_pb2 import ListImportedImagesReply
 from diegod.v1.record_pb2 import Cell, Task
 
 if TYPE_CHECKING:
@@ -116,7 +118,16 @@ async def _look(client: "Client", cell_id: str) -> Look:
     going_on = [task for task in tasks if task.state in (Task.PENDING, Task.RUNNING)]
     volumes = await client.volumes.list() if any(row.needs.volumes for row in instances) else ()
     shared = [each.volume.name for each in volumes if each.volume.shared]
-    return Look(status, instances, others, going_on, shared)
+    return Look(status, instances, others, going_on, shared, await _imported_images(client))
+
+
+async def _imported_images(client: "Client") -> ListImportedImagesReply:
+    try:
+        return await client.imported_images.overview()
+    except DomainError as error:
+        if error.reason is not Reason.UNIMPLEMENTED:  # members of the first release have none
+            raise
+        return ListImportedImagesReply()
 
 
 @verb(app, "rm")

@@ -12,6 +12,7 @@ from diegod.cli.terminal.quantities import age
 from diegod.cli.terminal.verdict import WaitResult
 from diegod.models.timestamps import seconds
 from diegod.v1.cell_pb2 import CellStatus
+from diegod.v1.imported_image_pb2 import ListImportedImagesReply
 from diegod.v1.record_pb2 import ActualLrp, Cell, Task
 
 
@@ -24,6 +25,22 @@ class Look:
     others: Sequence[ActualLrp]
     tasks: Sequence[Task]  # on the cell, and not ended
     shared: Collection[str] = ()  # volumes whose data other cells reach as well
+    imported: ListImportedImagesReply = field(default_factory=ListImportedImagesReply)
+
+    @property
+    def takers(self) -> set[str]:
+        """The other cells that can keep imported images."""
+        return {cell.cell_id for cell in self.imported.cells if not cell.leaving}
+
+    @property
+    def last_copies(self) -> list[str]:
+        """The imported images that this cell has, and none of those."""
+        cell_id, takers = self.status.cell.cell_id, self.takers
+        return [
+            f"image {image.names[0] if image.names else image.digest}"
+            for image in self.imported.images
+            if cell_id in image.cell_ids and takers.isdisjoint(image.cell_ids)
+        ]
 
     @property
     def left(self) -> list[str]:
@@ -38,6 +55,7 @@ class Drain:
 
     told: dict[str, str] = field(default_factory=dict)  # by what is there: the line said last
     before: list[str] = field(default_factory=list)  # what was there a look ago
+    images: list[str] = field(default_factory=list)  # that were reported as waiting
 
     def observe(self, look: Look, now: float) -> list[str]:
         """Lines to show: what has changed since the last look."""
@@ -48,7 +66,10 @@ class Drain:
         gone = [what for what in self.told if what not in lines]
         new = [what for what, line in lines.items() if self.told.get(what) != line]
         self.told, self.before = lines, list(self.told)
-        return [f"  {what}  is gone" for what in gone] + [f"  {w}  {lines[w]}" for w in new]
+        shown = [f"  {what}  is gone" for what in gone] + [f"  {w}  {lines[w]}" for w in new]
+        images = [each for each in look.last_copies if look.takers and each not in self.images]
+        self.images += images
+        return shown + [f"  {image}  waits for a copy on another cell" for image in images]
 
     def verdict(self, look: Look, now: float) -> WaitResult | None:
         """None while something is left and there is time."""
@@ -57,9 +78,13 @@ class Drain:
         if is_over and (stopped := look.left or self.before):
             what = f"was not empty at its deadline; stopped: {', '.join(stopped)}"
             return WaitResult(FAILED, f"{cell.cell_id} {what}")
-        if not look.left:
+        images = look.last_copies
+        if not look.left and not images:
             return WaitResult(DONE, f"{cell.cell_id} is empty")
-        left = f"left on it: {', '.join(look.left)}"
+        if not look.left and (is_over or not look.takers):
+            message = f"{cell.cell_id} runs nothing, but has the only copy of {', '.join(images)}"
+            return WaitResult(FAILED if look.takers else DONE, message)
+        left = f"left on it: {', '.join(look.left + images)}"
         if not cell.HasField("drain"):
             return WaitResult(FAILED, f"the drain of {cell.cell_id} was ended meanwhile; {left}")
         if cell.state == Cell.MISSING:

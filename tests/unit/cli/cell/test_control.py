@@ -14,6 +14,7 @@ from diegod.v1.cell_pb2 import (
     GetCellReply,
     ListCellsReply,
 )
+from diegod.v1.imported_image_pb2 import ListImportedImagesReply
 from diegod.v1.lrp_pb2 import ListInstancesReply, ListInstancesRequest
 from diegod.v1.record_pb2 import ActualLrp, Cell, Task
 from diegod.v1.task_pb2 import ListTasksReply
@@ -39,6 +40,7 @@ def cells(cluster: FakeCluster) -> FakeCluster:
     cluster.calls = {
         "CellService/Get": GetCellReply(cell=status),
         "CellService/Control": ControlCellReply(cell=status.cell),
+        "ImportedImageService/List": ListImportedImagesReply(),
     }
     running = Task(task_guid="t", state=Task.RUNNING, started_at=ago(5))
     on_it, left = [[evacuating()], []], [[running, Task(state=Task.COMPLETED)], []]
@@ -228,3 +230,46 @@ def test_an_empty_cell_is_done_even_after_the_deadline() -> None:
     verdict = Drain().verdict(look(a_cell(**DRAINED)), NOW + 3600)
     assert verdict is not None
     assert verdict.status == DONE
+
+
+def imported(*holders: str, others: tuple[str, ...] = ("cell-2",)) -> ListImportedImagesReply:
+    reply = ListImportedImagesReply()
+    reply.images.add(digest="sha256:1", names=["docker.io/library/app:1"], cell_ids=holders)
+    for cell_id in ("cell-1", *others):
+        reply.cells.add(cell_id=cell_id, leaving=cell_id == "cell-1")
+    return reply
+
+
+@pytest.fixture
+def idle(cells: FakeCluster, monkeypatch: pytest.MonkeyPatch) -> FakeCluster:
+    monkeypatch.setattr(control, "LOOK_EVERY_S", 0.0)
+    cells.streams = {"TaskService/List": [], "LrpService/ListInstances": []}
+    return cells
+
+
+def test_drain_waits_until_another_cell_has_each_imported_image(
+    idle: FakeCluster, run: Run
+) -> None:
+    replies = [imported("cell-1"), imported("cell-1", "missing"), imported("cell-1", "cell-2")]
+    idle.calls["ImportedImageService/List"] = lambda request: replies.pop(0)
+    result = run("cell", "drain", "cell-1")
+    assert (result.status, replies) == (0, [])
+    assert "image docker.io/library/app:1  waits for a copy on another cell" in result.err
+
+
+def test_drain_fails_if_an_imported_image_is_not_copied_in_time(
+    idle: FakeCluster, run: Run
+) -> None:
+    over = a_cell(cordoned=True, drain=record_pb2.Drain(deadline_at=ago(1)))
+    idle.calls["CellService/Get"] = GetCellReply(cell=over)
+    idle.calls["ImportedImageService/List"] = imported("cell-1")
+    result = run("cell", "drain", "cell-1")
+    assert result.status == FAILED
+    assert "has the only copy of image docker.io/library/app:1" in result.err
+
+
+def test_drain_only_warns_if_no_cell_could_copy_the_image(idle: FakeCluster, run: Run) -> None:
+    idle.calls["ImportedImageService/List"] = imported("cell-1", others=())
+    result = run("cell", "drain", "cell-1")
+    assert result.status == DONE
+    assert "has the only copy of image docker.io/library/app:1" in result.err
