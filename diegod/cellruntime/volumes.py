@@ -189,6 +189,8 @@ class CellVolumes:
         self, folder_id: str, marker: Marker, volume: Volume, in_use: Collection[str]
     ) -> None:
         known = _folder_of(volume, marker.index)
+        if known is None and volume.removing and marker.begun:
+            return  # given up with `--accept-loss` while this cell was missing: the files stay
         if known is not None and known.folder_id != folder_id:
             if marker.volume not in in_use:
                 await self._leave(folder_id, marker, known)

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from diegod.v1.record_pb2 import PlacementNeeds, Volume, VolumeDriver, VolumeFolder
+from diegod.v1.volume_pb2 import VolumeStatus
 
 #: The driver that every cell has: a folder of its own. Rows name it by an empty text.
 LOCAL = "local"
@@ -57,6 +58,14 @@ def generation_of(folder: VolumeFolder) -> str:
     after re-creation, in another cluster, and after a restore of the store.
     """
     return (folder.first_folder_id or folder.folder_id)[:_GENERATION_DIGITS]
+
+
+def intact_folders(status: VolumeStatus) -> list[VolumeFolder]:
+    """The folders that may still have their data. A cell that has lost one folder is among the
+    absent cells, although it may be present and have the others."""
+    folders = status.volume.folders
+    missing = set(status.absent_cells) - {each.cell_id for each in folders if each.lost}
+    return [each for each in folders if not each.lost and each.cell_id not in missing]
 
 
 def has_driver(drivers: Iterable[VolumeDriver], name: str) -> bool:

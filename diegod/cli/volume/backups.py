@@ -71,6 +71,12 @@ async def backup(
             definition.run_before.args.extend(["-c", before])
         if folder:
             await _warn_if_shared(session, client, folder, volume.domain)
+        others = sorted(each.index for each in volume.folders if each.index)
+        if others and not index:
+            session.say(
+                f"volume {name} has a folder per instance, and only folder 0 is backed up. Repeat "
+                f"the command with --index {', '.join(map(str, others))}"
+            )
         if cron:
             await _schedule(session, client, definition, cron, zone, index)
             return 0

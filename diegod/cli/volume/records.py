@@ -14,7 +14,7 @@ from diegod.cli.terminal.render import Column, RecordView, print_fields, print_r
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import WorkDomainOption, verb
 from diegod.cli.volume.group import NameArgument, app, find, paused_backups
-from diegod.models.volume_places import LOCAL, generation_of
+from diegod.models.volume_places import LOCAL, generation_of, intact_folders
 from diegod.specs.json_form import json_form
 from diegod.specs.volume_backups import schedule_name
 from diegod.v1.record_pb2 import TaskSchedule, Volume
@@ -156,12 +156,13 @@ async def show(session: Session, name: NameArgument) -> None:
         ("used by", _users(status)),
         ("created", f"{since(volume.created_at, now)} ago"),
     ]
-    for folder in volume.folders:
-        about = f"on {folder.cell_id} for {since(folder.since, now)}: volumes/{folder.folder_id}"
-        if volume.driver:
-            where = "" if volume.shared else f"on {folder.cell_id} "
-            about = f"{where}for {since(folder.since, now)}: {folder.folder_id}"
-        fields.append((f"folder {folder.index}", f"{about}, generation {generation_of(folder)}"))
+    for folder in sorted(volume.folders, key=lambda each: each.index):
+        where = "" if volume.shared else f"on {folder.cell_id} "
+        about = f"{where}for {since(folder.since, now)}"
+        if folder.folder_id:  # hidden from users of other domains
+            place = folder.folder_id if volume.driver else f"volumes/{folder.folder_id}"
+            about += f": {place}, generation {generation_of(folder)}"
+        fields.append((f"folder {folder.index}", about))
     names = {schedule_name(volume.name, folder.index) for folder in volume.folders}
     fields += [("backups", _backups(each, now)) for each in schedules if each.name in names]
     print_fields(fields)
@@ -187,8 +188,7 @@ def _backups(schedule: TaskSchedule, now: float) -> str:
 
 
 def _intact_cells(status: VolumeStatus) -> str:
-    cells = (folder.cell_id for folder in status.volume.folders)
-    return ", ".join(dict.fromkeys(each for each in cells if each not in status.absent_cells))
+    return ", ".join(dict.fromkeys(folder.cell_id for folder in intact_folders(status)))
 
 
 @verb(app, "rm")

@@ -10,7 +10,7 @@ from diegod.cli.terminal.errors import FAILED, REFUSED, USAGE, CliError
 from diegod.cli.terminal.quantities import age
 from diegod.cli.terminal.render import Column, RecordView, print_rows, text_table
 from diegod.cli.terminal.session import Session
-from diegod.cli.terminal.verbs import verb
+from diegod.cli.terminal.verbs import WorkDomainOption, verb
 from diegod.cli.volume.group import IndexOption, NameArgument, app, find, paused_backups
 from diegod.cli.volume.repository import (
     FolderOption,
@@ -19,6 +19,7 @@ from diegod.cli.volume.repository import (
     read_snapshots,
     run_task,
 )
+from diegod.models.defaults import DEFAULT_DOMAIN
 from diegod.specs import volume_backups, volume_snapshots
 from diegod.specs.volume_snapshots import (
     AmbiguousSnapshotError,
@@ -43,6 +44,7 @@ async def backups(
     repository: SecretOption = "",
     folder: FolderOption = "",
     index: IndexOption = 0,
+    domain: WorkDomainOption = None,
 ) -> None:
     """List the verified backups of a volume.
 
@@ -50,7 +52,9 @@ async def backups(
     """
     async with session.client() as client:
         volume = await _volume_named(client, name)
-        domain = volume.domain if volume is not None else session.domain(None)
+        if volume is not None and domain and domain != volume.domain:
+            volume = None  # another domain has taken the name
+        domain = volume.domain if volume is not None else session.domain(domain) or DEFAULT_DOMAIN
         opened = await find_repository(client, repository, domain, folder)
         snapshots = await read_snapshots(session, client, name, domain, opened, cell_id="")
     source = BackupSource(domain, name, index, volume)

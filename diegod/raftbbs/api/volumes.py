@@ -7,6 +7,7 @@ from diegod.models import field_rules as rules
 from diegod.models.defaults import DEFAULT_DOMAIN
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.limits import DISK_MB_MAX
+from diegod.models.volume_places import intact_folders
 from diegod.raftbbs.api.access import Access, invalid, unhurried
 from diegod.raftbbs.api.volume_backups import stop_backups
 from diegod.raftbbs.api.volume_drivers import remover, settle_driver
@@ -126,10 +127,7 @@ def _option_problems(options: Mapping[str, str]) -> Iterator[Problem]:
 
 def _is_lost(status: api.VolumeStatus) -> bool:
     """Whether there is nothing left of it on any cell that is there, or soon will be."""
-    folders = status.volume.folders
-    if status.volume.removing:
-        return True
-    return bool(folders) and all(each.cell_id in status.absent_cells for each in folders)
+    return status.volume.removing or (bool(status.volume.folders) and not intact_folders(status))
 
 
 def _refuse_used(status: api.VolumeStatus) -> None:

@@ -182,3 +182,12 @@ async def test_the_source_of_a_move_stays_while_the_target_is_missing_or_lost(wo
     world.records.absent_cells = []
     await world.agent.tidy([])
     assert not data.exists()
+
+
+async def test_a_cell_that_returns_during_a_removal_keeps_what_was_given_up(world: World) -> None:
+    """`--accept-loss` has dropped this cell's folder; another cell has not deleted its own yet."""
+    data = await world.start()
+    world.records.volume.removing = True
+    world.records.volume.folders[0].CopyFrom(VolumeFolder(index=1, cell_id="c2", folder_id="f2"))
+    await world.agent.tidy(())
+    assert data.exists()

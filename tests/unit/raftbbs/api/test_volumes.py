@@ -76,3 +76,19 @@ async def test_giving_up_the_data_stops_its_backups_and_nothing_else(tmp_path: P
             paused = [name for name in tasks if state.task_schedule(name).paused]
             ended = [name for name in tasks if state.task(f"{name}-now").state != Task.PENDING]
         assert paused == ended == ["backup-data", "backup-data-1"]
+
+
+async def test_an_intact_folder_next_to_a_lost_one_is_still_in_use(tmp_path: Path) -> None:
+    async with running(tmp_path / "m1") as bbs:
+        await bbs.in_latest_format()
+        service = VolumeService(bbs.access)
+        await service.create(creation(), ANN)
+        await bbs.done(C1, register_cell=c.RegisterCell(cell=Cell(cell_id="c1")))
+        for index, lost in ((0, False), (1, False), (1, True)):
+            use = c.UseVolume(
+                name="data", index=index, work_domain="default", folder_id=f"f{index}", lost=lost
+            )
+            await bbs.done(C1, use_volume=use)
+        await bbs.lrps.desire(DesireLrpRequest(definition=an_lrp(volume_mounts=MOUNTS)), ANN)
+        removal = api.RemoveVolumeRequest(name="data", accept_loss=True)
+        assert "LRP web may use" in (await refused(service.remove(removal, ANN))).message

@@ -1,0 +1,54 @@
+"""`diegod volume show`, `rm`, `backup` and `backups`: what they report and what they ask for."""
+
+import pytest
+
+from diegod.models.errors import DomainError, Reason
+from diegod.v1.record_pb2 import Volume, VolumeFolder
+from diegod.v1.secret_pb2 import GetSecretReply, Secret
+from diegod.v1.task_pb2 import DesireScheduleReply, ListSchedulesReply
+from diegod.v1.volume_pb2 import ListVolumesReply, RemoveVolumeReply, VolumeStatus
+from tests.unit.cli.conftest import Run
+from tests.unit.cli.records import ago
+from tests.unit.client.fake_cluster import FakeCluster
+
+
+@pytest.fixture
+def status(cluster: FakeCluster) -> VolumeStatus:
+    """A per-instance volume with both folders on one cell, as a user of another domain gets it."""
+    folders = [VolumeFolder(index=index, cell_id="c1", since=ago(5)) for index in (0, 1)]
+    reply = ListVolumesReply()
+    cluster.calls = {"VolumeService/List": reply, "VolumeService/Remove": RemoveVolumeReply()}
+    cluster.streams = {"TaskScheduleService/List": [ListSchedulesReply()]}
+    return reply.volumes.add(volume=Volume(name="data", domain="shop", folders=folders))
+
+
+def test_show_leaves_out_hidden_folder_ids(run: Run, status: VolumeStatus) -> None:
+    assert run("volume", "show", "data").text.splitlines()[-1] == "folder 1   on c1 for 5s"
+
+
+def test_rm_names_the_intact_folder_on_the_cell_that_has_lost_another(
+    run: Run, status: VolumeStatus
+) -> None:
+    status.volume.folders[1].lost = True
+    status.absent_cells.append("c1")
+    assert "intact data on c1" in run("volume", "rm", "data").err
+
+
+def test_a_backup_of_one_folder_names_the_others(
+    run: Run, cluster: FakeCluster, status: VolumeStatus
+) -> None:
+    secret = Secret(keys=["RESTIC_PASSWORD", "RESTIC_REPOSITORY"])
+    cluster.calls["SecretService/Get"] = GetSecretReply(versions=[secret])
+    cluster.calls["TaskScheduleService/Desire"] = DesireScheduleReply()
+    done = run("volume", "backup", "data", "--repository", "offsite", "--cron", "0 3 * * *")
+    assert done.status == 0
+    assert "only folder 0 is backed up. Repeat the command with --index 1" in done.err
+
+
+def test_backups_are_listed_in_the_given_domain(
+    run: Run, cluster: FakeCluster, status: VolumeStatus
+) -> None:
+    """Blog's volume is gone, and shop has taken its name."""
+    cluster.calls["SecretService/Get"] = DomainError(Reason.RESOURCE_NOT_FOUND, "no secret")
+    run("volume", "backups", "data", "--repository", "offsite", "-d", "blog")
+    assert [each.domain for each in cluster.asked("SecretService/Get")] == ["blog"]
