@@ -73,10 +73,11 @@ class Markers:
         except (FileNotFoundError, NotADirectoryError, ValueError, TypeError):
             return None
 
-    def found_or_made(self, wanted: Marker) -> str:
-        """What an earlier try has left, or the BBS has forgotten; else a new one."""
+    def found_or_made(self, wanted: Marker, *, unused: bool = False) -> str:
+        """What an earlier try has left, or the BBS has forgotten; else a new one. `unused`: never
+        one that a container has had."""
         for folder_id, marker in self.all():
-            if replace(marker, begun=False) == wanted:
+            if replace(marker, begun=False) == wanted and not (unused and marker.begun):
                 return folder_id
         folder_id = self._ids.new_id()
         self.write(folder_id, wanted)

@@ -189,8 +189,8 @@ class CellVolumes:
         self, folder_id: str, marker: Marker, volume: Volume, in_use: Collection[str]
     ) -> None:
         known = _folder_of(volume, marker.index)
-        if known is None and volume.removing and marker.begun:
-            return  # given up with `--accept-loss` while this cell was missing: the files stay
+        if _is_abandoned(folder_id, marker, volume):
+            return
         if known is not None and known.folder_id != folder_id:
             if marker.volume not in in_use:
                 await self._leave(folder_id, marker, known)
@@ -284,7 +284,10 @@ class CellVolumes:
         volume = await self._records.use(name, index, domain, "")
         known, marker = _folder_of(volume, index), Marker.of(volume, index)
         if known is None:
-            folder_id = await self._run_blocking(partial(self._markers.found_or_made, marker))
+            is_given_up = index in volume.given_up_indexes
+            folder_id = await self._run_blocking(
+                partial(self._markers.found_or_made, marker, unused=is_given_up)
+            )
             await self.drivers.create(folder_id, marker)
             volume = await self._records.use(name, index, domain, folder_id)
             known = _folder_of(volume, index)
@@ -355,6 +358,17 @@ def take_of(folder_id: str, marker: Marker) -> TakeVolumeFolder:
         copied_from=marker.copied_from,
         move=marker.move,
     )
+
+
+def _is_abandoned(folder_id: str, marker: Marker, volume: Volume) -> bool:
+    """Whether `--accept-loss` has given this folder up. Its files stay, and nothing uses them."""
+    known = _folder_of(volume, marker.index)
+    was_given_up = marker.index in volume.given_up_indexes
+    if known is None:
+        return marker.begun and (was_given_up or volume.removing)
+    is_same_data = folder_id in (known.folder_id, known.copied_from)
+    is_copy = marker.copied_from == known.folder_id
+    return marker.begun and was_given_up and not (is_same_data or is_copy)
 
 
 def _moves(volume: Volume) -> bool:

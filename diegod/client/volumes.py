@@ -68,5 +68,13 @@ class Volumes:
         reply: volume_pb2.RemoveVolumeReply = await self._call("Remove", request)
         return reply.revision
 
+    async def give_up_folder(self, name: str, index: int, *, cause: str = "") -> record_pb2.Volume:
+        """Gives up one folder that is lost or on a missing cell. The other folders stay."""
+        request = volume_pb2.GiveUpVolumeFolderRequest(
+            request_id=self._ids.new_id(), name=name, index=index, cause=cause
+        )
+        reply: volume_pb2.GiveUpVolumeFolderReply = await self._call("GiveUpFolder", request)
+        return reply.volume
+
     async def _call(self, verb: str, request: Any) -> Any:
         return await self._cluster.call(f"{_SERVICE}/{verb}", request, self._timeout_s)

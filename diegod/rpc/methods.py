@@ -144,6 +144,10 @@ _ROWS: Iterable[Method] = (
         removes=True,
     ),
     _write(f"{_VOLUME}/Move", volume_pb2.MoveVolumeRequest, volume_pb2.MoveVolumeReply),
+    _write(
+        f"{_VOLUME}/GiveUpFolder", volume_pb2.GiveUpVolumeFolderRequest,
+        volume_pb2.GiveUpVolumeFolderReply, removes=True,
+    ),
     Method(
         "diegod.internal.v1.VolumeCopyService/Read", volume_copy_pb2.ReadVolumeRequest,
         volume_copy_pb2.ReadVolumeReply, frozenset({"cell"}), None, repeatable=True,

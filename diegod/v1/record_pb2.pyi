@@ -267,6 +267,7 @@ class Volume(_message.Message):
     DRIVER_FIELD_NUMBER: _builtins.int
     DRIVER_OPTIONS_FIELD_NUMBER: _builtins.int
     SHARED_FIELD_NUMBER: _builtins.int
+    GIVEN_UP_INDEXES_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     domain: _builtins.str
     """whose work may use it"""
@@ -292,6 +293,10 @@ class Volume(_message.Message):
     def driver_options(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
         """a password of a server, say"""
 
+    @_builtins.property
+    def given_up_indexes(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
+        """a folder of each was given up: cells keep its files, and never use them again"""
+
     def __init__(
         self,
         *,
@@ -307,10 +312,11 @@ class Volume(_message.Message):
         driver: _builtins.str = ...,
         driver_options: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
         shared: _builtins.bool = ...,
+        given_up_indexes: _abc.Iterable[_builtins.int] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "provenance", b"provenance"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "created_at", b"created_at", "domain", b"domain", "driver", b"driver", "driver_options", b"driver_options", "folders", b"folders", "name", b"name", "provenance", b"provenance", "removing", b"removing", "shared", b"shared", "size_mb", b"size_mb", "volume_id", b"volume_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "created_at", b"created_at", "domain", b"domain", "driver", b"driver", "driver_options", b"driver_options", "folders", b"folders", "given_up_indexes", b"given_up_indexes", "name", b"name", "provenance", b"provenance", "removing", b"removing", "shared", b"shared", "size_mb", b"size_mb", "volume_id", b"volume_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

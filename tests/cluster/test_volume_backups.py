@@ -71,3 +71,32 @@ def test_the_data_of_a_lost_cell_is_restored(terminal: Terminal) -> None:
         dev.run("volume", "backup", "data-1", *REPOSITORY, *schedule).succeeded()
         taken = dev.run("volume", "backup", "data", "--index", "1", *REPOSITORY, *schedule)
         assert (taken.status, "already backs up volume data-1" in taken.err) == (4, True)
+
+
+@pytest.mark.long
+@pytest.mark.timeout(300)
+def test_one_lost_folder_of_a_per_instance_volume_is_restored(terminal: Terminal) -> None:
+    with dev_cluster(terminal, "runc", name="backups") as dev:
+        create_repository(dev.directory / "parts/shared/domain-default/restic", "pw")
+        dev.run("secret", "set", "offsite", "RESTIC_PASSWORD=-", given=b"pw").succeeded()
+        dev.run("volume", "create", "data", "--size-mb", "10", "--cell", "cell-1").succeeded()
+        mount = ("--mount", "source=data,target=/d,per-instance")
+        dev.run("lrp", "run", "db", "-n", "2", *mount, "--", "sh", "-c", DATABASE).succeeded()
+        dev.run("exec", "db/0", "--", "sh", "-c", "echo zero >/d/rows").succeeded()
+        backup = ("volume", "backup", "data", *REPOSITORY)
+        dev.run(*backup, "--index", "1", "--before", "echo one >/d/rows").succeeded()
+        for index in "01":
+            dev.run(*backup, "--index", index, "--cron", "0 0 29 2 *").succeeded()
+        dev.run("volume", "move", "data", "cell-2", "--index", "1", "-y").succeeded()
+
+        dev.run("dev", "kill", "cell-2", "--machine", "--name", "backups").succeeded()
+        until("the loss", lambda: "(missing)" in dev.run("volume", "ls").out)
+        assert "--accept-loss --index 1" in dev.run("volume", "rm", "data").err
+        dev.run("lrp", "stop", "db").succeeded()
+        dev.run("volume", "rm", "data", "--accept-loss", "--index", "1", "-y").succeeded()
+        schedules = dev.run("task", "schedule", "ls", "-o", "json").records
+        assert [each["name"] for each in schedules if each["paused"]] == ["backup-data-1"]
+        dev.run("volume", "restore", "data", "--index", "1", *REPOSITORY).succeeded()
+        dev.run("lrp", "start", "db").succeeded()
+        found = [dev.run("exec", f"db/{index}", "--", "cat", "/d/rows").out for index in "01"]
+        assert found == ["zero\n", "one\n"]

@@ -358,6 +358,11 @@ _BLIND_OF_WHOLE_LIVES: dict[str, tuple[tuple[str, ...], Any, str]] = {
         _on_any_cell,
         "work begins on an empty folder while its data is on another cell",
     ),
+    "intact": (
+        ("give_up_volume_folder",),
+        _seeing(cell=having(state=Cell.MISSING)),
+        "an instance starts with an empty folder although its data is there",
+    ),
     "accepted": (
         ("remove_volume",),
         _loss_accepted,

@@ -3,9 +3,10 @@
 # The order is that of the help.
 # isort: off
 from diegod.cli.volume import records
+from diegod.cli.volume import removal
 from diegod.cli.volume import moving
 from diegod.cli.volume import backups
 from diegod.cli.volume import restoring
 from diegod.cli.volume.group import app
 
-__all__ = ["app", "backups", "moving", "records", "restoring"]
+__all__ = ["app", "backups", "moving", "records", "removal", "restoring"]

@@ -35,8 +35,12 @@ async def find(client: "Client", ref: str, command: str = "") -> VolumeStatus:
     return by_name[chosen(ref, by_name, "volume")]
 
 
-async def paused_backups(client: "Client", volume: Volume) -> list[str]:
-    """The names of the volume's backup schedules that are paused."""
+async def paused_backups(client: "Client", volume: Volume, index: int | None) -> list[str]:
+    """The names of the volume's backup schedules that are paused; `index`: of one folder."""
     schedules = await client.schedules.list(domain=volume.domain)
     folders = {each.name: folder_of(each.task.needs) for each in schedules if each.paused}
-    return [name for name, folder in folders.items() if folder and folder[0] == volume.name]
+    return [
+        name
+        for name, folder in folders.items()
+        if folder and folder[0] == volume.name and index in (None, folder[1])
+    ]

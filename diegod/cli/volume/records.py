@@ -1,4 +1,4 @@
-"""`diegod volume create|ls|show|rm`: the records of volumes."""
+"""`diegod volume create|ls|show`: the records of volumes."""
 
 from dataclasses import replace
 from typing import Annotated, Any
@@ -7,14 +7,13 @@ import typer
 
 from diegod.cli.definition.flags import memory_of
 from diegod.cli.record.views import since
-from diegod.cli.terminal.asking import YesOption, is_agreed
-from diegod.cli.terminal.errors import FAILED, REFUSED, USAGE, CliError
+from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.quantities import amount_mb
 from diegod.cli.terminal.render import Column, RecordView, print_fields, print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import WorkDomainOption, verb
-from diegod.cli.volume.group import NameArgument, app, find, paused_backups
-from diegod.models.volume_places import LOCAL, generation_of, intact_folders
+from diegod.cli.volume.group import NameArgument, app, find
+from diegod.models.volume_places import LOCAL, generation_of
 from diegod.specs.json_form import json_form
 from diegod.specs.volume_backups import schedule_name
 from diegod.v1.record_pb2 import TaskSchedule, Volume
@@ -55,7 +54,7 @@ def _users(status: VolumeStatus) -> str:
     return ", ".join([*status.lrps, *(f"task {guid}" for guid in status.tasks)])
 
 
-def _view() -> RecordView[VolumeStatus]:
+def volume_view() -> RecordView[VolumeStatus]:
     return RecordView(
         columns=[
             Column("VOLUME", lambda v: v.volume.name),
@@ -133,7 +132,7 @@ async def ls(session: Session) -> None:
     """List volumes: where their data is, and who uses them."""
     async with session.client() as client:
         volumes = await client.volumes.list()
-    print_rows(session, _view(), volumes)
+    print_rows(session, volume_view(), volumes)
 
 
 @verb(app, "show")
@@ -143,7 +142,7 @@ async def show(session: Session, name: NameArgument) -> None:
     async with session.client() as client:
         status = await find(client, name)
         if session.output not in (Output.TABLE, Output.WIDE):
-            print_row(session, replace(_view(), form=_whole), status)
+            print_row(session, replace(volume_view(), form=_whole), status)
             return
         schedules = await client.schedules.list(domain=status.volume.domain)
     volume = status.volume
@@ -185,46 +184,3 @@ def _backups(schedule: TaskSchedule, now: float) -> str:
         outcome = TaskSchedule.Outcome.Name(schedule.last_outcome).lower()
         about += f", the last {since(schedule.last_slot, now)} ago: {outcome}"
     return f"{about}. diegod task schedule show {schedule.name}"
-
-
-def _intact_cells(status: VolumeStatus) -> str:
-    return ", ".join(dict.fromkeys(folder.cell_id for folder in intact_folders(status)))
-
-
-@verb(app, "rm")
-async def rm(
-    session: Session,
-    name: NameArgument,
-    accept_loss: Annotated[
-        bool, typer.Option("--accept-loss", help="Give up lost data; pause its backups.")
-    ] = False,
-    yes: YesOption = False,
-) -> int:
-    """Remove a volume and delete its data. Asks first on a terminal."""
-    async with session.client() as client:
-        status = await find(client, name, "diegod volume rm")
-        name = status.volume.name
-        intact = _intact_cells(status)
-        if status.absent_cells and not accept_loss:
-            also = f". That also deletes its intact data on {intact}" if intact else ""
-            raise CliError(
-                f"volume {name} has data on {', '.join(status.absent_cells)}, which is missing "
-                f"or has lost it. To give it up: diegod volume rm {name} --accept-loss{also}",
-                REFUSED,
-            )
-        what = f"volume {name} and its data" if status.volume.folders else f"volume {name}"
-        also = f", including the intact data on {intact}" if intact and status.absent_cells else ""
-        if not is_agreed(f"Delete {what}{also}?", yes=yes):
-            session.say("nothing was removed")
-            return FAILED
-        await client.volumes.remove(name, accept_loss=accept_loss, cause="diegod volume rm")
-        paused = await paused_backups(client, status.volume) if accept_loss else []
-    session.say(f"{what} {'are' if status.volume.folders else 'is'} removed")
-    for schedule in paused:
-        session.say(
-            f"schedule {schedule} is paused. After diegod volume create and diegod volume restore: "
-            f"diegod task schedule resume {schedule}"
-        )
-    if session.output not in (Output.TABLE, Output.WIDE):
-        print_row(session, _view(), status)
-    return 0

@@ -95,7 +95,7 @@ async def restore(
         wanted = await _source(client, snapshots, volume, index, source)
         chosen = _choose(session, snapshots, wanted, wanted_id)
         volume = await _unused_volume(client, name)  # reading the repository takes a while
-        paused = await paused_backups(client, volume)
+        paused = await paused_backups(client, volume, index)
     taken = age(session.clock.wall() - chosen.taken_at_s)
     session.say(f"restoring snapshot {chosen.short_id} of volume {chosen.name}, taken {taken} ago")
     definition = volume_backups.restore(

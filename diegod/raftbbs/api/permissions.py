@@ -57,6 +57,7 @@ _OPERATORS = frozenset(
         *("TaskScheduleService/Desire", "TaskScheduleService/Control"),
         *("TaskScheduleService/Dispatch", "DomainService/Upsert"),
         *("VolumeService/Create", "VolumeService/Remove", "VolumeService/Move"),
+        "VolumeService/GiveUpFolder",
         *("LrpService/Desire", "LrpService/Scale", "LrpService/Remove", "LrpService/Control"),
         *("LrpService/Retire", "ContainerService/Exec", "SecretService/Set"),
         "SecretService/Remove",

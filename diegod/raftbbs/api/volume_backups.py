@@ -12,9 +12,12 @@ from diegod.v1.record_pb2 import Task, Volume
 from diegod.v1.task_pb2 import ControlScheduleRequest
 
 
-async def stop_backups(access: Access, caller: Principal, volume: Volume) -> None:
+async def stop_backups(
+    access: Access, caller: Principal, volume: Volume, index: int | None = None
+) -> None:
     """Pause its backup schedules, then cancel the backups that are waiting for its lost cell.
 
+    With `index`, only those of that folder.
     A command is rejected only if its schedule or task has gone meanwhile, which is no error.
     """
     cause = f"the data of volume {volume.name} was given up"
@@ -22,7 +25,7 @@ async def stop_backups(access: Access, caller: Principal, volume: Volume) -> Non
         pauses = [
             c.ControlSchedule(name=schedule.name, verb=ControlScheduleRequest.PAUSE)
             async for schedule in unhurried(state.tables.task_schedules.scan(state.transaction))
-            if _is_backup_of(volume, schedule.task)
+            if _is_backup_of(volume, index, schedule.task)
         ]
     for pause in pauses:
         await access.member.submit([c.Command(by=str(caller), cause=cause, control_schedule=pause)])
@@ -30,12 +33,14 @@ async def stop_backups(access: Access, caller: Principal, volume: Volume) -> Non
         cancels = [
             c.CancelTask(task_guid=task.task_guid)
             async for _, task in unhurried(state.tables.tasks.scan(state.transaction))
-            if task.state == Task.PENDING and _is_backup_of(volume, task)
+            if task.state == Task.PENDING and _is_backup_of(volume, index, task)
         ]
     for cancel in cancels:
         await access.member.submit([c.Command(by=str(caller), cause=cause, cancel_task=cancel)])
 
 
-def _is_backup_of(volume: Volume, task: Task) -> bool:
+def _is_backup_of(volume: Volume, index: int | None, task: Task) -> bool:
     folder = folder_of(task.needs)
-    return folder is not None and (task.domain, folder[0]) == (volume.domain, volume.name)
+    if folder is None or index not in (None, folder[1]):
+        return False
+    return (task.domain, folder[0]) == (volume.domain, volume.name)

@@ -36,6 +36,7 @@ class VolumeService:
             f"{_SERVICE}/List": self.list,
             f"{_SERVICE}/Remove": self.remove,
             f"{_SERVICE}/Move": self.move,
+            f"{_SERVICE}/GiveUpFolder": self.give_up_folder,
         }
 
     async def create(
@@ -95,6 +96,15 @@ class VolumeService:
         move = c.MoveVolume(name=request.name, index=request.index, cell_id=request.cell_id)
         outcome = await self._access.write(caller, request, c.Command(move_volume=move))
         return api.MoveVolumeReply(volume=outcome.volume)
+
+    async def give_up_folder(
+        self, request: api.GiveUpVolumeFolderRequest, caller: Principal
+    ) -> api.GiveUpVolumeFolderReply:
+        give_up = c.GiveUpVolumeFolder(name=request.name, index=request.index)
+        command = c.Command(give_up_volume_folder=give_up)
+        outcome = await self._access.write(caller, request, command)
+        await stop_backups(self._access, caller, outcome.volume, request.index)
+        return api.GiveUpVolumeFolderReply(volume=outcome.volume)
 
 
 def _tell_addresses(state: StateView, statuses: Iterable[api.VolumeStatus]) -> None:

@@ -131,6 +131,7 @@ RULES: dict[str, tuple[str, Rule]] = {
     "use_volume": (CELL, volumes.use),
     "drop_volume_folder": (CELL, volumes.drop_folder),
     "move_volume": (USER, volumes.move),
+    "give_up_volume_folder": (USER, volumes.give_up_folder),
     "take_volume_folder": (CELL, volumes.take_folder),
     "change_members": (BBS, membership.change_members),
     "raise_format": (BBS, formats.raise_format),
@@ -173,6 +174,7 @@ FROM_FORMAT: Mapping[str, int] = {
     "remove_user": 3,
     "tell_alerts": 3,
     "register_router": 4,
+    "give_up_volume_folder": 4,
 }
 
 #: Who else may say something; each rule tells of what.

@@ -16,7 +16,7 @@ is quarantined. So whatever a rule decides anew is decided only from a format on
     4   work is placed only on cells that support its features and grant it what it needs of the
         host; host names, service names, imported image names and the task names of schedules have
         owners; routers are recorded; an instance that only reads its volumes is replaced like any
-        other; a volume's folder remembers its first id across moves
+        other; a volume's folder remembers its first id across moves, and can be given up alone
 
 `if view.cluster_format() >= 3` asks for it within a rule, a row of `core.FROM_FORMAT` for a command
 as a whole. The leader raises the format once every member can read the next one. A cluster is born

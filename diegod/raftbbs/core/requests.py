@@ -62,6 +62,7 @@ _ROW_OF: Mapping[str, _LookUp] = {
     "upsert_domain": lambda view, body: view.domain(body.domain),
     "create_volume": lambda view, body: view.volume(body.volume.name),
     "remove_volume": lambda view, body: view.volume(body.name),
+    "give_up_volume_folder": lambda view, body: view.volume(body.name),
 }
 
 

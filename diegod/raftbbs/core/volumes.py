@@ -89,6 +89,27 @@ def _remove_shared(volume: Volume, command: c.RemoveVolume) -> Decision:
     return changed(volume)
 
 
+def give_up_folder(view: View, command: c.GiveUpVolumeFolder, context: CommandContext) -> Decision:
+    """The volume and its other folders stay. The next container of this index starts a new one."""
+    volume = view.volume(command.name)
+    folders = volume.folders if volume is not None and not volume.removing else ()
+    folder = next((each for each in folders if each.index == command.index), None)
+    if volume is None or folder is None:
+        return not_found(f"folder {command.index} of volume", command.name)
+    is_present = _is_present(view, folder.cell_id)
+    if volume.shared or (is_present and not folder.lost):
+        return Refused(
+            Reason.RESOURCE_CONFLICT,
+            f"folder {folder.index} of volume {volume.name} is not lost, so it can't be given up",
+        )
+    if volume.cell_id == folder.cell_id and not is_present:
+        volume.cell_id = ""
+    if folder.index not in volume.given_up_indexes:
+        volume.given_up_indexes.append(folder.index)
+    volume.folders.remove(folder)
+    return changed(volume)
+
+
 def use(view: View, command: c.UseVolume, context: CommandContext) -> Decision:
     """A cell is about to give a folder to a container. The row it gets says which it must be."""
     volume, name = view.volume(command.name), command.name

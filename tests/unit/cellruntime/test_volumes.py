@@ -191,3 +191,19 @@ async def test_a_cell_that_returns_during_a_removal_keeps_what_was_given_up(worl
     world.records.volume.folders[0].CopyFrom(VolumeFolder(index=1, cell_id="c2", folder_id="f2"))
     await world.agent.tidy(())
     assert data.exists()
+
+
+@pytest.mark.parametrize("replaced_first", [False, True])
+async def test_a_folder_that_was_given_up_is_kept_and_not_used_again(
+    world: World, replaced_first: bool
+) -> None:
+    old, volume = await world.start(), world.records.volume
+    del volume.folders[:]
+    volume.given_up_indexes.append(0)
+    if not replaced_first:
+        await world.agent.tidy(())
+    new = await world.start()
+    assert new != old
+    volume.removing = True
+    await world.agent.tidy(())
+    assert (old.exists(), new.exists()) == (True, False)

@@ -322,6 +322,12 @@ GOOD: dict[str, tuple[str, str, dict[str, Any]]] = {
     "upsert_domain": ("pending", ANN, {"domain": "d"}),
 }
 
+
+def _lost_volume(scene: Scene) -> None:
+    _after("create_volume", "use_volume")(scene)
+    scene.lose_cell("c1")
+
+
 SCENES |= {
     "resolving": _after("place_task", "start_task", "complete_task", "resolve_task"),
     "being told": _after("place_task", "start_task", "complete_task", "claim_callback"),
@@ -340,6 +346,7 @@ SCENES |= {
     "an image": _after("keep_image"),
     "a volume": _after("create_volume"),
     "a volume with data": _after("create_volume", "use_volume"),
+    "a volume that is lost": _lost_volume,
     "a volume that goes": _after("create_volume", "use_volume", "remove_volume"),
     "a volume that moves": _after("create_volume", "use_volume", "move_volume"),
     "an image without a name": _after("keep_image", "unname_image"),
@@ -380,6 +387,7 @@ GOOD |= {
     "use_volume": ("a volume", C1, {"name": "data", "work_domain": "d", "folder_id": "f"}),
     "remove_volume": ("a volume with data", ANN, {"name": "data"}),
     "drop_volume_folder": ("a volume that goes", C1, {"name": "data", "folder_id": "f"}),
+    "give_up_volume_folder": ("a volume that is lost", ANN, {"name": "data"}),
     "move_volume": ("a volume with data", ANN, {"name": "data", "cell_id": "c2"}),
     "take_volume_folder": (
         "a volume that moves",

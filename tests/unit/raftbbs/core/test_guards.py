@@ -318,6 +318,7 @@ CASES += [
         "a volume that moves",
         fields=lambda s: {"move": 1},
     ),
+    Case("intact", "give_up_volume_folder", CONFLICT, "a volume with data"),
     Case("accepted", "remove_volume", CONFLICT, before=_lost),
     Case("removed", "drop_volume_folder", "ResourceNotFound", "a volume with data"),
     Case(

@@ -218,3 +218,25 @@ def test_never_two_instances_of_an_index_beside_one_another(board: ReplicaBoard)
     second = made()
     board.say("cell/c1", register_cell=c.RegisterCell(cell=Cell(cell_id="c1")))
     assert "may still write" in placed(second, 2)
+
+
+def give_up(board: ReplicaBoard, index: int) -> c.Outcome:
+    command = c.GiveUpVolumeFolder(name="data", index=index)
+    return board.say("user/ann", give_up_volume_folder=command)
+
+
+def test_one_lost_folder_is_given_up_alone(board: ReplicaBoard) -> None:
+    create(board, cell_id="c1")
+    use(board, "c1", "f0")
+    use(board, "c1", "f1", index=1)
+    asked = move(board, "c2").volume.folders[0].move
+    take(board, "c2", asked, copied_from="f0")
+    assert [give_up(board, each).reason for each in (0, 2)] == [
+        "ResourceConflict",
+        "ResourceNotFound",
+    ]
+    lose(board, "c2")
+    volume = give_up(board, 0).volume
+    assert [each.folder_id for each in volume.folders] == ["f1"]
+    assert (volume.given_up_indexes, volume.removing) == ([0], False)
+    assert not use(board, "c1", "f3").reason, "the volume is not tied to the missing cell"

@@ -1,0 +1,92 @@
+"""`diegod volume rm`: delete a volume, or give up data that is lost."""
+
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from diegod.cli.terminal.asking import YesOption, is_agreed
+from diegod.cli.terminal.errors import FAILED, REFUSED, USAGE, CliError
+from diegod.cli.terminal.render import print_row
+from diegod.cli.terminal.session import Output, Session
+from diegod.cli.terminal.verbs import verb
+from diegod.cli.volume.group import NameArgument, app, find, paused_backups
+from diegod.cli.volume.records import volume_view
+from diegod.models.volume_places import intact_folders
+from diegod.v1.volume_pb2 import VolumeStatus
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+_CAUSE = "diegod volume rm"
+
+
+@verb(app, "rm")
+async def rm(
+    session: Session,
+    name: NameArgument,
+    accept_loss: Annotated[
+        bool, typer.Option("--accept-loss", help="Give up lost data; pause its backups.")
+    ] = False,
+    index: Annotated[
+        int | None,
+        typer.Option("--index", metavar="N", min=0, help="Give up only this instance's folder."),
+    ] = None,
+    yes: YesOption = False,
+) -> int:
+    """Remove a volume and delete its data. Asks first on a terminal."""
+    if index is not None and not accept_loss:
+        raise CliError("--index needs --accept-loss: only a lost folder is removed alone", USAGE)
+    async with session.client() as client:
+        status = await find(client, name, _CAUSE)
+        if index is None:
+            is_done = await _remove(session, client, status, accept_loss=accept_loss, yes=yes)
+        else:
+            is_done = await _give_up(session, client, status.volume.name, index, yes=yes)
+        if not is_done:
+            session.say("nothing was removed")
+            return FAILED
+        paused = await paused_backups(client, status.volume, index) if accept_loss else []
+    steps = "volume create and diegod volume restore" if index is None else "volume restore"
+    for schedule in paused:
+        session.say(
+            f"schedule {schedule} is paused. After diegod {steps}: "
+            f"diegod task schedule resume {schedule}"
+        )
+    if session.output not in (Output.TABLE, Output.WIDE):
+        print_row(session, volume_view(), status)
+    return 0
+
+
+async def _remove(
+    session: Session, client: "Client", status: VolumeStatus, *, accept_loss: bool, yes: bool
+) -> bool:
+    name, folders = status.volume.name, intact_folders(status)
+    intact = ", ".join(dict.fromkeys(folder.cell_id for folder in folders))
+    if status.absent_cells and not accept_loss:
+        fix = f"diegod volume rm {name} --accept-loss"
+        if intact:
+            lost = min(each.index for each in status.volume.folders if each not in folders)
+            fix += f" --index {lost}. Without --index that also deletes the intact data on {intact}"
+        raise CliError(
+            f"volume {name} has data on {', '.join(status.absent_cells)}, which is missing "
+            f"or has lost it. To give it up: {fix}",
+            REFUSED,
+        )
+    what = f"volume {name} and its data" if status.volume.folders else f"volume {name}"
+    also = f", including the intact data on {intact}" if intact and status.absent_cells else ""
+    if not is_agreed(f"Delete {what}{also}?", yes=yes):
+        return False
+    await client.volumes.remove(name, accept_loss=accept_loss, cause=_CAUSE)
+    session.say(f"{what} {'are' if status.volume.folders else 'is'} removed")
+    return True
+
+
+async def _give_up(session: Session, client: "Client", name: str, index: int, *, yes: bool) -> bool:
+    if not is_agreed(f"Give up folder {index} of volume {name}?", yes=yes):
+        return False
+    await client.volumes.give_up_folder(name, index, cause=_CAUSE)
+    session.say(
+        f"folder {index} of volume {name} is given up. Its instance starts with an empty one, "
+        f"unless you restore it first: diegod volume restore {name} --index {index}"
+    )
+    return True
