@@ -103,13 +103,16 @@ class _Attachment:
 
     async def _end(self) -> Task:
         """Follow the task to its end, and its output to its last byte."""
-        last = Task()
+        last, attempt = Task(), None
         async for task in self._client.tasks.follow(self._guid):
             last = task
             self._note_placement(task)
-            if self._output is None and task.cell_id:
+            # A cell that rejects the start has no output: it is on the cell of the next attempt.
+            if task.cell_id and task.attempt != attempt and not self._chunks:
+                attempt = task.attempt
+                await _stop(self._output)
                 self._output = asyncio.create_task(self._copy(task))
-                if self._takes_input:
+                if self._takes_input and self._input is None:
                     self._input = asyncio.create_task(self._give(task))
         if self._output is not None:
             await self._drained(self._output)

@@ -294,3 +294,18 @@ def test_d_is_the_domain_and_not_detach(words: list[str], running: FakeCluster, 
 
 def test_help_is_no_mistake(run: Run) -> None:
     assert run("task", "run", "-d", "echo", "-h").err == ""
+
+
+def test_the_output_comes_from_the_cell_that_starts_it_after_another_has_rejected_it(
+    running: FakeCluster, run: Run
+) -> None:
+    logs = [[], output((0, b"ran"))]
+    running.streams = {"LogService/Read": lambda request: logs.pop(0)}
+    running.watched = [
+        BEGINNING,
+        a_change(Task.RUNNING, cell_id="cell-2", attempt=1),
+        0.05,  # the first log is read meanwhile
+        a_change(Task.PENDING),
+        ended(exit_status_known=True, attempt=2),
+    ]
+    assert run("task", "run", "true").out == b"ran"
