@@ -27,7 +27,7 @@ def rows(dev: Dev) -> str:
 
 @pytest.mark.timeout(300)
 def test_the_data_of_a_lost_cell_is_restored(terminal: Terminal) -> None:
-    with dev_cluster(terminal, "runc", name="backups") as dev:
+    with dev_cluster(terminal, "runc") as dev:
         repository = dev.directory / "parts/shared/domain-default/restic"
         create_repository(repository, "pw")
         dev.run("secret", "set", "offsite", "RESTIC_PASSWORD=-", given=b"pw").succeeded()
@@ -40,7 +40,7 @@ def test_the_data_of_a_lost_cell_is_restored(terminal: Terminal) -> None:
         [precious] = backups(dev)
         assert (precious["current"], precious["files"]) == (True, 2)
 
-        dev.run("dev", "kill", "cell-2", "--machine", "--name", "backups").succeeded()
+        dev.run("dev", "kill", "cell-2", "--machine").succeeded()
         until("the loss", lambda: "(missing)" in dev.run("volume", "ls").out)
         dev.run("cell", "rm", "cell-2", "-y").succeeded()
         removed = dev.run("volume", "rm", "data", "--accept-loss", "-y").succeeded()
@@ -76,7 +76,7 @@ def test_the_data_of_a_lost_cell_is_restored(terminal: Terminal) -> None:
 @pytest.mark.long
 @pytest.mark.timeout(300)
 def test_one_lost_folder_of_a_per_instance_volume_is_restored(terminal: Terminal) -> None:
-    with dev_cluster(terminal, "runc", name="backups") as dev:
+    with dev_cluster(terminal, "runc") as dev:
         create_repository(dev.directory / "parts/shared/domain-default/restic", "pw")
         dev.run("secret", "set", "offsite", "RESTIC_PASSWORD=-", given=b"pw").succeeded()
         dev.run("volume", "create", "data", "--size-mb", "10", "--cell", "cell-1").succeeded()
@@ -89,7 +89,7 @@ def test_one_lost_folder_of_a_per_instance_volume_is_restored(terminal: Terminal
             dev.run(*backup, "--index", index, "--cron", "0 0 29 2 *").succeeded()
         dev.run("volume", "move", "data", "cell-2", "--index", "1", "-y").succeeded()
 
-        dev.run("dev", "kill", "cell-2", "--machine", "--name", "backups").succeeded()
+        dev.run("dev", "kill", "cell-2", "--machine").succeeded()
         until("the loss", lambda: "(missing)" in dev.run("volume", "ls").out)
         assert "--accept-loss --index 1" in dev.run("volume", "rm", "data").err
         dev.run("lrp", "stop", "db").succeeded()
