@@ -46,6 +46,8 @@ class DevCluster:
                 _last_words(at_fault(late)) if late else "a part did not start"
             ) from None
         if ended := self.supervisor.ended_for_good():
+            if error := self.supervisor.spawn_error(ended[0].name):
+                raise StartError(f"{ended[0].name} did not start: {error}")
             raise StartError(_last_words(ended[0]))
 
     async def stop(self) -> None:

@@ -112,6 +112,11 @@ class Supervisor:
             if not child.held and name in self._keepers and self._keepers[name].done()
         ]
 
+    def spawn_error(self, name: str) -> BaseException | None:
+        """Why the child's process could not be created, if that is why it ended."""
+        keeper = self._keepers[name]
+        return keeper.exception() if keeper.done() and not keeper.cancelled() else None
+
     async def kill(self, name: str) -> None:
         """SIGKILL, and no restart until `start_child`. Returns when it is gone."""
         child = self.children[name]

@@ -10,6 +10,7 @@ import socket
 from pathlib import Path
 
 VARIABLE = "NOTIFY_SOCKET"
+_PATH_BYTES_MAX = 107  # of a Unix socket on Linux
 _READY = b"READY=1"
 #: Of the sockets of our own supervisor, who waits for a role that takes work.
 _OWN_SUFFIX = ".ready"
@@ -55,6 +56,11 @@ class ReadySocket:
     """The other end: waits for one child's word."""
 
     def __init__(self, path: Path) -> None:
+        if (size := len(os.fsencode(path))) > _PATH_BYTES_MAX:
+            raise OSError(
+                f"the socket path {path} has {size} bytes, and the limit is {_PATH_BYTES_MAX}. "
+                "Use a shorter directory or name"
+            )
         self.path = path
         path.unlink(missing_ok=True)
         self._socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)

@@ -328,6 +328,16 @@ def test_detached_it_is_used_stopped_copied_begun_anew_and_removed(
         remove(terminal)
 
 
+def test_a_socket_path_that_is_too_long_is_reported(terminal: Terminal) -> None:
+    room = 107 - len(f"{dev_directory(terminal, 'x')}/run/control") + 1
+    dev = start_dev(terminal, "exec", name="x" * room)
+    try:
+        assert dev.process.wait(60) == 1
+        assert "and the limit is 107. Use a shorter directory or name" in dev.output
+    finally:
+        end_dev(dev)
+
+
 def test_ctrl_c_while_it_starts(terminal: Terminal) -> None:
     dev = start_dev(terminal, "exec")
     try:
