@@ -95,7 +95,7 @@ async def _until_moved(
             await asyncio.sleep(_LOOK_EVERY_S)
     where = _cell_id(status, index)
     if where != cell:
-        raise CliError(f"volume {name} stays on {where}: somebody has called it off", FAILED)
+        raise CliError(f"volume {name} stays on {where}: the move was cancelled", FAILED)
     session.say(f"volume {name} is on {cell}")
 
 

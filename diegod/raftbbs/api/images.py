@@ -82,8 +82,8 @@ class ImageNames:
     ) -> None:
         """Give each image its digest, in place; raises DomainError for one that can't be had.
 
-        `stored`: those that the same work has now. What it has stays what it runs, until somebody
-        asks for another name, or for the same one anew. `domain`: of definitions that name none.
+        `stored`: the images that the same work has now. They keep their digests until a user names
+        another image or asks for a new lookup. `domain`: the default for definitions without one.
         """
         for each in definitions:
             if needs_resolving(each.rootfs):

@@ -121,7 +121,7 @@ async def test_transfers_outlive_their_connections_age(place: Place) -> None:
 
 @pytest.mark.usefixtures("short_age")
 async def test_another_stream_is_ended_like_a_lost_connection(place: Place) -> None:
-    """Its caller has to show a certificate again, which the server may trust no longer."""
+    """Its caller must reconnect, so the server checks the certificate again."""
     async with serving(place, NO_TRANSFER, Source(10**6)) as (dialer, port):
         with pytest.raises(DomainError) as ended:
             await counted(replies(dialer, port, NO_TRANSFER))
