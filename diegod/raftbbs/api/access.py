@@ -15,6 +15,7 @@ from diegod.models.constraint_rules import asks_of_cells
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.raftbbs.api.quota_door import QuotaDoor
 from diegod.raftbbs.api.secret_references import has_secrets, unresolved
+from diegod.raftbbs.core import FROM_FORMAT
 from diegod.raftbbs.core.keys import KEY_BYTES_MAX
 from diegod.raftbbs.member import Member
 from diegod.raftbbs.store.envelope import EnvelopeError
@@ -70,9 +71,17 @@ class Access:
         """The outcome of one command of a client. Raises the refusal, if it is one."""
         command = envelope(caller, request, command)
         await self.quotas.admit(self, command)
+        self._defer_until_format(command)
         outcome = (await self.member.submit([command]))[0]
         raise_refusal(outcome)
         return outcome
+
+    def _defer_until_format(self, command: Command) -> None:
+        """Make the client retry if the leader is about to raise the format that it needs."""
+        needed = FROM_FORMAT.get(command.WhichOneof("command") or "", 0)
+        known = self.member.leadership
+        if known.leads and known.cluster_format < needed <= known.readable_format:
+            raise DomainError(Reason.UNAVAILABLE, "the cluster is raising its format; try again")
 
     async def admit(self, definition: admission.Definition) -> None:
         """Raises InvalidRequest with every problem at once, also of secrets that are not there."""

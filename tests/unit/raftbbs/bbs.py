@@ -142,15 +142,21 @@ class Bbs:
 
 @asynccontextmanager
 async def running(folder: Path, history_changes: int = 1000) -> AsyncIterator[Bbs]:
+    async with just_elected(folder, history_changes) as bbs:
+        await bbs.in_latest_format()
+        yield bbs
+
+
+@asynccontextmanager
+async def just_elected(folder: Path, history_changes: int = 1000) -> AsyncIterator[Bbs]:
+    """The member of a new cluster, as soon as it leads."""
     made = parts(folder, history_changes)
     driver = LoopDriver(made.ticking, SystemClock())
     member = Member(made.birth, made.environment, made.tables, made.log.leadership(), driver.wake)
     task = asyncio.create_task(driver.run(member))
     try:
         await _led(member, task)
-        bbs = Bbs(member, Access(member))
-        await bbs.in_latest_format()
-        yield bbs
+        yield Bbs(member, Access(member))
     finally:
         task.cancel()
         await asyncio.gather(task, return_exceptions=True)
@@ -161,7 +167,7 @@ async def _led(member: Member, task: "asyncio.Task[None]") -> None:
     async with asyncio.timeout(5):
         while not (member.leadership.leads and member.leadership.noop_applied):
             assert not task.done(), task.exception()
-            await asyncio.sleep(0.001)
+            await asyncio.sleep(0)  # the format rises within a few turns of the loop
 
 
 def a_task(guid: str = "t1", **fields: Any) -> TaskDefinition:
