@@ -12,6 +12,7 @@ import pytest
 from diegod.internal.v1.command_pb2 import Command, UpsertDomain
 from diegod.raftbbs.driver import LoopDriver, ThreadDriver
 from diegod.raftbbs.member import Member
+from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 from diegod.raftbbs.ticking import Inbox, TickResult
 from diegod.world import SystemClock
 from tests.unit.raftbbs.bbs import ANN, Parts, parts
@@ -39,9 +40,10 @@ async def threaded(folder: Path) -> AsyncIterator[Running]:
         made.environment.close()
 
 
-async def _leads(member: Member) -> None:
+async def _wait_until_idle(member: Member) -> None:
+    """Wait until the member leads and has raised its format: it then writes nothing of its own."""
     async with asyncio.timeout(5):
-        while not member.leadership.noop_applied:
+        while member.leadership.cluster_format < CLUSTER_FORMAT:
             await asyncio.sleep(0.001)
 
 
@@ -52,7 +54,7 @@ def _write(member: Member, name: str) -> "asyncio.Task[object]":
 
 async def test_writes_and_reads_from_many_at_once_are_all_answered(tmp_path: Path) -> None:
     async with threaded(tmp_path / "m1") as run:
-        await _leads(run.member)
+        await _wait_until_idle(run.member)
         async with asyncio.timeout(10):
             writes = [_write(run.member, f"d{number}") for number in range(200)]
             reads = [asyncio.ensure_future(run.member.barrier()) for _ in range(200)]
@@ -63,7 +65,7 @@ async def test_writes_and_reads_from_many_at_once_are_all_answered(tmp_path: Pat
 
 async def test_a_read_on_the_loop_sees_a_whole_tick_or_nothing_of_it(tmp_path: Path) -> None:
     async with threaded(tmp_path / "m1") as run:
-        await _leads(run.member)
+        await _wait_until_idle(run.member)
         commands = [
             Command(by=str(ANN), upsert_domain=UpsertDomain(domain=f"d{n}")) for n in range(10)
         ]
@@ -87,7 +89,7 @@ async def test_a_task_is_answered_while_its_row_is_flushed_and_a_read_waits_for_
     tmp_path, command, is_early
 ):
     async with threaded(tmp_path / "m1") as run:
-        await _leads(run.member)
+        await _wait_until_idle(run.member)
         await _write(run.member, "first")
         await run.member.barrier()
         flushing, go_on, flushes = threading.Event(), threading.Event(), count(1)
@@ -114,7 +116,7 @@ async def test_the_end_waits_for_the_tick_that_is_under_way(
 ) -> None:
     """However long it takes: the store is closed next."""
     async with threaded(tmp_path / "m1") as run:
-        await _leads(run.member)
+        await _wait_until_idle(run.member)
         begun, go_on = threading.Event(), threading.Event()
         tick = run.parts.ticking.tick
         ended = []
@@ -143,7 +145,7 @@ async def test_a_tick_that_fails_is_told_and_is_the_last_one(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with threaded(tmp_path / "m1") as run:
-        await _leads(run.member)
+        await _wait_until_idle(run.member)
         broken = OSError("the disk is gone")
 
         def failing(inbox: Inbox, monotonic_s: float, wall_s: float) -> TickResult:
@@ -161,7 +163,7 @@ async def test_half_a_delivery_is_a_failure_too(
 ) -> None:
     """Else changes that are on disk would never be told, and nobody would know."""
     async with threaded(tmp_path / "m1") as run:
-        await _leads(run.member)
+        await _wait_until_idle(run.member)
         broken = RuntimeError("a watcher's fault")
 
         def failing(revision: int, changes: object) -> None:
