@@ -71,16 +71,30 @@ class Access:
         """The outcome of one command of a client. Raises the refusal, if it is one."""
         command = envelope(caller, request, command)
         await self.quotas.admit(self, command)
-        self._defer_until_format(command)
+        self.defer_until_format(FROM_FORMAT.get(command.WhichOneof("command") or "", 0))
         outcome = (await self.member.submit([command]))[0]
         raise_refusal(outcome)
         return outcome
 
-    def _defer_until_format(self, command: Command) -> None:
-        """Make the client retry if the leader is about to raise the format that it needs."""
-        needed = FROM_FORMAT.get(command.WhichOneof("command") or "", 0)
+    def has_format(self, needed: int) -> bool:
+        """Return whether the cluster has format `needed`. See `defer_until_format` for errors."""
+        self.defer_until_format(needed)
+        with self.state() as state:
+            return state.cluster_format() >= needed
+
+    def defer_until_format(self, needed: int) -> None:
+        """Raise UNAVAILABLE, which clients retry, if the cluster may soon have format `needed`.
+
+        A new cluster starts at format 1. It first elects a leader, which then raises the format
+        one step per commit. A request that arrives meanwhile must not be treated as if an old
+        member were present.
+        """
         known = self.member.leadership
-        if known.leads and known.cluster_format < needed <= known.readable_format:
+        if known.cluster_format >= needed:
+            return
+        if not known.leader_id:
+            raise self.member.no_leader()
+        if needed <= known.readable_format:
             raise DomainError(Reason.UNAVAILABLE, "the cluster is raising its format; try again")
 
     async def admit(self, definition: admission.Definition) -> None:
@@ -95,11 +109,8 @@ class Access:
 
     def _too_new(self, definition: admission.Definition) -> list[Problem]:
         """A brain of an earlier release would place the work as if it asked nothing of cells."""
-        if not asks_of_cells(definition):
+        if not asks_of_cells(definition) or self.has_format(_CONSTRAINTS_FROM_FORMAT):
             return []
-        with self.state() as state:
-            if state.cluster_format() >= _CONSTRAINTS_FROM_FORMAT:
-                return []
         return [
             Problem(
                 "placement", "not every member of the cluster knows constraints and host ports yet"

@@ -14,6 +14,7 @@ from diegod.models.quotas import holding, use_of
 from diegod.models.routes import hostname_problems
 from diegod.raftbbs.api.access import Access, invalid, unhurried
 from diegod.raftbbs.api.permissions import require_admin
+from diegod.raftbbs.core.domains import EGRESS_FROM_FORMAT
 from diegod.raftbbs.core.formats import OWNERS_FROM
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
@@ -53,6 +54,7 @@ class DomainService:
             remove_hostnames=[name.lower() for name in request.remove_hostnames],
         )
         if request.HasField("egress"):
+            self._access.defer_until_format(EGRESS_FROM_FORMAT)  # or the rules are not stored
             upsert.egress.CopyFrom(request.egress)
         if request.HasField("quota"):
             upsert.quota.CopyFrom(request.quota)
@@ -76,19 +78,17 @@ class DomainService:
 
     def _too_new(self, request: api.UpsertDomainRequest) -> list[Problem]:
         """Members of an earlier release would call the domain fresh, and forget the quota."""
-        with self._access.state() as state:
-            cluster_format = state.cluster_format()
-        if cluster_format < _QUOTA_FROM_FORMAT and (
-            request.HasField("quota") or request.keep_freshness
-        ):
+        sets_quota = request.HasField("quota") or request.keep_freshness
+        if sets_quota and not self._access.has_format(_QUOTA_FROM_FORMAT):
             return [Problem("quota", "not every member of the cluster knows quotas yet")]
         used = {
             "hostnames": bool(request.add_hostnames or request.remove_hostnames),
             "quota.max_priority": request.quota.HasField("max_priority"),
         }
+        if not any(used.values()) or self._access.has_format(OWNERS_FROM):
+            return []
         why = "needs cluster format 4: upgrade every BBS member first"
-        is_old = cluster_format < OWNERS_FROM
-        return [Problem(field, why) for field, is_used in used.items() if is_used and is_old]
+        return [Problem(field, why) for field, is_used in used.items() if is_used]
 
     async def list(
         self, request: api.ListDomainsRequest, caller: Principal

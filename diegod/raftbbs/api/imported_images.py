@@ -96,7 +96,8 @@ class ImportedImageService:
         """Whether names have owners in this cluster. Raises if the caller may not name this one."""
         with self._access.state() as state:
             require_domains(state.user(caller.id), [domain])
-            return state.has_users() and state.cluster_format() >= OWNERS_FROM
+            has_users = state.has_users()
+        return has_users and self._access.has_format(OWNERS_FROM)
 
     def _taker(self) -> Cell:
         """All new images go to one cell while it is here: it has the layers that they share."""

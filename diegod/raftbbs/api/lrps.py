@@ -84,6 +84,8 @@ class LrpService:
         """A member of an earlier release would replace its instances as if it had no volume, has
         nothing to do with its ports, and knows no change in place."""
         row = desire.desired_lrp
+        if row.needs.volumes or row.HasField("routes"):  # ports get their address later
+            self._access.defer_until_format(_VOLUMES_FROM_FORMAT)
         with self._access.state() as state:
             if state.cluster_format() >= _VOLUMES_FROM_FORMAT:
                 return

@@ -44,10 +44,10 @@ class TaskScheduleService:
         self, request: api.DesireScheduleRequest, caller: Principal
     ) -> api.DesireScheduleReply:
         await self._access.admit(request.definition)
+        if request.definition.steps and not self._access.has_format(_STEPS_FROM):
+            # Rejected before it is proposed: members of an earlier release would store it.
+            raise invalid([Problem("steps", "not every member of the cluster knows them yet")])
         with self._access.state() as state:
-            if request.definition.steps and state.cluster_format() < _STEPS_FROM:
-                # Said before it is proposed: members of an earlier release would store it.
-                raise invalid([Problem("steps", "not every member of the cluster knows them yet")])
             stored = _tasks(_definition(state, request.definition.name))
         rootfs = [each.rootfs for each in stored]
         await self._images.pin(_tasks(request.definition), rootfs, request.definition.domain)

@@ -11,7 +11,7 @@ from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.definition_pb2 import DomainQuota
 from diegod.v1.record_pb2 import Domain
 
-_EGRESS_FROM_FORMAT = 3
+EGRESS_FROM_FORMAT = 3
 _QUOTA_FROM_FORMAT = 3
 
 
@@ -22,7 +22,7 @@ def upsert_domain(view: View, command: c.UpsertDomain, context: CommandContext) 
         _keep_freshness(domain, old, context)
     elif command.ttl_s:
         domain.fresh_until.CopyFrom(stamp(context.at_ns + command.ttl_s * NS_PER_S))
-    if view.cluster_format() >= _EGRESS_FROM_FORMAT:
+    if view.cluster_format() >= EGRESS_FROM_FORMAT:
         known = old.egress_rules if old is not None else ()
         domain.egress_rules.extend(command.egress.rules if command.HasField("egress") else known)
         _set_quota(domain, old, command)
