@@ -529,6 +529,23 @@ class ContainerOptions(_message.Message):
 
     DESCRIPTOR: _descriptor.Descriptor
 
+    class _NetworkMode:
+        ValueType = _typing.NewType("ValueType", _builtins.int)
+        V: _TypeAlias = ValueType  # noqa: Y015
+
+    class _NetworkModeEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[ContainerOptions._NetworkMode.ValueType], _builtins.type):
+        DESCRIPTOR: _descriptor.EnumDescriptor
+        BRIDGE: ContainerOptions._NetworkMode.ValueType  # 0
+        HOST: ContainerOptions._NetworkMode.ValueType  # 1
+        NONE: ContainerOptions._NetworkMode.ValueType  # 2
+        SHARED: ContainerOptions._NetworkMode.ValueType  # 3
+
+    class NetworkMode(_NetworkMode, metaclass=_NetworkModeEnumTypeWrapper): ...
+    BRIDGE: ContainerOptions.NetworkMode.ValueType  # 0
+    HOST: ContainerOptions.NetworkMode.ValueType  # 1
+    NONE: ContainerOptions.NetworkMode.ValueType  # 2
+    SHARED: ContainerOptions.NetworkMode.ValueType  # 3
+
     @_typing.final
     class UlimitsEntry(_message.Message):
         DESCRIPTOR: _descriptor.Descriptor
@@ -549,6 +566,26 @@ class ContainerOptions(_message.Message):
         def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
         def WhichOneof(self, oneof_group: _Never) -> None: ...
 
+    @_typing.final
+    class SysctlsEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        value: _builtins.str
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: _builtins.str = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
     INIT_FIELD_NUMBER: _builtins.int
     READ_ONLY_ROOT_FIELD_NUMBER: _builtins.int
     SHM_MB_FIELD_NUMBER: _builtins.int
@@ -559,6 +596,11 @@ class ContainerOptions(_message.Message):
     USER_NAMESPACE_FIELD_NUMBER: _builtins.int
     CPU_PERCENT_FIELD_NUMBER: _builtins.int
     SWAP_MB_FIELD_NUMBER: _builtins.int
+    PRIVILEGED_FIELD_NUMBER: _builtins.int
+    DEVICES_FIELD_NUMBER: _builtins.int
+    SYSCTLS_FIELD_NUMBER: _builtins.int
+    NETWORK_MODE_FIELD_NUMBER: _builtins.int
+    NETWORK_OF_FIELD_NUMBER: _builtins.int
     init: _builtins.bool
     """Run a small init process as PID 1, which forwards signals and reaps orphaned processes; default true"""
     read_only_root: _builtins.bool
@@ -571,6 +613,14 @@ class ContainerOptions(_message.Message):
     """The CPU limit, in percent of one CPU: 150 is one and a half CPUs. 0: no limit"""
     swap_mb: _builtins.int
     """The swap space that the container may use in addition to `memory_mb`"""
+    privileged: _builtins.bool
+    """Give the container all capabilities and all devices of the host, and no seccomp filter. It needs a grant"""
+    network_mode: Global___ContainerOptions.NetworkMode.ValueType
+    """The container's network. BRIDGE: its own address in the cluster network. HOST: the network of the cell's
+    host, which needs a grant. NONE: only a loopback interface. SHARED: the network of the LRP in `network_of`.
+    """
+    network_of: _builtins.str
+    """With SHARED: the name of an LRP in the same domain. The container runs on the cell of that LRP's instance"""
     @_builtins.property
     def ulimits(self) -> _containers.ScalarMap[_builtins.str, _builtins.int]:
         """Resource limits by their setrlimit names, such as "nofile": 65536. -1: no limit"""
@@ -587,6 +637,14 @@ class ContainerOptions(_message.Message):
     def drop_capabilities(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Linux capabilities to drop from the default set. ALL drops every capability"""
 
+    @_builtins.property
+    def devices(self) -> _containers.RepeatedCompositeFieldContainer[Global___HostDevice]:
+        """Devices of the host to pass to the container. Each needs a grant"""
+
+    @_builtins.property
+    def sysctls(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
+        """Kernel parameters of the container's own namespaces, such as "net.core.somaxconn": "1024" """
+
     def __init__(
         self,
         *,
@@ -600,10 +658,15 @@ class ContainerOptions(_message.Message):
         user_namespace: _builtins.bool = ...,
         cpu_percent: _builtins.int = ...,
         swap_mb: _builtins.int = ...,
+        privileged: _builtins.bool = ...,
+        devices: _abc.Iterable[Global___HostDevice] | None = ...,
+        sysctls: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
+        network_mode: Global___ContainerOptions.NetworkMode.ValueType = ...,
+        network_of: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_init", b"_init", "_shm_mb", b"_shm_mb", "init", b"init", "shm_mb", b"shm_mb"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_init", b"_init", "_shm_mb", b"_shm_mb", "add_capabilities", b"add_capabilities", "cpu_percent", b"cpu_percent", "drop_capabilities", b"drop_capabilities", "groups", b"groups", "init", b"init", "read_only_root", b"read_only_root", "shm_mb", b"shm_mb", "swap_mb", b"swap_mb", "ulimits", b"ulimits", "user_namespace", b"user_namespace"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_init", b"_init", "_shm_mb", b"_shm_mb", "add_capabilities", b"add_capabilities", "cpu_percent", b"cpu_percent", "devices", b"devices", "drop_capabilities", b"drop_capabilities", "groups", b"groups", "init", b"init", "network_mode", b"network_mode", "network_of", b"network_of", "privileged", b"privileged", "read_only_root", b"read_only_root", "shm_mb", b"shm_mb", "swap_mb", b"swap_mb", "sysctls", b"sysctls", "ulimits", b"ulimits", "user_namespace", b"user_namespace"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__init: _TypeAlias = _typing.Literal["init"]  # noqa: Y015
     _WhichOneofArgType__init: _TypeAlias = _typing.Literal["_init", b"_init"]  # noqa: Y015
@@ -615,6 +678,36 @@ class ContainerOptions(_message.Message):
     def WhichOneof(self, oneof_group: _WhichOneofArgType__shm_mb) -> _WhichOneofReturnType__shm_mb | None: ...
 
 Global___ContainerOptions: _TypeAlias = ContainerOptions  # noqa: Y015
+
+@_typing.final
+class HostDevice(_message.Message):
+    """A device of the cell's host that a container may use."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    HOST_PATH_FIELD_NUMBER: _builtins.int
+    PATH_FIELD_NUMBER: _builtins.int
+    PERMISSIONS_FIELD_NUMBER: _builtins.int
+    host_path: _builtins.str
+    """A device, or a directory of devices such as /dev/dri"""
+    path: _builtins.str
+    """The path in the container. Empty: the same as `host_path`"""
+    permissions: _builtins.str
+    """Any of r (read), w (write) and m (mknod). Empty: rwm"""
+    def __init__(
+        self,
+        *,
+        host_path: _builtins.str = ...,
+        path: _builtins.str = ...,
+        permissions: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["host_path", b"host_path", "path", b"path", "permissions", b"permissions"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___HostDevice: _TypeAlias = HostDevice  # noqa: Y015
 
 @_typing.final
 class EgressRule(_message.Message):
@@ -696,6 +789,7 @@ class VolumeMount(_message.Message):
     VOLUME_FIELD_NUMBER: _builtins.int
     PER_INSTANCE_FIELD_NUMBER: _builtins.int
     INDEX_FIELD_NUMBER: _builtins.int
+    SUBPATH_FIELD_NUMBER: _builtins.int
     path: _builtins.str
     """The mount point, as an absolute path in the container"""
     read_only: _builtins.bool
@@ -708,6 +802,8 @@ class VolumeMount(_message.Message):
     """Give each instance of the LRP its own directory in the volume. The directories can be on different cells"""
     index: _builtins.int
     """For a task with `per_instance`: the index of the instance whose directory the task mounts"""
+    subpath: _builtins.str
+    """Mount only this directory or file of the source, as a relative path. Empty: all of it"""
     @_builtins.property
     def tmpfs(self) -> Global___Tmpfs:
         """Mount an empty in-memory directory, which is deleted with the container"""
@@ -722,10 +818,11 @@ class VolumeMount(_message.Message):
         volume: _builtins.str = ...,
         per_instance: _builtins.bool = ...,
         index: _builtins.int = ...,
+        subpath: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["host_folder", b"host_folder", "source", b"source", "tmpfs", b"tmpfs", "volume", b"volume"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["host_folder", b"host_folder", "index", b"index", "path", b"path", "per_instance", b"per_instance", "read_only", b"read_only", "source", b"source", "tmpfs", b"tmpfs", "volume", b"volume"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["host_folder", b"host_folder", "index", b"index", "path", b"path", "per_instance", b"per_instance", "read_only", b"read_only", "source", b"source", "subpath", b"subpath", "tmpfs", b"tmpfs", "volume", b"volume"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType_source: _TypeAlias = _typing.Literal["tmpfs", "host_folder", "volume"]  # noqa: Y015
     _WhichOneofArgType_source: _TypeAlias = _typing.Literal["source", b"source"]  # noqa: Y015

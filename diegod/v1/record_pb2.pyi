@@ -234,6 +234,25 @@ class Volume(_message.Message):
 
     DESCRIPTOR: _descriptor.Descriptor
 
+    class _Origin:
+        ValueType = _typing.NewType("ValueType", _builtins.int)
+        V: _TypeAlias = ValueType  # noqa: Y015
+
+    class _OriginEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[Volume._Origin.ValueType], _builtins.type):
+        DESCRIPTOR: _descriptor.EnumDescriptor
+        NAMED: Volume._Origin.ValueType  # 0
+        ANONYMOUS: Volume._Origin.ValueType  # 1
+        BIND_MOUNT: Volume._Origin.ValueType  # 2
+
+    class Origin(_Origin, metaclass=_OriginEnumTypeWrapper):
+        """Why the volume exists. NAMED: a user or a Compose file named it. ANONYMOUS: it holds an anonymous volume
+        or the image's VOLUME of a Compose service. BIND_MOUNT: it replaces a directory next to a Compose file.
+        """
+
+    NAMED: Volume.Origin.ValueType  # 0
+    ANONYMOUS: Volume.Origin.ValueType  # 1
+    BIND_MOUNT: Volume.Origin.ValueType  # 2
+
     @_typing.final
     class DriverOptionsEntry(_message.Message):
         DESCRIPTOR: _descriptor.Descriptor
@@ -267,6 +286,7 @@ class Volume(_message.Message):
     DRIVER_OPTIONS_FIELD_NUMBER: _builtins.int
     SHARED_FIELD_NUMBER: _builtins.int
     GIVEN_UP_INDEXES_FIELD_NUMBER: _builtins.int
+    ORIGIN_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     domain: _builtins.str
     """The domain whose workloads may mount it"""
@@ -282,6 +302,7 @@ class Volume(_message.Message):
     """The volume driver. Empty: a local directory on the cell"""
     shared: _builtins.bool
     """Every cell that has the driver can access its data"""
+    origin: Global___Volume.Origin.ValueType
     @_builtins.property
     def folders(self) -> _containers.RepeatedCompositeFieldContainer[Global___VolumeFolder]: ...
     @_builtins.property
@@ -312,10 +333,11 @@ class Volume(_message.Message):
         driver_options: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
         shared: _builtins.bool = ...,
         given_up_indexes: _abc.Iterable[_builtins.int] | None = ...,
+        origin: Global___Volume.Origin.ValueType = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "provenance", b"provenance"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "created_at", b"created_at", "domain", b"domain", "driver", b"driver", "driver_options", b"driver_options", "folders", b"folders", "given_up_indexes", b"given_up_indexes", "name", b"name", "provenance", b"provenance", "removing", b"removing", "shared", b"shared", "size_mb", b"size_mb", "volume_id", b"volume_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "created_at", b"created_at", "domain", b"domain", "driver", b"driver", "driver_options", b"driver_options", "folders", b"folders", "given_up_indexes", b"given_up_indexes", "name", b"name", "origin", b"origin", "provenance", b"provenance", "removing", b"removing", "shared", b"shared", "size_mb", b"size_mb", "volume_id", b"volume_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -19,6 +19,12 @@ HOST_ACCESS = "host-access"
 CLUSTER_NETWORK = "cluster-network"
 #: The cell resolves names per domain, and applies aliases, host names, extra hosts and networks.
 SCOPED_NAMES = "scoped-names"
+#: The cell applies `privileged`, `devices` and `sysctls`.
+HOST_OPTIONS = "host-options"
+#: The cell applies `network_mode`.
+NETWORK_MODES = "network-modes"
+#: The cell mounts the `subpath` of a source.
+SUBPATHS = "subpaths"
 
 #: Field of a task or LRP definition -> the feature that it needs whenever it is set.
 _OF_FIELD: Mapping[str, str] = {
@@ -57,12 +63,20 @@ def _has_newer_checks(definition: Definition) -> bool:
     return any(check.WhichOneof("check") in ("grpc_check", "plugin_check") for check in checks)
 
 
+def _has_host_options(definition: Definition) -> bool:
+    options = definition.container
+    return bool(options.privileged or options.devices or options.sysctls)
+
+
 #: Features that depend on what is inside a field.
 _OF_CONTENT: Mapping[str, Callable[[Definition], bool]] = {
     "action-trees": _has_action_tree,
     "port-options": _has_port_options,
     "grpc-and-plugin-checks": _has_newer_checks,
     SCOPED_NAMES: lambda definition: bool(distinct_name(definition)),
+    HOST_OPTIONS: _has_host_options,
+    NETWORK_MODES: lambda definition: bool(definition.container.network_mode),
+    SUBPATHS: lambda definition: any(mount.subpath for mount in definition.volume_mounts),
 }
 
 #: Field of a route -> the feature that a router needs to serve a route that sets it.

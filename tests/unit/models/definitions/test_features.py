@@ -28,6 +28,17 @@ WITH_A_FEATURE = dict.fromkeys(
     ),
     features.SCOPED_NAMES,
 )
+WITH_A_FEATURE |= dict.fromkeys(
+    (
+        *(f"ContainerOptions.{name}" for name in ("privileged", "devices", "sysctls")),
+        *(f"HostDevice.{name}" for name in ("host_path", "path", "permissions")),
+    ),
+    features.HOST_OPTIONS,
+)
+WITH_A_FEATURE |= dict.fromkeys(
+    ("ContainerOptions.network_mode", "ContainerOptions.network_of"), features.NETWORK_MODES
+)
+WITH_A_FEATURE["VolumeMount.subpath"] = features.SUBPATHS
 #: Fields since format 3 that an older cell may ignore, because the workload still works there.
 OPTIONAL_FOR_CELLS = {"LrpDefinition.resolve_to_self"}
 
