@@ -17,7 +17,7 @@ from diegod.models.definitions.image_owners import visible_names
 from diegod.models.definitions.image_reference import full_name
 from diegod.models.network.workload_names import name_of
 from diegod.specs.apply_order import Document, ref_of
-from diegod.specs.compose.mounts import SECRET_KEY
+from diegod.specs.compose.configs import SECRET_KEY
 from diegod.specs.compose.project import PROJECT_TAG, SERVICE_TAG, VOLUME_MB, ComposeProject
 from diegod.specs.compose.service import ImageBuild
 from diegod.v1.definition_pb2 import TaskDefinition

@@ -22,6 +22,8 @@ class FieldConversion:
     path: str  # services.web.ports[0]
     conversion: Conversion
     explanation: str = ""  # why, and what helps
+    #: The difference from Docker is likely to break or endanger the app. `--strict` rejects it.
+    is_breaking: bool = False
 
     def __str__(self) -> str:
         said = [each for each in (self.path, self.explanation) if each]
@@ -41,10 +43,20 @@ class ConversionReport:
     def conversions(self) -> list[FieldConversion]:
         return [*self._conversions]
 
+    @property
+    def breaking(self) -> list[FieldConversion]:
+        return [each for each in self._conversions if each.is_breaking]
+
     def add(
-        self, place: ComposePlace, path: str, conversion: Conversion, explanation: str = ""
+        self,
+        place: ComposePlace,
+        path: str,
+        conversion: Conversion,
+        explanation: str = "",
+        *,
+        breaking: bool = False,
     ) -> None:
-        self._conversions[FieldConversion(place, path, conversion, explanation)] = None
+        self._conversions[FieldConversion(place, path, conversion, explanation, breaking)] = None
         _add_outwards(self._mentioned, path)
         if conversion is Conversion.REFUSED:
             _add_outwards(self._refused, path)

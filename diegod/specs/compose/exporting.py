@@ -10,7 +10,7 @@ from diegod.models.definitions.image_reference import registry_image, without_di
 from diegod.models.network.reachability import DEFAULT_NETWORK
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.defaults import DEFAULT_DOMAIN, fill_defaults
-from diegod.specs.compose.mounts import SECRET_KEY
+from diegod.specs.compose.configs import SECRET_KEY
 from diegod.specs.compose.project import EXPOSED_TAG, PORTS_TAG, PROJECT_TAG, SERVICE_TAG
 from diegod.specs.definition_diff import differences
 from diegod.specs.yaml_nodes import dump

@@ -14,15 +14,11 @@ from diegod.models.hints.did_you_mean import unknown
 from diegod.models.validation import admission
 from diegod.specs.compose import values
 from diegod.specs.compose.checks import CHECK_FIELDS
+from diegod.specs.compose.configs import CONFIG_FIELDS, secret_name, secret_value
 from diegod.specs.compose.conversion_report import Conversion, ConversionReport
 from diegod.specs.compose.loading import ComposeLoader, without_profiles
 from diegod.specs.compose.machine_files import MachineFiles, SourceKind
-from diegod.specs.compose.mounts import (
-    MOUNT_FIELDS,
-    secret_name,
-    secret_value,
-    valid_name,
-)
+from diegod.specs.compose.mounts import MOUNT_FIELDS
 from diegod.specs.compose.names import NAME_FIELDS, add_alias, add_links, report_networks
 from diegod.specs.compose.network import (
     HEALTHY,
@@ -48,6 +44,7 @@ from diegod.specs.compose.service import (
     ServiceFieldReader,
 )
 from diegod.specs.compose.unsupported import LEFT_OUT, READ_ELSEWHERE
+from diegod.specs.compose.valid_names import valid_name
 from diegod.specs.env_files import read_environment
 from diegod.specs.expansion import ExpansionError
 from diegod.v1.definition_pb2 import Dependency, LrpDefinition, TaskDefinition
@@ -69,6 +66,7 @@ SERVICE_FIELDS: dict[str, ServiceFieldReader] = {
     **NAME_FIELDS,
     **CHECK_FIELDS,
     **MOUNT_FIELDS,
+    **CONFIG_FIELDS,
 }
 _FIRST = ("image", "build")  # others ask what they said
 _TOP = ("services", "volumes", "secrets", "configs", "networks", "name", "version", "include")

@@ -52,11 +52,17 @@ class ComposeService:
     def path(self) -> str:
         return f"services.{self.name}"
 
-    def changed(self, part: ComposePart, path: str, explanation: str) -> None:
-        self.log.add(part.place, f"{self.path}.{path}", Conversion.CHANGED, explanation)
+    def changed(
+        self, part: ComposePart, path: str, explanation: str, *, breaking: bool = False
+    ) -> None:
+        here = f"{self.path}.{path}"
+        self.log.add(part.place, here, Conversion.CHANGED, explanation, breaking=breaking)
 
-    def left_out(self, part: ComposePart, path: str, explanation: str) -> None:
-        self.log.add(part.place, f"{self.path}.{path}", Conversion.LEFT_OUT, explanation)
+    def left_out(
+        self, part: ComposePart, path: str, explanation: str, *, breaking: bool = False
+    ) -> None:
+        here = f"{self.path}.{path}"
+        self.log.add(part.place, here, Conversion.LEFT_OUT, explanation, breaking=breaking)
 
     def each(
         self,
