@@ -1,0 +1,1 @@
+"""Compose projects on real containers, compared with Docker."""
