@@ -6,6 +6,7 @@ A relative path is on the machine that has the Compose file, but the service run
 import re
 from pathlib import Path
 
+from diegod.specs.compose.host_paths import mount_host_path
 from diegod.specs.compose.machine_files import SourceKind
 from diegod.specs.compose.parts import (
     ComposeError,
@@ -13,18 +14,11 @@ from diegod.specs.compose.parts import (
 )
 from diegod.specs.compose.service import ComposeService
 from diegod.specs.compose.valid_names import valid_name
-from diegod.v1.definition_pb2 import VolumeMount
 
 _FILE_MODE = "0444"
 _NOT_COPIED = "is too large or is not a text file: add it to the image"
 #: Settings, also where nobody says that they are only read.
 _SETTINGS = re.compile(r"/etc/.*|.*\.d/?|.*/conf(ig)?/?")
-_OF_HOST = {
-    "/var/run/docker.sock": "the Docker socket is not available to containers",
-    "/run/docker.sock": "the Docker socket is not available to containers",
-    "/etc/localtime": "set the time zone with the TZ environment variable",
-    "/etc/timezone": "set the time zone with the TZ environment variable",
-}
 
 
 def bind_mount(
@@ -32,8 +26,7 @@ def bind_mount(
 ) -> None:
     """A path of this machine: what it is decides what becomes of it."""
     files = service.around.files
-    if source in _OF_HOST:
-        service.left_out(part, path, _OF_HOST[source])
+    if mount_host_path(service, part, path, source, target, read_only):
         return
     found = files.path(part.place.folder, source)
     kind = files.kind(found)
@@ -41,11 +34,6 @@ def bind_mount(
         _file(service, part, path, found, target, read_only)
     elif kind is SourceKind.OTHER:
         service.left_out(part, path, "a local socket or device cannot be mounted on a cell")
-    elif source.startswith(("/", "~")):
-        mount = VolumeMount(path=target, host_folder=str(found), read_only=read_only)
-        service.definition.volume_mounts.append(mount)
-        cure = f"the service runs only on cells that list {found} under [cell.volumes.host]"
-        service.changed(part, path, cure)
     elif kind is SourceKind.MISSING and (found.suffix and Path(target).suffix):
         raise ComposeError(f"{found}: no such file", part.place)
     else:
