@@ -1,7 +1,6 @@
-"""Converts a service's `ports`, `expose` and `depends_on`."""
+"""Converts a service's `ports` and `expose`."""
 
 import re
-from collections.abc import Iterator
 from dataclasses import dataclass
 
 from diegod.models import limits
@@ -175,27 +174,4 @@ def _ports(text: str, part: ComposePart) -> range:
     return range(lowest, highest + 1)
 
 
-def waits_for(fields: ComposeMap) -> Iterator[tuple[str, str, bool, ComposePart]]:
-    """Service, condition, whether it is required, and where it stands. Raises ComposeError."""
-    found = fields.get("depends_on")
-    if found is None:
-        return
-    if not isinstance(found, ComposeMap):
-        for each in listed(found):
-            yield values.text(each), STARTED, True, each
-        return
-    for name, settings in found.members.items():
-        condition = required = None
-        if isinstance(settings, ComposeMap):
-            condition, required = settings.get("condition"), settings.get("required")
-        said = values.text(condition) if condition else STARTED
-        if said not in (STARTED, HEALTHY, SUCCEEDED):
-            known = f"{STARTED}, {HEALTHY}, {SUCCEEDED}"
-            raise ComposeError(f'"{said}" is not one of {known}', settings.place)
-        yield name, said, values.truth(required) if required else True, settings
-
-
-STARTED = "service_started"
-HEALTHY = "service_healthy"
-SUCCEEDED = "service_completed_successfully"
 NETWORK_FIELDS: dict[str, ServiceFieldReader] = {"ports": ports, "expose": expose}

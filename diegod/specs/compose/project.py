@@ -1,10 +1,9 @@
 """Converts a Compose project to documents, volumes, secrets and images to build.
 
-A service becomes an LRP. It becomes a task instead if another service waits for it to complete, if
-`deploy.mode` is a job, or if it has `restart: "no"` and neither ports nor a health check.
+A service becomes an LRP, or a task if it is a job (see `start_order`).
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -20,14 +19,7 @@ from diegod.specs.compose.loading import ComposeLoader, without_profiles
 from diegod.specs.compose.machine_files import MachineFiles, SourceKind
 from diegod.specs.compose.mounts import MOUNT_FIELDS
 from diegod.specs.compose.names import NAME_FIELDS, add_alias, add_links, report_networks
-from diegod.specs.compose.network import (
-    HEALTHY,
-    NETWORK_FIELDS,
-    STARTED,
-    SUCCEEDED,
-    add_known_port,
-    waits_for,
-)
+from diegod.specs.compose.network import NETWORK_FIELDS, add_known_port
 from diegod.specs.compose.parts import (
     ComposeMap,
     ComposePart,
@@ -43,6 +35,7 @@ from diegod.specs.compose.service import (
     ImageBuild,
     ServiceFieldReader,
 )
+from diegod.specs.compose.start_order import StartOrder
 from diegod.specs.compose.unsupported import LEFT_OUT, READ_ELSEWHERE
 from diegod.specs.compose.valid_names import valid_name
 from diegod.specs.env_files import read_environment
@@ -70,7 +63,6 @@ SERVICE_FIELDS: dict[str, ServiceFieldReader] = {
 }
 _FIRST = ("image", "build")  # others ask what they said
 _TOP = ("services", "volumes", "secrets", "configs", "networks", "name", "version", "include")
-_JOBS = ("replicated-job", "global-job")
 _NAME_VARIABLE = "COMPOSE_PROJECT_NAME"
 _DOTENV = ".env"
 
@@ -193,20 +185,13 @@ class _Project:
         for name, part in kept.items():
             with self._log.refusing(self._services.keys[name], f"services.{name}"):
                 fields[name] = mapping(part)
-        waits = {name: list(self._waits(name, each)) for name, each in fields.items()}
-        awaited = {
-            on for found in waits.values() for on, condition, *_ in found if condition == SUCCEEDED
-        }
+        order = StartOrder(fields, self._services, self._log)
         services = {
-            name: self._service(name, each, is_awaited=name in awaited)
-            for name, each in fields.items()
+            name: self._service(name, each, order.job_reason(name)) for name, each in fields.items()
         }
         add_links(services)
         self._check_unique_names(services.values())
-        dependencies = {
-            name: tuple(self._dependencies(services[name], found, services))
-            for name, found in waits.items()
-        }
+        dependencies = order.dependencies(services)
         for each in services.values():
             self._admit(each)
         return ComposeProject(
@@ -250,14 +235,9 @@ class _Project:
                 )
                 self._log.add(said.place, f"volumes.{name}.{key}", Conversion.LEFT_OUT, cure)
 
-    def _waits(self, name: str, fields: ComposeMap) -> Iterator[tuple[str, str, bool, ComposePart]]:
-        with self._log.refusing(self._services.keys[name], f"services.{name}.depends_on"):
-            yield from waits_for(fields)
-
-    def _service(self, name: str, fields: ComposeMap, *, is_awaited: bool) -> ComposeService:
+    def _service(self, name: str, fields: ComposeMap, rule: str) -> ComposeService:
         guid = valid_name(name)
         definition: LrpDefinition | TaskDefinition = LrpDefinition(process_guid=guid)
-        rule = "another service waits for it to complete" if is_awaited else _job_rule(fields)
         if rule:
             definition = TaskDefinition(task_guid=guid)
         definition.domain = self._name
@@ -324,34 +304,6 @@ class _Project:
             known = [*SERVICE_FIELDS, *LEFT_OUT, *READ_ELSEWHERE]
             self._log.add(place, path, Conversion.REFUSED, unknown(key, known))
 
-    def _dependencies(
-        self,
-        service: ComposeService,
-        waits: Sequence[tuple[str, str, bool, ComposePart]],
-        services: Mapping[str, ComposeService],
-    ) -> Iterator[Dependency]:
-        """By the names of the file: a task gets its guid when all of it is known."""
-        for on, condition, is_required, part in waits:
-            path = f"{service.path}.depends_on.{on}"
-            other = services.get(on)
-            if other is None:
-                is_known = on in self._services.members
-                cure = "is in an inactive profile: add --profile" if is_known else "is not defined"
-                if is_required:
-                    self._log.add(part.place, path, Conversion.REFUSED, f"service {on} {cure}")
-            elif isinstance(other.definition, TaskDefinition):
-                if condition == SUCCEEDED:
-                    yield Dependency(task=on)
-                else:
-                    found = "a dependency on a task supports only service_completed_successfully"
-                    self._log.add(part.place, path, Conversion.LEFT_OUT, found)
-            else:
-                if condition == STARTED and other.definition.HasField("check_definition"):
-                    found = f"waits until {on} is healthy, not just started"
-                    self._log.add(part.place, path, Conversion.CHANGED, found)
-                assert condition in (STARTED, HEALTHY)
-                yield Dependency(lrp=on)
-
     def _admit(self, service: ComposeService) -> None:
         """What the rules of definitions say, at the field of the file that it is about."""
         if self._log.refuses(service.path):
@@ -378,18 +330,6 @@ class _Project:
 def _counts(part: ComposePart) -> bool:
     """A key with nothing behind it is as good as none."""
     return not (isinstance(part, ComposeText) and part.text is None)
-
-
-def _job_rule(fields: ComposeMap) -> str:
-    """Why a service is a task; empty: it is none."""
-    deploy, restart = fields.get("deploy"), fields.get("restart")
-    mode = deploy.get("mode") if isinstance(deploy, ComposeMap) else None
-    if isinstance(mode, ComposeText) and mode.text in _JOBS:
-        return "deploy.mode is a job"
-    is_once = isinstance(restart, ComposeText) and restart.text in ("no", "false")
-    if is_once and not {"ports", "expose", "healthcheck"} & set(fields.members):
-        return 'restart is "no" and it has no ports or health check'
-    return ""
 
 
 #: Which field of the file a part of a definition is from; all else is the service's.
