@@ -34,7 +34,7 @@ COMMANDS: dict[str, list[tuple[str, str, str]]] = {
         ("lrp", "lrp.app", "Run, scale, update and roll back services (LRPs)"),
         ("apply", "documents.apply", "Create or update resources from spec files"),
         ("plan", "documents.plan", "Show what apply would change (dry run)"),
-        ("deploy", "documents.deploy", "Deploy services from a Compose file"),
+        ("deploy", "compose.deploy", "Deploy services from a Compose file"),
         ("export", "documents.export", "Export LRPs as a Compose file"),
     ],
     "INSPECT AND TROUBLESHOOT": [

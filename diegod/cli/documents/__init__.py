@@ -1,4 +1,4 @@
-"""`diegod apply`, `plan`, `deploy` and `export`: commands that handle several kinds of document.
+"""`diegod apply`, `plan` and `export`: commands that handle several kinds of document.
 
 This package may import the commands of each kind. Does not belong here: code that handles only
 one kind.

@@ -1,30 +1,44 @@
 """Formats the conversion report for the user, grouping entries with the same explanation. Pure."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from diegod.specs.compose.conversion_report import Conversion, ConversionReport, FieldConversion
+from diegod.specs.compose.conversion_report import Conversion, FieldConversion
+
+_BREAKING_LABEL = "WARNING"
 
 
-def report_lines(log: ConversionReport, *, all_of_them: bool = False) -> Iterator[str]:
-    """Omit rejected fields. With `all_of_them`, yield one line per field instead of groups."""
+def breaking_lines(conversions: Iterable[FieldConversion]) -> Iterator[str]:
+    """Yield the differences that are likely to break or endanger the app."""
+    return _grouped(_BREAKING_LABEL, [each for each in conversions if each.is_breaking])
+
+
+def report_lines(
+    conversions: Iterable[FieldConversion], *, all_of_them: bool = False
+) -> Iterator[str]:
+    """Yield the other fields that were accepted. `all_of_them`: one line per field, no groups."""
+    harmless = [
+        each
+        for each in conversions
+        if not each.is_breaking and each.conversion is not Conversion.REFUSED
+    ]
     if all_of_them:
-        for each in log.conversions:
-            if each.conversion is not Conversion.REFUSED:
-                yield f"{each.conversion.value:<8}  {each}"
+        yield from (f"{each.conversion.value:<8}  {each}" for each in harmless)
         return
-    taken = log.of(Conversion.TAKEN)
+    taken = [each for each in harmless if each.conversion is Conversion.TAKEN]
     if taken:
         services = len({each.path.split(".")[1] for each in taken})
         label = Conversion.TAKEN.value
         fields = _count(len(taken), "field")
         yield f"{label:<8}  {fields} unchanged, in {_count(services, 'service')}"
-    for conversion in (Conversion.CHANGED, Conversion.LEFT_OUT):
-        for group in _alike(log.of(conversion)):
-            first, *others = group
-            also = f" (and {_names(others)})" if others else ""
-            path = f"{first.path}{also}"
-            yield f"{conversion.value:<8}  {replace(first, path=path)}"
+    for kind in (Conversion.CHANGED, Conversion.LEFT_OUT):
+        yield from _grouped(kind.value, [each for each in harmless if each.conversion is kind])
+
+
+def _grouped(label: str, conversions: list[FieldConversion]) -> Iterator[str]:
+    for first, *others in _alike(conversions):
+        also = f" (and {_names(others)})" if others else ""
+        yield f"{label:<8}  {replace(first, path=f'{first.path}{also}')}"
 
 
 def _count(count: int, noun: str) -> str:

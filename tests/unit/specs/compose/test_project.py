@@ -86,7 +86,10 @@ def test_what_is_built_is_called_after_its_content(tmp_path: Path) -> None:
 def test_what_is_alike_is_said_once(tmp_path: Path) -> None:
     compose = "services: {a: {image: a, dns: x}, b: {image: b, dns: y}}"
     log = project(tmp_path, compose).log
-    lines = [line for line in report_lines(log) if "dns" in line]
+    lines = [line for line in report_lines(log.conversions) if "dns" in line]
     assert len(lines) == 1
     assert "services.a.dns (and b): " in lines[0]
-    assert len([line for line in report_lines(log, all_of_them=True) if "dns" in line]) == 2
+    assert (
+        len([line for line in report_lines(log.conversions, all_of_them=True) if "dns" in line])
+        == 2
+    )

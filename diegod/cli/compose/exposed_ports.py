@@ -22,9 +22,10 @@ if TYPE_CHECKING:
     from diegod.client import Client
 
 
-def without_ports(documents: Iterable[Document]) -> list[LrpDefinition]:
-    lrps = (each for each in documents if isinstance(each, LrpDefinition))
-    return [each for each in lrps if not each.ports and is_image(each.rootfs)]
+def with_image_ports(documents: Iterable[Document]) -> list[LrpDefinition]:
+    """Return the services for which the file declares no ports."""
+    lrps = (each for each in documents if isinstance(each, LrpDefinition) and is_image(each.rootfs))
+    return [each for each in lrps if not each.ports or EXPOSED_TAG in each.metric_tags]
 
 
 async def keep_exposed(client: "Client", services: Iterable[LrpDefinition]) -> None:

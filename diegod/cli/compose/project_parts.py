@@ -1,6 +1,6 @@
 """Creates the images, volumes and secrets of a Compose project, and finds its orphaned LRPs.
 
-Does not belong here: the order of these steps (`deploy.py`).
+Does not belong here: the order of these steps (`deployment.py`).
 """
 
 import tempfile

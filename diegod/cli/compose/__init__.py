@@ -1,0 +1,1 @@
+"""`diegod deploy` and `diegod compose …`: run and manage a Compose project."""

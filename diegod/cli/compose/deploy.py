@@ -1,0 +1,130 @@
+"""`diegod deploy`: turns a Compose file into LRPs, tasks, volumes, secrets and images."""
+
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from diegod.cli.compose.deployment import DeployOptions, deploy_project
+from diegod.cli.lrp.group import DetachOption
+from diegod.cli.terminal.asking import YesOption
+from diegod.cli.terminal.errors import USAGE, CliError
+from diegod.cli.terminal.session import Session
+from diegod.cli.terminal.verbs import single, verb
+from diegod.specs.compose.project import load_project
+
+app = single()
+
+#: As `docker compose` looks for them; the second one is put over the first.
+_NAMES = ("compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml")
+_OVERRIDES = tuple(name.replace("compose.", "compose.override.") for name in _NAMES)
+
+
+@verb(app, "deploy")
+async def deploy(
+    session: Session,
+    file: Annotated[
+        list[str] | None,
+        typer.Argument(
+            metavar="[FILE]",
+            help="Compose files; later files override earlier ones (default: compose.yaml or "
+            "docker-compose.yaml, and its override file).",
+        ),
+    ] = None,
+    project_name: Annotated[
+        str,
+        typer.Option(
+            "-p",
+            "--project-name",
+            metavar="NAME",
+            help="Project name, also used as the domain (default: as in Docker Compose).",
+        ),
+    ] = "",
+    profile: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--profile",
+            metavar="NAME",
+            help="Also deploy the services of this profile (repeatable).",
+        ),
+    ] = None,
+    env_file: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--env-file",
+            metavar="FILE",
+            help="Read variables for interpolation from this file instead of .env (repeatable).",
+        ),
+    ] = None,
+    prefix: Annotated[
+        str,
+        typer.Option(
+            "--prefix",
+            metavar="TEXT",
+            help="Add this prefix to each LRP and task name. Within the project, services "
+            "still answer to their plain names.",
+        ),
+    ] = "",
+    remove_orphans: Annotated[
+        bool,
+        typer.Option(
+            "--remove-orphans", help="Remove the project's LRPs that are not in the file."
+        ),
+    ] = False,
+    dry_run: Annotated[
+        bool, typer.Option("--dry-run", help="Show the changes without making them.")
+    ] = False,
+    strict: Annotated[
+        bool,
+        typer.Option(
+            "--strict/--no-strict",
+            help="Reject a project that is likely to break because it would not behave as under "
+            "Docker (default: only warn).",
+        ),
+    ] = False,
+    detach: DetachOption = False,
+    yes: YesOption = False,
+) -> int:
+    """Deploy services from a Compose file.
+
+    Deploying again changes only the services that differ. The command reports how it converts the
+    Compose fields (-o wide includes those that need no conversion), shows the planned changes,
+    and asks for confirmation on a terminal. Images with a `build` section are built on this
+    machine and imported, so no registry is needed.
+
+    Examples:
+        # Deploy compose.yaml from the current directory
+        diegod deploy
+
+        # Preview a deployment with an override file
+        diegod deploy compose.yaml compose.prod.yaml --dry-run
+
+        # Deploy without a prompt, and remove services that were deleted from the file
+        diegod deploy --yes --remove-orphans
+    """
+    project = load_project(
+        _files(file),
+        session.environ,
+        name=project_name,
+        profiles=profile or [],
+        env_files=env_file or [],
+    )
+    options = DeployOptions(
+        prefix=prefix,
+        strict=strict,
+        remove_orphans=remove_orphans,
+        dry_run=dry_run,
+        detach=detach,
+        yes=yes,
+    )
+    return await deploy_project(session, project, options)
+
+
+def _files(given: Sequence[str] | None) -> list[str]:
+    if given:
+        return list(given)
+    found = next((name for name in _NAMES if Path(name).is_file()), None)
+    if found is None:
+        raise CliError(f"{_NAMES[0]} not found in the current directory. Specify a FILE", USAGE)
+    return [found, *[name for name in _OVERRIDES if Path(name).is_file()][:1]]

@@ -1,0 +1,176 @@
+"""The steps that deploy a Compose project, in their order: prepare, check, confirm, store, wait.
+
+Nothing is stored before the project has passed every check. Does not belong here: the code of a
+single step, which gets a module next to this one.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from diegod.cli.compose.differences import DifferencePrinter
+from diegod.cli.compose.exposed_ports import ask_images, keep_exposed, with_image_ports
+from diegod.cli.compose.kept_routes import keep_routes, taken_routes
+from diegod.cli.compose.project_parts import (
+    build_images,
+    create_volumes,
+    import_images,
+    lacking_volumes,
+    orphans,
+    set_secrets,
+    succeeded_jobs,
+)
+from diegod.cli.definition.name_support import names_obstacle
+from diegod.cli.definition.plans import plan_lines, print_plans
+from diegod.cli.documents.apply import stored
+from diegod.cli.documents.kinds import ordered, plans_of
+from diegod.cli.image.builders import BuiltImage
+from diegod.cli.lrp.store import watched
+from diegod.cli.terminal.asking import is_agreed
+from diegod.cli.terminal.errors import FAILED, REFUSED, CliError
+from diegod.cli.terminal.session import Session
+from diegod.models.definitions.features import SCOPED_NAMES, used_by
+from diegod.models.network.workload_names import name_of
+from diegod.models.validation.admission import Work
+from diegod.specs.apply_order import Document
+from diegod.specs.compose.assembly import assembled
+from diegod.specs.compose.project import ComposeProject
+from diegod.specs.compose.service import ImageBuild
+from diegod.specs.plan import Action, Plan
+from diegod.v1.record_pb2 import DesiredLrp
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+
+@dataclass(frozen=True)
+class DeployOptions:
+    command: str = "diegod deploy"  # the cause in the audit log
+    prefix: str = ""
+    strict: bool = False
+    remove_orphans: bool = False
+    dry_run: bool = False
+    detach: bool = False
+    yes: bool = False
+
+
+@dataclass(frozen=True)
+class _Changes:
+    """What a deployment would change in the cluster."""
+
+    documents: Sequence[Document]
+    plans: Sequence[Plan]  # one for each document
+    volumes: Sequence[str]  # to create
+    orphans: Sequence[DesiredLrp]
+
+
+async def deploy_project(session: Session, project: ComposeProject, options: DeployOptions) -> int:
+    """Deploy the project, and return the exit status."""
+    differences = DifferencePrinter(session, project.log, strict=options.strict)
+    differences.report()
+    built = build_images(project.builds)
+    async with session.client() as client:
+        deployment = _Deployment(session, client, project, options, built)
+        changes = await deployment.check(await deployment.prepare())
+        differences.report()
+        deployment.print_plan(changes)
+        if options.dry_run:
+            return 0
+        if not deployment.is_confirmed(changes):
+            session.say("nothing was stored")
+            return FAILED
+        lrps = await deployment.store(changes)
+        await watched(session, client, lrps, detach=options.detach)
+    return 0
+
+
+@dataclass(frozen=True)
+class _Deployment:
+    session: Session
+    client: "Client"
+    project: ComposeProject
+    options: DeployOptions
+    built: dict[ImageBuild, tuple[str, BuiltImage]]
+
+    async def prepare(self) -> list[Document]:
+        """Return the documents, completed with what only the cluster knows. Stores nothing."""
+        client, project, prefix = self.client, self.project, self.options.prefix
+        names = {build: name for build, (name, _) in self.built.items()}
+        documents = ordered(assembled(project, names, prefix=prefix))
+        scoped_names = await self._has_scoped_names(documents)
+        succeeded = await succeeded_jobs(client, project)
+        documents = ordered(
+            assembled(project, names, prefix=prefix, scoped_names=scoped_names, succeeded=succeeded)
+        )
+        await keep_exposed(client, with_image_ports(documents))
+        await keep_routes(client, documents)
+        return documents
+
+    async def check(self, documents: Sequence[Document]) -> _Changes:
+        """Raises CliError with every reason for which the cluster would reject the documents."""
+        client = self.client
+        plans = await plans_of(self.session, client, documents)
+        obstacles = [each.refusal for each in plans if each.refusal]
+        obstacles += await taken_routes(client, documents)
+        if obstacles:
+            raise CliError("nothing was stored", REFUSED, obstacles)
+        volumes = await lacking_volumes(client, self.project)
+        return _Changes(documents, plans, volumes, await orphans(client, self.project, documents))
+
+    def print_plan(self, changes: _Changes) -> None:
+        """Only a dry run prints the plan to stdout, because otherwise the records follow."""
+        session = self.session
+        for name in changes.volumes:
+            session.say(f"volume {name}: create")
+        for name in self.project.secrets:
+            session.say(f"secret {name}: store if its value has changed")
+        hint = "not in the file; use --remove-orphans to remove it"
+        for lrp in changes.orphans:
+            session.say(f"{name_of(lrp)}: {'remove' if self.options.remove_orphans else hint}")
+        if self.options.dry_run:
+            print_plans(session, changes.plans, self.options.command, can_name_revision=False)
+            return
+        for plan in changes.plans:
+            headline, *lines = plan_lines(plan)
+            session.say(headline)
+            for line in lines if plan.action is not Action.CREATE else ():
+                session.say(f"  {line.strip()}")
+
+    def is_confirmed(self, changes: _Changes) -> bool:
+        removes = changes.orphans and self.options.remove_orphans
+        if removes or changes.volumes or any(each.changes_something for each in changes.plans):
+            return is_agreed("Apply these changes?", yes=self.options.yes)
+        return True
+
+    async def store(self, changes: _Changes) -> list[DesiredLrp]:
+        """Store what the workloads need, and then the workloads. Return the LRPs."""
+        session, client, project = self.session, self.client, self.project
+        cause = self.options.command
+        await create_volumes(client, project, changes.volumes, cause)
+        await set_secrets(session, client, project, cause)
+        await import_images(session, client, self.built.values(), project.name, cause)
+        changed = [
+            each
+            for each, plan in zip(changes.documents, changes.plans, strict=True)
+            if plan.changes_something
+        ]
+        await ask_images(session, client, with_image_ports(changed))
+        lrps = await stored(session, client, list(changes.documents), cause)
+        for lrp in changes.orphans if self.options.remove_orphans else ():
+            await client.lrps.remove(lrp.process_guid, cause=cause)
+            session.say(f"{name_of(lrp)} is removed; its instances are being stopped")
+        return lrps
+
+    async def _has_scoped_names(self, documents: Sequence[Document]) -> bool:
+        """During an upgrade, a project is deployed without the fields that old nodes ignore."""
+        why = await names_obstacle(self.client)
+        if not why:
+            return True
+        deployed = await self.client.lrps.list(domain=self.project.name)
+        if any(SCOPED_NAMES in lrp.needs.features for lrp in deployed):
+            return True  # dropping the fields now would remove the separation of its networks
+        if any(SCOPED_NAMES in used_by(each) for each in documents if isinstance(each, Work)):
+            self.session.say(
+                f"aliases, host names, extra hosts and networks are ignored, because {why}"
+            )
+        return False
