@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from diegod.specs.compose import values
-from diegod.specs.compose.conversion_report import Conversion, ConversionReport
+from diegod.specs.compose.conversion_report import ConversionReport
 from diegod.specs.compose.machine_files import MachineFiles
 from diegod.specs.compose.merging import merged
 from diegod.specs.compose.parts import (
@@ -131,21 +131,3 @@ class ComposeLoader:
         base = self._extended(beside.members[name], beside, file, depth + 1)
         own = {key: value for key, value in service.members.items() if key != "extends"}
         return merged(base, ComposeMap(own, service.place, service.keys))
-
-
-def without_profiles(
-    services: ComposeMap, wanted: Sequence[str], log: ConversionReport
-) -> dict[str, ComposePart]:
-    """The services that are asked for: those without a profile, and those of a wanted one."""
-    kept: dict[str, ComposePart] = {}
-    for name, service in services.members.items():
-        profiles = service.get("profiles") if isinstance(service, ComposeMap) else None
-        path = f"services.{name}"
-        with log.refusing(services.keys[name], f"{path}.profiles"):
-            names = values.texts(profiles) if profiles else []
-            if not names or "" in names or "*" in wanted or set(names) & set(wanted):
-                kept[name] = service
-            else:
-                cure = f"the service is deployed only with --profile {names[0]}"
-                log.add(services.keys[name], path, Conversion.LEFT_OUT, cure)
-    return kept

@@ -4,22 +4,20 @@ A service becomes an LRP, or a task if it is a job (see `start_order`).
 """
 
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
-from pathlib import Path
 
-from diegod.models import limits
 from diegod.models.errors import Problem
 from diegod.models.hints.did_you_mean import unknown
 from diegod.models.validation import admission
-from diegod.specs.compose import values
 from diegod.specs.compose.checks import CHECK_FIELDS
 from diegod.specs.compose.configs import CONFIG_FIELDS, secret_name, secret_value
 from diegod.specs.compose.conversion_report import Conversion, ConversionReport
-from diegod.specs.compose.loading import ComposeLoader, without_profiles
-from diegod.specs.compose.machine_files import MachineFiles, SourceKind
+from diegod.specs.compose.model import ComposeModel, load_model
 from diegod.specs.compose.mounts import MOUNT_FIELDS
 from diegod.specs.compose.names import NAME_FIELDS, add_alias, add_links, report_networks
 from diegod.specs.compose.network import NETWORK_FIELDS, add_known_port
+from diegod.specs.compose.options import ComposeOptions
 from diegod.specs.compose.parts import (
     ComposeMap,
     ComposePart,
@@ -38,7 +36,6 @@ from diegod.specs.compose.service import (
 from diegod.specs.compose.start_order import StartOrder
 from diegod.specs.compose.unsupported import LEFT_OUT, READ_ELSEWHERE
 from diegod.specs.compose.valid_names import valid_name
-from diegod.specs.env_files import read_environment
 from diegod.specs.expansion import ExpansionError
 from diegod.v1.definition_pb2 import Dependency, LrpDefinition, TaskDefinition
 from diegod.world.text_files import is_blank
@@ -63,8 +60,6 @@ SERVICE_FIELDS: dict[str, ServiceFieldReader] = {
 }
 _FIRST = ("image", "build")  # others ask what they said
 _TOP = ("services", "volumes", "secrets", "configs", "networks", "name", "version", "include")
-_NAME_VARIABLE = "COMPOSE_PROJECT_NAME"
-_DOTENV = ".env"
 
 
 @dataclass(frozen=True)
@@ -93,90 +88,33 @@ def load_project(
     profiles: Sequence[str] = (),
     env_files: Sequence[str] = (),
 ) -> ComposeProject:
-    """`name`, `profiles`, `env_files`: as the flags of `docker compose` say them."""
-    log = ConversionReport()
-    try:
-        with log.refusing(ComposePlace(names[0], 1), ""):
-            return _load(names, environment, name, profiles, env_files, log=log)
-    except ExpansionError:
-        pass  # the log has it
-    return ComposeProject(_project_name(name), log)
+    """Load the named files and convert them."""
+    options = ComposeOptions(names, name, profiles=profiles, env_files=env_files)
+    return convert_project(load_model(options, environment))
 
 
-def _load(
-    names: Sequence[str],
-    environment: Mapping[str, str],
-    name: str,
-    profiles: Sequence[str],
-    env_files: Sequence[str],
-    *,
-    log: ConversionReport,
-) -> ComposeProject:
-    files = MachineFiles(environment.get("HOME", ""))
-    folder = str(Path(names[0]).parent)
-    variables = _variables(files, folder, env_files, environment, log)
-    called = name or variables.get(_NAME_VARIABLE, "")
-    own = called or files.path(folder, ".").name
-    variables[_NAME_VARIABLE] = _project_name(own)
-    whole = ComposeLoader(files, variables, log).load(names)
-    with log.refusing(whole.place, "name"):
-        if not called and (given := whole.get("name")):
-            own = values.text(given)
-    wanted = [*profiles, *variables.get("COMPOSE_PROFILES", "").split(",")]
-    return _Project(_project_name(own), whole, files, variables, log).read(
-        list(filter(None, wanted))
-    )
-
-
-def _project_name(text: str) -> str:
-    return valid_name(text.lower())[: limits.NAME_BYTES_MAX // 2] or "compose"
-
-
-def _variables(
-    files: MachineFiles,
-    folder: str,
-    env_files: Sequence[str],
-    environment: Mapping[str, str],
-    log: ConversionReport,
-) -> dict[str, str]:
-    """The environment wins over `.env`, which lies beside the first file."""
-    found: dict[str, str] = {}
-    given = [files.path(".", each) for each in env_files] or [files.path(folder, _DOTENV)]
-    for path in given:
-        with log.refusing(ComposePlace(str(path), 1), ""):
-            if not env_files and files.kind(path) is not SourceKind.FILE:
-                continue
-            text = files.text(path, limits.ENVIRONMENT_FILE_BYTES_MAX)
-            read, problems = read_environment(text, {**found, **environment})
-            found |= read
-            for problem in problems:
-                conversion = Conversion.REFUSED if problem.refused else Conversion.CHANGED
-                log.add(ComposePlace(str(path), problem.line), "", conversion, problem.message)
-    return {**found, **environment}
+def convert_project(model: ComposeModel) -> ComposeProject:
+    """Convert all active services, whichever are selected: a service's definition depends on the
+    others. Never raises for bad input: the log has the errors."""
+    if model.file_names:
+        with suppress(ExpansionError), model.log.refusing(model.document.place, ""):
+            return _Project(model).read(model.active)
+    return ComposeProject(model.name, model.log)
 
 
 class _Project:
-    def __init__(
-        self,
-        name: str,
-        whole: ComposeMap,
-        files: MachineFiles,
-        variables: Mapping[str, str],
-        log: ConversionReport,
-    ) -> None:
-        self._name = name
-        self._whole = whole
-        self._log = log
+    def __init__(self, model: ComposeModel) -> None:
+        self._name = model.name
+        self._whole = model.document
+        self._log = model.log
+        self._services = model.section("services")
         parts = {
-            kind: self._section(kind)
-            for kind in ("services", "volumes", "configs", "secrets", "networks")
+            kind: model.section(kind) for kind in ("volumes", "configs", "secrets", "networks")
         }
-        self._services = parts.pop("services")
-        self._around = ComposeSurroundings(name, files, variables, **parts)
+        self._around = ComposeSurroundings(model.name, model.files, model.variables, **parts)
 
-    def read(self, profiles: Sequence[str]) -> ComposeProject:
+    def read(self, kept: Mapping[str, ComposePart]) -> ComposeProject:
         self._top()
-        kept = without_profiles(self._services, profiles, self._log)
         if not self._services.members and not self._log.of(Conversion.REFUSED):
             self._log.add(
                 self._whole.place, "services", Conversion.REFUSED, "no services are defined"
@@ -203,16 +141,6 @@ class _Project:
             secrets=self._secrets(services.values()),
             all_services=tuple(self._services.members),
         )
-
-    def _section(self, kind: str) -> ComposeMap:
-        """Empty if it is not there or can't be read; then the log says why."""
-        found = self._whole.get(kind)
-        empty = ComposeMap({}, self._whole.place, {})
-        if found is None:
-            return empty
-        with self._log.refusing(found.place, kind):
-            return mapping(found)
-        return empty
 
     def _top(self) -> None:
         report_networks(self._around.networks, self._log)
