@@ -586,6 +586,26 @@ class ContainerOptions(_message.Message):
         def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
         def WhichOneof(self, oneof_group: _Never) -> None: ...
 
+    @_typing.final
+    class HardUlimitsEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        value: _builtins.int
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: _builtins.int = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
     INIT_FIELD_NUMBER: _builtins.int
     READ_ONLY_ROOT_FIELD_NUMBER: _builtins.int
     SHM_MB_FIELD_NUMBER: _builtins.int
@@ -601,6 +621,9 @@ class ContainerOptions(_message.Message):
     SYSCTLS_FIELD_NUMBER: _builtins.int
     NETWORK_MODE_FIELD_NUMBER: _builtins.int
     NETWORK_OF_FIELD_NUMBER: _builtins.int
+    MEMORY_LIMIT_MB_FIELD_NUMBER: _builtins.int
+    HARD_ULIMITS_FIELD_NUMBER: _builtins.int
+    OOM_SCORE_ADJ_FIELD_NUMBER: _builtins.int
     init: _builtins.bool
     """Run a small init process as PID 1, which forwards signals and reaps orphaned processes; default true"""
     read_only_root: _builtins.bool
@@ -621,6 +644,10 @@ class ContainerOptions(_message.Message):
     """
     network_of: _builtins.str
     """With SHARED: the name of an LRP in the same domain. The container runs on the cell of that LRP's instance"""
+    memory_limit_mb: _builtins.int
+    """A memory limit above `memory_mb`, which is then only the reservation. 0: no limit. Omitted: `memory_mb`. A domain with a memory quota rejects it"""
+    oom_score_adj: _builtins.int
+    """From 0 to 1000. When the cell runs out of memory, containers with a higher value are killed first"""
     @_builtins.property
     def ulimits(self) -> _containers.ScalarMap[_builtins.str, _builtins.int]:
         """Resource limits by their setrlimit names, such as "nofile": 65536. -1: no limit"""
@@ -645,6 +672,10 @@ class ContainerOptions(_message.Message):
     def sysctls(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
         """Kernel parameters of the container's own namespaces, such as "net.core.somaxconn": "1024" """
 
+    @_builtins.property
+    def hard_ulimits(self) -> _containers.ScalarMap[_builtins.str, _builtins.int]:
+        """Hard limits above the values in `ulimits`, which are then only the soft limits. -1: no limit"""
+
     def __init__(
         self,
         *,
@@ -663,17 +694,24 @@ class ContainerOptions(_message.Message):
         sysctls: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
         network_mode: Global___ContainerOptions.NetworkMode.ValueType = ...,
         network_of: _builtins.str = ...,
+        memory_limit_mb: _builtins.int | None = ...,
+        hard_ulimits: _abc.Mapping[_builtins.str, _builtins.int] | None = ...,
+        oom_score_adj: _builtins.int = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_init", b"_init", "_shm_mb", b"_shm_mb", "init", b"init", "shm_mb", b"shm_mb"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_init", b"_init", "_memory_limit_mb", b"_memory_limit_mb", "_shm_mb", b"_shm_mb", "init", b"init", "memory_limit_mb", b"memory_limit_mb", "shm_mb", b"shm_mb"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_init", b"_init", "_shm_mb", b"_shm_mb", "add_capabilities", b"add_capabilities", "cpu_percent", b"cpu_percent", "devices", b"devices", "drop_capabilities", b"drop_capabilities", "groups", b"groups", "init", b"init", "network_mode", b"network_mode", "network_of", b"network_of", "privileged", b"privileged", "read_only_root", b"read_only_root", "shm_mb", b"shm_mb", "swap_mb", b"swap_mb", "sysctls", b"sysctls", "ulimits", b"ulimits", "user_namespace", b"user_namespace"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_init", b"_init", "_memory_limit_mb", b"_memory_limit_mb", "_shm_mb", b"_shm_mb", "add_capabilities", b"add_capabilities", "cpu_percent", b"cpu_percent", "devices", b"devices", "drop_capabilities", b"drop_capabilities", "groups", b"groups", "hard_ulimits", b"hard_ulimits", "init", b"init", "memory_limit_mb", b"memory_limit_mb", "network_mode", b"network_mode", "network_of", b"network_of", "oom_score_adj", b"oom_score_adj", "privileged", b"privileged", "read_only_root", b"read_only_root", "shm_mb", b"shm_mb", "swap_mb", b"swap_mb", "sysctls", b"sysctls", "ulimits", b"ulimits", "user_namespace", b"user_namespace"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__init: _TypeAlias = _typing.Literal["init"]  # noqa: Y015
     _WhichOneofArgType__init: _TypeAlias = _typing.Literal["_init", b"_init"]  # noqa: Y015
+    _WhichOneofReturnType__memory_limit_mb: _TypeAlias = _typing.Literal["memory_limit_mb"]  # noqa: Y015
+    _WhichOneofArgType__memory_limit_mb: _TypeAlias = _typing.Literal["_memory_limit_mb", b"_memory_limit_mb"]  # noqa: Y015
     _WhichOneofReturnType__shm_mb: _TypeAlias = _typing.Literal["shm_mb"]  # noqa: Y015
     _WhichOneofArgType__shm_mb: _TypeAlias = _typing.Literal["_shm_mb", b"_shm_mb"]  # noqa: Y015
     @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__init) -> _WhichOneofReturnType__init | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__memory_limit_mb) -> _WhichOneofReturnType__memory_limit_mb | None: ...
     @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__shm_mb) -> _WhichOneofReturnType__shm_mb | None: ...
 
@@ -1897,6 +1935,57 @@ class Check(_message.Message):
 Global___Check: _TypeAlias = Check  # noqa: Y015
 
 @_typing.final
+class StatusCheck(_message.Message):
+    """A health check that only reports a status, as in Docker: starting, healthy or unhealthy. The instance receives
+    traffic from its start, and is never restarted because of this check. Updates and `depends_on` wait for it.
+    An omitted field has the value from the image's HEALTHCHECK, or else the default.
+    """
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    COMMAND_FIELD_NUMBER: _builtins.int
+    INTERVAL_MS_FIELD_NUMBER: _builtins.int
+    TIMEOUT_MS_FIELD_NUMBER: _builtins.int
+    RETRIES_FIELD_NUMBER: _builtins.int
+    START_PERIOD_MS_FIELD_NUMBER: _builtins.int
+    START_INTERVAL_MS_FIELD_NUMBER: _builtins.int
+    DISABLED_FIELD_NUMBER: _builtins.int
+    interval_ms: _builtins.int
+    """The time before the first probe, and between probes. Without a value in the image: 30 s"""
+    timeout_ms: _builtins.int
+    """The time limit for one probe. Without a value in the image: 30 s"""
+    retries: _builtins.int
+    """The number of consecutive failures after which the instance is unhealthy. Without a value in the image: 3"""
+    start_period_ms: _builtins.int
+    """For this long after the start, failures are ignored until a probe has passed"""
+    start_interval_ms: _builtins.int
+    """The time between probes in the start period. Without a value in the image: 5 s"""
+    disabled: _builtins.bool
+    """Run no status check, not even the image's HEALTHCHECK"""
+    @_builtins.property
+    def command(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The executable and its arguments. The check passes if it exits with status 0. Empty: the image's command, if it has one"""
+
+    def __init__(
+        self,
+        *,
+        command: _abc.Iterable[_builtins.str] | None = ...,
+        interval_ms: _builtins.int = ...,
+        timeout_ms: _builtins.int = ...,
+        retries: _builtins.int = ...,
+        start_period_ms: _builtins.int = ...,
+        start_interval_ms: _builtins.int = ...,
+        disabled: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["command", b"command", "disabled", b"disabled", "interval_ms", b"interval_ms", "retries", b"retries", "start_interval_ms", b"start_interval_ms", "start_period_ms", b"start_period_ms", "timeout_ms", b"timeout_ms"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___StatusCheck: _TypeAlias = StatusCheck  # noqa: Y015
+
+@_typing.final
 class CheckDefinition(_message.Message):
     """The health checks of an LRP's instances."""
 
@@ -1905,6 +1994,7 @@ class CheckDefinition(_message.Message):
     CHECKS_FIELD_NUMBER: _builtins.int
     STARTUP_CHECKS_FIELD_NUMBER: _builtins.int
     READINESS_CHECKS_FIELD_NUMBER: _builtins.int
+    STATUS_CHECK_FIELD_NUMBER: _builtins.int
     @_builtins.property
     def checks(self) -> _containers.RepeatedCompositeFieldContainer[Global___Check]:
         """Liveness checks. An instance counts as started once each of them has passed"""
@@ -1917,16 +2007,21 @@ class CheckDefinition(_message.Message):
     def readiness_checks(self) -> _containers.RepeatedCompositeFieldContainer[Global___Check]:
         """Readiness checks. They only control whether the instance receives traffic (`routable`)"""
 
+    @_builtins.property
+    def status_check(self) -> Global___StatusCheck:
+        """A health check that works as in Docker. If it is set, the image's HEALTHCHECK is not used as a liveness check"""
+
     def __init__(
         self,
         *,
         checks: _abc.Iterable[Global___Check] | None = ...,
         startup_checks: _abc.Iterable[Global___Check] | None = ...,
         readiness_checks: _abc.Iterable[Global___Check] | None = ...,
+        status_check: Global___StatusCheck | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["status_check", b"status_check"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["checks", b"checks", "readiness_checks", b"readiness_checks", "startup_checks", b"startup_checks"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["checks", b"checks", "readiness_checks", b"readiness_checks", "startup_checks", b"startup_checks", "status_check", b"status_check"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1987,6 +2082,7 @@ class UpdatePolicy(_message.Message):
     ON_FAILURE_FIELD_NUMBER: _builtins.int
     WATCH_MS_FIELD_NUMBER: _builtins.int
     ALLOW_STANDBYS_FIELD_NUMBER: _builtins.int
+    MAX_CRASHES_FIELD_NUMBER: _builtins.int
     strategy: Global___UpdatePolicy.Strategy.ValueType
     """ROLLING replaces a few instances at a time. RECREATE stops all old instances before it starts new ones"""
     order: Global___UpdatePolicy.Order.ValueType
@@ -2007,6 +2103,8 @@ class UpdatePolicy(_message.Message):
     """How long after the update has finished a failing new instance still triggers a rollback. 0: never; default 60 s"""
     allow_standbys: _builtins.bool
     """Updates, drains and `depends_on` accept healthy instances that are not ready, if at least one instance is ready. Standbys are replaced first"""
+    max_crashes: _builtins.int
+    """The update fails when a new instance has crashed this many times in a row. 0: at the first crash after `crash_policy.immediate_restarts`"""
     def __init__(
         self,
         *,
@@ -2020,10 +2118,11 @@ class UpdatePolicy(_message.Message):
         on_failure: Global___UpdatePolicy.OnFailure.ValueType = ...,
         watch_ms: _builtins.int | None = ...,
         allow_standbys: _builtins.bool = ...,
+        max_crashes: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_canaries", b"_canaries", "_max_in_flight", b"_max_in_flight", "_max_unavailable", b"_max_unavailable", "_min_healthy_ms", b"_min_healthy_ms", "_progress_deadline_ms", b"_progress_deadline_ms", "_watch_ms", b"_watch_ms", "canaries", b"canaries", "max_in_flight", b"max_in_flight", "max_unavailable", b"max_unavailable", "min_healthy_ms", b"min_healthy_ms", "progress_deadline_ms", b"progress_deadline_ms", "watch_ms", b"watch_ms"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_canaries", b"_canaries", "_max_in_flight", b"_max_in_flight", "_max_unavailable", b"_max_unavailable", "_min_healthy_ms", b"_min_healthy_ms", "_progress_deadline_ms", b"_progress_deadline_ms", "_watch_ms", b"_watch_ms", "allow_standbys", b"allow_standbys", "canaries", b"canaries", "max_in_flight", b"max_in_flight", "max_unavailable", b"max_unavailable", "min_healthy_ms", b"min_healthy_ms", "on_failure", b"on_failure", "order", b"order", "progress_deadline_ms", b"progress_deadline_ms", "strategy", b"strategy", "watch_ms", b"watch_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_canaries", b"_canaries", "_max_in_flight", b"_max_in_flight", "_max_unavailable", b"_max_unavailable", "_min_healthy_ms", b"_min_healthy_ms", "_progress_deadline_ms", b"_progress_deadline_ms", "_watch_ms", b"_watch_ms", "allow_standbys", b"allow_standbys", "canaries", b"canaries", "max_crashes", b"max_crashes", "max_in_flight", b"max_in_flight", "max_unavailable", b"max_unavailable", "min_healthy_ms", b"min_healthy_ms", "on_failure", b"on_failure", "order", b"order", "progress_deadline_ms", b"progress_deadline_ms", "strategy", b"strategy", "watch_ms", b"watch_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__canaries: _TypeAlias = _typing.Literal["canaries"]  # noqa: Y015
     _WhichOneofArgType__canaries: _TypeAlias = _typing.Literal["_canaries", b"_canaries"]  # noqa: Y015
@@ -2058,11 +2157,27 @@ class CrashPolicy(_message.Message):
 
     DESCRIPTOR: _descriptor.Descriptor
 
+    class _OnSuccess:
+        ValueType = _typing.NewType("ValueType", _builtins.int)
+        V: _TypeAlias = ValueType  # noqa: Y015
+
+    class _OnSuccessEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[CrashPolicy._OnSuccess.ValueType], _builtins.type):
+        DESCRIPTOR: _descriptor.EnumDescriptor
+        CRASH: CrashPolicy._OnSuccess.ValueType  # 0
+        FINISH: CrashPolicy._OnSuccess.ValueType  # 1
+        RESTART: CrashPolicy._OnSuccess.ValueType  # 2
+
+    class OnSuccess(_OnSuccess, metaclass=_OnSuccessEnumTypeWrapper): ...
+    CRASH: CrashPolicy.OnSuccess.ValueType  # 0
+    FINISH: CrashPolicy.OnSuccess.ValueType  # 1
+    RESTART: CrashPolicy.OnSuccess.ValueType  # 2
+
     IMMEDIATE_RESTARTS_FIELD_NUMBER: _builtins.int
     BACKOFF_MS_FIELD_NUMBER: _builtins.int
     MAX_BACKOFF_MS_FIELD_NUMBER: _builtins.int
     MAX_RESTARTS_FIELD_NUMBER: _builtins.int
     RESET_AFTER_MS_FIELD_NUMBER: _builtins.int
+    ON_SUCCESS_FIELD_NUMBER: _builtins.int
     immediate_restarts: _builtins.int
     """The number of consecutive crashes after which an instance is restarted without a delay; default 2"""
     backoff_ms: _builtins.int
@@ -2073,6 +2188,10 @@ class CrashPolicy(_message.Message):
     """The crash count at which the instance is no longer restarted. 0: no limit; default 200"""
     reset_after_ms: _builtins.int
     """The crash count is reset after the instance has run for this long; default 5 min"""
+    on_success: Global___CrashPolicy.OnSuccess.ValueType
+    """What an exit with status 0 means. CRASH: the same as any other exit. FINISH: the instance has finished and is
+    not restarted. RESTART: it is restarted like a crashed one, but a single exit does not roll back an update.
+    """
     def __init__(
         self,
         *,
@@ -2081,10 +2200,11 @@ class CrashPolicy(_message.Message):
         max_backoff_ms: _builtins.int | None = ...,
         max_restarts: _builtins.int | None = ...,
         reset_after_ms: _builtins.int | None = ...,
+        on_success: Global___CrashPolicy.OnSuccess.ValueType = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_backoff_ms", b"_backoff_ms", "_immediate_restarts", b"_immediate_restarts", "_max_backoff_ms", b"_max_backoff_ms", "_max_restarts", b"_max_restarts", "_reset_after_ms", b"_reset_after_ms", "backoff_ms", b"backoff_ms", "immediate_restarts", b"immediate_restarts", "max_backoff_ms", b"max_backoff_ms", "max_restarts", b"max_restarts", "reset_after_ms", b"reset_after_ms"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_backoff_ms", b"_backoff_ms", "_immediate_restarts", b"_immediate_restarts", "_max_backoff_ms", b"_max_backoff_ms", "_max_restarts", b"_max_restarts", "_reset_after_ms", b"_reset_after_ms", "backoff_ms", b"backoff_ms", "immediate_restarts", b"immediate_restarts", "max_backoff_ms", b"max_backoff_ms", "max_restarts", b"max_restarts", "reset_after_ms", b"reset_after_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_backoff_ms", b"_backoff_ms", "_immediate_restarts", b"_immediate_restarts", "_max_backoff_ms", b"_max_backoff_ms", "_max_restarts", b"_max_restarts", "_reset_after_ms", b"_reset_after_ms", "backoff_ms", b"backoff_ms", "immediate_restarts", b"immediate_restarts", "max_backoff_ms", b"max_backoff_ms", "max_restarts", b"max_restarts", "on_success", b"on_success", "reset_after_ms", b"reset_after_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__backoff_ms: _TypeAlias = _typing.Literal["backoff_ms"]  # noqa: Y015
     _WhichOneofArgType__backoff_ms: _TypeAlias = _typing.Literal["_backoff_ms", b"_backoff_ms"]  # noqa: Y015

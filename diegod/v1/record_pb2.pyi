@@ -721,6 +721,7 @@ class Task(_message.Message):
     NAME_FIELD_NUMBER: _builtins.int
     NETWORKS_FIELD_NUMBER: _builtins.int
     CONTAINER_ADDRESS_FIELD_NUMBER: _builtins.int
+    DOMAIN_MEMORY_MB_FIELD_NUMBER: _builtins.int
     task_guid: _builtins.str
     domain: _builtins.str
     state: Global___Task.State.ValueType
@@ -762,6 +763,8 @@ class Task(_message.Message):
     """Its name in its domain. Empty: `task_guid`"""
     container_address: _builtins.str
     """While it runs: the container's address, if it has a network namespace"""
+    domain_memory_mb: _builtins.int
+    """The memory quota of its domain, which no container may exceed. Sent only to the cell that it is placed on"""
     @_builtins.property
     def needs(self) -> Global___PlacementNeeds: ...
     @_builtins.property
@@ -842,10 +845,11 @@ class Task(_message.Message):
         name: _builtins.str = ...,
         networks: _abc.Iterable[_builtins.str] | None = ...,
         container_address: _builtins.str = ...,
+        domain_memory_mb: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["callback", b"callback", "completed_at", b"completed_at", "created_at", b"created_at", "definition", b"definition", "needs", b"needs", "placed_at", b"placed_at", "provenance", b"provenance", "since", b"since", "slot", b"slot", "started_at", b"started_at"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempt", b"attempt", "callback", b"callback", "cell_id", b"cell_id", "cell_incarnation", b"cell_incarnation", "completed_at", b"completed_at", "container_address", b"container_address", "created_at", b"created_at", "definition", b"definition", "depends_on", b"depends_on", "domain", b"domain", "domain_egress_rules", b"domain_egress_rules", "execution_timeout_ms", b"execution_timeout_ms", "exit_status", b"exit_status", "exit_status_known", b"exit_status_known", "failed", b"failed", "failure", b"failure", "failure_reason", b"failure_reason", "fencing_token", b"fencing_token", "max_placement_attempts", b"max_placement_attempts", "name", b"name", "needs", b"needs", "networks", b"networks", "outcome_unknown", b"outcome_unknown", "placed_at", b"placed_at", "placed_cell_id", b"placed_cell_id", "placement_error", b"placement_error", "placement_obstacle", b"placement_obstacle", "provenance", b"provenance", "rejection_count", b"rejection_count", "rejection_reason", b"rejection_reason", "result", b"result", "retention_ms", b"retention_ms", "schedule_name", b"schedule_name", "since", b"since", "slot", b"slot", "start_deadline_ms", b"start_deadline_ms", "started_at", b"started_at", "state", b"state", "task_guid", b"task_guid"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempt", b"attempt", "callback", b"callback", "cell_id", b"cell_id", "cell_incarnation", b"cell_incarnation", "completed_at", b"completed_at", "container_address", b"container_address", "created_at", b"created_at", "definition", b"definition", "depends_on", b"depends_on", "domain", b"domain", "domain_egress_rules", b"domain_egress_rules", "domain_memory_mb", b"domain_memory_mb", "execution_timeout_ms", b"execution_timeout_ms", "exit_status", b"exit_status", "exit_status_known", b"exit_status_known", "failed", b"failed", "failure", b"failure", "failure_reason", b"failure_reason", "fencing_token", b"fencing_token", "max_placement_attempts", b"max_placement_attempts", "name", b"name", "needs", b"needs", "networks", b"networks", "outcome_unknown", b"outcome_unknown", "placed_at", b"placed_at", "placed_cell_id", b"placed_cell_id", "placement_error", b"placement_error", "placement_obstacle", b"placement_obstacle", "provenance", b"provenance", "rejection_count", b"rejection_count", "rejection_reason", b"rejection_reason", "result", b"result", "retention_ms", b"retention_ms", "schedule_name", b"schedule_name", "since", b"since", "slot", b"slot", "start_deadline_ms", b"start_deadline_ms", "started_at", b"started_at", "state", b"state", "task_guid", b"task_guid"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1291,6 +1295,8 @@ class InstanceCounts(_message.Message):
     CRASHED_FIELD_NUMBER: _builtins.int
     SUSPECT_FIELD_NUMBER: _builtins.int
     EVACUATING_FIELD_NUMBER: _builtins.int
+    FINISHED_FIELD_NUMBER: _builtins.int
+    UNHEALTHY_FIELD_NUMBER: _builtins.int
     unclaimed: _builtins.int
     claimed: _builtins.int
     running: _builtins.int
@@ -1298,6 +1304,10 @@ class InstanceCounts(_message.Message):
     suspect: _builtins.int
     evacuating: _builtins.int
     """Instances that serve while their replacements start"""
+    finished: _builtins.int
+    """Instances that exited with status 0 and are not restarted. `crashed` excludes them"""
+    unhealthy: _builtins.int
+    """Those of `running` whose status check fails"""
     def __init__(
         self,
         *,
@@ -1307,10 +1317,12 @@ class InstanceCounts(_message.Message):
         crashed: _builtins.int = ...,
         suspect: _builtins.int = ...,
         evacuating: _builtins.int = ...,
+        finished: _builtins.int = ...,
+        unhealthy: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["claimed", b"claimed", "crashed", b"crashed", "evacuating", b"evacuating", "running", b"running", "suspect", b"suspect", "unclaimed", b"unclaimed"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["claimed", b"claimed", "crashed", b"crashed", "evacuating", b"evacuating", "finished", b"finished", "running", b"running", "suspect", b"suspect", "unclaimed", b"unclaimed", "unhealthy", b"unhealthy"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1407,6 +1419,23 @@ class ActualLrp(_message.Message):
     EVACUATING: ActualLrp.Presence.ValueType  # 1
     SUSPECT: ActualLrp.Presence.ValueType  # 2
 
+    class _Health:
+        ValueType = _typing.NewType("ValueType", _builtins.int)
+        V: _TypeAlias = ValueType  # noqa: Y015
+
+    class _HealthEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[ActualLrp._Health.ValueType], _builtins.type):
+        DESCRIPTOR: _descriptor.EnumDescriptor
+        UNCHECKED: ActualLrp._Health.ValueType  # 0
+        STARTING: ActualLrp._Health.ValueType  # 1
+        HEALTHY: ActualLrp._Health.ValueType  # 2
+        UNHEALTHY: ActualLrp._Health.ValueType  # 3
+
+    class Health(_Health, metaclass=_HealthEnumTypeWrapper): ...
+    UNCHECKED: ActualLrp.Health.ValueType  # 0
+    STARTING: ActualLrp.Health.ValueType  # 1
+    HEALTHY: ActualLrp.Health.ValueType  # 2
+    UNHEALTHY: ActualLrp.Health.ValueType  # 3
+
     PROCESS_GUID_FIELD_NUMBER: _builtins.int
     INDEX_FIELD_NUMBER: _builtins.int
     DOMAIN_FIELD_NUMBER: _builtins.int
@@ -1439,6 +1468,10 @@ class ActualLrp(_message.Message):
     MAKES_WAY_FOR_FIELD_NUMBER: _builtins.int
     FOR_BALANCE_FIELD_NUMBER: _builtins.int
     CRASHED_ON_CELL_IDS_FIELD_NUMBER: _builtins.int
+    FINISHED_FIELD_NUMBER: _builtins.int
+    HEALTH_FIELD_NUMBER: _builtins.int
+    HEALTH_REASON_FIELD_NUMBER: _builtins.int
+    DOMAIN_MEMORY_MB_FIELD_NUMBER: _builtins.int
     process_guid: _builtins.str
     index: _builtins.int
     domain: _builtins.str
@@ -1472,6 +1505,14 @@ class ActualLrp(_message.Message):
     """The task or instance that preempts it and needs its capacity"""
     for_balance: _builtins.bool
     """It is evacuating to rebalance the cells, and will not be reinstated"""
+    finished: _builtins.bool
+    """With CRASHED: it did not crash, but exited with status 0 and is not restarted"""
+    health: Global___ActualLrp.Health.ValueType
+    """While RUNNING: the result of its status check. It does not affect `routable`"""
+    health_reason: _builtins.str
+    """While UNHEALTHY: why its status check failed"""
+    domain_memory_mb: _builtins.int
+    """The memory quota of its domain, which no container may exceed. Sent only to the cell that it is placed on"""
     @_builtins.property
     def needs(self) -> Global___PlacementNeeds: ...
     @_builtins.property
@@ -1535,10 +1576,14 @@ class ActualLrp(_message.Message):
         makes_way_for: _builtins.str = ...,
         for_balance: _builtins.bool = ...,
         crashed_on_cell_ids: _abc.Iterable[_builtins.str] | None = ...,
+        finished: _builtins.bool = ...,
+        health: Global___ActualLrp.Health.ValueType = ...,
+        health_reason: _builtins.str = ...,
+        domain_memory_mb: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["definition", b"definition", "failed_at", b"failed_at", "needs", b"needs", "net_info", b"net_info", "placed_at", b"placed_at", "provenance", b"provenance", "since", b"since"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["adopted_revision", b"adopted_revision", "cell_id", b"cell_id", "cell_incarnation", b"cell_incarnation", "crash_count", b"crash_count", "crash_reason", b"crash_reason", "crashed_on_cell_ids", b"crashed_on_cell_ids", "definition", b"definition", "definition_revision", b"definition_revision", "domain", b"domain", "domain_egress_rules", b"domain_egress_rules", "failed_at", b"failed_at", "for_balance", b"for_balance", "index", b"index", "instance_guid", b"instance_guid", "last_cell_id", b"last_cell_id", "makes_way_for", b"makes_way_for", "needs", b"needs", "net_info", b"net_info", "placed_at", b"placed_at", "placed_cell_id", b"placed_cell_id", "placement_error", b"placement_error", "placement_obstacle", b"placement_obstacle", "presence", b"presence", "process_guid", b"process_guid", "provenance", b"provenance", "routable", b"routable", "since", b"since", "state", b"state", "stopping", b"stopping", "unhealthy_reason", b"unhealthy_reason", "unready_reason", b"unready_reason", "zone", b"zone"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["adopted_revision", b"adopted_revision", "cell_id", b"cell_id", "cell_incarnation", b"cell_incarnation", "crash_count", b"crash_count", "crash_reason", b"crash_reason", "crashed_on_cell_ids", b"crashed_on_cell_ids", "definition", b"definition", "definition_revision", b"definition_revision", "domain", b"domain", "domain_egress_rules", b"domain_egress_rules", "domain_memory_mb", b"domain_memory_mb", "failed_at", b"failed_at", "finished", b"finished", "for_balance", b"for_balance", "health", b"health", "health_reason", b"health_reason", "index", b"index", "instance_guid", b"instance_guid", "last_cell_id", b"last_cell_id", "makes_way_for", b"makes_way_for", "needs", b"needs", "net_info", b"net_info", "placed_at", b"placed_at", "placed_cell_id", b"placed_cell_id", "placement_error", b"placement_error", "placement_obstacle", b"placement_obstacle", "presence", b"presence", "process_guid", b"process_guid", "provenance", b"provenance", "routable", b"routable", "since", b"since", "state", b"state", "stopping", b"stopping", "unhealthy_reason", b"unhealthy_reason", "unready_reason", b"unready_reason", "zone", b"zone"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

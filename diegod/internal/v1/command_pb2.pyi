@@ -1122,10 +1122,14 @@ class StartInstance(_message.Message):
     ROUTABLE_FIELD_NUMBER: _builtins.int
     UNHEALTHY_REASON_FIELD_NUMBER: _builtins.int
     UNREADY_REASON_FIELD_NUMBER: _builtins.int
+    HEALTH_FIELD_NUMBER: _builtins.int
+    HEALTH_REASON_FIELD_NUMBER: _builtins.int
     instance_guid: _builtins.str
     routable: _builtins.bool
     unhealthy_reason: _builtins.str
     unready_reason: _builtins.str
+    health: _record_pb2.ActualLrp.Health.ValueType
+    health_reason: _builtins.str
     @_builtins.property
     def net_info(self) -> _record_pb2.NetInfo: ...
     def __init__(
@@ -1136,10 +1140,12 @@ class StartInstance(_message.Message):
         routable: _builtins.bool = ...,
         unhealthy_reason: _builtins.str = ...,
         unready_reason: _builtins.str = ...,
+        health: _record_pb2.ActualLrp.Health.ValueType = ...,
+        health_reason: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["net_info", b"net_info"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["instance_guid", b"instance_guid", "net_info", b"net_info", "routable", b"routable", "unhealthy_reason", b"unhealthy_reason", "unready_reason", b"unready_reason"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["health", b"health", "health_reason", b"health_reason", "instance_guid", b"instance_guid", "net_info", b"net_info", "routable", b"routable", "unhealthy_reason", b"unhealthy_reason", "unready_reason", b"unready_reason"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1154,19 +1160,23 @@ class CrashInstance(_message.Message):
     INSTANCE_GUID_FIELD_NUMBER: _builtins.int
     CRASH_REASON_FIELD_NUMBER: _builtins.int
     HOST_SHUT_DOWN_FIELD_NUMBER: _builtins.int
+    SUCCEEDED_FIELD_NUMBER: _builtins.int
     instance_guid: _builtins.str
     crash_reason: _builtins.str
     host_shut_down: _builtins.bool
+    succeeded: _builtins.bool
+    """Its process exited with status 0"""
     def __init__(
         self,
         *,
         instance_guid: _builtins.str = ...,
         crash_reason: _builtins.str = ...,
         host_shut_down: _builtins.bool = ...,
+        succeeded: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["crash_reason", b"crash_reason", "host_shut_down", b"host_shut_down", "instance_guid", b"instance_guid"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["crash_reason", b"crash_reason", "host_shut_down", b"host_shut_down", "instance_guid", b"instance_guid", "succeeded", b"succeeded"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

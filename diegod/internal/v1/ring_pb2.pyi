@@ -828,6 +828,7 @@ class ServiceInstance(_message.Message):
     CONTAINER_ADDRESS_FIELD_NUMBER: _builtins.int
     CELL_ID_FIELD_NUMBER: _builtins.int
     STOPPING_FIELD_NUMBER: _builtins.int
+    UNPROVEN_FIELD_NUMBER: _builtins.int
     instance_guid: _builtins.str
     state: Global___ServiceInstance.State.ValueType
     process_guid: _builtins.str
@@ -840,6 +841,8 @@ class ServiceInstance(_message.Message):
     """The container's own address"""
     cell_id: _builtins.str
     stopping: _builtins.bool
+    unproven: _builtins.bool
+    """Its status check is starting or fails. It receives traffic only if no other instance can"""
     @_builtins.property
     def ports(self) -> _containers.RepeatedCompositeFieldContainer[_record_pb2.MappedPort]: ...
     def __init__(
@@ -855,10 +858,11 @@ class ServiceInstance(_message.Message):
         container_address: _builtins.str = ...,
         cell_id: _builtins.str = ...,
         stopping: _builtins.bool = ...,
+        unproven: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "cell_id", b"cell_id", "container_address", b"container_address", "index", b"index", "instance_guid", b"instance_guid", "ports", b"ports", "process_guid", b"process_guid", "state", b"state", "stopping", b"stopping", "suspect", b"suspect"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "cell_id", b"cell_id", "container_address", b"container_address", "index", b"index", "instance_guid", b"instance_guid", "ports", b"ports", "process_guid", b"process_guid", "state", b"state", "stopping", b"stopping", "suspect", b"suspect", "unproven", b"unproven"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -1,0 +1,27 @@
+"""Interprets `ActualLrp.finished` and `ActualLrp.health`.
+
+A finished instance exited with status 0 and is not restarted (`CrashPolicy.on_success`). Its state
+is CRASHED, because clients of earlier releases fail on a state that they do not know.
+
+`health` is the result of a status check (`StatusCheck`). The BBS stores both fields only from
+cluster format 4 on, so a rule that reads them needs no check of the format.
+"""
+
+from diegod.v1.record_pb2 import ActualLrp
+
+#: The label of a finished instance, as in `docker ps`.
+EXITED = "exited (0)"
+
+
+def has_crashed(row: ActualLrp) -> bool:
+    return row.state == ActualLrp.CRASHED and not row.finished
+
+
+def passes_status_check(row: ActualLrp) -> bool:
+    """Return whether its status check passes, or it has none."""
+    return row.health in (ActualLrp.UNCHECKED, ActualLrp.HEALTHY)
+
+
+def health_label(row: ActualLrp) -> str:
+    """Return "starting", "healthy" or "unhealthy", or "" if it has no status check."""
+    return ActualLrp.Health.Name(row.health).lower() if row.health else ""
