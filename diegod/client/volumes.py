@@ -27,12 +27,14 @@ class Volumes:
         domain: str = "",
         driver: str = "",
         driver_options: Mapping[str, str] | None = None,
+        origin: "record_pb2.Volume.Origin" = record_pb2.Volume.NAMED,
         cause: str = "",
     ) -> record_pb2.Volume:
         """Create a volume and return it. Creating an identical volume again is not an error.
 
         `cell_id` selects the cell that stores it; by default its first use decides. `driver`
-        selects a volume driver; by default the data is stored in a directory on the cell.
+        selects a volume driver; by default the data is stored in a directory on the cell. `origin`
+        records why the volume exists; it replaces the origin NAMED of an existing volume.
         """
         request = volume_pb2.CreateVolumeRequest(
             request_id=self._ids.new_id(),
@@ -43,6 +45,7 @@ class Volumes:
             cause=cause,
             driver=driver,
             driver_options=driver_options or {},
+            origin=origin,
         )
         reply: volume_pb2.CreateVolumeReply = await self._call("Create", request)
         return reply.volume

@@ -13,4 +13,5 @@ INTERFACE_VERSION = 1
 #: The minor version, which counts compatible additions. A plugin that needs them declares "1.3".
 #: Version 1.2 added the current names of the methods that `adapters` lists.
 #: Version 1.3 added `network` and `ContainerSpec.extra_hosts`.
-INTERFACE_MINOR = 3
+#: Version 1.4 added `Mount.subpath`, the owner of a tmpfs, devices, sysctls and `privileged`.
+INTERFACE_MINOR = 4

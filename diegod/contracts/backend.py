@@ -101,6 +101,21 @@ class Mount:
     size_mb: int = 0  # 0 means that only the container's memory limit applies
     mode: int = 0o1777  # the permissions of a tmpfs
     executable: bool = False  # whether files in a tmpfs can be executed
+    #: Mount only this directory or regular file below `source`. Containers can write to `source`,
+    #: so the backend must open the path with `diegod.rootfs.subpaths`, and mount that descriptor.
+    subpath: str = ""
+    create_subpath: bool = False  # create `subpath` as a directory if it does not exist
+    uid: int = 0  # the owner of a tmpfs, as an ID in the container
+    gid: int = 0  # the group of a tmpfs, as an ID in the container
+
+
+@dataclass(frozen=True)
+class Device:
+    """A device of the host, or a directory of devices, that a container may use."""
+
+    host_path: str
+    path: str  # the path in the container
+    permissions: str = "rwm"  # any of r (read), w (write) and m (mknod)
 
 
 class Destination(NamedTuple):
@@ -149,6 +164,17 @@ class ContainerOptions:
     volumes: Sequence[str] = ()
     #: Host directories and tmpfs mounts. A mount replaces an entry of `volumes` with the same path.
     mounts: Sequence[Mount] = ()
+    #: Capabilities that an admin has granted to this container's domain. Allow them in
+    #: `add_capabilities`, in addition to those that the backend's settings allow. ALL allows all.
+    granted_capabilities: Sequence[str] = ()
+    #: Give the container all capabilities and all devices, a writable /sys, and no seccomp filter.
+    #: The cell has checked the permission. Never set for a backend that does not support it.
+    privileged: bool = False
+    #: The cell has checked the permission. Never set for a backend that does not support it.
+    devices: Sequence[Device] = ()
+    #: Kernel parameters of the container's own namespaces, by their names with dots. Never set for
+    #: a backend that does not support it.
+    sysctls: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -237,6 +263,9 @@ class Capabilities:
     #: The self-test command, which the cell runs once before it accepts workloads. It must exit
     #: with status 0 in almost any root file system.
     trial: Sequence[str] = ("true",)
+    #: The supported features of `Mount`: "subpath", and "tmpfs_access" (`uid`, `gid` and
+    #: `read_only` of a tmpfs). The cell never sends a spec that uses an unsupported one.
+    mounts: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True)

@@ -793,22 +793,30 @@ class Tmpfs(_message.Message):
     SIZE_MB_FIELD_NUMBER: _builtins.int
     MODE_FIELD_NUMBER: _builtins.int
     EXECUTABLE_FIELD_NUMBER: _builtins.int
+    UID_FIELD_NUMBER: _builtins.int
+    GID_FIELD_NUMBER: _builtins.int
     size_mb: _builtins.int
     """The maximum size, which counts toward the container's memory limit. 0: the value of `memory_mb`"""
     mode: _builtins.str
     """The permissions of the directory, in octal as for chmod; default "1777" """
     executable: _builtins.bool
     """Allow files in the directory to be executed"""
+    uid: _builtins.int
+    """The ID of the user who owns the directory; default 0 (root)"""
+    gid: _builtins.int
+    """The ID of the group that owns the directory; default 0 (root)"""
     def __init__(
         self,
         *,
         size_mb: _builtins.int = ...,
         mode: _builtins.str = ...,
         executable: _builtins.bool = ...,
+        uid: _builtins.int = ...,
+        gid: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["executable", b"executable", "mode", b"mode", "size_mb", b"size_mb"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["executable", b"executable", "gid", b"gid", "mode", b"mode", "size_mb", b"size_mb", "uid", b"uid"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -816,7 +824,7 @@ Global___Tmpfs: _TypeAlias = Tmpfs  # noqa: Y015
 
 @_typing.final
 class VolumeMount(_message.Message):
-    """Mounts a directory into the container. Set exactly one of `tmpfs`, `host_folder` and `volume`."""
+    """Mounts a directory into the container. Set exactly one of `tmpfs`, `host_folder`, `volume` and `ephemeral`."""
 
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -825,9 +833,12 @@ class VolumeMount(_message.Message):
     TMPFS_FIELD_NUMBER: _builtins.int
     HOST_FOLDER_FIELD_NUMBER: _builtins.int
     VOLUME_FIELD_NUMBER: _builtins.int
+    EPHEMERAL_FIELD_NUMBER: _builtins.int
     PER_INSTANCE_FIELD_NUMBER: _builtins.int
     INDEX_FIELD_NUMBER: _builtins.int
     SUBPATH_FIELD_NUMBER: _builtins.int
+    CREATE_SUBPATH_FIELD_NUMBER: _builtins.int
+    NO_COPY_FIELD_NUMBER: _builtins.int
     path: _builtins.str
     """The mount point, as an absolute path in the container"""
     read_only: _builtins.bool
@@ -836,12 +847,18 @@ class VolumeMount(_message.Message):
     """Mount a directory of the cell's host. Use its name or path from the cell's settings"""
     volume: _builtins.str
     """Mount a persistent volume from `diegod volume create`. The workload is placed on the cell that has its data"""
+    ephemeral: _builtins.bool
+    """Mount a writable copy of the image's directory at `path`, which is on disk and is deleted with the container"""
     per_instance: _builtins.bool
     """Give each instance of the LRP its own directory in the volume. The directories can be on different cells"""
     index: _builtins.int
     """For a task with `per_instance`: the index of the instance whose directory the task mounts"""
     subpath: _builtins.str
     """Mount only this directory or file of the source, as a relative path. Empty: all of it"""
+    create_subpath: _builtins.bool
+    """Create `subpath` as a directory if it does not exist. By default, the container then fails to start"""
+    no_copy: _builtins.bool
+    """Leave a new volume empty. By default, it starts as a copy of the image's directory at `path`"""
     @_builtins.property
     def tmpfs(self) -> Global___Tmpfs:
         """Mount an empty in-memory directory, which is deleted with the container"""
@@ -854,15 +871,18 @@ class VolumeMount(_message.Message):
         tmpfs: Global___Tmpfs | None = ...,
         host_folder: _builtins.str = ...,
         volume: _builtins.str = ...,
+        ephemeral: _builtins.bool = ...,
         per_instance: _builtins.bool = ...,
         index: _builtins.int = ...,
         subpath: _builtins.str = ...,
+        create_subpath: _builtins.bool = ...,
+        no_copy: _builtins.bool = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["host_folder", b"host_folder", "source", b"source", "tmpfs", b"tmpfs", "volume", b"volume"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["ephemeral", b"ephemeral", "host_folder", b"host_folder", "source", b"source", "tmpfs", b"tmpfs", "volume", b"volume"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["host_folder", b"host_folder", "index", b"index", "path", b"path", "per_instance", b"per_instance", "read_only", b"read_only", "source", b"source", "subpath", b"subpath", "tmpfs", b"tmpfs", "volume", b"volume"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["create_subpath", b"create_subpath", "ephemeral", b"ephemeral", "host_folder", b"host_folder", "index", b"index", "no_copy", b"no_copy", "path", b"path", "per_instance", b"per_instance", "read_only", b"read_only", "source", b"source", "subpath", b"subpath", "tmpfs", b"tmpfs", "volume", b"volume"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    _WhichOneofReturnType_source: _TypeAlias = _typing.Literal["tmpfs", "host_folder", "volume"]  # noqa: Y015
+    _WhichOneofReturnType_source: _TypeAlias = _typing.Literal["tmpfs", "host_folder", "volume", "ephemeral"]  # noqa: Y015
     _WhichOneofArgType_source: _TypeAlias = _typing.Literal["source", b"source"]  # noqa: Y015
     def WhichOneof(self, oneof_group: _WhichOneofArgType_source) -> _WhichOneofReturnType_source | None: ...
 

@@ -51,6 +51,7 @@ class CreateVolumeRequest(_message.Message):
     CAUSE_FIELD_NUMBER: _builtins.int
     DRIVER_FIELD_NUMBER: _builtins.int
     DRIVER_OPTIONS_FIELD_NUMBER: _builtins.int
+    ORIGIN_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     name: _builtins.str
     """[A-Za-z0-9_-]"""
@@ -62,6 +63,8 @@ class CreateVolumeRequest(_message.Message):
     cause: _builtins.str
     driver: _builtins.str
     """The volume driver. Empty: a local directory on the cell"""
+    origin: _record_pb2.Volume.Origin.ValueType
+    """Why the volume exists. A cluster whose upgrade is not complete does not record it"""
     @_builtins.property
     def driver_options(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]: ...
     def __init__(
@@ -75,10 +78,11 @@ class CreateVolumeRequest(_message.Message):
         cause: _builtins.str = ...,
         driver: _builtins.str = ...,
         driver_options: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
+        origin: _record_pb2.Volume.Origin.ValueType = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "cell_id", b"cell_id", "domain", b"domain", "driver", b"driver", "driver_options", b"driver_options", "name", b"name", "request_id", b"request_id", "size_mb", b"size_mb"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "cell_id", b"cell_id", "domain", b"domain", "driver", b"driver", "driver_options", b"driver_options", "name", b"name", "origin", b"origin", "request_id", b"request_id", "size_mb", b"size_mb"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -67,22 +67,26 @@ async def import_images(
 async def lacking_volumes(client: "Client", project: ComposeProject) -> list[str]:
     """Return the volumes to create. Raises CliError if another domain has one of their names."""
     known = {status.volume.name: status.volume.domain for status in await client.volumes.list()}
+    names = [each.name for each in project.volumes if not each.is_external]
     taken = [
         f"volume {name} belongs to domain {known[name]}, and volume names are unique in the "
         "cluster: give it another `name` in the Compose file"
-        for name in project.volumes
+        for name in names
         if known.get(name, project.name) != project.name
     ]
     if taken:
         raise CliError("nothing was stored", REFUSED, taken)
-    return [name for name in project.volumes if name not in known]
+    return [name for name in names if name not in known]
 
 
 async def create_volumes(
     client: "Client", project: ComposeProject, names: Sequence[str], cause: str
 ) -> None:
+    origins = {each.name: each.origin for each in project.volumes}
     for name in names:
-        await client.volumes.create(name, VOLUME_MB, domain=project.name, cause=cause)
+        await client.volumes.create(
+            name, VOLUME_MB, domain=project.name, origin=origins[name], cause=cause
+        )
 
 
 async def set_secrets(

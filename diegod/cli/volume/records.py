@@ -19,6 +19,8 @@ from diegod.specs.volume_backups import schedule_name
 from diegod.v1.record_pb2 import TaskSchedule, Volume
 from diegod.v1.volume_pb2 import VolumeStatus
 
+_ORIGINS = {Volume.NAMED: "named", Volume.ANONYMOUS: "anonymous", Volume.BIND_MOUNT: "bind mount"}
+
 
 def _where(status: VolumeStatus) -> str:
     """List the volume's cells, marking those that are missing, lost or moving the data."""
@@ -62,6 +64,7 @@ def volume_view() -> RecordView[VolumeStatus]:
             Column("DRIVER", lambda v: _driver(v.volume)),
             Column("CELL", _where),
             Column("USED BY", _users),
+            Column("ORIGIN", lambda v: _ORIGINS.get(v.volume.origin, "unknown"), wide=True),
             Column("DOMAIN", lambda v: v.volume.domain, wide=True),
             Column("BY", lambda v: v.volume.provenance.by, wide=True),
             Column("REVISION", lambda v: str(v.volume.provenance.revision), wide=True),
@@ -177,6 +180,7 @@ async def show(session: Session, name: NameArgument) -> None:
     fields = [
         ("volume", volume.name),
         ("domain", volume.domain),
+        ("origin", _ORIGINS.get(volume.origin, "unknown")),
         ("size", _size(volume)),
         ("driver", " ".join([_driver(volume), *_options(volume)])),
         ("cell", _where(status)),

@@ -12,8 +12,9 @@ from diegod.specs.compose.parts import (
     ComposeError,
     ComposePart,
 )
-from diegod.specs.compose.service import ComposeService
+from diegod.specs.compose.service import ComposeService, ComposeVolume
 from diegod.specs.compose.valid_names import valid_name
+from diegod.v1.record_pb2 import Volume
 
 _FILE_MODE = "0444"
 _NOT_COPIED = "is too large or is not a text file: add it to the image"
@@ -83,6 +84,6 @@ def _folder(
     called = folder.relative_to(beside) if folder.is_relative_to(beside) else folder
     name = valid_name(f"{service.around.project}_{called}")
     service.definition.volume_mounts.add(path=target, volume=name, read_only=read_only)
-    service.volumes.setdefault(name, part.place)
+    service.use_volume(ComposeVolume(name, part.place, Volume.BIND_MOUNT))
     cure = f"; copy the contents of {folder} into it with `diegod cp`" if is_there else ""
     service.changed(part, path, f"the directory is replaced by the volume {name}{cure}")

@@ -9,7 +9,7 @@ from diegod.specs.compose.parts import (
     ComposeText,
     listed,
 )
-from diegod.specs.compose.service import ComposeService, ServiceFieldReader
+from diegod.specs.compose.service import ComposeService, ComposeVolume, ServiceFieldReader
 from diegod.specs.compose.valid_names import valid_name
 
 _ACCESS = ("rw", "z", "Z", "cached", "delegated", "consistent", "nocopy")
@@ -91,8 +91,8 @@ def _named(
         raise ComposeError(f"{name} is not declared in the top-level `volumes`", part.place)
     called = volume_name(around.project, around.volumes, name)
     service.definition.volume_mounts.add(path=target, volume=called, read_only=read_only)
-    if not is_external(around.volumes.members[name]):
-        service.volumes.setdefault(called, part.place)
+    external = is_external(around.volumes.members[name])
+    service.use_volume(ComposeVolume(called, part.place, is_external=external))
 
 
 def volume_name(project: str, volumes: ComposeMap, name: str) -> str:

@@ -30,6 +30,7 @@ from diegod.specs.compose.resources import MEMORY_MB, RESOURCE_FIELDS
 from diegod.specs.compose.service import (
     ComposeService,
     ComposeSurroundings,
+    ComposeVolume,
     ImageBuild,
     ServiceFieldReader,
 )
@@ -70,9 +71,14 @@ class ComposeProject:
     log: ConversionReport
     services: tuple[ComposeService, ...] = ()
     dependencies: Mapping[str, tuple[Dependency, ...]] = field(default_factory=dict)
-    volumes: tuple[str, ...] = ()
     secrets: Mapping[str, bytes] = field(default_factory=dict, repr=False)
     all_services: tuple[str, ...] = ()  # of profiles that are not asked for, too
+
+    @property
+    def volumes(self) -> tuple[ComposeVolume, ...]:
+        """The volumes that the services mount, each once, including external ones."""
+        mounted = {name: each for s in self.services for name, each in s.volumes.items()}
+        return tuple(mounted.values())
 
     @property
     def builds(self) -> list[ImageBuild]:
@@ -137,7 +143,6 @@ class _Project:
             log=self._log,
             services=tuple(services.values()),
             dependencies=dependencies,
-            volumes=tuple(dict.fromkeys(name for s in services.values() for name in s.volumes)),
             secrets=self._secrets(services.values()),
             all_services=tuple(self._services.members),
         )

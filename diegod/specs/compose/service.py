@@ -11,6 +11,7 @@ from diegod.specs.compose.conversion_report import Conversion, ConversionReport
 from diegod.specs.compose.machine_files import MachineFiles
 from diegod.specs.compose.parts import ComposeMap, ComposePart, ComposePlace
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
+from diegod.v1.record_pb2 import Volume
 
 
 @dataclass(frozen=True)
@@ -22,6 +23,18 @@ class ImageBuild:
     dockerfile: str = ""  # empty: the context's own
     arguments: tuple[tuple[str, str], ...] = ()
     target: str = ""
+
+
+@dataclass(frozen=True)
+class ComposeVolume:
+    """A volume of the cluster that a service mounts."""
+
+    name: str  # in the cluster
+    place: ComposePlace  # of the mount
+    origin: "Volume.Origin" = Volume.NAMED
+    is_external: bool = False  # it must exist, and the project neither creates nor deletes it
+    driver: str = ""  # empty: a directory on the cell
+    driver_options: Mapping[str, str] = field(default_factory=dict, repr=False)
 
 
 @dataclass(frozen=True)
@@ -45,12 +58,15 @@ class ComposeService:
     around: ComposeSurroundings
     log: ConversionReport
     build: ImageBuild | None = None
-    volumes: dict[str, ComposePlace] = field(default_factory=dict)  # of the cluster, that it uses
+    volumes: dict[str, ComposeVolume] = field(default_factory=dict)  # that it mounts, by name
     secrets: set[str] = field(default_factory=set)  # of the file, that it uses
 
     @property
     def path(self) -> str:
         return f"services.{self.name}"
+
+    def use_volume(self, volume: ComposeVolume) -> None:
+        self.volumes.setdefault(volume.name, volume)
 
     def changed(
         self, part: ComposePart, path: str, explanation: str, *, breaking: bool = False

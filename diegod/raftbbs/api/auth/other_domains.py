@@ -56,7 +56,7 @@ VISIBLE: Mapping[type[Message], frozenset[str]] = {
         "stopping placement_obstacle provenance"
     ),
     r.Volume: _fields(
-        "name domain size_mb cell_id folders removing created_at driver shared provenance"
+        "name domain size_mb cell_id folders removing created_at driver shared provenance origin"
     ),
     r.Domain: _fields("domain ttl_s fresh_until hostnames isolated provenance"),
     secret_pb2.Secret: _fields("name domain version since"),

@@ -51,6 +51,7 @@ class VolumeService:
             cell_id=request.cell_id,
             driver=request.driver,
             driver_options=request.driver_options,
+            origin=request.origin,
         )
         if volume.driver or volume.driver_options:
             await self._handle.read(stale=False)
@@ -122,7 +123,13 @@ def _problems(request: api.CreateVolumeRequest) -> list[Problem]:
         *rules.domain("cell_id", request.cell_id),
         *rules.plugin_name("driver", request.driver),
         *_option_problems(request.driver_options),
+        *_origin_problems(request.origin),
     ]
+
+
+def _origin_problems(origin: int) -> Iterator[Problem]:
+    if origin not in Volume.Origin.values():
+        yield Problem("origin", f"{origin} is not one of {', '.join(Volume.Origin.keys())}")
 
 
 def _option_problems(options: Mapping[str, str]) -> Iterator[Problem]:

@@ -31,9 +31,10 @@ def create(view: View, command: c.CreateVolume, context: CommandContext) -> Deci
             Reason.RESOURCE_CONFLICT,
             f"volume {given.name} is being removed: its cells are deleting its data",
         )
+    origin = given.origin if view.cluster_format() >= FORMAT_4 else Volume.NAMED
     if old is not None:
         if _asked(old) == _asked(given):
-            return Unchanged(old)
+            return _record_origin(old, origin)
         return Refused(
             Reason.RESOURCE_EXISTS, f"volume {given.name} already exists with different options"
         )
@@ -49,8 +50,17 @@ def create(view: View, command: c.CreateVolume, context: CommandContext) -> Deci
         driver=given.driver,
         driver_options=given.driver_options,
         shared=given.shared,
+        origin=origin,
     )
     return created(volume)
+
+
+def _record_origin(volume: Volume, origin: "Volume.Origin") -> Decision:
+    """A volume that was created before format 4 has the origin NAMED, whatever it is used for."""
+    if volume.origin != Volume.NAMED or origin == Volume.NAMED:
+        return Unchanged(volume)
+    volume.origin = origin
+    return changed(volume)
 
 
 def remove(view: View, command: c.RemoveVolume, context: CommandContext) -> Decision:

@@ -23,7 +23,7 @@ def test_a_named_volume_is_called_as_compose_does(tmp_path: Path) -> None:
         VolumeMount(path="/b", volume="mine"),
         VolumeMount(path="/c", volume="old"),
     ]
-    assert found.volumes == ("shop_data", "mine")  # what is external is there
+    assert [each.name for each in found.volumes if not each.is_external] == ["shop_data", "mine"]
 
 
 def test_a_folder_beside_the_file_is_a_volume_whatever_is_in_it(tmp_path: Path) -> None:
