@@ -834,11 +834,13 @@ class VolumeMount(_message.Message):
     HOST_FOLDER_FIELD_NUMBER: _builtins.int
     VOLUME_FIELD_NUMBER: _builtins.int
     EPHEMERAL_FIELD_NUMBER: _builtins.int
+    LAYER_FIELD_NUMBER: _builtins.int
     PER_INSTANCE_FIELD_NUMBER: _builtins.int
     INDEX_FIELD_NUMBER: _builtins.int
     SUBPATH_FIELD_NUMBER: _builtins.int
     CREATE_SUBPATH_FIELD_NUMBER: _builtins.int
     NO_COPY_FIELD_NUMBER: _builtins.int
+    SEED_LAYER_FIELD_NUMBER: _builtins.int
     path: _builtins.str
     """The mount point, as an absolute path in the container"""
     read_only: _builtins.bool
@@ -849,6 +851,8 @@ class VolumeMount(_message.Message):
     """Mount a persistent volume from `diegod volume create`. The workload is placed on the cell that has its data"""
     ephemeral: _builtins.bool
     """Mount a writable copy of the image's directory at `path`, which is on disk and is deleted with the container"""
+    layer: _builtins.str
+    """Mount files that were uploaded to the workload's domain, by the digest of their file layer. It requires `read_only`"""
     per_instance: _builtins.bool
     """Give each instance of the LRP its own directory in the volume. The directories can be on different cells"""
     index: _builtins.int
@@ -859,6 +863,10 @@ class VolumeMount(_message.Message):
     """Create `subpath` as a directory if it does not exist. By default, the container then fails to start"""
     no_copy: _builtins.bool
     """Leave a new volume empty. By default, it starts as a copy of the image's directory at `path`"""
+    seed_layer: _builtins.str
+    """With `volume`: the digest of a file layer that fills the volume when it is new, instead of the image. If the
+    digest changes, the changed files are copied into the volume, except databases and files that containers changed.
+    """
     @_builtins.property
     def tmpfs(self) -> Global___Tmpfs:
         """Mount an empty in-memory directory, which is deleted with the container"""
@@ -872,17 +880,19 @@ class VolumeMount(_message.Message):
         host_folder: _builtins.str = ...,
         volume: _builtins.str = ...,
         ephemeral: _builtins.bool = ...,
+        layer: _builtins.str = ...,
         per_instance: _builtins.bool = ...,
         index: _builtins.int = ...,
         subpath: _builtins.str = ...,
         create_subpath: _builtins.bool = ...,
         no_copy: _builtins.bool = ...,
+        seed_layer: _builtins.str = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["ephemeral", b"ephemeral", "host_folder", b"host_folder", "source", b"source", "tmpfs", b"tmpfs", "volume", b"volume"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["ephemeral", b"ephemeral", "host_folder", b"host_folder", "layer", b"layer", "source", b"source", "tmpfs", b"tmpfs", "volume", b"volume"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["create_subpath", b"create_subpath", "ephemeral", b"ephemeral", "host_folder", b"host_folder", "index", b"index", "no_copy", b"no_copy", "path", b"path", "per_instance", b"per_instance", "read_only", b"read_only", "source", b"source", "subpath", b"subpath", "tmpfs", b"tmpfs", "volume", b"volume"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["create_subpath", b"create_subpath", "ephemeral", b"ephemeral", "host_folder", b"host_folder", "index", b"index", "layer", b"layer", "no_copy", b"no_copy", "path", b"path", "per_instance", b"per_instance", "read_only", b"read_only", "seed_layer", b"seed_layer", "source", b"source", "subpath", b"subpath", "tmpfs", b"tmpfs", "volume", b"volume"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    _WhichOneofReturnType_source: _TypeAlias = _typing.Literal["tmpfs", "host_folder", "volume", "ephemeral"]  # noqa: Y015
+    _WhichOneofReturnType_source: _TypeAlias = _typing.Literal["tmpfs", "host_folder", "volume", "ephemeral", "layer"]  # noqa: Y015
     _WhichOneofArgType_source: _TypeAlias = _typing.Literal["source", b"source"]  # noqa: Y015
     def WhichOneof(self, oneof_group: _WhichOneofArgType_source) -> _WhichOneofReturnType_source | None: ...
 

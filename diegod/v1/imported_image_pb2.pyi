@@ -85,6 +85,7 @@ class KeepImageRequest(_message.Message):
     CELL_ID_FIELD_NUMBER: _builtins.int
     CAUSE_FIELD_NUMBER: _builtins.int
     DOMAIN_FIELD_NUMBER: _builtins.int
+    IS_LAYER_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     name: _builtins.str
     """The name as users write it: app, app:1.2, HOST/app:1.2"""
@@ -97,6 +98,8 @@ class KeepImageRequest(_message.Message):
     cause: _builtins.str
     domain: _builtins.str
     """The domain that owns the name, in a cluster with users. Empty: the caller's domains, or all"""
+    is_layer: _builtins.bool
+    """It is a file layer of `domain`, which has no name"""
     def __init__(
         self,
         *,
@@ -107,10 +110,11 @@ class KeepImageRequest(_message.Message):
         cell_id: _builtins.str = ...,
         cause: _builtins.str = ...,
         domain: _builtins.str = ...,
+        is_layer: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "cell_id", b"cell_id", "digest", b"digest", "domain", b"domain", "name", b"name", "request_id", b"request_id", "size", b"size"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "cell_id", b"cell_id", "digest", b"digest", "domain", b"domain", "is_layer", b"is_layer", "name", b"name", "request_id", b"request_id", "size", b"size"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -141,15 +145,19 @@ class ListImportedImagesRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     STALE_FIELD_NUMBER: _builtins.int
+    WITH_LAYERS_FIELD_NUMBER: _builtins.int
     stale: _builtins.bool
+    with_layers: _builtins.bool
+    """Also list file layers"""
     def __init__(
         self,
         *,
         stale: _builtins.bool = ...,
+        with_layers: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["stale", b"stale"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["stale", b"stale", "with_layers", b"with_layers"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -236,12 +244,15 @@ class ImportedImage(_message.Message):
     SINCE_FIELD_NUMBER: _builtins.int
     BY_FIELD_NUMBER: _builtins.int
     OWNERS_FIELD_NUMBER: _builtins.int
+    LAYER_DOMAIN_FIELD_NUMBER: _builtins.int
     digest: _builtins.str
     """sha256:… of its manifest"""
     size: _builtins.int
     """The total size of its blobs, in bytes"""
     by: _builtins.str
     """Who imported it: role/ID"""
+    layer_domain: _builtins.str
+    """If set, it is a file layer: files that this domain's workloads can mount. It has no names"""
     @_builtins.property
     def names(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Full names, such as docker.io/library/app:latest. Empty: other images have taken them over"""
@@ -266,10 +277,11 @@ class ImportedImage(_message.Message):
         since: _timestamp_pb2.Timestamp | None = ...,
         by: _builtins.str = ...,
         owners: _abc.Iterable[Global___ImageOwner] | None = ...,
+        layer_domain: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["since", b"since"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["by", b"by", "cell_ids", b"cell_ids", "digest", b"digest", "names", b"names", "owners", b"owners", "since", b"since", "size", b"size"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["by", b"by", "cell_ids", b"cell_ids", "digest", b"digest", "layer_domain", b"layer_domain", "names", b"names", "owners", b"owners", "since", b"since", "size", b"size"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

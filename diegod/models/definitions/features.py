@@ -25,6 +25,8 @@ HOST_OPTIONS = "host-options"
 NETWORK_MODES = "network-modes"
 #: The cell mounts the `subpath` of a source.
 SUBPATHS = "subpaths"
+#: The cell mounts file layers, and seeds volumes from them.
+FILE_LAYERS = "file-layers"
 
 #: Field of a task or LRP definition -> the feature that it needs whenever it is set.
 _OF_FIELD: Mapping[str, str] = {
@@ -75,6 +77,7 @@ _OF_CONTENT: Mapping[str, Callable[[Definition], bool]] = {
     "grpc-and-plugin-checks": _has_newer_checks,
     SCOPED_NAMES: lambda definition: bool(distinct_name(definition)),
     HOST_OPTIONS: _has_host_options,
+    FILE_LAYERS: lambda definition: any(m.layer or m.seed_layer for m in definition.volume_mounts),
     NETWORK_MODES: lambda definition: bool(definition.container.network_mode),
     SUBPATHS: lambda definition: any(mount.subpath for mount in definition.volume_mounts),
 }
