@@ -78,6 +78,30 @@ class PortSpec:
 
 
 @dataclass(frozen=True)
+class PublishedRange:
+    """Consecutive ports of the host that are forwarded to as many ports of a container."""
+
+    host_port: int  # the first one
+    container_port: int  # the first one
+    count: int = 1
+    udp: bool = False  # UDP instead of TCP
+    host_ip: str = ""  # the only address to listen on; "" means all. IPv6 is used only with TCP
+
+    @property
+    def host_ports(self) -> range:
+        return range(self.host_port, self.host_port + self.count)
+
+
+class NetworkMode(Enum):
+    """The network namespace of a container. Only BRIDGE has ports to forward."""
+
+    BRIDGE = "bridge"  # its own, with an address on the backend's bridge
+    HOST = "host"  # the host's, with the host's name files; its address is 127.0.0.1
+    NONE = "none"  # its own, with only a loopback interface; its address is ""
+    SHARED = "shared"  # that of another container, with its name files; its address is ""
+
+
+@dataclass(frozen=True)
 class Limits:
     """The resource limits of a container."""
 
@@ -175,6 +199,14 @@ class ContainerOptions:
     #: Kernel parameters of the container's own namespaces, by their names with dots. Never set for
     #: a backend that does not support it.
     sysctls: Mapping[str, str] = field(default_factory=dict)
+    #: Ports that the backend forwards in addition to `ContainerSpec.ports`. Raise BackendError if
+    #: one is in use on the host. Never set for a backend that does not support it.
+    published_ports: Sequence[PublishedRange] = ()
+    #: The cell has checked the permission for HOST. Never set for a backend without support for it.
+    network_mode: NetworkMode = NetworkMode.BRIDGE
+    #: With SHARED: the handle of a running container of this backend. When that container is
+    #: destroyed, this one must lose its connection to the bridge.
+    network_owner: str = ""
 
 
 @dataclass(frozen=True)

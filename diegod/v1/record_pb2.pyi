@@ -466,6 +466,9 @@ class PlacementNeeds(_message.Message):
     FEATURES_FIELD_NUMBER: _builtins.int
     RESTRICTED_DOMAIN_FIELD_NUMBER: _builtins.int
     ROOTFS_PATH_FIELD_NUMBER: _builtins.int
+    PUBLISHED_PORTS_FIELD_NUMBER: _builtins.int
+    NETWORK_OF_FIELD_NUMBER: _builtins.int
+    HOST_NETWORK_FIELD_NUMBER: _builtins.int
     rootfs_provider: _builtins.str
     """The rootfs's scheme and, for preloaded, its name: "preloaded:busybox", "dir" """
     strategy: _builtins.str
@@ -482,6 +485,10 @@ class PlacementNeeds(_message.Message):
     """Set unless an admin submitted the workload. It gets only the access that the cell grants this domain"""
     rootfs_path: _builtins.str
     """With restricted_domain: the host path that its rootfs names"""
+    network_of: _builtins.str
+    """The LRP whose network namespace the workload joins"""
+    host_network: _builtins.bool
+    """The workload uses the network of its cell's host"""
     @_builtins.property
     def resources(self) -> Global___Resources: ...
     @_builtins.property
@@ -504,6 +511,8 @@ class PlacementNeeds(_message.Message):
     def features(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The features that a cell must support to run the workload"""
 
+    @_builtins.property
+    def published_ports(self) -> _containers.RepeatedCompositeFieldContainer[_definition_pb2.PublishedPort]: ...
     def __init__(
         self,
         *,
@@ -525,10 +534,13 @@ class PlacementNeeds(_message.Message):
         features: _abc.Iterable[_builtins.str] | None = ...,
         restricted_domain: _builtins.str = ...,
         rootfs_path: _builtins.str = ...,
+        published_ports: _abc.Iterable[_definition_pb2.PublishedPort] | None = ...,
+        network_of: _builtins.str = ...,
+        host_network: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_priority", b"_priority", "priority", b"priority", "resources", b"resources"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_priority", b"_priority", "cell_id", b"cell_id", "constraints", b"constraints", "features", b"features", "host_folders", b"host_folders", "host_ports", b"host_ports", "image", b"image", "max_per_cell", b"max_per_cell", "max_per_zone", b"max_per_zone", "placement_tags", b"placement_tags", "preempt", b"preempt", "preferences", b"preferences", "priority", b"priority", "resources", b"resources", "restricted_domain", b"restricted_domain", "rootfs_path", b"rootfs_path", "rootfs_provider", b"rootfs_provider", "strategy", b"strategy", "volumes", b"volumes"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_priority", b"_priority", "cell_id", b"cell_id", "constraints", b"constraints", "features", b"features", "host_folders", b"host_folders", "host_network", b"host_network", "host_ports", b"host_ports", "image", b"image", "max_per_cell", b"max_per_cell", "max_per_zone", b"max_per_zone", "network_of", b"network_of", "placement_tags", b"placement_tags", "preempt", b"preempt", "preferences", b"preferences", "priority", b"priority", "published_ports", b"published_ports", "resources", b"resources", "restricted_domain", b"restricted_domain", "rootfs_path", b"rootfs_path", "rootfs_provider", b"rootfs_provider", "strategy", b"strategy", "volumes", b"volumes"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__priority: _TypeAlias = _typing.Literal["priority"]  # noqa: Y015
     _WhichOneofArgType__priority: _TypeAlias = _typing.Literal["_priority", b"_priority"]  # noqa: Y015
@@ -1967,6 +1979,7 @@ class NetworkPolicy(_message.Message):
     ISOLATE_BY_DEFAULT_FIELD_NUMBER: _builtins.int
     DOMAINS_FIELD_NUMBER: _builtins.int
     CLOSED_HOST_PORTS_FIELD_NUMBER: _builtins.int
+    CLOSED_PUBLISHED_PORTS_FIELD_NUMBER: _builtins.int
     isolate_by_default: _builtins.bool
     @_builtins.property
     def domains(self) -> _containers.RepeatedCompositeFieldContainer[Global___Domain]:
@@ -1976,20 +1989,52 @@ class NetworkPolicy(_message.Message):
     def closed_host_ports(self) -> _containers.RepeatedCompositeFieldContainer[Global___CellPort]:
         """The fixed host ports of instances in isolated domains. Sent only to cells"""
 
+    @_builtins.property
+    def closed_published_ports(self) -> _containers.RepeatedCompositeFieldContainer[Global___CellPublishedPort]:
+        """The published ports of the same instances. Sent only to cells"""
+
     def __init__(
         self,
         *,
         isolate_by_default: _builtins.bool = ...,
         domains: _abc.Iterable[Global___Domain] | None = ...,
         closed_host_ports: _abc.Iterable[Global___CellPort] | None = ...,
+        closed_published_ports: _abc.Iterable[Global___CellPublishedPort] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["closed_host_ports", b"closed_host_ports", "domains", b"domains", "isolate_by_default", b"isolate_by_default"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["closed_host_ports", b"closed_host_ports", "closed_published_ports", b"closed_published_ports", "domains", b"domains", "isolate_by_default", b"isolate_by_default"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___NetworkPolicy: _TypeAlias = NetworkPolicy  # noqa: Y015
+
+@_typing.final
+class CellPublishedPort(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    CELL_ID_FIELD_NUMBER: _builtins.int
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    PORT_FIELD_NUMBER: _builtins.int
+    cell_id: _builtins.str
+    domain: _builtins.str
+    """Only the containers of this domain may connect"""
+    @_builtins.property
+    def port(self) -> _definition_pb2.PublishedPort: ...
+    def __init__(
+        self,
+        *,
+        cell_id: _builtins.str = ...,
+        domain: _builtins.str = ...,
+        port: _definition_pb2.PublishedPort | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["port", b"port"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "domain", b"domain", "port", b"port"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___CellPublishedPort: _TypeAlias = CellPublishedPort  # noqa: Y015
 
 @_typing.final
 class CellPort(_message.Message):

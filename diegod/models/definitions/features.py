@@ -23,6 +23,8 @@ SCOPED_NAMES = "scoped-names"
 HOST_OPTIONS = "host-options"
 #: The cell applies `network_mode`.
 NETWORK_MODES = "network-modes"
+#: The cell applies `published_ports`.
+PUBLISHED_PORTS = "published-ports"
 #: The cell mounts the `subpath` of a source.
 SUBPATHS = "subpaths"
 #: The cell mounts file layers, and seeds volumes from them.
@@ -44,6 +46,7 @@ _OF_FIELD: Mapping[str, str] = {
     "hostname": SCOPED_NAMES,
     "extra_hosts": SCOPED_NAMES,
     "networks": SCOPED_NAMES,
+    "published_ports": PUBLISHED_PORTS,
 }
 
 

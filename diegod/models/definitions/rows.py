@@ -6,6 +6,7 @@ The definition itself is stored separately, encoded. `apply` sets states, times 
 from diegod.models.definitions import features
 from diegod.models.definitions.actions import disk_mb, memory_mb
 from diegod.models.definitions.image_reference import is_image
+from diegod.models.network.network_modes import requested_host_ports, uses_host_network
 from diegod.models.network.workload_names import aliases_of
 from diegod.models.validation.defaults import DEFAULT_MAX_PIDS, DEFAULT_PRIORITY
 from diegod.v1 import definition_pb2, record_pb2
@@ -96,10 +97,13 @@ def _needs(
     resources.containers = 1
     if definition.HasField("container"):
         resources.cpu_percent = definition.container.cpu_percent
+        needs.network_of = definition.container.network_of
+        needs.host_network = uses_host_network(definition)
     if definition.max_pids != DEFAULT_MAX_PIDS:
         resources.pids = definition.max_pids
     if isinstance(definition, definition_pb2.LrpDefinition):
-        needs.host_ports.extend(each.host_port for each in definition.ports if each.host_port)
+        needs.host_ports.extend(filter(None, requested_host_ports(definition)))
+        needs.published_ports.extend(definition.published_ports)
     if definition.placement_tags:
         needs.placement_tags.extend(sorted(definition.placement_tags))
     if definition.HasField("placement"):

@@ -46,7 +46,11 @@ def starts_first(desired: DesiredLrp) -> bool:
     LRP that has one on each, and a new one may need the very host port that an old one has."""
     update = desired.update
     is_rolling = update.strategy == UpdatePolicy.ROLLING and desired.mode != LrpDefinition.GLOBAL
-    is_alone = writes_volume(desired) or bool(desired.needs.host_ports)
+    needs = desired.needs
+    shares_ports = (
+        needs.host_ports or needs.published_ports or needs.host_network or needs.network_of
+    )
+    is_alone = writes_volume(desired) or bool(shares_ports)
     return is_rolling and update.order == UpdatePolicy.START_FIRST and not is_alone
 
 

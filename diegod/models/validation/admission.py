@@ -15,7 +15,7 @@ from diegod.models.errors import Problem
 from diegod.models.network.routes import route_problems
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation import field_rules as rules
-from diegod.models.validation import schedule_rules
+from diegod.models.validation import network_rules, schedule_rules
 from diegod.models.validation.action_rules import actions
 from diegod.models.validation.allow_rules import allow_rule_problems
 from diegod.models.validation.constraint_rules import placement_constraints
@@ -138,6 +138,7 @@ def _lrp(lrp: definition_pb2.LrpDefinition) -> Iterator[Problem]:
     yield from rules.between("instances", lrp.instances, 0, limits.INSTANCES_MAX)
     yield from _container(lrp)
     yield from _ports(lrp)
+    yield from network_rules.published_ports(lrp)
     yield from _checks(lrp)
     yield from rules.between(
         "start_timeout_ms", lrp.start_timeout_ms, 0, limits.START_TIMEOUT_MS_MAX
@@ -181,6 +182,7 @@ def _container(definition: Work) -> Iterator[Problem]:
         yield from rules.environment("environment_variables", definition.environment_variables)
     if definition.HasField("container"):
         yield from container_options("container", definition.container)
+        yield from network_rules.network_mode(definition)
     if definition.volume_mounts:
         yield from volume_mounts("volume_mounts", definition.volume_mounts)
     if definition.secrets:

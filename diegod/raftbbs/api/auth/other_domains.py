@@ -60,7 +60,7 @@ VISIBLE: Mapping[type[Message], frozenset[str]] = {
     ),
     r.Domain: _fields("domain ttl_s fresh_until hostnames isolated provenance"),
     secret_pb2.Secret: _fields("name domain version since"),
-    r.PlacementNeeds: _fields("resources host_ports priority"),
+    r.PlacementNeeds: _fields("resources host_ports published_ports priority"),
     UpdatePolicy: _fields("allow_standbys"),
     r.Rollout: _fields("state began_at finished_at"),
     r.VolumeFolder: _fields("index cell_id since lost moving_to used_mb"),

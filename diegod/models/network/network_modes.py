@@ -1,0 +1,23 @@
+"""What a definition's `network_mode` means for its ports. Pure."""
+
+from diegod.v1.definition_pb2 import ContainerOptions, LrpDefinition, TaskDefinition
+
+Definition = TaskDefinition | LrpDefinition
+
+
+def uses_host_network(definition: Definition) -> bool:
+    return definition.container.network_mode == ContainerOptions.HOST
+
+
+def can_have_ports(definition: Definition) -> bool:
+    """A container without a network, or in that of another LRP, has no ports of its own."""
+    return definition.container.network_mode in (ContainerOptions.BRIDGE, ContainerOptions.HOST)
+
+
+def requested_host_ports(definition: Definition) -> tuple[int, ...]:
+    """Return the host port for each of `ports`. 0: the cell picks one."""
+    if not isinstance(definition, LrpDefinition):
+        return ()
+    if uses_host_network(definition):
+        return tuple(each.container_port for each in definition.ports)
+    return tuple(each.host_port for each in definition.ports)
