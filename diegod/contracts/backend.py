@@ -129,6 +129,9 @@ class Mount:
     #: so the backend must open the path with `diegod.rootfs.subpaths`, and mount that descriptor.
     subpath: str = ""
     create_subpath: bool = False  # create `subpath` as a directory if it does not exist
+    no_copy: bool = False  # with `is_new`: create `source` empty. A `subpath` implies this
+    #: If `source` is an empty directory, copy into it what the root file system contains at `path`.
+    fill_if_empty: bool = False
     uid: int = 0  # the owner of a tmpfs, as an ID in the container
     gid: int = 0  # the group of a tmpfs, as an ID in the container
 
@@ -295,8 +298,8 @@ class Capabilities:
     #: The self-test command, which the cell runs once before it accepts workloads. It must exit
     #: with status 0 in almost any root file system.
     trial: Sequence[str] = ("true",)
-    #: The supported features of `Mount`: "subpath", and "tmpfs_access" (`uid`, `gid` and
-    #: `read_only` of a tmpfs). The cell never sends a spec that uses an unsupported one.
+    #: The supported features of `Mount`: "subpath", "no_copy", and "tmpfs_access" (`uid`, `gid`
+    #: and `read_only` of a tmpfs). The cell never sends a spec that uses an unsupported one.
     mounts: frozenset[str] = frozenset()
 
 

@@ -9,6 +9,7 @@ lookup. (openat2 could do this in one call on Linux 5.6 or newer; this code work
 import errno
 import os
 import stat
+from contextlib import suppress
 from pathlib import Path
 
 _AT_HAND = os.O_PATH | os.O_NOFOLLOW | os.O_CLOEXEC  # neither reads nor waits nor wakes a device
@@ -54,6 +55,44 @@ def find(root: Path, path: str) -> int | None:
         walk.close()
 
 
+def find_beneath(root: Path, path: str, *, create: bool = False) -> int:
+    """Return an O_PATH descriptor of `path` below a directory of the host. Raises OSError.
+
+    Links have the meaning that they have on the host, and one that leaves `root` raises EXDEV.
+    With `create`, missing directories are created.
+    """
+    walk = _WalkBeneath(root, create=create)
+    try:
+        return walk.to(path)
+    finally:
+        walk.close()
+
+
+def make_file(root: Path, path: str, owner: int = 0) -> int | None:
+    """Create an empty file and its parents if needed, and return an O_PATH descriptor for it.
+
+    Returns None if a directory or a link to a missing file is in the way.
+    """
+    found = find(root, path)
+    if found is None:
+        parent, _, name = path.rstrip("/").rpartition("/")
+        at = make_folder(root, parent, owner)
+        if at is None:
+            return None
+        try:
+            with suppress(FileExistsError):
+                made = os.open(name, os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o644, dir_fd=at)
+                os.fchown(made, owner, owner)
+                os.close(made)
+        finally:
+            os.close(at)
+        found = find(root, path)
+    if found is not None and stat.S_ISDIR(os.fstat(found).st_mode):
+        os.close(found)
+        return None
+    return found
+
+
 def make_folder(root: Path, path: str, owner: int = 0) -> int | None:
     """Create a directory and its parents if needed, and return a descriptor for it.
 
@@ -64,10 +103,8 @@ def make_folder(root: Path, path: str, owner: int = 0) -> int | None:
         way = f"{way}/{part}"
         deeper = find(root, way)
         try:
-            if deeper is None:
-                os.mkdir(part, dir_fd=at)
-                os.chmod(part, 0o755, dir_fd=at)  # noqa: S103 (whatever the agent's umask is)
-                os.chown(part, owner, owner, dir_fd=at, follow_symlinks=False)
+            if deeper is None and at is not None:
+                _make_directory(at, part, owner)
                 deeper = find(root, way)
         except (FileExistsError, NotADirectoryError):  # a link to nowhere; a file
             return None
@@ -79,6 +116,18 @@ def make_folder(root: Path, path: str, owner: int = 0) -> int | None:
         os.close(at)
         return None
     return at
+
+
+def _make_directory(at: int, name: str, owner: int | None = None) -> None:
+    """The mode is set through a descriptor, because a link may have replaced the new directory."""
+    os.mkdir(name, dir_fd=at)
+    made = os.open(name, os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=at)
+    try:
+        os.fchmod(made, 0o755)  # whatever the agent's umask is
+        if owner is not None:
+            os.fchown(made, owner, owner)
+    finally:
+        os.close(made)
 
 
 class _Walk:
@@ -94,7 +143,7 @@ class _Walk:
             if name == "..":
                 self._up()
                 continue
-            found = os.open(name, _AT_HAND, dir_fd=self._way[-1])
+            found = self._open(name)
             kind = stat.S_IFMT(os.fstat(found).st_mode)
             if kind == stat.S_IFLNK:
                 links += 1
@@ -113,9 +162,14 @@ class _Walk:
             target = os.readlink("", dir_fd=link)
         finally:
             os.close(link)
-        if target.startswith("/"):
-            while len(self._way) > 1:
-                self._up()
+        return self._from_root(target) if target.startswith("/") else _parts(target)
+
+    def _open(self, name: str) -> int:
+        return os.open(name, _AT_HAND, dir_fd=self._way[-1])
+
+    def _from_root(self, target: str) -> list[str]:
+        while len(self._way) > 1:
+            self._up()
         return _parts(target)
 
     def _up(self) -> None:
@@ -126,6 +180,33 @@ class _Walk:
         for descriptor in self._way:
             os.close(descriptor)
         self._way.clear()
+
+
+class _WalkBeneath(_Walk):
+    def __init__(self, root: Path, *, create: bool) -> None:
+        super().__init__(root)
+        self._root = root
+        self._create = create
+
+    def _open(self, name: str) -> int:
+        if self._create:
+            with suppress(FileNotFoundError):
+                return super()._open(name)
+            with suppress(FileExistsError):
+                _make_directory(self._way[-1], name)
+        return super()._open(name)
+
+    def _from_root(self, target: str) -> list[str]:
+        parts = super()._from_root(target)
+        for root in (_parts(str(self._root)), _parts(os.path.realpath(self._root))):
+            if parts[: len(root)] == root:
+                return parts[len(root) :]
+        raise OSError(errno.EXDEV, os.strerror(errno.EXDEV))
+
+    def _up(self) -> None:
+        if len(self._way) == 1:
+            raise OSError(errno.EXDEV, os.strerror(errno.EXDEV))
+        super()._up()
 
 
 def _parts(path: str) -> list[str]:

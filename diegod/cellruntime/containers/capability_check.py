@@ -1,6 +1,8 @@
 """Rejects a container that needs a feature its backend lacks, instead of running it without."""
 
-from diegod.contracts.backend import BackendError, Capabilities, ContainerSpec
+from collections.abc import Iterator
+
+from diegod.contracts.backend import BackendError, Capabilities, ContainerSpec, Mount
 
 
 def require_supported(spec: ContainerSpec, can: Capabilities) -> None:
@@ -24,5 +26,21 @@ def require_supported(spec: ContainerSpec, can: Capabilities) -> None:
     for name, (is_asked, why) in asked.items():
         if is_asked and name not in can.options:
             raise BackendError(why)
+    for mount in options.mounts:
+        for name, what in _mount_features(mount):
+            if name not in can.mounts:
+                raise BackendError(
+                    f"the mount at {mount.path}: this cell's backend does not support {what}"
+                )
     if spec.secret_files and "secret_files" not in can.secrets:
         raise BackendError("volume_mounted_files: this cell's backend cannot mount files")
+
+
+def _mount_features(mount: Mount) -> Iterator[tuple[str, str]]:
+    """Yield each entry of `Capabilities.mounts` that the mount needs, with its description."""
+    if mount.subpath:
+        yield "subpath", "subpaths"
+    if mount.no_copy and mount.is_new:
+        yield "no_copy", "no_copy"
+    if mount.source is None and (mount.uid or mount.gid or mount.read_only):
+        yield "tmpfs_access", "a tmpfs that is read-only or has an owner"

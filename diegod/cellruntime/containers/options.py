@@ -34,7 +34,8 @@ def container_options(
     if not (volumes or domain_egress or _sets_any_option(definition)):
         return default
     mounts = tuple(_mounts(definition, offered, given or {}))
-    taken = {place_of(mount.path) for mount in mounts}
+    ephemeral = [mount.path for mount in definition.volume_mounts if mount.ephemeral]
+    taken = {place_of(mount.path) for mount in definition.volume_mounts}
     return ContainerOptions(
         init=said.init if said.HasField("init") else default.init,
         read_only_root=said.read_only_root,
@@ -49,7 +50,7 @@ def container_options(
         swap_mb=said.swap_mb,
         standard_input=isinstance(definition, TaskDefinition) and definition.standard_input,
         terminal=isinstance(definition, TaskDefinition) and definition.terminal,
-        volumes=tuple(volume for volume in volumes if place_of(volume) not in taken),
+        volumes=(*(volume for volume in volumes if place_of(volume) not in taken), *ephemeral),
         mounts=mounts,
     )
 
@@ -67,17 +68,33 @@ def _mounts(
     definition: Definition, offered: Sequence[HostFolder], given: Mapping[str, VolumeDirectory]
 ) -> Iterator[Mount]:
     for mount in definition.volume_mounts:
+        if mount.ephemeral:
+            continue
         if mount.HasField("tmpfs"):
             yield _in_memory(mount, definition.memory_mb)
         elif mount.HasField("host_folder"):
             yield _of_host(mount, definition.domain, offered)
         elif mount.path in given:
-            folder = given[mount.path]
-            yield Mount(mount.path, folder.path, mount.read_only, is_new=folder.is_new)
+            yield _of_volume(mount, given[mount.path])
         else:
             raise BackendError(
                 f"cannot mount volume {mount.volume}: this cell does not support volumes"
             )
+
+
+def _of_volume(mount: VolumeMount, directory: VolumeDirectory) -> Mount:
+    """Cells cannot coordinate the filling of a shared volume after its first use."""
+    has_own_content = mount.no_copy or mount.subpath or mount.seed_layer
+    return Mount(
+        mount.path,
+        directory.path,
+        mount.read_only,
+        is_new=directory.is_new,
+        subpath=mount.subpath,
+        create_subpath=mount.create_subpath,
+        no_copy=mount.no_copy,
+        fill_if_empty=not (has_own_content or directory.is_shared),
+    )
 
 
 def _in_memory(mount: VolumeMount, memory_mb: int) -> Mount:
@@ -87,6 +104,9 @@ def _in_memory(mount: VolumeMount, memory_mb: int) -> Mount:
         size_mb=tmpfs.size_mb or memory_mb,
         mode=int(tmpfs.mode or DEFAULT_TMPFS_MODE, 8),
         executable=tmpfs.executable,
+        read_only=mount.read_only,
+        uid=tmpfs.uid,
+        gid=tmpfs.gid,
     )
 
 
@@ -96,4 +116,10 @@ def _of_host(mount: VolumeMount, domain: str, offered: Sequence[HostFolder]) -> 
     found, why = host_folders.find(offered, use.folder), host_folders.refusal(offered, use)
     if found is None or why:
         raise BackendError(f"this cell {why}: check [cell.volumes.host] in its settings")
-    return Mount(mount.path, Path(host_folders.path_for(found, domain)), read_only=mount.read_only)
+    return Mount(
+        mount.path,
+        Path(host_folders.path_for(found, domain)),
+        read_only=mount.read_only,
+        subpath=mount.subpath,
+        create_subpath=mount.create_subpath,
+    )

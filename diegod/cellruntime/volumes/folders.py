@@ -11,3 +11,4 @@ class VolumeDirectory:
     folder_id: str
     domain: str = ""  # of the work that it is given to
     generation: str = ""  # see `models.definitions.volume_places.generation_of`
+    is_shared: bool = False  # other cells access it too

@@ -335,7 +335,7 @@ class CellVolumes:
                 f"the data of volume {wanted.volume} is missing: {path} does not exist"
             )
         return VolumeDirectory(
-            path, not folder.begun, folder.folder_id, domain, generation_of(folder)
+            path, not folder.begun, folder.folder_id, domain, generation_of(folder), is_shared=True
         )
 
     async def _mount(self, folder_id: str, marker: Marker) -> Path:

@@ -28,13 +28,18 @@ _SAME = {
     **dict.fromkeys(("src", "volume"), "source"),
     **dict.fromkeys(("dst", "destination", "path"), "target"),
     **dict.fromkeys(("ro", "read-only"), "readonly"),
+    **dict.fromkeys(("volume-nocopy", "no-copy"), "nocopy"),
+    "volume-subpath": "subpath",
 }
 #: As after `docker run -v`. A source with a slash is a folder of the host.
 _SHORT = re.compile(r"(?P<source>[^:=,]+):(?P<target>/[^:,]*)(:(?P<access>ro|rw))?")
 _KEYS = {
-    "tmpfs": ("type", "target", "tmpfs-size", "tmpfs-mode"),
-    "bind": ("type", "source", "target", "readonly"),
-    "volume": ("type", "source", "target", "readonly", "per-instance", "index"),
+    "tmpfs": ("type", "target", "tmpfs-size", "tmpfs-mode", "readonly"),
+    "bind": ("type", "source", "target", "readonly", "subpath", "create-subpath"),
+    "volume": (
+        *("type", "source", "target", "readonly", "per-instance", "index"),
+        *("subpath", "create-subpath", "nocopy"),
+    ),
 }
 #: What a tmpfs is in any case.
 _GIVEN_ANYWAY = ("rw", "nosuid", "nodev", "noexec")
@@ -50,7 +55,8 @@ class MountFlags:
             "--volume",
             metavar="VOLUME:/PATH[:ro]",
             help="Mount a volume, or a directory of the cell if VOLUME is a path (repeatable). "
-            "Long form: [type=volume|bind|tmpfs,]source=VOLUME,target=PATH[,readonly].",
+            "Long form: [type=volume|bind|tmpfs,]source=VOLUME,target=PATH[,readonly]"
+            "[,subpath=PATH][,nocopy].",
         ),
     ] = None
     tmpfs: Annotated[
@@ -59,7 +65,7 @@ class MountFlags:
             "--tmpfs",
             metavar="PATH[:size=64m]",
             help="Mount a tmpfs (in-memory) directory (repeatable). Its default size is the "
-            "memory limit.",
+            "memory limit. Options: size=, mode=, uid=, gid=, exec and ro.",
         ),
     ] = None
     file: Annotated[
@@ -119,10 +125,17 @@ def _tmpfs(text: str) -> VolumeMount:
             made.tmpfs.size_mb = _size_mb("--tmpfs", value)
         elif name == "mode":
             made.tmpfs.mode = value
+        elif name in ("uid", "gid"):
+            if not re.fullmatch("[0-9]{1,9}", value):
+                raise CliError(f"--tmpfs: {option} must be a numeric ID, such as {name}=101", USAGE)
+            setattr(made.tmpfs, name, int(value))
         elif option == "exec":
             made.tmpfs.executable = True
+        elif option == "ro":
+            made.read_only = True
         elif option not in _GIVEN_ANYWAY:
-            raise CliError(f'--tmpfs: unknown option "{option}". Use size=, mode= or exec', USAGE)
+            known = "size=, mode=, uid=, gid=, exec or ro"
+            raise CliError(f'--tmpfs: unknown option "{option}". Use {known}', USAGE)
     return made
 
 
@@ -161,7 +174,7 @@ def _read(text: str) -> dict[str, str]:
 
 
 def _of_memory(given: Mapping[str, str]) -> VolumeMount:
-    made = VolumeMount(path=given["target"])
+    made = VolumeMount(path=given["target"], read_only=_is_set(given, "readonly"))
     made.tmpfs.mode = given.get("tmpfs-mode", "")
     if "tmpfs-size" in given:
         made.tmpfs.size_mb = _size_mb("--mount", given["tmpfs-size"])
@@ -170,7 +183,11 @@ def _of_memory(given: Mapping[str, str]) -> VolumeMount:
 
 def _of_host(given: Mapping[str, str]) -> VolumeMount:
     return VolumeMount(
-        path=given["target"], host_folder=given["source"], read_only=_is_set(given, "readonly")
+        path=given["target"],
+        host_folder=given["source"],
+        read_only=_is_set(given, "readonly"),
+        subpath=given.get("subpath", ""),
+        create_subpath=_is_set(given, "create-subpath"),
     )
 
 
@@ -181,6 +198,9 @@ def _of_cluster(given: Mapping[str, str]) -> VolumeMount:
         read_only=_is_set(given, "readonly"),
         per_instance=_is_set(given, "per-instance"),
         index=_index(given.get("index", "0")),
+        subpath=given.get("subpath", ""),
+        create_subpath=_is_set(given, "create-subpath"),
+        no_copy=_is_set(given, "nocopy"),
     )
 
 

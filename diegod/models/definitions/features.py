@@ -27,6 +27,8 @@ NETWORK_MODES = "network-modes"
 PUBLISHED_PORTS = "published-ports"
 #: The cell mounts the `subpath` of a source.
 SUBPATHS = "subpaths"
+#: The cell applies `no_copy`, `ephemeral`, and the owner and `read_only` of a tmpfs.
+MOUNT_OPTIONS = "mount-options"
 #: The cell mounts file layers, and seeds volumes from them.
 FILE_LAYERS = "file-layers"
 
@@ -73,6 +75,15 @@ def _has_host_options(definition: Definition) -> bool:
     return bool(options.privileged or options.devices or options.sysctls)
 
 
+def _has_mount_options(definition: Definition) -> bool:
+    return any(
+        mount.no_copy
+        or mount.ephemeral
+        or (mount.HasField("tmpfs") and (mount.read_only or mount.tmpfs.uid or mount.tmpfs.gid))
+        for mount in definition.volume_mounts
+    )
+
+
 #: Features that depend on what is inside a field.
 _OF_CONTENT: Mapping[str, Callable[[Definition], bool]] = {
     "action-trees": _has_action_tree,
@@ -82,6 +93,7 @@ _OF_CONTENT: Mapping[str, Callable[[Definition], bool]] = {
     HOST_OPTIONS: _has_host_options,
     FILE_LAYERS: lambda definition: any(m.layer or m.seed_layer for m in definition.volume_mounts),
     NETWORK_MODES: lambda definition: bool(definition.container.network_mode),
+    MOUNT_OPTIONS: _has_mount_options,
     SUBPATHS: lambda definition: any(mount.subpath for mount in definition.volume_mounts),
 }
 

@@ -13,6 +13,7 @@ from diegod.v1.definition_pb2 import Tmpfs, VolumeMount
 
 DEFAULT_TMPFS_MODE = "1777"
 
+_ID_MAX = 2**31 - 1  # as in Docker
 _MODE = re.compile(r"[0-7]{3,4}")
 _FOLDER_NAME = re.compile(r"[a-zA-Z0-9][a-zA-Z0-9_.-]*")
 #: The kernel's own: what is put there would be hidden, or hide what every program needs.
@@ -42,20 +43,42 @@ def _mount(path: str, mount: VolumeMount) -> Iterator[Problem]:
         yield Problem(path, "has no source: set tmpfs, host_folder or volume")
     elif source == "tmpfs":
         yield from _tmpfs(f"{path}.tmpfs", mount.tmpfs)
-        if mount.read_only:
-            yield Problem(
-                f"{path}.read_only", "cannot be used with a tmpfs, which would stay empty"
-            )
+    elif source == "ephemeral":
+        yield from _ephemeral(path, mount)
     elif source == "host_folder":
         yield from _host_folder(f"{path}.host_folder", mount.host_folder)
     else:
         yield from rules.guid(f"{path}.volume", mount.volume)
+    yield from _subpath(path, mount)
+    if mount.no_copy and source != "volume":
+        yield Problem(f"{path}.no_copy", "can only be used with a volume")
     if mount.per_instance and source != "volume":
         yield Problem(f"{path}.per_instance", "can only be used with a volume")
     if mount.index and not mount.per_instance:
         yield Problem(
             f"{path}.index", "requires per_instance: without it, the volume has only one directory"
         )
+
+
+def _ephemeral(path: str, mount: VolumeMount) -> Iterator[Problem]:
+    if not mount.ephemeral:
+        yield Problem(f"{path}.ephemeral", "must be true: set it, or use another source")
+    if mount.read_only:
+        yield Problem(f"{path}.read_only", "cannot be used with an ephemeral directory")
+
+
+def _subpath(path: str, mount: VolumeMount) -> Iterator[Problem]:
+    here, value = f"{path}.subpath", mount.subpath
+    if not value:
+        if mount.create_subpath:
+            yield Problem(f"{path}.create_subpath", "requires subpath")
+    elif mount.HasField("tmpfs") or mount.HasField("ephemeral"):
+        yield Problem(here, "cannot be used with a tmpfs or an ephemeral directory")
+    elif value.startswith("/") or ".." in value.split("/"):
+        shown = rules.shortened(value)
+        yield Problem(here, f'"{shown}" must be a relative path without "..", such as "html/en"')
+    else:
+        yield from rules.absolute_path(here, f"/{value}")
 
 
 def is_folder_name(value: str) -> bool:
@@ -80,6 +103,8 @@ def _place(path: str, value: str) -> Iterator[Problem]:
 
 def _tmpfs(path: str, tmpfs: Tmpfs) -> Iterator[Problem]:
     yield from rules.between(f"{path}.size_mb", tmpfs.size_mb, 0, limits.MEMORY_MB_MAX)
+    yield from rules.between(f"{path}.uid", tmpfs.uid, 0, _ID_MAX)
+    yield from rules.between(f"{path}.gid", tmpfs.gid, 0, _ID_MAX)
     if tmpfs.mode and not _MODE.fullmatch(tmpfs.mode):
         shown = rules.shortened(tmpfs.mode)
         yield Problem(f"{path}.mode", f'"{shown}" is not an octal mode, like "1777" or "0700"')

@@ -29,6 +29,7 @@ from diegod.contracts.backend import (
 from diegod.contracts.exec import FileAccess, StandardStreams, Usage
 from diegod.contracts.network import BridgeNetwork, ClusterNetwork
 from diegod.rootfs.busybox import build_busybox
+from diegod.rootfs.volume_content import fill_mounts
 
 from diegod_docker import (
     daemon,
@@ -36,6 +37,7 @@ from diegod_docker import (
     execution,
     files,
     log_file,
+    pinned_mounts,
     resolver,
     secret_environment,
     secret_files,
@@ -71,6 +73,7 @@ CAPABILITIES = Capabilities(
     options=frozenset(each.name for each in fields(ContainerOptions))
     - {"user_namespace", "egress"},
     secrets=frozenset({"secret_variables", "secret_files"}),
+    mounts=frozenset({"subpath", "no_copy", "tmpfs_access"}),
 )
 
 
@@ -154,6 +157,8 @@ class DockerBackend:
             if outcome is not None:  # what the others share stays, so that this can be done again
                 raise outcome
         secret_files.remove(self._private(""))
+        with suppress(FileNotFoundError):
+            self._pins("").rmdir()
         await self._images.sweep()
         await self._services.lead_to(None)
         await self._cluster.leave()
@@ -217,6 +222,9 @@ class DockerBackend:
         if self._records.load(spec.handle) is not None:
             return
         image = await self._images.provide(spec.rootfs)
+        if spec.options.mounts:  # after `prepare`, the cell records that a new volume exists
+            root = self._images.folder_of(spec.rootfs)
+            await asyncio.to_thread(fill_mounts, root, spec.options.mounts)
         # From here to the record nothing is awaited: no two containers get the same address.
         address = self._network.next_address(self._addresses())
         self._records.save(DockerRecord(spec.handle, str(spec.directory), address, image))
@@ -234,6 +242,9 @@ class DockerBackend:
         folder, private = self._images.folder_of(spec.rootfs), self._private(spec.handle)
         name_server = self._cluster.name_server
         told = await asyncio.to_thread(furnish, spec, folder, _beside(record), private, name_server)
+        pins = self._pins(spec.handle)
+        mounts = await asyncio.to_thread(pinned_mounts.pin, pins, told.options.mounts)
+        told = replace(told, options=replace(told.options, mounts=mounts))
         image = await self._images.provide(spec.rootfs)
         dns = resolver.engine_settings(name_server) if name_server else self._services.resolver()
         place = description.ContainerParts(
@@ -363,6 +374,10 @@ class DockerBackend:
     def _private(self, handle: str) -> Path:
         return self._settings.run_dir / f"docker-{self.names.short}" / handle
 
+    def _pins(self, handle: str) -> Path:
+        """Not below `_private`, which is deleted recursively."""
+        return self._settings.run_dir / f"docker-{self.names.short}-mounts" / handle
+
     async def reopen_log(self, handle: str) -> None:
         if keeper := self._keepers.get(handle):
             keeper.reopen()
@@ -446,6 +461,7 @@ class DockerBackend:
         if await self._remove(handle) and record is not None and record.start_called:
             await self._network.release(self.names.container(handle))
         secret_files.remove(self._private(handle))
+        pinned_mounts.release(self._pins(handle))
         if record is None:
             self._records.forget(handle)
             return

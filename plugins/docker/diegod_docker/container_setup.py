@@ -1,7 +1,6 @@
 """Creates the host files that a container needs, and describes them to the Docker Engine.
 
-Blocking. When it is repeated after a crash, everything is created again except volumes that are
-already initialized.
+Blocking. When it is repeated after a crash, everything is created again.
 """
 
 import shutil
@@ -12,7 +11,7 @@ from pathlib import Path
 from diegod.contracts.backend import BackendError, ContainerSpec, Mount
 from diegod.rootfs.program import check_program
 
-from diegod_docker import resolver, secret_environment, secret_files, standard_input, volumes
+from diegod_docker import resolver, secret_environment, secret_files, standard_input
 from diegod_docker.page import page
 
 
@@ -30,9 +29,6 @@ def furnish(
     secret_files.remove(private)
     if spec.options.standard_input:
         standard_input.begin_to_wait(beside)
-    for mount in spec.options.mounts:
-        if mount.is_new:
-            volumes.begin(root, mount)
     mounts = [
         *spec.options.mounts,
         *page(root, beside, spec),
@@ -50,7 +46,8 @@ def furnish(
 def _comes_with_a_mount(spec: ContainerSpec) -> bool:
     """Then the root file system does not have its program, and need not."""
     program = spec.argv[0] if spec.argv else ""
-    return any(program.startswith(f"{mount.path.rstrip('/')}/") for mount in spec.options.mounts)
+    mounts = spec.options.mounts
+    return any(f"{program}/".startswith(f"{mount.path.rstrip('/')}/") for mount in mounts)
 
 
 def _environment(private: Path, root: Path, spec: ContainerSpec) -> Iterator[Mount]:

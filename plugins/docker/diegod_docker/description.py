@@ -145,4 +145,6 @@ def _mounts(mounts: Sequence[Mount]) -> list[dict[str, Any]]:
 def _tmpfs(mount: Mount) -> str:
     size = [f"size={mount.size_mb}m"] if mount.size_mb else []
     may_run = "exec" if mount.executable else "noexec"
-    return ",".join(["rw", "nosuid", "nodev", may_run, f"mode={mount.mode:o}", *size])
+    owner = [f"uid={mount.uid}", f"gid={mount.gid}"] if mount.uid or mount.gid else []
+    access = "ro" if mount.read_only else "rw"
+    return ",".join([access, "nosuid", "nodev", may_run, f"mode={mount.mode:o}", *size, *owner])

@@ -47,7 +47,7 @@ def busybox(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @contextmanager
 def make_backend(engine: Dockerd, tmp_path: Path, busybox: Path) -> Iterator[MakeBackend]:
     """Makes backends over one state an owner; takes more settings."""
-    run_dir = Path(tempfile.mkdtemp(prefix="diegod-docker-", dir="/dev/shm"))
+    run_dir = Path(tempfile.mkdtemp(prefix="diegod-docker-", dir=engine.memory))
     known = {
         "host": f"unix://{engine.socket}",
         "preloaded": {"busybox": str(busybox)},

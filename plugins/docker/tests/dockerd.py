@@ -44,10 +44,26 @@ class Dockerd:
         self._containerd: subprocess.Popen[bytes] | None = None
         self._daemon: subprocess.Popen[bytes] | None = None
         self.socket = folder / "docker.sock"
+        #: A tmpfs in which the engine sees the test's mounts, as it sees a cell's on one host.
+        self.memory = Path("/dev/shm")
+
+    def _share_memory(self) -> None:
+        self.memory = self._folder / "memory"
+        self.memory.mkdir()
+        subprocess.run(["mount", "--make-shared", "-t", "tmpfs", "none", self.memory], check=True)
 
     def start(self, *options: str) -> None:
         if not self.pid:
-            command = ["unshare", "--net", "--mount", "sh", "-c", _NAMESPACES]
+            self._share_memory()
+            command = [
+                "unshare",
+                "--net",
+                "--mount",
+                "--propagation=slave",
+                "sh",
+                "-c",
+                _NAMESPACES,
+            ]
             self._namespaces = subprocess.Popen(command, stdout=subprocess.PIPE)
             assert self._namespaces.stdout is not None
             assert self._namespaces.stdout.readline() == b"ready\n"
@@ -114,6 +130,8 @@ class Dockerd:
         for groups in (_CGROUPS, *_CGROUPS.glob("*/")):
             for at, _, _ in os.walk(groups / self._cgroup, topdown=False):
                 os.rmdir(at)
+        if self.memory.is_relative_to(self._folder):
+            subprocess.run(["umount", "--lazy", self.memory], check=True)
         shutil.rmtree(self._folder)
 
     def entered(self, folder: Path) -> list[str]:

@@ -18,8 +18,9 @@ from diegod.contracts.backend import (
     SecretFile,
 )
 from diegod.rootfs.busybox import TEMPLATE
+from diegod.rootfs.volume_content import fill_mounts
 
-from diegod_docker import secret_environment, volumes
+from diegod_docker import secret_environment
 from diegod_docker.container_setup import furnish
 from diegod_docker.images import fingerprint
 
@@ -108,5 +109,5 @@ def test_a_changed_folder_has_another_fingerprint(root: Path) -> None:
 def test_a_volume_begins_with_what_is_there(root: Path, tmp_path: Path) -> None:
     for path, names in (("/sbin", {"sh"}), ("/none", set())):
         source = tmp_path / path.strip("/")
-        volumes.begin(root, Mount(path, source, is_new=True))
+        fill_mounts(root, [Mount(path, source, is_new=True)])
         assert {*os.listdir(source)} == names

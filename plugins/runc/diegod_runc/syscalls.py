@@ -103,8 +103,14 @@ def make_read_only(target: Path) -> None:
     _done(_libc.mount(None, os.fsencode(target), None, flags, None), str(target))
 
 
-def mount_tmpfs(target: Path, options: str, *, executable: bool) -> None:
+def make_private(target: Path) -> None:
+    """Later mounts below `target` do not propagate to the mount that it was bound from."""
+    _done(_libc.mount(None, os.fsencode(target), None, _MS_PRIVATE, None), str(target))
+
+
+def mount_tmpfs(target: Path, options: str, *, executable: bool, read_only: bool = False) -> None:
     flags = _MS_NOSUID | _MS_NODEV | (0 if executable else _MS_NOEXEC)
+    flags |= _MS_RDONLY if read_only else 0
     path = os.fsencode(target)
     _done(_libc.mount(b"tmpfs", path, b"tmpfs", flags, os.fsencode(options)), str(target))
 

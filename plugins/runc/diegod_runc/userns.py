@@ -143,8 +143,8 @@ class OwnIds:
         except OSError as error:
             if error.errno in _NO_SUCH_MOUNTS:
                 raise BackendError(
-                    f"cannot mount {source} in a user namespace: this requires ID-mapped mounts,"
-                    " which need Linux 5.12 or later and a file system that supports them"
+                    f"cannot mount {source.resolve()} in a user namespace: this requires ID-mapped"
+                    " mounts, which need Linux 5.12 or later and a file system that supports them"
                 ) from None
             raise
 

@@ -7,17 +7,19 @@ system, with owner and mode preserved, and is removed with the bundle.
 """
 
 import os
-import shutil
-import subprocess
-from collections.abc import Callable, Iterable, Sequence
+import stat
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path, PurePosixPath
 
 from diegod.contracts.backend import BackendError, Mount
 from diegod.rootfs import within
+from diegod.rootfs.identity import ProcessUser
+from diegod.rootfs.subpaths import open_beneath
+from diegod.rootfs.volume_content import copy_directory, fill_mounts
 
-from diegod_runc import host, syscalls
-from diegod_runc.processes import TOOL_ENVIRONMENT
+from diegod_runc import syscalls
 from diegod_runc.userns import HostIds, IdMapping
 
 _VOLUMES_MAX = 64  # an image may declare any number, and each is a mount
@@ -37,14 +39,20 @@ def attach(
     steps: dict[PurePosixPath, Callable[[], None]] = {}
     for number, place in enumerate(_in_order({_place(volume) for volume in volumes})):
         folder = bundle / "volumes" / str(number)
+        if not folder.exists():
+            with _explaining(place):
+                copy_directory(rootfs, str(place), folder, owner=ids.root)
         steps[place] = partial(_attach_volume, folder, rootfs, str(place), ids.root)
     for mount in mounts:
-        steps[_place(mount.path)] = partial(_attach_mount, mount, rootfs, ids)
+        place = _place(mount.path)
+        if mount.source is None:
+            steps[place] = partial(_attach_tmpfs, mount, rootfs, ids)
+        else:
+            steps[place] = partial(_attach_source, mount, mount.source, rootfs, ids)
+    fill_mounts(rootfs, mounts, ids.own)  # before an outer mount hides the image's files
     for place in _in_order(steps):
-        try:
+        with _explaining(place):
             steps[place]()
-        except OSError as error:
-            raise BackendError(f"cannot mount {place}: {error.strerror}") from None
 
 
 def _place(path: str) -> PurePosixPath:
@@ -61,43 +69,52 @@ def _in_order(places: Iterable[PurePosixPath]) -> list[PurePosixPath]:
 
 
 def _attach_volume(folder: Path, rootfs: Path, place: str, owner: int) -> None:
-    at = _folder_at(rootfs, place, owner)
-    try:
-        there = _path_of(at)
-        if not folder.exists():
-            _begin(folder, at, place)
-        if not os.path.samestat(folder.stat(), there.stat()):
-            syscalls.bind(folder, there)
-    finally:
-        os.close(at)
+    with _closing(_folder_at(rootfs, place, owner)) as at:
+        if not os.path.samestat(folder.stat(), os.fstat(at)):
+            syscalls.bind(folder, _path_of(at))
+    with _closing(_folder_at(rootfs, place, owner)) as mounted:
+        syscalls.make_private(_path_of(mounted))
 
 
-def _attach_mount(mount: Mount, rootfs: Path, ids: IdMapping) -> None:
-    at = _folder_at(rootfs, mount.path, ids.root)
-    try:
-        if mount.source is not None:
-            if mount.is_new and not mount.source.exists():
-                _begin(mount.source, at, mount.path, ids.own)
-            _bind(mount.source, _path_of(at), ids)
-        elif not _is_mounted(at):
+def _attach_tmpfs(mount: Mount, rootfs: Path, ids: IdMapping) -> None:
+    with _closing(_folder_at(rootfs, mount.path, ids.root)) as at:
+        if not _is_mounted(at):
+            owner = ids.of(ProcessUser(mount.uid, mount.gid))
             size = f"size={mount.size_mb}m," if mount.size_mb else ""
-            options = f"{size}mode={mount.mode:o},uid={ids.root},gid={ids.root}"
-            syscalls.mount_tmpfs(_path_of(at), options, executable=mount.executable)
-    finally:
-        os.close(at)
-    if mount.source is not None and mount.read_only:
-        at = _folder_at(rootfs, mount.path)  # now what is mounted there
-        try:
-            syscalls.make_read_only(_path_of(at))
-        finally:
-            os.close(at)
+            options = f"{size}mode={mount.mode:o},uid={owner.uid},gid={owner.gid}"
+            syscalls.mount_tmpfs(
+                _path_of(at), options, executable=mount.executable, read_only=mount.read_only
+            )
 
 
-def _bind(source: Path, there: Path, ids: IdMapping) -> None:
-    if not source.is_dir():
+def _attach_source(mount: Mount, source: Path, rootfs: Path, ids: IdMapping) -> None:
+    """Both ends are descriptors, because other containers can change the paths to them."""
+    with _closing(_open_source(mount, source)) as opened:
+        wanted = os.fstat(opened)
+        target_at = _folder_at if stat.S_ISDIR(wanted.st_mode) else _file_at
+        with _closing(target_at(rootfs, mount.path, ids.root)) as at:
+            if not _is_bound(wanted, at):
+                ids.bind(_path_of(opened), _path_of(at))
+    with _closing(target_at(rootfs, mount.path, ids.root)) as mounted:
+        if not os.path.samestat(wanted, os.fstat(mounted)):
+            raise BackendError(f"cannot mount {mount.path}: the mount point was moved")
+        syscalls.make_private(_path_of(mounted))  # or a nested mount would appear in the source
+        if mount.read_only:
+            syscalls.make_read_only(_path_of(mounted))
+
+
+def _open_source(mount: Mount, source: Path) -> int:
+    if not (source.is_dir() or source.is_file()):
         raise BackendError(f"{source} is not a directory on this cell")
-    if not os.path.samestat(source.stat(), there.stat()):
-        ids.bind(source, there)
+    if mount.subpath:
+        return open_beneath(source, mount.subpath, create=mount.create_subpath)
+    return os.open(source, os.O_PATH | os.O_CLOEXEC)
+
+
+def _is_bound(source: os.stat_result, at: int) -> bool:
+    """The same file can also be there because an outer mount has the same volume."""
+    is_same = os.path.samestat(source, os.fstat(at))
+    return is_same and _path_of(at).readlink() in syscalls.mount_points()
 
 
 def _is_mounted(at: int) -> bool:
@@ -105,7 +122,7 @@ def _is_mounted(at: int) -> bool:
     return os.stat("..", dir_fd=at).st_dev != os.fstat(at).st_dev
 
 
-def _folder_at(rootfs: Path, place: str, owner: int = 0) -> int:
+def _folder_at(rootfs: Path, place: str, owner: int) -> int:
     at = within.make_folder(rootfs, place, owner)
     if at is None:
         raise BackendError(
@@ -114,28 +131,29 @@ def _folder_at(rootfs: Path, place: str, owner: int = 0) -> int:
     return at
 
 
+def _file_at(rootfs: Path, place: str, owner: int) -> int:
+    at = within.make_file(rootfs, place, owner)
+    if at is None:
+        raise BackendError(f"cannot mount a file at {place}: the path exists and is not a file")
+    return at
+
+
 def _path_of(at: int) -> Path:
     """This very folder, whatever links lead to it."""
     return Path(f"/proc/self/fd/{at}")
 
 
-def _begin(
-    folder: Path, at: int, place: str, finish: Callable[[Path], None] = lambda _: None
-) -> None:
-    """A copy that appears whole, or not at all."""
-    aside = folder.with_name(f"{folder.name}.new")
-    shutil.rmtree(aside, ignore_errors=True)
-    aside.mkdir(parents=True)
-    done = subprocess.run(
-        [host.find("cp") or "cp", "-a", f"/proc/self/fd/{at}/.", str(aside)],
-        capture_output=True,
-        check=False,
-        env=TOOL_ENVIRONMENT,
-        pass_fds=(at,),
-        text=True,
-    )
-    if done.returncode != 0:
-        said = next(iter(done.stderr.splitlines()), "no message")
-        raise BackendError(f"cannot initialize the volume at {place}: {said}")
-    finish(aside)
-    aside.rename(folder)
+@contextmanager
+def _closing(descriptor: int) -> Iterator[int]:
+    try:
+        yield descriptor
+    finally:
+        os.close(descriptor)
+
+
+@contextmanager
+def _explaining(place: object) -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        raise BackendError(f"cannot mount {place}: {error.strerror}") from None

@@ -72,7 +72,7 @@ def test_mount(text: str, found: VolumeMount) -> None:
     [
         ({"tmpfs": "/run:size=64"}, "less than 1 MB. A number without a unit is in bytes"),
         ({"tmpfs": "/run:size=half"}, '"half" is not a valid size'),
-        ({"tmpfs": "/run:sise=1m"}, "Use size=, mode= or exec"),
+        ({"tmpfs": "/run:sise=1m"}, "Use size=, mode=, uid="),
         ({"mount": "type=nfs,source=/a,target=/b"}, "not one of tmpfs, bind, volume"),
         ({"mount": "type=bind,target=/b"}, "is missing source="),
         ({"mount": "host_folder=uploads,path=/u"}, "volume option host-folder: unknown"),

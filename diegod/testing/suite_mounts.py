@@ -1,0 +1,106 @@
+"""Backend suite: the fields of `Mount`.
+
+Each test is skipped unless the backend lists its feature in `Capabilities.mounts`.
+"""
+
+from pathlib import Path
+
+import pytest
+
+from diegod.contracts.backend import BackendError, ContainerBackend, ContainerOptions, Mount
+from diegod.testing.backend_bench import Bench, output
+from diegod.testing.capability_skips import declared
+from diegod.testing.suite_fixtures import SuiteFixtures
+
+
+def _volume(parent: Path) -> Path:
+    """A volume with the directory `public`, next to a directory that no container may see."""
+    for name, text in (("volume/public", "page"), ("volume", "private"), ("host", "host")):
+        (parent / name).mkdir(parents=True, exist_ok=True)
+        (parent / name / "file").write_text(f"{text}\n")
+    return parent / "volume"
+
+
+class MountsSuite(SuiteFixtures):
+    """Tests of subpaths, new volumes and tmpfs options."""
+
+    def _needs_mounts(self, backend: ContainerBackend, feature: str) -> None:
+        declared(feature in backend.capabilities.mounts, feature)
+
+    async def test_a_subpath_mounts_one_directory_or_file(
+        self, bench: Bench, backend: ContainerBackend, tmp_path: Path
+    ) -> None:
+        self._needs_mounts(backend, "subpath")
+        volume = _volume(tmp_path)
+        (volume / "current").symlink_to("public")
+        mounts = [
+            Mount("/site", volume, read_only=True, subpath="current"),
+            Mount("/new/name", volume, subpath="public/file"),
+            Mount("/made", volume, subpath="a/b", create_subpath=True),
+            Mount("/all", volume),
+            Mount("/all/public", volume, read_only=True, subpath="public"),
+        ]
+        script = (
+            "ls /site; cat /new/name; touch /site/no /all/public/no /made/yes; echo 2 >>/new/name"
+        )
+        spec = bench.spec("/bin/sh", "-c", script, options=ContainerOptions(mounts=mounts))
+        await bench.run(backend, spec)
+        await backend.destroy(spec.handle)
+        assert output(spec) == b"file\npage\n"
+        assert [each.name for each in (volume / "public").iterdir()] == ["file"]
+        assert (volume / "public/file").read_text() == "page\n2\n"
+        assert (volume / "a/b/yes").exists()
+
+    async def test_a_subpath_that_is_missing_or_leaves_its_source_is_rejected(
+        self, bench: Bench, backend: ContainerBackend, tmp_path: Path
+    ) -> None:
+        self._needs_mounts(backend, "subpath")
+        volume = _volume(tmp_path)
+        (volume / "link").symlink_to(tmp_path / "host")
+        for subpath in ("missing", "link"):
+            options = ContainerOptions(mounts=[Mount("/site", volume, subpath=subpath)])
+            with pytest.raises(BackendError, match=subpath):
+                await bench.start(backend, bench.spec("true", options=options))
+
+    async def test_a_link_that_replaces_a_subpath_before_the_start_is_not_followed(
+        self, bench: Bench, backend: ContainerBackend, tmp_path: Path
+    ) -> None:
+        self._needs_mounts(backend, "subpath")
+        volume = _volume(tmp_path)
+        options = ContainerOptions(mounts=[Mount("/site", volume, subpath="public")])
+        spec = bench.spec("cat", "/site/file", options=options)
+        await backend.prepare(spec)
+        await backend.create(spec)
+        (volume / "public").rename(volume / "old")
+        (volume / "public").symlink_to(tmp_path / "host")
+        await backend.start(spec.handle)
+        await bench.in_time(backend.wait(spec.handle))
+        assert output(spec) == b"page\n"
+
+    async def test_a_new_or_empty_volume_is_filled_unless_it_has_no_copy(
+        self, bench: Bench, backend: ContainerBackend, tmp_path: Path
+    ) -> None:
+        self._needs_mounts(backend, "no_copy")
+        outer, inner, empty = (tmp_path / name for name in ("outer", "inner", "empty"))
+        empty.mkdir()
+        mounts = [
+            Mount("/etc", outer, is_new=True, no_copy=True),
+            Mount("/bin", empty, fill_if_empty=True),
+            Mount("/etc/inner", inner, is_new=True),
+        ]
+        spec = bench.spec("touch", "/etc/inner/made", options=ContainerOptions(mounts=mounts))
+        await bench.run(backend, spec)
+        assert not (outer / "passwd").exists()
+        assert not (outer / "inner/made").exists()
+        assert (inner / "made").exists()
+        assert (empty / "busybox").exists()
+
+    async def test_a_tmpfs_has_an_owner_or_is_read_only(
+        self, bench: Bench, backend: ContainerBackend
+    ) -> None:
+        self._needs_mounts(backend, "tmpfs_access")
+        mounts = [Mount("/own", mode=0o770, uid=101, gid=102), Mount("/fixed", read_only=True)]
+        script = "stat -c '%u %g %a' /own; touch /fixed/no || echo read-only"
+        spec = bench.spec("/bin/sh", "-c", script, options=ContainerOptions(mounts=mounts))
+        await bench.run(backend, spec)
+        assert output(spec) == b"101 102 770\nread-only\n"

@@ -1,0 +1,70 @@
+"""Pins the subpaths of a container's mounts to paths that no container can change. Blocking.
+
+The engine accepts only paths, and resolves them when the container starts. Another container could
+replace a subpath with a symbolic link by then. So each subpath is opened safely and bind-mounted
+into a tmpfs of the container's own, and the engine gets that path. An engine that does not see this
+tmpfs reports a missing path, instead of mounting an empty directory.
+"""
+
+import ctypes
+import os
+import stat
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+
+from diegod.contracts.backend import BackendError, Mount
+from diegod.rootfs.subpaths import open_beneath
+
+_MS_BIND = 4096
+_MNT_DETACH = 2
+
+_libc = ctypes.CDLL(None, use_errno=True)
+_libc.mount.argtypes = (*[ctypes.c_char_p] * 3, ctypes.c_ulong, ctypes.c_char_p)
+_libc.umount2.argtypes = (ctypes.c_char_p, ctypes.c_int)
+
+
+def pin(directory: Path, mounts: Sequence[Mount]) -> list[Mount]:
+    """Return the mounts, with each subpath replaced by a source below `directory`."""
+    if not any(mount.subpath for mount in mounts):
+        return list(mounts)
+    try:
+        release(directory)
+        directory.mkdir(mode=0o700, parents=True)
+        _check(_libc.mount(b"tmpfs", os.fsencode(directory), b"tmpfs", 0, b"mode=700,size=64k"))
+        return [_pin(directory / str(number), mount) for number, mount in enumerate(mounts)]
+    except OSError as error:
+        raise BackendError(f"cannot mount a subpath in {directory}: {error.strerror}") from None
+
+
+def release(directory: Path) -> None:
+    """Unmount the tmpfs with all pins. This deletes no file, and accepts a missing directory."""
+    if not directory.exists():
+        return
+    while _libc.umount2(os.fsencode(directory), _MNT_DETACH) == 0:
+        continue
+    with suppress(FileNotFoundError):
+        directory.rmdir()
+
+
+def _pin(target: Path, mount: Mount) -> Mount:
+    if mount.source is None or not mount.subpath:
+        return mount
+    found = open_beneath(mount.source, mount.subpath, create=mount.create_subpath)
+    try:
+        if stat.S_ISDIR(os.fstat(found).st_mode):
+            target.mkdir()
+        else:
+            target.touch()
+        source = f"/proc/self/fd/{found}".encode()
+        _check(_libc.mount(source, os.fsencode(target), None, _MS_BIND, None))
+    finally:
+        os.close(found)
+    return replace(mount, source=target, subpath="")
+
+
+def _check(result: int) -> None:
+    if result != 0:
+        number = ctypes.get_errno()
+        raise OSError(number, os.strerror(number))
