@@ -146,13 +146,18 @@ class Client:
         *,
         environment: Mapping[str, str] | None = None,
         terminal: tuple[int, int] | None = None,
+        user: str = "",
+        working_dir: str = "",
     ) -> RemoteProgram:
         """Run a command in a running container. It starts when you iterate over the result.
 
         `environment` adds variables. `terminal` is the (columns, rows) of a terminal to allocate;
-        without it, the process's standard streams are pipes.
+        without it, the process's standard streams are pipes. `user` and `working_dir` replace those
+        of the main process; a cell without the feature `exec-overrides` ignores them.
         """
-        begin = ExecBeginning(command=command, environment=environment or {})
+        begin = ExecBeginning(
+            command=command, environment=environment or {}, user=user, working_dir=working_dir
+        )
         if terminal is not None:
             begin.terminal.columns, begin.terminal.rows = terminal
         return self._remote_program(of, begin)

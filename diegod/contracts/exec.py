@@ -61,6 +61,33 @@ class SupportsInteractiveExec(Protocol):
         """
 
 
+@dataclass(frozen=True)
+class ExecOverrides:
+    """How an additional process differs from the main process. An empty field is no difference."""
+
+    user: str = ""  # same format as `ContainerSpec.user`
+    working_dir: str = ""  # an absolute path in the container
+
+
+@runtime_checkable
+class SupportsExecOverrides(Protocol):
+    """Optional: `diegod exec --user` and `--workdir`."""
+
+    async def start_exec_as(
+        self,
+        handle: str,
+        argv: Sequence[str],
+        env: Mapping[str, str],
+        streams: StandardStreams,
+        overrides: ExecOverrides,
+    ) -> ExecProcess:
+        """Do what `start_exec` does, as another user or in another directory.
+
+        The process has no capability that the container lacks. Raise BackendError if the user or
+        the directory does not exist in the container.
+        """
+
+
 @runtime_checkable
 class SupportsAttach(Protocol):
     """Optional: send a client's input to the stdin of a container's main process."""

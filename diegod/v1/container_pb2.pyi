@@ -104,6 +104,8 @@ class ExecBeginning(_message.Message):
     TERMINAL_FIELD_NUMBER: _builtins.int
     FILES_FIELD_NUMBER: _builtins.int
     ATTACH_FIELD_NUMBER: _builtins.int
+    USER_FIELD_NUMBER: _builtins.int
+    WORKING_DIR_FIELD_NUMBER: _builtins.int
     task_guid: _builtins.str
     instance_guid: _builtins.str
     cell_id: _builtins.str
@@ -114,6 +116,10 @@ class ExecBeginning(_message.Message):
     """Resume an existing session, and start no process"""
     attach: _builtins.bool
     """Attach to the input of a task that has `standard_input`, instead of running a command. Allowed once"""
+    user: _builtins.str
+    """Run the command as NAME or UID, optionally followed by :GROUP or :GID. It needs the cell feature exec-overrides"""
+    working_dir: _builtins.str
+    """Run the command in this absolute directory. It needs the same feature"""
     @_builtins.property
     def command(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
     @_builtins.property
@@ -141,10 +147,12 @@ class ExecBeginning(_message.Message):
         terminal: Global___TerminalSize | None = ...,
         files: Global___FileTransfer | None = ...,
         attach: _builtins.bool = ...,
+        user: _builtins.str = ...,
+        working_dir: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["files", b"files", "instance_guid", b"instance_guid", "of", b"of", "task_guid", b"task_guid", "terminal", b"terminal"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["attach", b"attach", "cell_id", b"cell_id", "command", b"command", "conversation_id", b"conversation_id", "environment", b"environment", "files", b"files", "goes_on", b"goes_on", "instance_guid", b"instance_guid", "of", b"of", "task_guid", b"task_guid", "terminal", b"terminal"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["attach", b"attach", "cell_id", b"cell_id", "command", b"command", "conversation_id", b"conversation_id", "environment", b"environment", "files", b"files", "goes_on", b"goes_on", "instance_guid", b"instance_guid", "of", b"of", "task_guid", b"task_guid", "terminal", b"terminal", "user", b"user", "working_dir", b"working_dir"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType_of: _TypeAlias = _typing.Literal["task_guid", "instance_guid"]  # noqa: Y015
     _WhichOneofArgType_of: _TypeAlias = _typing.Literal["of", b"of"]  # noqa: Y015

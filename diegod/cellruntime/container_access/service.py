@@ -24,9 +24,11 @@ from diegod.cellruntime.container_access.running import (
 from diegod.contracts.adapters import as_interactive_exec
 from diegod.contracts.backend import BackendError, ContainerState
 from diegod.contracts.exec import (
+    ExecOverrides,
     ExecProcess,
     StandardStreams,
     SupportsAttach,
+    SupportsExecOverrides,
     SupportsFileAccess,
 )
 from diegod.models.errors import DomainError, Reason
@@ -105,7 +107,7 @@ class ContainerService:
         return self._start_session(begin, caller)
 
     def _start_session(self, begin: ExecBeginning, caller: Principal) -> ExecSession:
-        if "\0" in "".join([*begin.command, begin.files.path]):
+        if "\0" in "".join([*begin.command, begin.files.path, begin.user, begin.working_dir]):
             raise _invalid("begin: a path or an argument contains a NUL character")
         if len(self._conversations) >= PROGRAMS_MAX:
             raise DomainError(
@@ -131,10 +133,21 @@ class ContainerService:
         backend, argv, env = container.backend, list(begin.command), dict(begin.environment)
         if not argv:
             raise _invalid("begin.command: a command is required")
+        if begin.user or begin.working_dir:
+            return self._overridden_command(container, begin)
         able = as_interactive_exec(backend)
         if able is None:
             raise self._unsupported_error(container, "run commands in a running container")
         return lambda streams: able.start_exec(container.handle, argv, env, streams)
+
+    def _overridden_command(self, container: ReachableContainer, begin: ExecBeginning) -> Start:
+        backend, argv, env = container.backend, list(begin.command), dict(begin.environment)
+        if begin.working_dir and not begin.working_dir.startswith("/"):
+            raise _invalid("the working directory must be an absolute path")
+        if not isinstance(backend, SupportsExecOverrides):
+            raise self._unsupported_error(container, "change the user or directory of a command")
+        able, overrides = backend, ExecOverrides(begin.user, begin.working_dir)
+        return lambda streams: able.start_exec_as(container.handle, argv, env, streams, overrides)
 
     def _attachment(self, begin: ExecBeginning) -> Start:
         """Attaches to a task, waiting for its process if the start was only just granted."""

@@ -8,10 +8,10 @@ import os
 import select
 import signal
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 
-from diegod.cli.terminal.errors import BROKEN_PIPE, one_line
+from diegod.cli.terminal.errors import BROKEN_PIPE, REFUSED, CliError, one_line
 from diegod.cli.terminal.keyboard import (
     begin_to_pass_on,
     raw_keys,
@@ -19,6 +19,7 @@ from diegod.cli.terminal.keyboard import (
     terminal_size,
 )
 from diegod.client import Client, RemoteProgram
+from diegod.models.definitions import features
 from diegod.v1.record_pb2 import ActualLrp, Task
 
 #: Passed on to the program. With a terminal of its own, it gets keys instead.
@@ -34,11 +35,19 @@ async def run_attached(
     *,
     interactive: bool,
     tty: bool,
+    environment: Mapping[str, str] | None = None,
+    user: str = "",
+    working_dir: str = "",
 ) -> int:
     """The exit status of the program, or the one that says why there is none."""
     size = terminal_size() if tty else None
-    environment = {"TERM": os.environ.get("TERM", "xterm")} if tty else {}
-    program = client.exec(container, argv, environment=environment, terminal=size)
+    variables = {"TERM": os.environ.get("TERM", "xterm")} if tty else {}
+    variables.update(environment or {})
+    if user or working_dir:
+        await _check_cell(client, container.cell_id)
+    program = client.exec(
+        container, argv, environment=variables, terminal=size, user=user, working_dir=working_dir
+    )
     async with program:
         with raw_keys(tty and interactive), _signals(program, tty):
             try:
@@ -50,6 +59,14 @@ async def run_attached(
     if program.end.failure:
         print(f"diegod: {one_line(program.end.failure)}", file=sys.stderr)
     return program.end.exit_status
+
+
+async def _check_cell(client: Client, cell_id: str) -> None:
+    """A cell of an earlier release would silently run the command as the container's user."""
+    for status in await client.cells.list():
+        if status.cell.cell_id == cell_id and features.EXEC_OVERRIDES not in status.cell.features:
+            why = f"cell {cell_id} runs a version of diegod without --user and --workdir"
+            raise CliError(f"{why}: upgrade it", REFUSED)
 
 
 async def _converse(program: RemoteProgram, interactive: bool) -> None:

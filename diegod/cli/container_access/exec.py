@@ -6,6 +6,7 @@ from typing import Annotated
 import typer
 
 from diegod.cli.container_access.container import find_running
+from diegod.cli.container_access.exec_flags import ExecFlags
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import single, verb
@@ -16,6 +17,7 @@ app = single()
 @verb(app, "exec", runs_a_program=True, finds_names=True)
 async def exec_(
     session: Session,
+    flags: ExecFlags,
     ref: Annotated[
         str,
         typer.Argument(
@@ -36,8 +38,8 @@ async def exec_(
 ) -> int:
     """Run a command in a running container.
 
-    The command has the same user, capabilities and environment as the container's main process.
-    Any background processes that it starts are stopped when it exits.
+    By default, the command has the user, capabilities and environment of the container's main
+    process. Any background processes that it starts are stopped when it exits.
 
     diegod exits with the command's status. Its own failures use these exit statuses: 125 (could
     not run, or the outcome is unknown), 126 (the command is not executable) and 127 (the command
@@ -58,8 +60,6 @@ async def exec_(
         raise CliError(f"{argv[0]} is not a command. Put options before {ref}", USAGE)
     if tty and not sys.stdin.isatty():
         raise CliError("standard input is not a terminal. Remove -t", USAGE)
-    from diegod.cli.container_access.attached import run_attached
-
     async with session.client() as client:
         container = await find_running(client, ref, "diegod exec")
-        return await run_attached(client, container, argv, interactive=interactive, tty=tty)
+        return await flags.run(session, client, container, argv, interactive=interactive, tty=tty)

@@ -15,6 +15,8 @@ Definition = TaskDefinition | LrpDefinition
 
 #: The cell applies the host restrictions of work that an admin did not submit (`host_access`).
 HOST_ACCESS = "host-access"
+#: The cell applies the user and the working directory of an exec request.
+EXEC_OVERRIDES = "exec-overrides"
 #: In a request for the service feed: the cell needs the cluster network, not only a proxy's rows.
 CLUSTER_NETWORK = "cluster-network"
 #: The cell resolves names per domain, and applies aliases, host names, extra hosts and networks.
@@ -101,7 +103,7 @@ _OF_CONTENT: Mapping[str, Callable[[Definition], bool]] = {
 _OF_ROUTE_FIELD: Mapping[str, str] = {"proxy_protocol": "proxy-protocol"}
 
 #: What the nodes of this release report.
-CELL_FEATURES = frozenset({*_OF_FIELD.values(), *_OF_CONTENT, HOST_ACCESS})
+CELL_FEATURES = frozenset({*_OF_FIELD.values(), *_OF_CONTENT, EXEC_OVERRIDES, HOST_ACCESS})
 ROUTER_FEATURES = frozenset(_OF_ROUTE_FIELD.values())
 
 # Nodes of cluster format 3 report no features. These two sets never change.

@@ -26,7 +26,7 @@ from diegod.contracts.backend import (
     ServiceNetwork,
     ServicePorts,
 )
-from diegod.contracts.exec import FileAccess, StandardStreams, Usage
+from diegod.contracts.exec import ExecOverrides, FileAccess, StandardStreams, Usage
 from diegod.contracts.network import BridgeNetwork, ClusterNetwork
 from diegod.rootfs.busybox import build_busybox
 from diegod.rootfs.volume_content import fill_mounts
@@ -394,10 +394,20 @@ class DockerBackend:
     async def start_exec(
         self, handle: str, argv: Sequence[str], env: Mapping[str, str], streams: StandardStreams
     ) -> execution.ProgramInContainer:
+        return await self.start_exec_as(handle, argv, env, streams, ExecOverrides())
+
+    async def start_exec_as(
+        self,
+        handle: str,
+        argv: Sequence[str],
+        env: Mapping[str, str],
+        streams: StandardStreams,
+        overrides: ExecOverrides,
+    ) -> execution.ProgramInContainer:
         record = await self._running(handle)
         argv, marks = _with_secrets(record, argv), _marks(record)
         return await execution.begin_beside(
-            self._engine, record.container, argv, env, streams, marks
+            self._engine, record.container, argv, env, streams, marks, overrides=overrides
         )
 
     async def attach(self, handle: str, streams: StandardStreams) -> standard_input.InputByDocker:

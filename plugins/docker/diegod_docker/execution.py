@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from diegod.contracts.backend import BackendError, ExecResult
-from diegod.contracts.exec import StandardStreams
+from diegod.contracts.exec import ExecOverrides, StandardStreams
 
 from diegod_docker import processes
 from diegod_docker.engine import Conversation, DockerEngine, NoAnswer
@@ -23,6 +23,7 @@ from diegod_docker.streams import Stream, terminal_size
 
 _OUTPUT_BYTES_MAX = 64 * 1024
 _PIECE_BYTES = 64 * 1024
+_NO_OVERRIDES = ExecOverrides()
 _BEGINS_S = 60.0
 _POLL_S = 0.01
 _LAST_WORDS_S = 2.0
@@ -81,8 +82,9 @@ async def execute(
     *,
     takes_input: bool = False,
     is_terminal: bool = False,
+    overrides: ExecOverrides = _NO_OVERRIDES,
 ) -> DockerExec:
-    """Begin it, as the container's own program runs: same user, rights, folder."""
+    """Start a process like the container's main process, except for `overrides`."""
     described = {
         "Cmd": list(argv),
         "Env": [f"{name}={value}" for name, value in env.items()],
@@ -90,6 +92,8 @@ async def execute(
         "AttachStdout": True,
         "AttachStderr": True,
         "Tty": is_terminal,
+        "User": overrides.user,
+        "WorkingDir": overrides.working_dir,
     }
     made = await engine.post(f"/containers/{container}/exec", body=described)
     begin = {"Detach": False, "Tty": is_terminal}
@@ -216,10 +220,14 @@ async def begin_beside(
     env: Mapping[str, str],
     streams: StandardStreams,
     marks: Path,
+    *,
+    overrides: ExecOverrides = _NO_OVERRIDES,
 ) -> ProgramInContainer:
     """`marks`: a folder in which the programs are named that an agent's death leaves behind."""
     is_terminal = streams.is_terminal
-    program = await execute(engine, container, argv, env, takes_input=True, is_terminal=is_terminal)
+    program = await execute(
+        engine, container, argv, env, takes_input=True, is_terminal=is_terminal, overrides=overrides
+    )
     marks.mkdir(exist_ok=True)
     mark = marks / program.identity
     mark.touch()

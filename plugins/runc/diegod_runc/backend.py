@@ -28,7 +28,7 @@ from diegod.contracts.backend import (
     ServicePorts,
     UdpPort,
 )
-from diegod.contracts.exec import FileAccess, StandardStreams, Usage
+from diegod.contracts.exec import ExecOverrides, FileAccess, StandardStreams, Usage
 from diegod.contracts.log_format import LOG_FILE
 from diegod.contracts.network import BridgeNetwork, ClusterNetwork
 from diegod.rootfs import within
@@ -431,11 +431,21 @@ class RuncBackend:
     async def start_exec(
         self, handle: str, argv: Sequence[str], env: Mapping[str, str], streams: StandardStreams
     ) -> exec_process.RuncExecProcess:
+        return await self.start_exec_as(handle, argv, env, streams, ExecOverrides())
+
+    async def start_exec_as(
+        self,
+        handle: str,
+        argv: Sequence[str],
+        env: Mapping[str, str],
+        streams: StandardStreams,
+        overrides: ExecOverrides,
+    ) -> exec_process.RuncExecProcess:
         ready, folder = self._ready, await self._running_bundle(handle)
         cgroup = self._names.container_cgroup(handle)
         where = exec_process.Surroundings(ready.runc, ready.cgroups, handle, folder, cgroup)
         async with self._tools_at_once:
-            return await exec_process.begin(where, argv, env, streams)
+            return await exec_process.begin(where, argv, env, streams, overrides)
 
     async def attach(self, handle: str, streams: StandardStreams) -> standard_input.Attached:
         folder, process = await self._running_bundle(handle), self._process(handle)

@@ -18,11 +18,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from diegod.contracts.backend import BackendError
-from diegod.contracts.exec import StandardStreams
+from diegod.contracts.exec import ExecOverrides, StandardStreams
 
-from diegod_runc import bundle, config_file, processes, procfs
+from diegod_runc import bundle, processes, procfs
 from diegod_runc.cgroups import Cgroups
 from diegod_runc.ending import end_cgroup
+from diegod_runc.exec_overrides import overridden
 from diegod_runc.execution import end_child
 from diegod_runc.runc import Runc, last_error, refusal
 from diegod_runc.signalling import signal_number
@@ -110,12 +111,16 @@ class RuncExecProcess:
 
 
 async def begin(
-    host: Surroundings, argv: Sequence[str], env: Mapping[str, str], streams: StandardStreams
+    host: Surroundings,
+    argv: Sequence[str],
+    env: Mapping[str, str],
+    streams: StandardStreams,
+    overrides: ExecOverrides,
 ) -> RuncExecProcess:
-    """Run it as the container's own program runs: same user, rights, folder."""
+    """Start a process like the container's main process, except for `overrides`."""
+    main = await asyncio.to_thread(overridden, host.folder, overrides)
     own = Path(tempfile.mkdtemp(prefix=_PREFIX, dir=host.folder))
     try:
-        main = config_file.process(host.folder)
         described = bundle.exec_process(main, argv, env) | {"terminal": streams.is_terminal}
         (own / "process.json").write_text(json.dumps(described))
         host.cgroups.make_below(host.cgroup, own.name)
