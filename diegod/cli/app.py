@@ -34,6 +34,7 @@ COMMANDS: dict[str, list[tuple[str, str, str]]] = {
         ("lrp", "lrp.app", "Run, scale, update and roll back services (LRPs)"),
         ("apply", "documents.apply", "Create or update resources from spec files"),
         ("plan", "documents.plan", "Show what apply would change (dry run)"),
+        ("compose", "compose.app", "Run and manage a Compose project (up, down, logs)"),
         ("deploy", "compose.deploy", "Deploy services from a Compose file"),
         ("export", "documents.export", "Export LRPs as a Compose file"),
     ],
@@ -88,7 +89,7 @@ ALIASES = {"service": "lrp", "node": "cell"}
 _MODULES = {name: module for rows in COMMANDS.values() for name, module, _ in rows}
 
 #: These commands pass on a container's exit status, so they cannot use 2 for a usage error.
-_RUN_A_PROGRAM = ("diegod task run", "diegod exec")
+_RUN_A_PROGRAM = ("diegod task run", "diegod exec", "diegod compose run", "diegod compose exec")
 
 _USAGE = """\
 Usage: diegod COMMAND [ARGS]...

@@ -1,24 +1,24 @@
 """`diegod deploy`: turns a Compose file into LRPs, tasks, volumes, secrets and images."""
 
-from collections.abc import Sequence
-from pathlib import Path
 from typing import Annotated
 
 import typer
 
 from diegod.cli.compose.deployment import DeployOptions, deploy_project
+from diegod.cli.compose.group import (
+    EnvFileOption,
+    ProfileOption,
+    ProjectDirectoryOption,
+    ProjectFlags,
+    ProjectNameOption,
+)
+from diegod.cli.compose.selected_project import loaded_model, selected_project
 from diegod.cli.lrp.group import DetachOption
 from diegod.cli.terminal.asking import YesOption
-from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import single, verb
-from diegod.specs.compose.project import load_project
 
 app = single()
-
-#: As `docker compose` looks for them; the second one is put over the first.
-_NAMES = ("compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml")
-_OVERRIDES = tuple(name.replace("compose.", "compose.override.") for name in _NAMES)
 
 
 @verb(app, "deploy")
@@ -32,31 +32,10 @@ async def deploy(
             "docker-compose.yaml, and its override file).",
         ),
     ] = None,
-    project_name: Annotated[
-        str,
-        typer.Option(
-            "-p",
-            "--project-name",
-            metavar="NAME",
-            help="Project name, also used as the domain (default: as in Docker Compose).",
-        ),
-    ] = "",
-    profile: Annotated[
-        list[str] | None,
-        typer.Option(
-            "--profile",
-            metavar="NAME",
-            help="Also deploy the services of this profile (repeatable).",
-        ),
-    ] = None,
-    env_file: Annotated[
-        list[str] | None,
-        typer.Option(
-            "--env-file",
-            metavar="FILE",
-            help="Read variables for interpolation from this file instead of .env (repeatable).",
-        ),
-    ] = None,
+    project_name: ProjectNameOption = "",
+    project_directory: ProjectDirectoryOption = "",
+    profile: ProfileOption = None,
+    env_file: EnvFileOption = None,
     prefix: Annotated[
         str,
         typer.Option(
@@ -103,13 +82,8 @@ async def deploy(
         # Deploy without a prompt, and remove services that were deleted from the file
         diegod deploy --yes --remove-orphans
     """
-    project = load_project(
-        _files(file),
-        session.environ,
-        name=project_name,
-        profiles=profile or [],
-        env_files=env_file or [],
-    )
+    flags = ProjectFlags(file, project_name, project_directory, profile, env_file)
+    project = selected_project(await loaded_model(session, flags.options()))
     options = DeployOptions(
         prefix=prefix,
         strict=strict,
@@ -119,12 +93,3 @@ async def deploy(
         yes=yes,
     )
     return await deploy_project(session, project, options)
-
-
-def _files(given: Sequence[str] | None) -> list[str]:
-    if given:
-        return list(given)
-    found = next((name for name in _NAMES if Path(name).is_file()), None)
-    if found is None:
-        raise CliError(f"{_NAMES[0]} not found in the current directory. Specify a FILE", USAGE)
-    return [found, *[name for name in _OVERRIDES if Path(name).is_file()][:1]]

@@ -4,12 +4,13 @@ Nothing is stored before the project has passed every check. Does not belong her
 single step, which gets a module next to this one.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from diegod.cli.compose.differences import DifferencePrinter
 from diegod.cli.compose.exposed_ports import ask_images, keep_exposed, with_image_ports
+from diegod.cli.compose.image_versions import ImagePolicy, choose_images, earlier_builds
 from diegod.cli.compose.kept_routes import keep_routes, taken_routes
 from diegod.cli.compose.project_parts import (
     build_images,
@@ -20,6 +21,7 @@ from diegod.cli.compose.project_parts import (
     set_secrets,
     succeeded_jobs,
 )
+from diegod.cli.compose.unchanged_services import start_unchanged
 from diegod.cli.definition.name_support import names_obstacle
 from diegod.cli.definition.plans import plan_lines, print_plans
 from diegod.cli.documents.apply import stored
@@ -35,8 +37,9 @@ from diegod.models.validation.admission import Work
 from diegod.specs.apply_order import Document
 from diegod.specs.compose.assembly import assembled
 from diegod.specs.compose.project import ComposeProject
-from diegod.specs.compose.service import ImageBuild
+from diegod.specs.compose.service import ComposeService, ImageBuild
 from diegod.specs.plan import Action, Plan
+from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.v1.record_pb2 import DesiredLrp
 
 if TYPE_CHECKING:
@@ -52,6 +55,11 @@ class DeployOptions:
     dry_run: bool = False
     detach: bool = False
     yes: bool = False
+    build: bool = True  # if False, a service with `build` uses the image that was built last
+    build_missing: bool = False  # without `build`: build the images that were never built
+    newer_images: ImagePolicy = ImagePolicy.DEPLOYED
+    start_stopped: bool = False  # also start the services that a user has stopped
+    force_recreate: Collection[str] = ()  # services to replace even if they have not changed
 
 
 @dataclass(frozen=True)
@@ -68,8 +76,8 @@ async def deploy_project(session: Session, project: ComposeProject, options: Dep
     """Deploy the project, and return the exit status."""
     differences = DifferencePrinter(session, project.log, strict=options.strict)
     differences.report()
-    built = build_images(project.builds)
     async with session.client() as client:
+        built = build_images(await _needed_builds(client, project, options))
         deployment = _Deployment(session, client, project, options, built)
         changes = await deployment.check(await deployment.prepare())
         differences.report()
@@ -80,8 +88,44 @@ async def deploy_project(session: Session, project: ComposeProject, options: Dep
             session.say("nothing was stored")
             return FAILED
         lrps = await deployment.store(changes)
+        if options.start_stopped:
+            lrps = await start_unchanged(
+                client, lrps, changes.plans, options.force_recreate, options.command
+            )
         await watched(session, client, lrps, detach=options.detach)
     return 0
+
+
+async def prepare_one_off(
+    session: Session,
+    project: ComposeProject,
+    options: DeployOptions,
+    as_task: Callable[[ComposeService], TaskDefinition],
+) -> TaskDefinition:
+    """Store what the project's only service needs to run, and return a task for it."""
+    differences = DifferencePrinter(session, project.log, strict=options.strict, only_breaking=True)
+    differences.report()
+    async with session.client() as client:
+        built = build_images(await _needed_builds(client, project, options))
+        deployment = _Deployment(session, client, project, options, built)
+        images = await deployment.complete_services()
+        (service,) = project.services
+        task = as_task(service)
+        if service.build in images:
+            task.rootfs = f"docker://{images[service.build]}"
+        changes = await deployment.check([task])
+        differences.report()
+        await deployment.store_resources(changes)
+    return task
+
+
+async def _needed_builds(
+    client: "Client", project: ComposeProject, options: DeployOptions
+) -> list[ImageBuild]:
+    if options.build:
+        return project.builds
+    earlier = await earlier_builds(client, project) if options.build_missing else project.builds
+    return [each for each in project.builds if each not in earlier]
 
 
 @dataclass(frozen=True)
@@ -92,10 +136,20 @@ class _Deployment:
     options: DeployOptions
     built: dict[ImageBuild, tuple[str, BuiltImage]]
 
+    async def complete_services(self) -> dict[ImageBuild, str]:
+        """Complete each `service.definition` with what only the cluster knows. Return the name of
+        each build's image. Stores nothing."""
+        client, project = self.client, self.project
+        names = {build: name for build, (name, _) in self.built.items()}
+        if not self.options.build:
+            names = await earlier_builds(client, project) | names
+        await choose_images(self.session, client, project, self.options.newer_images)
+        return names
+
     async def prepare(self) -> list[Document]:
         """Return the documents, completed with what only the cluster knows. Stores nothing."""
         client, project, prefix = self.client, self.project, self.options.prefix
-        names = {build: name for build, (name, _) in self.built.items()}
+        names = await self.complete_services()
         documents = ordered(assembled(project, names, prefix=prefix))
         scoped_names = await self._has_scoped_names(documents)
         succeeded = await succeeded_jobs(client, project)
@@ -142,13 +196,18 @@ class _Deployment:
             return is_agreed("Apply these changes?", yes=self.options.yes)
         return True
 
-    async def store(self, changes: _Changes) -> list[DesiredLrp]:
-        """Store what the workloads need, and then the workloads. Return the LRPs."""
+    async def store_resources(self, changes: _Changes) -> None:
+        """Store what the workloads need."""
         session, client, project = self.session, self.client, self.project
         cause = self.options.command
         await create_volumes(client, project, changes.volumes, cause)
         await set_secrets(session, client, project, cause)
         await import_images(session, client, self.built.values(), project.name, cause)
+
+    async def store(self, changes: _Changes) -> list[DesiredLrp]:
+        """Store what the workloads need, and then the workloads. Return the LRPs."""
+        session, client, cause = self.session, self.client, self.options.command
+        await self.store_resources(changes)
         changed = [
             each
             for each, plan in zip(changes.documents, changes.plans, strict=True)

@@ -9,7 +9,10 @@ from diegod.specs.compose.report_text import breaking_lines, report_lines
 class DifferencePrinter:
     """Some differences are known only after a query of the cluster, so `report` can repeat."""
 
-    def __init__(self, session: Session, log: ConversionReport, *, strict: bool) -> None:
+    def __init__(
+        self, session: Session, log: ConversionReport, *, strict: bool, only_breaking: bool = False
+    ) -> None:
+        self._only_breaking = only_breaking
         self._session = session
         self._log = log
         self._strict = strict
@@ -29,7 +32,8 @@ class DifferencePrinter:
                 breaking,
             )
         is_wide = self._session.output is Output.WIDE
-        for line in (*breaking, *report_lines(new, all_of_them=is_wide)):
+        harmless = () if self._only_breaking else report_lines(new, all_of_them=is_wide)
+        for line in (*breaking, *harmless):
             self._session.say(one_line(line))
         if errors:
             raise CliError("nothing was stored", USAGE, errors)

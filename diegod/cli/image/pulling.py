@@ -1,6 +1,6 @@
 """`diegod image pull`: makes cells pull an image before a container needs it."""
 
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -15,6 +15,9 @@ from diegod.specs.json_form import json_form
 from diegod.status.images import progress
 from diegod.v1.image_pb2 import PullImageReply
 from diegod.v1.record_pb2 import ImagePull
+
+if TYPE_CHECKING:
+    from diegod.client import Client
 
 _VIEW: RecordView[PullImageReply] = RecordView(
     columns=[], name=lambda reply: reply.cell_id, form=json_form
@@ -35,22 +38,29 @@ async def pull(
 
     All cells pull in parallel. Press Ctrl-C to cancel.
     """
-    rootfs = from_flag(image)
-    ended: list[PullImageReply] = []
-    told: dict[str, str] = {}
     async with session.client() as client:
-        async for reply in client.images.pull(rootfs, cell, domain=domain):
-            if reply.ended:
-                ended.append(reply)
-            line = _line(rootfs, reply)
-            if line != told.get(reply.cell_id):
-                session.say(f"  {reply.cell_id}  {line}")
-            told[reply.cell_id] = line
+        ended = await pull_on_cells(session, client, from_flag(image), cell=cell, domain=domain)
     if session.output not in (Output.TABLE, Output.WIDE):
         print_rows(session, _VIEW, sorted(ended, key=lambda reply: reply.cell_id))
     failed = sum(bool(reply.error) for reply in ended)
     if failed:
         raise CliError(f"the pull failed on {failed} of {len(ended)} cells", FAILED)
+
+
+async def pull_on_cells(
+    session: Session, client: "Client", rootfs: str, *, cell: str = "", domain: str = ""
+) -> list[PullImageReply]:
+    """Print the progress, and return the last reply of each cell."""
+    ended: list[PullImageReply] = []
+    printed: dict[str, str] = {}
+    async for reply in client.images.pull(rootfs, cell, domain=domain):
+        if reply.ended:
+            ended.append(reply)
+        line = _line(rootfs, reply)
+        if line != printed.get(reply.cell_id):
+            session.say(f"  {reply.cell_id}  {line}")
+        printed[reply.cell_id] = line
+    return ended
 
 
 def _line(rootfs: str, reply: PullImageReply) -> str:

@@ -21,7 +21,7 @@ app = single()
 
 
 @dataclass(frozen=True)
-class _Row:
+class ContainerRow:
     record: ActualLrp | Task
     kind: str
     name: str
@@ -62,10 +62,10 @@ async def ps(
         tasks = await _list_tasks(client, wanted, cell, finished_too=all_)
     now = session.clock.wall()
     rows = [
-        _instance_row(each, lrps.get(each.process_guid), now)
+        instance_row(each, lrps.get(each.process_guid), now)
         for each in views.instances_in_order(instances)
     ]
-    print_rows(session, _VIEW, [*rows, *(_task_row(task, now) for task in tasks)])
+    print_rows(session, CONTAINER_VIEW, [*rows, *(task_row(task, now) for task in tasks)])
 
 
 async def _list_tasks(
@@ -80,12 +80,12 @@ async def _list_tasks(
     return [found[guid] for guid in sorted(found)]
 
 
-def _instance_row(instance: ActualLrp, lrp: DesiredLrp | None, now: float) -> _Row:
+def instance_row(instance: ActualLrp, lrp: DesiredLrp | None, now: float) -> ContainerRow:
     """The image is left empty for an instance of an earlier version, whose image may differ."""
     is_current = lrp is not None and lrp.definition_revision == instance.definition_revision
     ref = views.instance_ref(instance)
     name = f"{lrp.name}/{instance.index}" if lrp is not None and lrp.name else ref
-    return _Row(
+    return ContainerRow(
         record=instance,
         kind="instance",
         name=name,
@@ -98,11 +98,11 @@ def _instance_row(instance: ActualLrp, lrp: DesiredLrp | None, now: float) -> _R
     )
 
 
-def _task_row(task: Task, now: float) -> _Row:
+def task_row(task: Task, now: float) -> ContainerRow:
     last_change = max(
         (task.created_at, task.started_at, task.completed_at), key=lambda at: at.ToNanoseconds()
     )
-    return _Row(
+    return ContainerRow(
         record=task,
         kind="task",
         name=name_of(task),
@@ -119,12 +119,12 @@ def _image(needs: PlacementNeeds) -> str:
     return without_digest(needs.image).removeprefix("docker://") or needs.rootfs_provider
 
 
-def _form(row: _Row) -> dict[str, Any]:
+def _form(row: ContainerRow) -> dict[str, Any]:
     """A task has a field `name` too, which is empty if it equals the guid."""
     return {"kind": row.kind, "name": "", **json_form(row.record)} | {"name": row.name}
 
 
-_VIEW: RecordView[_Row] = RecordView(
+CONTAINER_VIEW: RecordView[ContainerRow] = RecordView(
     columns=[
         Column("NAME", lambda row: row.name),
         Column("KIND", lambda row: row.kind),

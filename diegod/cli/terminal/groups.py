@@ -26,8 +26,7 @@ _OTHER_TOOLS = {
     "get": "ls",
     "remove": "rm",
     "delete": "rm",
-    "compose": "deploy",
-    "stack": "deploy",
+    "stack": "compose",
 }
 
 
@@ -117,5 +116,7 @@ def _defaults(ctx: Any, given: list[_Given], command: Any, name: str) -> dict[st
         meant = [parameter for parameter in command.params if each.is_for(parameter)]
         if not meant:
             ctx.fail(f'{each.name} is not an option of "{ctx.command_path} {name}"')
+        # In `compose -f FILE logs -f`, the same letter has two meanings.
+        meant.sort(key=lambda parameter: each.name not in parameter.opts)
         defaults[meant[0].name] = each.value
     return defaults

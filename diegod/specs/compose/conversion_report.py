@@ -1,6 +1,6 @@
 """Records how each field of a Compose file was converted. Pure."""
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from enum import StrEnum
@@ -60,6 +60,22 @@ class ConversionReport:
         _add_outwards(self._mentioned, path)
         if conversion is Conversion.REFUSED:
             _add_outwards(self._refused, path)
+
+    def without(self, paths: Collection[str]) -> "ConversionReport":
+        """Return a copy without the entries at and below these paths. Rejections remain."""
+        copy = ConversionReport()
+        for each in self._conversions:
+            enclosing: set[str] = set()
+            _add_outwards(enclosing, each.path)
+            if each.conversion is Conversion.REFUSED or enclosing.isdisjoint(paths):
+                copy.add(
+                    each.place,
+                    each.path,
+                    each.conversion,
+                    each.explanation,
+                    breaking=each.is_breaking,
+                )
+        return copy
 
     def of(self, conversion: Conversion) -> list[FieldConversion]:
         return [each for each in self._conversions if each.conversion is conversion]

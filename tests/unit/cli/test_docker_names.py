@@ -155,7 +155,7 @@ def test_help_lists_the_names(run: Run) -> None:
         (["nodes"], 'Did you mean "node"?'),
         (["log"], 'Did you mean "logs"?'),
         (["pss"], 'Did you mean "ps"?'),
-        (["stack"], 'Did you mean "deploy"?'),
+        (["stack"], 'Did you mean "compose"?'),
         (["service", "create"], 'Did you mean "run"?'),
         (["node", "inspect"], 'Did you mean "show"?'),
         (["service", "update", "web", "--replica", "3"], "--replicas"),

@@ -257,7 +257,7 @@ def test_without_a_file_it_says_so(shop: FakeCluster, run: Run) -> None:
     Path("compose.yaml").unlink()
     result = run("deploy")
     assert result.status == 2
-    assert "compose.yaml not found in the current directory" in result.err
+    assert "not found in this directory or its parents" in result.err
 
 
 def test_the_override_is_put_over_it(shop: FakeCluster, run: Run) -> None:

@@ -1,0 +1,122 @@
+"""`diegod compose stop|start|restart`: control the services without changing their definitions."""
+
+import asyncio
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from diegod.cli.compose.deployed import (
+    DeployedProject,
+    find_project,
+    is_active,
+    is_one_off,
+    model_of,
+    service_of,
+)
+from diegod.cli.compose.group import ProjectFlags, ServicesArgument, app
+from diegod.cli.lrp.store import all_up
+from diegod.cli.lrp.watch import wait_until_gone
+from diegod.cli.terminal.errors import NOT_FOUND, CliError
+from diegod.cli.terminal.session import Session
+from diegod.cli.terminal.verbs import verb
+from diegod.models.errors import DomainError, Reason
+from diegod.models.network.workload_names import name_of
+from diegod.v1.lrp_pb2 import ControlLrpRequest
+from diegod.v1.record_pb2 import DesiredLrp, Task
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+_ALREADY_FINISHED = (Reason.INVALID_STATE_TRANSITION, Reason.RESOURCE_NOT_FOUND)
+
+
+@verb(app, "stop")
+async def stop(session: Session, project: ProjectFlags, services: ServicesArgument = None) -> None:
+    """Stop services without removing them.
+
+    A service stops before the services that it depends on. Unfinished jobs are cancelled. Files
+    that a container wrote outside of its volumes are deleted.
+    """
+    model = await model_of(session, project)
+    async with session.client() as client:
+        deployed = await find_project(session, client, model, services)
+        await stop_services(session, session.patient(client), deployed, "diegod compose stop")
+
+
+@verb(app, "start")
+async def start(session: Session, project: ProjectFlags, services: ServicesArgument = None) -> None:
+    """Start stopped services.
+
+    Changes to the Compose file do not take effect: use `up` for that. Jobs do not run again.
+    """
+    await _start(session, project, services, restart=False)
+
+
+@verb(app, "restart")
+async def restart(
+    session: Session, project: ProjectFlags, services: ServicesArgument = None
+) -> None:
+    """Replace the containers of services with new ones.
+
+    Changes to the Compose file do not take effect: use `up` for that. Jobs do not run again.
+    """
+    await _start(session, project, services, restart=True)
+
+
+async def stop_services(
+    session: Session, client: "Client", deployed: DeployedProject, cause: str
+) -> None:
+    await cancel_tasks(session, client, [e for e in deployed.tasks if not is_one_off(e)], cause)
+    for group in reversed([*deployed.in_start_order()]):
+        stopping = [
+            (await client.lrps.control(lrp.process_guid, ControlLrpRequest.STOP, cause=cause))
+            for lrp in group
+            if not lrp.removing
+        ]
+        await asyncio.gather(
+            *(wait_until_gone(session, client, e.desired_lrp, removed=False) for e in stopping)
+        )
+
+
+async def cancel_tasks(
+    session: Session, client: "Client", tasks: Sequence[Task], cause: str
+) -> None:
+    for task in filter(is_active, tasks):
+        try:
+            await client.tasks.cancel(task.task_guid, cause)
+        except DomainError as error:
+            if error.reason not in _ALREADY_FINISHED:
+                raise
+        else:
+            session.say(f"task {name_of(task)} is cancelled")
+
+
+async def _start(
+    session: Session, project: ProjectFlags, services: Sequence[str] | None, *, restart: bool
+) -> None:
+    model = await model_of(session, project)
+    cause = f"diegod compose {'restart' if restart else 'start'}"
+    async with session.client() as client:
+        deployed = await find_project(session, client, model, services)
+        _check_deployed(deployed, services or ())
+        client = session.patient(client)
+        for group in deployed.in_start_order():
+            started = [await _started(client, lrp, cause, restart=restart) for lrp in group]
+            await all_up(session, client, started)
+
+
+async def _started(client: "Client", lrp: DesiredLrp, cause: str, *, restart: bool) -> DesiredLrp:
+    action = ControlLrpRequest.RESTART if restart and not lrp.stopped else ControlLrpRequest.START
+    return (await client.lrps.control(lrp.process_guid, action, cause=cause)).desired_lrp
+
+
+def _check_deployed(deployed: DeployedProject, services: Sequence[str]) -> None:
+    running = {service_of(each.desired_lrp) for each in deployed.lrps}
+    jobs = {service_of(each) for each in deployed.jobs}
+    for name in services:
+        if name in jobs and name not in running:
+            why = f"service {name} is a job. To run it again: diegod compose run --rm {name}"
+            raise CliError(why, NOT_FOUND)
+        if name not in running:
+            raise CliError(f"service {name} is not deployed. Run diegod compose up", NOT_FOUND)
+    if not running:
+        raise CliError(f"project {deployed.name} is not deployed. Run diegod compose up", NOT_FOUND)

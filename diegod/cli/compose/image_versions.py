@@ -1,0 +1,103 @@
+"""Decides which version of its image each service runs.
+
+A deployed service keeps the digest that its tag had when it was first deployed, as Docker keeps a
+local image. `compose pull` records the tag's new digest in the service's tags, which replaces no
+container, and the next `compose up` uses it.
+"""
+
+from enum import Enum
+from typing import TYPE_CHECKING
+
+from diegod.cli.record.workloads import stored_lrp
+from diegod.cli.terminal.session import Session
+from diegod.models.definitions.image_owners import digest_of, visible_names
+from diegod.models.definitions.image_reference import (
+    DOCKER,
+    full_name,
+    is_same_image,
+    needs_resolving,
+    with_digest,
+)
+from diegod.specs.compose.project import ComposeProject
+from diegod.specs.compose.service import ComposeService, ImageBuild
+from diegod.v1.definition_pb2 import LrpDefinition
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+#: The image, with its digest, that `compose pull` has fetched for a service.
+PULLED_TAG = "compose.pulled"
+_SCHEME = f"{DOCKER}://"
+
+
+class ImagePolicy(Enum):
+    DEPLOYED = "deployed"  # a deployed service keeps its digest
+    PULLED = "pulled"  # it gets a version that was pulled or imported since
+    LATEST = "latest"  # each tag is resolved again
+
+
+def has_tag(service: ComposeService) -> bool:
+    """Whether the service names its image by a tag, whose meaning can change."""
+    return service.build is None and needs_resolving(service.definition.rootfs)
+
+
+async def choose_images(
+    session: Session, client: "Client", project: ComposeProject, policy: ImagePolicy
+) -> None:
+    """Add a digest to the image of each service that must not keep its deployed version."""
+    services = [each for each in project.services if has_tag(each)]
+    if policy is ImagePolicy.DEPLOYED or not services:
+        return
+    if policy is ImagePolicy.LATEST:
+        tags = sorted({each.definition.rootfs for each in services})
+        patient = session.patient(client)
+        versions = {tag: await patient.images.resolve(tag, domain=project.name) for tag in tags}
+    else:
+        versions = await _newer_versions(client, project.name, services)
+    for each in services:
+        each.definition.rootfs = versions.get(each.definition.rootfs, each.definition.rootfs)
+
+
+async def _newer_versions(
+    client: "Client", domain: str, services: list[ComposeService]
+) -> dict[str, str]:
+    imported = await client.imported_images.list()
+    versions = {}
+    for service in services:
+        tag = service.definition.rootfs
+        definition = service.definition
+        found = (
+            await stored_lrp(client, definition) if isinstance(definition, LrpDefinition) else None
+        )
+        if found is None:
+            continue
+        deployed = found.desired_lrp.definition
+        digest = digest_of(imported, full_name(tag.removeprefix(_SCHEME)), [domain])
+        newer = with_digest(tag, digest) if digest else deployed.metric_tags.get(PULLED_TAG, "")
+        if newer != deployed.rootfs and is_same_image(newer, tag):
+            versions[tag] = newer
+    return versions
+
+
+async def earlier_builds(client: "Client", project: ComposeProject) -> dict[ImageBuild, str]:
+    """Return the name of the image that was imported last for each build that has one."""
+    if not project.builds:
+        return {}
+    images = sorted(await client.imported_images.list(), key=lambda e: e.since.ToNanoseconds())
+    tags = {
+        repository: tag
+        for image in images
+        for repository, _, tag in (e.rpartition(":") for e in visible_names(image, [project.name]))
+    }
+    found = {
+        build: f"{build.name}:{tag}"
+        for build in project.builds
+        if (tag := tags.get(full_name(build.name).rpartition(":")[0]))
+    }
+    for service in project.services:  # after a change was undone, an earlier image runs again
+        if service.build in found and isinstance(service.definition, LrpDefinition):
+            stored = await stored_lrp(client, service.definition)
+            rootfs = stored.desired_lrp.definition.rootfs if stored else ""
+            if rootfs.startswith(f"{_SCHEME}{service.build.name}:"):
+                found[service.build] = rootfs.removeprefix(_SCHEME).partition("@")[0]
+    return found

@@ -1,0 +1,108 @@
+"""Prints the logs of all containers of a project, and follows them across restarts and updates."""
+
+import asyncio
+import sys
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from diegod.cli.compose.deployed import DeployedProject, service_of
+from diegod.cli.compose.log_lines import LogLines, LogStyle
+from diegod.cli.record.views import instances_in_order
+from diegod.cli.terminal.session import Session
+from diegod.models.errors import DomainError, Reason
+from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, Task
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+#: A container that was just claimed has no log yet.
+_TRIES = 20
+_RETRY_S = 0.5
+
+
+def prefix_width(deployed: DeployedProject) -> int:
+    return max((len(f"{name}-1") for name in deployed.services), default=0)
+
+
+@dataclass
+class ProjectLogs:
+    session: Session
+    client: "Client"
+    style: LogStyle
+    tail: int | None = None  # None: all lines
+    index: int | None = None  # only this instance of each LRP
+    incomplete: int = field(default=0, init=False)  # the number of logs that could not be read
+
+    async def print(self, deployed: DeployedProject) -> None:
+        """Print one container after another, so that the output has a stable order."""
+        for task in deployed.jobs:
+            if task.cell_id:
+                await self._copy(service_of(task), task, follow=False, is_new=False)
+        for reply in deployed.lrps:
+            for row in filter(self._is_wanted, instances_in_order([*reply.instances])):
+                await self._copy(service_of(reply.desired_lrp), row, follow=False, is_new=False)
+
+    async def follow(self, deployed: DeployedProject) -> None:
+        """Return when every service is stopped or removed, and every job has finished."""
+        async with asyncio.TaskGroup() as group:
+            for task in deployed.jobs:
+                group.create_task(self._follow_task(task))
+            for reply in deployed.lrps:
+                group.create_task(self._follow_lrp(reply.desired_lrp, group))
+
+    async def _follow_task(self, task: Task) -> None:
+        async for current in self.client.tasks.follow(task.task_guid):
+            if current.cell_id:
+                await self._copy(service_of(task), current, follow=True, is_new=not task.cell_id)
+                return
+
+    async def _follow_lrp(self, lrp: DesiredLrp, group: asyncio.TaskGroup) -> None:
+        service, followed, is_new, exists = service_of(lrp), set(), False, False
+        async for reply in self.client.lrps.watch(lrp.process_guid):
+            for change in [*reply.rows, *reply.changes]:
+                row = change.actual_lrp
+                if change.HasField("desired_lrp"):
+                    exists = change.verb != Change.REMOVED and not change.desired_lrp.stopped
+                elif self._is_wanted(row) and row.instance_guid not in followed:
+                    followed.add(row.instance_guid)
+                    group.create_task(self._copy(service, row, follow=True, is_new=is_new))
+            is_new = is_new or reply.rows_end
+            if is_new and not exists:
+                return
+
+    def _is_wanted(self, row: ActualLrp) -> bool:
+        return self.index in (None, row.index) and bool(row.cell_id or row.last_cell_id)
+
+    async def _copy(
+        self, service: str, container: ActualLrp | Task, *, follow: bool, is_new: bool
+    ) -> None:
+        """`is_new`: it started after this command, so --tail does not apply."""
+        number = container.index + 1 if isinstance(container, ActualLrp) else 1
+        lines = LogLines(f"{service}-{number}", self.style)
+        tail = None if is_new else self.tail
+        if tail == 0 and not follow:
+            return
+        # The API reads 0 as "all lines". For --tail 0, earlier lines are filtered by their time.
+        since = self.session.clock.wall() if tail == 0 else 0.0
+        logs = self.client.logs(container, follow=follow, tail_lines=1 if tail == 0 else tail or 0)
+        for _ in range(_TRIES if follow else 1):
+            try:
+                async for chunk in logs:
+                    if chunk.at.ToMicroseconds() >= since * 1e6:
+                        _write(lines.feed(chunk))
+                break
+            except DomainError as error:
+                if error.reason is Reason.PERMISSION_DENIED:
+                    raise
+                if error.reason is not Reason.RESOURCE_NOT_FOUND:
+                    self.session.say(f"{lines.name}: {error.message}")
+                    self.incomplete += 1
+                    break
+            await asyncio.sleep(_RETRY_S if follow else 0)
+        _write(b"".join(lines.finish()))
+
+
+def _write(data: bytes) -> None:
+    """Docker Compose prints both streams of a container to stdout, so that `| grep` sees both."""
+    sys.stdout.buffer.write(data)
+    sys.stdout.buffer.flush()

@@ -1,0 +1,186 @@
+"""`diegod compose up`: deploys a project, and by default stays attached to its logs."""
+
+import asyncio
+import signal
+from contextlib import suppress
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Annotated
+
+import typer
+
+from diegod.cli.compose.control import stop_services
+from diegod.cli.compose.deployed import deployed_project
+from diegod.cli.compose.deployment import DeployOptions, deploy_project
+from diegod.cli.compose.group import ProjectFlags, ServicesArgument, app
+from diegod.cli.compose.health_wait import wait_until_healthy
+from diegod.cli.compose.image_versions import ImagePolicy
+from diegod.cli.compose.log_lines import LogStyle
+from diegod.cli.compose.project_logs import ProjectLogs, prefix_width
+from diegod.cli.compose.selected_project import loaded_model, selected_project
+from diegod.cli.terminal.errors import INTERRUPTED, USAGE, CliError
+from diegod.cli.terminal.session import Session
+from diegod.cli.terminal.verbs import verb
+from diegod.models import limits
+from diegod.specs.compose.project import ComposeProject
+from diegod.v1.definition_pb2 import LrpDefinition
+
+_COMMAND = "diegod compose up"
+
+StrictOption = Annotated[
+    bool,
+    typer.Option(
+        "--strict/--no-strict",
+        help="Reject a project that is likely to break because it would not behave as under "
+        "Docker. --no-strict only warns.",
+    ),
+]
+NoDepsOption = Annotated[
+    bool, typer.Option("--no-deps", help="Do not deploy the services that it depends on.")
+]
+
+
+class PullPolicy(StrEnum):
+    MISSING = "missing"
+    ALWAYS = "always"
+
+
+@dataclass(frozen=True)
+class UpFlags:
+    build: Annotated[
+        bool,
+        typer.Option(
+            "--build/--no-build",
+            help="Build the images that have a `build` section, or use those that were built last.",
+        ),
+    ] = True
+    pull: Annotated[
+        PullPolicy,
+        typer.Option("--pull", help="With `always`, use the newest image of each tag."),
+    ] = PullPolicy.MISSING
+    force_recreate: Annotated[
+        bool,
+        typer.Option("--force-recreate", help="Replace containers even if nothing has changed."),
+    ] = False
+    remove_orphans: Annotated[
+        bool,
+        typer.Option("--remove-orphans", help="Remove the services that are not in the file."),
+    ] = False
+    strict: StrictOption = True
+    dry_run: Annotated[
+        bool, typer.Option("--dry-run", help="Show the changes without making them.")
+    ] = False
+
+
+@verb(app, "up")
+async def up(
+    session: Session,
+    project: ProjectFlags,
+    flags: UpFlags,
+    services: ServicesArgument = None,
+    detach: Annotated[
+        bool, typer.Option("-d", "--detach", help="Exit when the services are running.")
+    ] = False,
+    wait: Annotated[
+        bool, typer.Option("--wait", help="Exit when the services are healthy. Implies -d.")
+    ] = False,
+    wait_timeout: Annotated[
+        float,
+        typer.Option(
+            "--wait-timeout",
+            metavar="S",
+            min=0,
+            help="Fail if the services are not healthy this many seconds after they started; 0 "
+            "means no limit.",
+        ),
+    ] = 0,
+    no_deps: NoDepsOption = False,
+    scale: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--scale", metavar="SERVICE=N", help="Run N replicas of this service (repeatable)."
+        ),
+    ] = None,
+    yes: Annotated[bool, typer.Option("-y", "--yes", hidden=True)] = False,
+    quiet_pull: Annotated[bool, typer.Option("--quiet-pull", hidden=True)] = False,
+) -> int:
+    """Create or update the project's services.
+
+    The command changes only the services that differ, starts those that are stopped, and waits
+    until they are running. Without -d it then prints their logs, and Ctrl-C stops the services.
+
+    Examples:
+        # Deploy the project in the background
+        diegod compose up -d
+
+        # Update one service, and leave the others as they are
+        diegod compose up -d --no-deps web
+
+        # Update to the newest images
+        diegod compose pull && diegod compose up -d
+    """
+    model = await loaded_model(session, project.options(services, with_dependencies=not no_deps))
+    selected = selected_project(model)
+    _scale(selected, scale or [])
+    options = DeployOptions(
+        command=_COMMAND,
+        strict=flags.strict,
+        remove_orphans=flags.remove_orphans,
+        dry_run=flags.dry_run,
+        yes=True,
+        build=flags.build,
+        newer_images=ImagePolicy.LATEST if flags.pull is PullPolicy.ALWAYS else ImagePolicy.PULLED,
+        start_stopped=True,
+        force_recreate=(services or model.selected) if flags.force_recreate else (),
+    )
+    began_at = session.clock.wall()
+    status = await deploy_project(session, selected, options)
+    if status or flags.dry_run:
+        return status
+    if wait:
+        await wait_until_healthy(session, model.name, model.selected, wait_timeout)
+    if wait or detach:
+        return 0
+    return await _attach(session, model.name, [*(services or model.selected)], began_at)
+
+
+def _scale(project: ComposeProject, given: list[str]) -> None:
+    definitions = {each.name: each.definition for each in project.services}
+    for text in given if definitions else ():
+        name, _, count = text.partition("=")
+        if not (count.isascii() and count.isdigit() and len(count) < 10):
+            raise CliError(f'--scale: "{text[:60]}" is not SERVICE=NUMBER', USAGE)
+        if int(count) > limits.INSTANCES_MAX:
+            raise CliError(f"--scale: the maximum is {limits.INSTANCES_MAX} replicas", USAGE)
+        definition = definitions.get(name)
+        if not isinstance(definition, LrpDefinition):
+            what = "is not among the selected services" if definition is None else "is a job"
+            raise CliError(f"--scale: {name[:60]} {what}", USAGE)
+        definition.instances = int(count)
+
+
+async def _attach(session: Session, project: str, services: list[str], since: float) -> int:
+    """Print the logs until the services are gone. The first Ctrl-C stops them."""
+    loop, interrupted = asyncio.get_running_loop(), asyncio.Event()
+    async with session.client() as client:
+        deployed = (await deployed_project(client, project)).only(services)
+        output = ProjectLogs(session, client, LogStyle(prefix_width(deployed), since=since))
+        with suppress(NotImplementedError, RuntimeError, ValueError):  # not on the main thread
+            loop.add_signal_handler(signal.SIGINT, interrupted.set)
+        session.say("attached to the logs. Ctrl-C stops the services; use -d to leave them running")
+        following = asyncio.create_task(output.follow(deployed))
+        waiting = asyncio.create_task(interrupted.wait())
+        try:
+            await asyncio.wait((following, waiting), return_when=asyncio.FIRST_COMPLETED)
+            with suppress(NotImplementedError, RuntimeError, ValueError):
+                loop.remove_signal_handler(signal.SIGINT)
+            if not interrupted.is_set():
+                following.result()
+                return 0
+            session.say("stopping the services; press Ctrl-C again to stop waiting")
+            await stop_services(session, session.patient(client), deployed, _COMMAND)
+            return INTERRUPTED
+        finally:
+            following.cancel()
+            waiting.cancel()
+            await asyncio.gather(following, waiting, return_exceptions=True)
