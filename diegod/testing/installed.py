@@ -19,7 +19,7 @@ from diegod.testing.backend_suite import BackendFactory, BackendSuite
 from diegod.testing.suite_check import CheckSuite
 from diegod.testing.suite_concurrency import ConcurrencySuite, FullCellSuite
 from diegod.testing.suite_input import InputSuite, TerminalSuite
-from diegod.testing.suite_interactive_exec import InteractiveExecSuite
+from diegod.testing.suite_interactive_exec import ExecOverridesSuite, InteractiveExecSuite
 from diegod.testing.suite_placement import FilterSuite, StrategySuite
 from diegod.testing.suite_route_emitter import EmitterFactory, RouteEmitterSuite
 from diegod.testing.suite_volume_driver import DriverFactory, VolumeDriverSuite
@@ -41,7 +41,13 @@ def _record(request: pytest.FixtureRequest) -> Any:
 
 
 class TestBackend(
-    BackendSuite, InteractiveExecSuite, InputSuite, TerminalSuite, ConcurrencySuite, FullCellSuite
+    BackendSuite,
+    InteractiveExecSuite,
+    ExecOverridesSuite,
+    InputSuite,
+    TerminalSuite,
+    ConcurrencySuite,
+    FullCellSuite,
 ):
     """Runs all backend suites on the selected backend."""
 

@@ -12,7 +12,13 @@ import pytest
 
 from diegod.contracts.adapters import as_interactive_exec
 from diegod.contracts.backend import BackendError, ContainerBackend, ProgramNotFound
-from diegod.contracts.exec import ExecProcess, StandardStreams, SupportsInteractiveExec
+from diegod.contracts.exec import (
+    ExecOverrides,
+    ExecProcess,
+    StandardStreams,
+    SupportsExecOverrides,
+    SupportsInteractiveExec,
+)
 from diegod.testing.backend_bench import WITNESS, Bench
 from diegod.testing.capability_skips import declared
 from diegod.testing.suite_fixtures import SuiteFixtures
@@ -155,3 +161,24 @@ class InteractiveExecSuite(SuiteFixtures):
                 await executor.start_exec(spec.handle, ("/bin/no-such-program",), {}, streams)
             with pytest.raises(BackendError):
                 await executor.start_exec("t-never-was-1", ("/bin/sh",), {}, streams)
+
+
+class ExecOverridesSuite(SuiteFixtures):
+    """Tests of `start_exec_as`."""
+
+    async def test_a_command_runs_as_another_user_in_another_directory(
+        self, bench: Bench, backend: ContainerBackend
+    ) -> None:
+        declared(isinstance(backend, SupportsExecOverrides), "start_exec_as")
+        assert isinstance(backend, SupportsExecOverrides)
+        spec = bench.spec(*WITNESS)
+        await bench.start(backend, spec)
+        argv = ("sh", "-c", "echo $(id -u):$(id -g) $(pwd)")
+        with _pipes() as (streams, _, output):
+            overrides = ExecOverrides("1234:1235", "/bin")
+            program = await backend.start_exec_as(spec.handle, argv, {}, streams, overrides)
+            assert await bench.in_time(_read_until(output, b"\n")) == b"1234:1235 /bin\n"
+            assert await bench.in_time(program.wait()) == 0
+            for wrong in (ExecOverrides(user="no-such-user"), ExecOverrides(working_dir="/none")):
+                with pytest.raises(BackendError):
+                    await backend.start_exec_as(spec.handle, argv, {}, streams, wrong)

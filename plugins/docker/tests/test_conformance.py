@@ -4,11 +4,18 @@ import pytest
 from diegod.testing.backend_suite import BackendSuite
 from diegod.testing.suite_concurrency import ConcurrencySuite
 from diegod.testing.suite_input import InputSuite, TerminalSuite
-from diegod.testing.suite_interactive_exec import InteractiveExecSuite
+from diegod.testing.suite_interactive_exec import ExecOverridesSuite, InteractiveExecSuite
 
 
 @pytest.mark.root
-class TestDocker(BackendSuite, InteractiveExecSuite, InputSuite, TerminalSuite, ConcurrencySuite):
+class TestDocker(
+    BackendSuite,
+    InteractiveExecSuite,
+    ExecOverridesSuite,
+    InputSuite,
+    TerminalSuite,
+    ConcurrencySuite,
+):
     """`backend_factory` is in conftest.py."""
 
     #: Never asked of this backend: Docker has them for all of its containers, or for none.

@@ -5,11 +5,18 @@ import pytest_asyncio
 from diegod.testing.backend_suite import BackendFactory, BackendSuite
 from diegod.testing.suite_concurrency import ConcurrencySuite
 from diegod.testing.suite_input import InputSuite, TerminalSuite
-from diegod.testing.suite_interactive_exec import InteractiveExecSuite
+from diegod.testing.suite_interactive_exec import ExecOverridesSuite, InteractiveExecSuite
 
 
 @pytest.mark.root
-class TestRunc(BackendSuite, InteractiveExecSuite, InputSuite, TerminalSuite, ConcurrencySuite):
+class TestRunc(
+    BackendSuite,
+    InteractiveExecSuite,
+    ExecOverridesSuite,
+    InputSuite,
+    TerminalSuite,
+    ConcurrencySuite,
+):
     @pytest_asyncio.fixture
     async def backend_factory(self, make_backend: BackendFactory) -> BackendFactory:
         return make_backend
