@@ -39,7 +39,7 @@ def one_off_task(service: ComposeService, overrides: RunOverrides) -> TaskDefini
 
 
 def _inherited(definition: LrpDefinition | TaskDefinition) -> TaskDefinition:
-    shared = TaskDefinition.DESCRIPTOR.fields_by_name.keys() - _NOT_INHERITED
+    shared = set(TaskDefinition.DESCRIPTOR.fields_by_name).difference(_NOT_INHERITED)
     task = TaskDefinition(
         **{f.name: value for f, value in definition.ListFields() if f.name in shared}
     )

@@ -1,0 +1,56 @@
+"""The format of `compose logs`."""
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from diegod.cli.compose.log_lines import LogLines, LogStyle, parse_moment
+from diegod.v1.stream_pb2 import LogChunk
+
+NOW = 1_800_000_000.0
+
+
+def chunk(data, at=0, stream=LogChunk.STDOUT):
+    return LogChunk(stream=stream, data=data, at={"seconds": at, "nanos": 5})
+
+
+def printed(style, *chunks):
+    lines = LogLines("db-1", style)
+    return b"".join([*map(lines.feed, chunks), *lines.finish()])
+
+
+def test_the_lines_of_two_streams_are_not_mixed():
+    chunks = chunk(b"a\nb"), chunk(b"error\n", stream=LogChunk.STDERR), chunk(b"c\nd")
+    assert printed(LogStyle(5), *chunks).splitlines() == [
+        *(b"db-1   | a", b"db-1   | error", b"db-1   | bc", b"db-1   | d")
+    ]
+
+
+def test_lines_are_selected_by_their_time():
+    style = LogStyle(timestamps=True, since=60, until=120)
+    chunks = chunk(b"early\n", 59), chunk(b"now\n", 61), chunk(b"late\n", 121)
+    assert printed(style, *chunks) == b"1970-01-01T00:01:01.000000005Z now\n"
+
+
+@pytest.mark.parametrize(
+    ("text", "moment"),
+    [
+        ("42m", NOW - 2520),
+        ("1h30m", NOW - 5400),
+        ("1.5s", NOW - 1.5),
+        ("500ms", NOW - 0.5),
+        ("1700000000", 1_700_000_000),
+        ("1970-01-02T00:00:00Z", 86_400),
+        ("1970-01-02T01:00:00+01:00", 86_400),
+    ],
+)
+def test_a_time_is_relative_or_absolute(text, moment):
+    assert parse_moment(text, NOW) == moment
+
+
+@given(st.text(alphabet="0123456789.hms-:TZ+ x", max_size=30))
+def test_any_text_is_a_time_or_a_clear_error(text):
+    try:
+        assert isinstance(parse_moment(text, NOW), float)
+    except ValueError as error:
+        assert "is not a time" in str(error)  # noqa: PT017 - either outcome is valid
