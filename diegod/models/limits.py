@@ -119,6 +119,8 @@ DOCUMENT_VALUES_MAX = 200_000
 EXPANDED_BYTES_MAX = 128 * KIB * KIB
 #: Values that aliases, `extends` and `include` repeat, in one spec file or Compose project.
 REPEATED_VALUES_MAX = 2_000_000
+#: Nesting depth of `include`, and of `extends`, in a Compose project.
+COMPOSE_NESTING_MAX = 100
 #: The values of one environment file, with their variables expanded.
 EXPANDED_ENVIRONMENT_BYTES_MAX = 16 * KIB * KIB
 DOCUMENT_DEPTH_MAX = 64  # nesting depth of lists and mappings in a spec file

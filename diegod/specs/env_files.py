@@ -1,7 +1,7 @@
 """Parses environment files by the rules of Compose: quotes, comments, `export`, `${NAME:-default}`.
 
 docs/howto/environment-files.md has the rules. An unset variable expands to an empty string, with a
-warning. Unlike Compose, a bare NAME that is not in the caller's environment is an error. Pure.
+warning. The files of a Compose project differ in a few details (`_ComposeReader`). Pure.
 """
 
 import re
@@ -23,6 +23,8 @@ _LINE = re.compile(r"[^\n]*")
 
 _ESCAPE = re.compile(r"\\(.)", re.DOTALL)
 _ESCAPES = {"n": "\n", "r": "\r", "t": "\t", "\\": "\\", '"': '"', "'": "'", "$": "$$"}
+_GO_ESCAPE = re.compile(r'\\(?:0([0-3][0-7]{2})|([abfnrtv$"\\]))')
+_GO_ESCAPES = {**_ESCAPES, "a": "\a", "b": "\b", "f": "\f", "v": "\v"}
 _VARIABLE = "([A-Za-z_][A-Za-z0-9_]*)"
 _REFERENCE = re.compile(rf"\$(?:(\$)|{_VARIABLE}|\{{{_VARIABLE}(:?[-+?])?|\{{)")
 #: `${A:-${B:-…}}`: more of them in one another are a mistake.
@@ -45,6 +47,31 @@ def read_environment(text: str, own: Mapping[str, str]) -> tuple[dict[str, str],
     reader = _Reader(text, own)
     problems = list(reader.read())
     return reader.variables, problems
+
+
+def read_compose_environment(
+    text: str, own: Mapping[str, str], earlier: Mapping[str, str]
+) -> tuple[dict[str, str], list[EnvProblem]]:
+    """Read a file of a Compose project. `earlier` has the variables of the files before it."""
+    reader = _ComposeReader(text, own, earlier)
+    problems = list(reader.read())
+    return reader.variables, problems
+
+
+def read_raw_environment(
+    text: str, own: Mapping[str, str]
+) -> tuple[dict[str, str], list[EnvProblem]]:
+    """Read a file with `format: raw`, in which quotes, `$` and a later `#` are literal."""
+    variables, problems = {}, []
+    for number, line in enumerate(text.split("\n"), 1):
+        name, equals, value = line.lstrip().partition("=")
+        if not line.strip() or name.startswith("#"):
+            continue
+        if not name or " " in name or "\t" in name:
+            problems.append(EnvProblem(number, _no_statement(line)))
+        elif equals or name in own:
+            variables[name] = value if equals else own[name]
+    return variables, problems
 
 
 def with_variables(text: str, variables: Mapping[str, str]) -> tuple[str, list[str]]:
@@ -95,25 +122,35 @@ class _Reader:
         self._at = found.end()
         if problem := next(field_rules.environment_name("", name), None):
             raise _ValueError(f"{name[:60]}: {problem.message}")
-        if found[2] is None:
-            if name not in self._own:
-                raise _ValueError(
-                    f"{name} is not set in the current environment; write {name}=VALUE"
-                )
-            value = self._own[name]
-        else:
-            value = self._value()
+        value = self._inherited(name) if found[2] is None else self._value()
+        if value is None:
+            return
         self._size += size_of(value)
         if problem := next(field_rules.environment_value("", name, value), None):
             raise _ValueError(f"{name}: {problem.message}")
         self.variables[name] = value
+
+    def _inherited(self, name: str) -> str | None:
+        if name not in self._own:
+            raise _ValueError(f"{name} is not set in the current environment; write {name}=VALUE")
+        return self._own[name]
+
+    def _lookup(self, name: str) -> str | None:
+        return self.variables.get(name, self._own.get(name))
+
+    def _without_comment(self, line: str) -> str:
+        return _COMMENT.split(line, maxsplit=1)[0]
+
+    def _unescaped(self, text: str) -> str:
+        """A backslash that starts no escape sequence is literal."""
+        return _ESCAPE.sub(lambda found: _ESCAPES.get(found[1], found[0]), text)
 
     def _value(self) -> str:
         quote = self._text[self._at : self._at + 1]
         if quote not in ("'", '"') or not quote:
             line = self._rest_of_line()
             self._at += len(line)
-            return self._expanded(_COMMENT.split(line, maxsplit=1)[0].rstrip())
+            return self._expanded(self._without_comment(line).rstrip())
         quoted = (_SINGLE if quote == "'" else _DOUBLE).match(self._text, self._at)
         if quoted is None:
             raise _ValueError(f"missing closing quote {quote}")
@@ -123,10 +160,10 @@ class _Reader:
         self._at = behind.end()
         if quote == "'":
             return quoted[1].replace("\\'", "'")
-        return self._expanded(_ESCAPE.sub(_unescaped, quoted[1]))
+        return self._expanded(self._unescaped(quoted[1]))
 
     def _expanded(self, text: str, depth: int = 0) -> str:
-        """With each $NAME and ${NAME} replaced: by this file's variables, then by our own."""
+        """With each $NAME and ${NAME} replaced."""
         parts: list[str] = []
         at, size = 0, 0
         while found := _REFERENCE.search(text, at):
@@ -158,7 +195,7 @@ class _Reader:
             raise _ValueError(
                 f"${{{name}{word[:20]}}} is not supported; use a form such as ${{NAME:-default}}"
             )
-        value = self.variables.get(name, self._own.get(name))
+        value = self._lookup(name)
         is_there = bool(value) if operator.startswith(":") else value is not None
         if operator.endswith("+"):
             return self._expanded(word, depth + 1) if is_there else ""
@@ -171,7 +208,7 @@ class _Reader:
         return self._of(name)
 
     def _of(self, name: str) -> str:
-        value = self.variables.get(name, self._own.get(name))
+        value = self._lookup(name)
         if value is None:
             self._unset.append(name)
         return value or ""
@@ -191,9 +228,27 @@ class _Reader:
         return self._line
 
 
-def _unescaped(found: re.Match[str]) -> str:
-    """`\\n` and its like; before anything else a backslash is a character."""
-    return _ESCAPES.get(found[1], found[0])
+class _ComposeReader(_Reader):
+    """The environment overrides the file in references, and an unset bare NAME is skipped."""
+
+    def __init__(self, text: str, own: Mapping[str, str], earlier: Mapping[str, str]) -> None:
+        super().__init__(text, own)
+        self._earlier = earlier
+
+    def _inherited(self, name: str) -> str | None:
+        return self._own.get(name)
+
+    def _lookup(self, name: str) -> str | None:
+        return self._own.get(name, self.variables.get(name, self._earlier.get(name)))
+
+    def _without_comment(self, line: str) -> str:
+        """Only a space starts a comment, so `COLOR=#fff` has a value."""
+        return line.partition(" #")[0]
+
+    def _unescaped(self, text: str) -> str:
+        return _GO_ESCAPE.sub(
+            lambda found: chr(int(found[1], 8)) if found[1] else _GO_ESCAPES[found[2]], text
+        )
 
 
 def _end_of(text: str, at: int) -> int:

@@ -4,7 +4,7 @@
 """
 
 import sys
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -61,13 +61,13 @@ def parse_spec(name: str, content: bytes) -> SpecFile:
     return SpecFile(name, tuple(read))
 
 
-def documents(text: str) -> Iterator[Node]:
+def documents(text: str, tags: Collection[str] = ()) -> Iterator[Node]:
     """Every document of a text, in order. Raises DocumentError where it breaks off."""
     if is_json(text):
         return json_documents(text)
     from diegod.specs.yaml_nodes import yaml_documents  # slow to import
 
-    return yaml_documents(text)
+    return yaml_documents(text, tags)
 
 
 def _broken(name: str, read: list[SpecDocument], error: TextError | DocumentError) -> SpecFile:

@@ -43,6 +43,8 @@ class Scalar:
     value: Value
     source: str  # as it was written: 1.10, not 1.1
     line: int
+    tag: str = ""  # a tag of the application, such as !reset
+    is_plain: bool = False  # YAML without quotes
 
 
 @dataclass(frozen=True)
@@ -55,12 +57,14 @@ class Entry:
 class Mapping:
     entries: tuple[Entry, ...]  # in the order of the file, repeated keys included
     line: int
+    tag: str = ""
 
 
 @dataclass(frozen=True)
 class Sequence:
     items: tuple[Node, ...]
     line: int
+    tag: str = ""
 
 
 Node = Scalar | Mapping | Sequence
@@ -108,6 +112,7 @@ class _Open:
     line: int
     is_mapping: bool
     nodes: list[Node]  # of a mapping: key, value, key, value …
+    tag: str
 
 
 class Tree:
@@ -118,18 +123,19 @@ class Tree:
         self.values = 0
         self._open: list[_Open] = []
 
-    def open(self, line: int, *, is_mapping: bool) -> None:
+    def open(self, line: int, *, is_mapping: bool, tag: str = "") -> None:
         self.count(1, line)
         if len(self._open) >= limits.DOCUMENT_DEPTH_MAX:
             raise too_deep(line)
-        self._open.append(_Open(line, is_mapping, []))
+        self._open.append(_Open(line, is_mapping, [], tag))
 
     def close(self) -> Node:
         ended = self._open.pop()
-        node: Node = Sequence(tuple(ended.nodes), ended.line)
+        node: Node = Sequence(tuple(ended.nodes), ended.line, ended.tag)
         if ended.is_mapping:
             pairs = zip(ended.nodes[::2], ended.nodes[1::2], strict=True)
-            node = Mapping(tuple(Entry(_key(key), value) for key, value in pairs), ended.line)
+            entries = tuple(Entry(_key(key), value) for key, value in pairs)
+            node = Mapping(entries, ended.line, ended.tag)
         self.put(node)
         return node
 

@@ -7,7 +7,7 @@ apply before anything larger is built.
 
 import io
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from typing import Any
 
@@ -73,8 +73,8 @@ class _Scanner(Scanner):
                 self.allow_simple_key = True
 
 
-def yaml_documents(text: str) -> Iterator[Node]:
-    """Every document of a text. Raises DocumentError where it breaks off."""
+def yaml_documents(text: str, tags: Collection[str] = ()) -> Iterator[Node]:
+    """Every document of a text. Nodes keep the `tags`. Raises DocumentError where it breaks off."""
     if odd := _NO_TEXT.search(text):
         line = text.count("\n", 0, odd.start()) + 1
         raise DocumentError(line, f"invalid YAML: {name_of(odd[0])} is not allowed")
@@ -82,7 +82,7 @@ def yaml_documents(text: str) -> Iterator[Node]:
     yaml = YAML(typ="safe", pure=True)
     yaml.Scanner = _Scanner
     try:
-        yield from _documents(yaml.parse(text.translate(stand_ins)), stand_ins)
+        yield from _documents(yaml.parse(text.translate(stand_ins)), stand_ins, tags)
     except MarkedYAMLError as error:
         mark = error.problem_mark or error.context_mark
         line = mark.line + 1 if mark else 1
@@ -98,12 +98,14 @@ def _stand_ins(text: str) -> dict[int, str]:
     return {ord(each): next(free) for each in used}
 
 
-def _documents(events: Iterator[Any], stand_ins: dict[int, str]) -> Iterator[Node]:
+def _documents(
+    events: Iterator[Any], stand_ins: dict[int, str], tags: Collection[str]
+) -> Iterator[Node]:
     budget = ExpansionBudget()
-    builder = _Builder(stand_ins, budget)
+    builder = _Builder(stand_ins, budget, tags)
     for event in events:
         if isinstance(event, ev.DocumentStartEvent):
-            builder = _Builder(stand_ins, budget)
+            builder = _Builder(stand_ins, budget, tags)
         elif isinstance(event, ev.DocumentEndEvent):
             root = builder.tree.root
             if root is not None and not (isinstance(root, Scalar) and root.source == ""):
@@ -138,7 +140,10 @@ class _Unfinished:
 class _Builder:
     """One document of the parser's events. An alias is the node that it names, once more."""
 
-    def __init__(self, stand_ins: dict[int, str], budget: ExpansionBudget) -> None:
+    def __init__(
+        self, stand_ins: dict[int, str], budget: ExpansionBudget, tags: Collection[str]
+    ) -> None:
+        self._tags = tags
         self.tree = Tree()
         self._budget = budget
         self._breaks = {ord(new): chr(old) for old, new in stand_ins.items()}
@@ -162,7 +167,18 @@ class _Builder:
             self._open.append(_Unfinished(event.anchor, self.tree.values, self._budget.text_bytes))
             if event.anchor:
                 self._anchors[event.anchor] = None
-            self.tree.open(line, is_mapping=isinstance(event, ev.MappingStartEvent))
+            is_mapping = isinstance(event, ev.MappingStartEvent)
+            self.tree.open(line, is_mapping=is_mapping, tag=self._own_tag(event, line))
+
+    def _own_tag(self, event: Any, line: int) -> str:
+        """In a format that has tags, a mistyped one must not be ignored."""
+        tag = str(event.tag or "!")
+        if not self._tags or tag == "!" or tag.startswith(_CORE_TAG):
+            return ""
+        if tag not in self._tags:
+            known = " or ".join(self._tags)
+            raise DocumentError(line, f"the tag {tag} is not supported: use {known}")
+        return tag
 
     def _close(self) -> None:
         ended, node = self._open.pop(), self.tree.close()
@@ -192,12 +208,12 @@ class _Builder:
 
     def _scalar(self, event: Any, line: int) -> Scalar:
         text = str(event.value).translate(self._breaks)
-        tag = event.tag or ""
+        tag, own = event.tag or "", self._own_tag(event, line)
         if event.style in ("'", '"', "|", ">") or tag in ("!", f"{_CORE_TAG}str"):
-            return Scalar(whole_characters(text, line), text, line)
-        if tag and not tag.startswith(_CORE_TAG):
+            return Scalar(whole_characters(text, line), text, line, own)
+        if tag and not own and not tag.startswith(_CORE_TAG):
             raise DocumentError(line, f"the tag {tag} is not supported")
-        return Scalar(resolve(text), text, line)
+        return Scalar(resolve(text), text, line, own, is_plain=True)
 
 
 def _cause(found: str, number: int, text: str) -> str:

@@ -1,5 +1,7 @@
 """Converts a service's configs and secrets."""
 
+import os
+
 from diegod.specs.compose import values
 from diegod.specs.compose.mounts import is_external
 from diegod.specs.compose.parts import (
@@ -37,7 +39,7 @@ def _config_text(service: ComposeService, declared: ComposeMap, name: str) -> st
     if content:
         return values.text(content)
     if variable:
-        return service.around.variables.get(values.text(variable), "")
+        return variable.place.variables.get(values.text(variable), "")
     if file is None:
         raise ComposeError(f"{name} must set `file`, `content` or `environment`", declared.place)
     path = service.around.files.path(file.place.folder, values.text(file))
@@ -78,9 +80,9 @@ def secret_value(service: ComposeService, declared: ComposeMap, name: str) -> by
     file, variable = declared.get("file"), declared.get("environment")
     if variable:
         said = values.text(variable)
-        if said not in service.around.variables:
+        if said not in variable.place.variables:
             raise ComposeError(f"${said} is not set", variable.place)
-        return service.around.variables[said].encode()
+        return os.fsencode(variable.place.variables[said])
     if file is None:
         raise ComposeError(f"{name} must set `file` or `environment`", declared.place)
     path = service.around.files.path(file.place.folder, values.text(file))
@@ -105,7 +107,7 @@ def _reference(part: ComposePart, folder: str) -> tuple[str, str, str, str]:
     name = values.text(source)
     where = values.text(target) if target else name
     ids = [values.text(each) for key in ("uid", "gid") if (each := part.get(key))]
-    said = values.text(mode).removeprefix("0o") if mode else _FILE_MODE
+    said = f"{values.file_mode(mode):04o}" if mode else _FILE_MODE
     return name, where if where.startswith("/") else folder + where, said, ":".join(ids)
 
 

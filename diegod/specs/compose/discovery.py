@@ -10,7 +10,7 @@ from diegod.specs.compose.conversion_report import Conversion, ConversionReport
 from diegod.specs.compose.machine_files import MachineFiles, SourceKind
 from diegod.specs.compose.options import ComposeOptions
 from diegod.specs.compose.parts import ComposeError, ComposePlace
-from diegod.specs.env_files import read_environment
+from diegod.specs.env_files import read_compose_environment
 from diegod.specs.files import STDIN
 
 #: In the order of Compose's search.
@@ -75,7 +75,7 @@ def with_env_files(
     for path in paths:
         with log.refusing(ComposePlace(str(path), 1), ""):
             text = files.text(path, limits.ENVIRONMENT_FILE_BYTES_MAX)
-            read, problems = read_environment(text, {**found, **environment})
+            read, problems = read_compose_environment(text, environment, found)
             found |= read
             for problem in problems:
                 conversion = Conversion.REFUSED if problem.refused else Conversion.CHANGED

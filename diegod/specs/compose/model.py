@@ -4,22 +4,27 @@ Loading reads only the Compose files and the environment files. `project.py` con
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from diegod.models import limits
-from diegod.specs.compose import values
-from diegod.specs.compose.conversion_report import Conversion, ConversionReport
-from diegod.specs.compose.discovery import FILE_NAMES, find_sources
+from diegod.specs.compose.conversion_report import ConversionReport
+from diegod.specs.compose.discovery import FILE_NAMES, ProjectSources, find_sources
 from diegod.specs.compose.loading import ComposeLoader
 from diegod.specs.compose.machine_files import MachineFiles
 from diegod.specs.compose.options import ComposeOptions
-from diegod.specs.compose.parts import ComposeMap, ComposePart, ComposePlace, mapping
+from diegod.specs.compose.parts import (
+    ComposeError,
+    ComposeMap,
+    ComposePart,
+    ComposePlace,
+    ComposeText,
+    mapping,
+)
+from diegod.specs.compose.project_names import NAME_VARIABLE, derived_name, earlier_name, given_name
 from diegod.specs.compose.selection import active_services, selected_services
-from diegod.specs.compose.valid_names import valid_name
+from diegod.specs.env_files import with_variables
 from diegod.specs.expansion import ExpansionError
-
-_NAME_VARIABLE = "COMPOSE_PROJECT_NAME"
 
 
 @dataclass(frozen=True)
@@ -36,8 +41,10 @@ class ComposeModel:
     all_services: tuple[str, ...] = ()  # including those of inactive profiles
     active: Mapping[str, ComposePart] = field(default_factory=dict)  # after profiles
     selected: tuple[str, ...] = ()  # of `active`: the named services and their dependencies
-    #: The domain that releases before 0.3 used for this project, if it differs from `name`.
-    earlier_name: str = ""
+    #: Releases before 0.3 derived another name or `${COMPOSE_PROJECT_NAME}` from these files.
+    had_other_names: bool = False
+    #: The Compose files by name, because standard input cannot be read twice.
+    texts: dict[str, str] = field(default_factory=dict, repr=False)
 
     def section(self, kind: str) -> ComposeMap:
         """A top-level mapping. Empty if it is missing or invalid; the log reports the latter."""
@@ -46,43 +53,58 @@ class ComposeModel:
 
 def load_model(options: ComposeOptions, environment: Mapping[str, str]) -> ComposeModel:
     """Never raises for bad input: the model's log has the errors."""
-    log, files = ConversionReport(), MachineFiles(environment.get("HOME", ""))
-    place = ComposePlace((options.files or FILE_NAMES)[0], 1)
-    try:
-        with log.refusing(place, ""):
-            return _load(options, environment, files, log)
-    except ExpansionError:
-        pass  # the log has it
-    return ComposeModel(options.project_name, log, files, ComposeMap({}, place, {}))
+    return _load(options, environment, {}, is_earlier=False)
+
+
+def with_earlier_names(
+    model: ComposeModel, options: ComposeOptions, environment: Mapping[str, str]
+) -> ComposeModel:
+    """Load the project again, with the name and `${COMPOSE_PROJECT_NAME}` of an earlier release."""
+    return _load(options, environment, model.texts, is_earlier=True)
 
 
 def _load(
     options: ComposeOptions,
     environment: Mapping[str, str],
-    files: MachineFiles,
-    log: ConversionReport,
+    texts: dict[str, str],
+    *,
+    is_earlier: bool,
 ) -> ComposeModel:
-    sources = find_sources(options, environment, files, log)
-    variables = dict(sources.variables)
-    called = options.project_name or variables.get(_NAME_VARIABLE, "")
-    if not sources.files:
-        place = ComposePlace(FILE_NAMES[0], 1)
-        why = "not found in this directory or its parents: specify a Compose file"
-        log.add(place, "", Conversion.REFUSED, why)
-        return ComposeModel(called and _project_name(called), log, files, ComposeMap({}, place, {}))
-    directory = files.path(sources.directory, ".")
-    own = called or directory.name
-    variables[_NAME_VARIABLE] = _project_name(own)
-    document = ComposeLoader(files, variables, log).load(sources.files, sources.directory)
-    with log.refusing(document.place, "name"):
-        if not called and (given := document.get("name")):
-            own = values.text(given)
+    log, files = ConversionReport(), MachineFiles(environment.get("HOME", ""))
+    place = ComposePlace((options.files or FILE_NAMES)[0], 1)
+    model = ComposeModel("", log, files, ComposeMap({}, place, {}), texts=texts)
+    with suppress(ExpansionError), log.refusing(place, ""):  # the log has the error
+        sources = find_sources(options, environment, files, log)
+        if sources.files:
+            return _with_files(model, options, sources, is_earlier=is_earlier)
+        if given := options.project_name or sources.variables.get(NAME_VARIABLE):
+            model = replace(model, name=given_name(given))
+        raise ComposeError("not found in this directory or its parents: specify a Compose file")
+    return model
+
+
+def _with_files(
+    model: ComposeModel, options: ComposeOptions, sources: ProjectSources, *, is_earlier: bool
+) -> ComposeModel:
+    log, directory = model.log, model.files.path(sources.directory, ".")
+    loader = ComposeLoader(model.files, log, model.texts)
+    given = options.project_name or sources.variables.get(NAME_VARIABLE, "")
+    declared = None if given else loader.declared_name(sources.files)
+    earlier_variable = earlier_name(given or directory.name)
+    name = ""
+    with log.refusing(declared.place if declared else ComposePlace(sources.files[0], 1), "name"):
+        written = _expanded(declared, sources.variables) if declared else directory.name
+        name = given_name(given) if given else derived_name(written)
+    variables = {**sources.variables, NAME_VARIABLE: earlier_variable if is_earlier else name}
+    document = loader.load(sources.files, sources.directory, variables)
+    earlier = earlier_variable
+    if not given and (declared := declared or loader.included_name):
+        earlier = earlier_name(_expanded(declared, {**variables, NAME_VARIABLE: earlier_variable}))
     services = _section(document, "services", log)
     active = active_services(services, options, variables, log)
-    return ComposeModel(
-        name=_project_name(own),
-        log=log,
-        files=files,
+    return replace(
+        model,
+        name=earlier if is_earlier else name,
         document=document,
         file_names=sources.files,
         directory=directory,
@@ -90,11 +112,15 @@ def _load(
         all_services=tuple(services.members),
         active=active,
         selected=selected_services(services, active, options, log),
+        had_other_names=not is_earlier and {earlier, earlier_variable} != {name},
     )
 
 
-def _project_name(text: str) -> str:
-    return valid_name(text.lower())[: limits.NAME_BYTES_MAX // 2] or "compose"
+def _expanded(name: ComposeText, variables: Mapping[str, str]) -> str:
+    try:
+        return with_variables(name.text or "", variables)[0]
+    except ValueError:
+        return name.text or ""  # the loader reports the error
 
 
 def _section(document: ComposeMap, kind: str, log: ConversionReport) -> ComposeMap:

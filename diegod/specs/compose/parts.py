@@ -1,7 +1,7 @@
 """The values of a Compose file, each with its file name and line number. Pure."""
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 
 @dataclass(frozen=True)
@@ -9,6 +9,8 @@ class ComposePlace:
     file: str  # as a person named it
     line: int
     folder: str = "."  # where relative paths begin
+    #: The variables of the file's project. An included project has its own.
+    variables: Mapping[str, str] = field(default_factory=dict, compare=False, repr=False)
 
     def __str__(self) -> str:
         return f"{self.file}:{self.line}"
@@ -18,6 +20,7 @@ class ComposePlace:
 class ComposeText:
     text: str | None  # as it was written: 1.10, 0440; None: nothing is given
     place: ComposePlace
+    is_plain: bool = False  # not quoted, so YAML may read it as a number or a boolean
 
 
 @dataclass(frozen=True)
@@ -31,6 +34,7 @@ class ComposeMap:
     members: "Mapping[str, ComposePart]"
     place: ComposePlace
     keys: Mapping[str, ComposePlace]  # where each name stands
+    replaced: frozenset[str] = frozenset()  # the keys with `!reset` or `!override`
 
     def get(self, name: str) -> "ComposePart | None":
         """None: it is not there, or nothing is given."""

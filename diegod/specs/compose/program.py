@@ -3,6 +3,7 @@
 from diegod.models import limits
 from diegod.models.definitions.image_reference import full_name
 from diegod.specs.compose import values
+from diegod.specs.compose.environment import ServiceVariables, surprises
 from diegod.specs.compose.machine_files import SourceKind
 from diegod.specs.compose.parts import (
     ComposeError,
@@ -10,18 +11,17 @@ from diegod.specs.compose.parts import (
     ComposePart,
     ComposeText,
     is_nothing,
-    listed,
-    mapping,
     named,
 )
 from diegod.specs.compose.service import ComposeService, ImageBuild, ServiceFieldReader
-from diegod.specs.env_files import read_environment
 from diegod.specs.expansion import size_of
 from diegod.v1.definition_pb2 import TaskDefinition
 
 #: Nobody writes it.
 _DOCKERS = "docker.io/library/"
 _ONLY_HERE = "a build supports only context, dockerfile, args and target"
+#: The other tags are for diegod's own `compose.` tags.
+_LABELS_MAX = limits.TAGS_MAX - 8
 
 
 def image(service: ComposeService, part: ComposePart, path: str) -> None:
@@ -97,45 +97,21 @@ def entrypoint(service: ComposeService, part: ComposePart, path: str) -> None:
 
 
 def environment(service: ComposeService, part: ComposePart, path: str) -> None:
-    """A name without a value passes on what is set here, if it is."""
-    variables = service.definition.environment_variables
-    for name, value in named(part):
-        if is_nothing(value):
-            if name in service.around.variables:
-                variables[name] = service.around.variables[name]
-        else:
-            variables[name] = values.text(value)
+    """Reads both `environment` and `env_file`, at the first of them that the service has."""
+    if path == "env_file" and service.fields.get("environment"):
+        return
+    for name, value in variables_of(service).environment().items():
+        if value is not None:
+            service.definition.environment_variables[name] = value
+    for name, given, why in surprises(part) if path == "environment" else ():
+        service.changed(given, f"{path}.{name}", why)
 
 
-def env_file(service: ComposeService, part: ComposePart, path: str) -> None:
-    """`environment` wins over it: only what is not there yet is taken."""
-    read: dict[str, str] = {}
-    for number, each in enumerate(listed(part) if not isinstance(part, ComposeMap) else (part,)):
-        here = f"{service.path}.{path}[{number}]"
-        with service.log.refusing(each.place, here):
-            name = mapping(each).get("path") if isinstance(each, ComposeMap) else each
-            if name is None:
-                raise ComposeError("`path` is required")
-            is_required = True
-            if isinstance(each, ComposeMap) and (required := each.get("required")):
-                is_required = values.truth(required)
-            files = service.around.files
-            file = files.path(each.place.folder, values.text(name))
-            if not is_required and files.kind(file) is SourceKind.MISSING:
-                continue
-            text = files.text(file, limits.ENVIRONMENT_FILE_BYTES_MAX)
-            found, problems = read_environment(text, {**service.around.variables, **read})
-            files.budget.spend(sum(map(size_of, found.values())))
-            read |= found
-            for problem in problems:
-                told = f"{file}:{problem.line} {problem.message}"
-                if problem.refused:
-                    raise ComposeError(told)
-                service.changed(each, f"{path}[{number}]", told)
-    given = service.fields.members.get("environment")
-    own = {name for name, _ in named(given)} if given else set()
-    variables = service.definition.environment_variables
-    variables.update({key: value for key, value in read.items() if key not in own})
+def variables_of(service: ComposeService) -> ServiceVariables:
+    around = service.around
+    return ServiceVariables(
+        service.path, service.fields, around.files, around.variables, service.log
+    )
 
 
 def user(service: ComposeService, part: ComposePart, path: str) -> None:
@@ -164,27 +140,20 @@ def stop_grace_period(service: ComposeService, part: ComposePart, path: str) -> 
 
 
 def labels(service: ComposeService, part: ComposePart, path: str) -> None:
-    """As far as they fit: most are for programs that read them from Docker."""
+    """Reads both `labels` and `label_file`. The labels that fit are stored as `metric_tags`."""
+    if path == "label_file" and service.fields.get("labels"):
+        return
+    service.labels = variables_of(service).labels()
     tags = service.definition.metric_tags
-    for name, value in named(part):
-        said = "" if is_nothing(value) else values.text(value)
+    for name, value in service.labels.items():
         fits = name and name.isascii() and name.isprintable() and " " not in name
-        if not fits or len(name) > limits.NAME_BYTES_MAX or len(tags) >= limits.TAGS_MAX - 2:
-            service.left_out(
-                value,
-                f"{path}.{name}",
-                "the name is not valid in `metric_tags`, or there are too many labels",
-            )
-        elif len(said.encode()) > limits.METRIC_TAG_VALUE_BYTES_MAX:
-            service.left_out(value, f"{path}.{name}", "the value is too long for `metric_tags`")
+        if not fits or len(name) > limits.NAME_BYTES_MAX or len(tags) >= _LABELS_MAX:
+            why = "the name is not valid in `metric_tags`, or there are too many labels"
+            service.left_out(part, f"{path}.{name}", why)
+        elif size_of(value) > limits.METRIC_TAG_VALUE_BYTES_MAX:
+            service.left_out(part, f"{path}.{name}", "the value is too long for `metric_tags`")
         else:
-            tags[name] = said
-    if any(name.startswith(("traefik.", "caddy")) for name, _ in named(part)):
-        found = (
-            "labels are stored as `metric_tags`: a proxy that reads labels from Docker "
-            "does not see them"
-        )
-        service.changed(part, path, found)
+            tags[name] = value
 
 
 def restart(service: ComposeService, part: ComposePart, path: str) -> None:
@@ -216,7 +185,7 @@ PROGRAM_FIELDS: dict[str, ServiceFieldReader] = {
     "entrypoint": entrypoint,
     "command": command,
     "environment": environment,
-    "env_file": env_file,
+    "env_file": environment,
     "user": user,
     "working_dir": working_dir,
     "tty": terminal,
@@ -224,5 +193,6 @@ PROGRAM_FIELDS: dict[str, ServiceFieldReader] = {
     "stop_signal": stop_signal,
     "stop_grace_period": stop_grace_period,
     "labels": labels,
+    "label_file": labels,
     "restart": restart,
 }

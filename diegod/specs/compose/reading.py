@@ -1,6 +1,6 @@
-"""Parses one Compose file, resolving merge keys and `${NAME}` variables. Pure."""
+"""Parses one Compose file, resolving merge keys, tags and `${NAME}` variables. Pure."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator
 
 from diegod.specs.compose.conversion_report import Conversion, ConversionReport
 from diegod.specs.compose.parts import (
@@ -16,55 +16,41 @@ from diegod.specs.files import documents
 from diegod.specs.nodes import DocumentError, Node, Scalar, Sequence
 
 _MERGE = "<<"
+_RESET, _OVERRIDE = "!reset", "!override"
 _PATH_CHARS_MAX = 1024
 
 
-def read_compose(
-    text: str,
-    place: ComposePlace,
-    variables: Mapping[str, str],
-    log: ConversionReport,
-    budget: ExpansionBudget,
-) -> ComposeMap:
-    """What could be read of it; the log has what is wrong. `place`: its name and folder."""
-    nodes: list[Node] = []
+def parse_compose(text: str, place: ComposePlace, log: ConversionReport) -> list[Node]:
+    """The documents of a file, or none if it is not valid YAML. The log reports that."""
     try:
-        nodes.extend(documents(text))
+        return list(documents(text, (_RESET, _OVERRIDE)))
     except DocumentError as error:
         log.add(_at(place, error.line), "", Conversion.REFUSED, error.message)
-        return _nothing(place)
-    if not nodes:
-        log.add(_at(place, 1), "", Conversion.REFUSED, "the file contains no document")
-        return _nothing(place)
-    if len(nodes) > 1:
-        found = "a Compose file must contain one document: put each in a separate file"
-        log.add(_at(place, nodes[1].line), "", Conversion.REFUSED, found)
-    read = _Reader(place, variables, log, budget).part(nodes[0], "")
-    if isinstance(read, ComposeMap):
-        return read
-    log.add(read.place, "", Conversion.REFUSED, "a Compose file must be a mapping with `services`")
-    return _nothing(place)
+        return []
+
+
+def read_compose(
+    nodes: Iterable[Node], place: ComposePlace, log: ConversionReport, budget: ExpansionBudget
+) -> Iterator[ComposeMap]:
+    """The documents of a file, with the variables of `place`. The log has the errors."""
+    reader = _Reader(place, log, budget)
+    for node in nodes:
+        read = reader.part(node, "")
+        if isinstance(read, ComposeMap):
+            yield read
+        else:
+            why = "a Compose file must be a mapping with `services`"
+            log.add(read.place, "", Conversion.REFUSED, why)
 
 
 def _at(place: ComposePlace, line: int) -> ComposePlace:
-    return ComposePlace(place.file, line, place.folder)
-
-
-def _nothing(place: ComposePlace) -> ComposeMap:
-    return ComposeMap({}, place, {})
+    return ComposePlace(place.file, line, place.folder, place.variables)
 
 
 class _Reader:
-    def __init__(
-        self,
-        place: ComposePlace,
-        variables: Mapping[str, str],
-        log: ConversionReport,
-        budget: ExpansionBudget,
-    ) -> None:
+    def __init__(self, place: ComposePlace, log: ConversionReport, budget: ExpansionBudget) -> None:
         self._budget = budget
         self._place = place
-        self._variables = variables
         self._log = log
         self._unset: set[str] = set()  # each is told once
 
@@ -77,13 +63,15 @@ class _Reader:
         if isinstance(node, Scalar):
             text = self._text(node, place, path)
             self._spend(text or "", place, path)
-            return ComposeText(text, place)
+            return ComposeText(text, place, node.is_plain and text == node.source)
         if isinstance(node, Sequence):
-            items = [self.part(item, f"{path}[{n}]") for n, item in enumerate(node.items)]
+            kept = (item for item in node.items if item.tag != _RESET)
+            items = [self.part(item, f"{path}[{n}]") for n, item in enumerate(kept)]
             return ComposeList(tuple(items), place)
         members: dict[str, ComposePart] = {}
         keys: dict[str, ComposePlace] = {}
         merged: list[ComposeMap] = []
+        replaced = {entry.key.source for entry in node.entries if entry.node.tag}
         for entry in node.entries:
             name = entry.key.source
             here = f"{path}.{name}" if path else name
@@ -94,13 +82,14 @@ class _Reader:
             elif name in members:
                 found = f"is already set on line {keys[name].line}"
                 self._log.add(key, here, Conversion.REFUSED, found)
-            else:
+            elif entry.node.tag != _RESET:
                 members[name], keys[name] = self.part(entry.node, here), key
         for each in merged:  # what is given here wins, then the first that is merged
+            replaced |= each.replaced
             for name, value in each.members.items():
                 if name not in members:
                     members[name], keys[name] = value, each.keys[name]
-        return ComposeMap(members, place, keys)
+        return ComposeMap(members, place, keys, frozenset(replaced))
 
     def _spend(self, text: str, place: ComposePlace, path: str) -> None:
         try:
@@ -120,15 +109,17 @@ class _Reader:
         if scalar.value is None:
             return None
         said = scalar.value if isinstance(scalar.value, str) else scalar.source
-        if "$" not in said or path.startswith("x-"):  # merged elsewhere, it is replaced there
+        if "$" not in said:
             return said
+        is_reported = not path.startswith("x-")  # an extension is reported where it is used
         try:
-            text, unset = with_variables(said, self._variables)
+            text, unset = with_variables(said, place.variables)
         except ValueError as error:
-            self._log.add(place, path, Conversion.REFUSED, str(error))
+            if is_reported:
+                self._log.add(place, path, Conversion.REFUSED, str(error))
             return said
         for name in unset:
-            if name not in self._unset:
+            if is_reported and name not in self._unset:
                 self._unset.add(name)
                 found = (
                     f"${name} is not set, so an empty string is used; set it in .env "

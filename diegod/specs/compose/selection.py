@@ -76,14 +76,20 @@ def dependency_names(service: ComposePart) -> Iterator[str]:
         return
     depends_on = service.get("depends_on")
     yield from depends_on.members if isinstance(depends_on, ComposeMap) else _texts(depends_on)
-    for key in ("links", "volumes_from"):
-        for each in _texts(service.get(key)):
-            if not each.startswith("container:"):
-                yield each.partition(":")[0]
+    yield from (name for name, _ in implied_dependencies(service))
+
+
+def implied_dependencies(service: ComposeMap) -> Iterator[tuple[str, str]]:
+    """Each service that a key other than `depends_on` refers to, with that key."""
+    for each in _texts(service.get("links")):
+        yield each.partition(":")[0], "links"
     for key in _SHARED_NAMESPACES:
         for each in _texts(service.get(key)):
             if each.startswith("service:"):
-                yield each.removeprefix("service:")
+                yield each.removeprefix("service:"), key
+    for each in _texts(service.get("volumes_from")):
+        if not each.startswith("container:"):
+            yield each.partition(":")[0], "volumes_from"
 
 
 def _texts(part: ComposePart | None) -> list[str]:

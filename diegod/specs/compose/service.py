@@ -59,6 +59,7 @@ class ComposeService:
     log: ConversionReport
     build: ImageBuild | None = None
     volumes: dict[str, ComposeVolume] = field(default_factory=dict)  # that it mounts, by name
+    labels: dict[str, str] = field(default_factory=dict)  # of `labels` and `label_file`
     secrets: set[str] = field(default_factory=set)  # of the file, that it uses
 
     @property

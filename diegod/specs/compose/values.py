@@ -4,8 +4,8 @@ Every function raises ComposeError for an invalid value.
 """
 
 import re
-import shlex
 
+from diegod.specs.compose.command_lines import split_command
 from diegod.specs.compose.parts import (
     ComposeError,
     ComposeList,
@@ -15,12 +15,14 @@ from diegod.specs.compose.parts import (
     listed,
     shown,
 )
+from diegod.specs.compose.scalars import typed
 
 _SIZE = re.compile(r"([0-9]{1,15}(?:\.[0-9]{1,6})?) ?([bkmgt]?)(?:i?b)?", re.IGNORECASE)
 _UNITS = {"": 1, "b": 1, "k": 2**10, "m": 2**20, "g": 2**30, "t": 2**40}
 _MIB = 2**20
-_TIME = re.compile(r"([0-9]{1,12}(?:\.[0-9]{1,6})?)(ms|us|µs|ns|[dhms])")
-_MS = {"ns": 1e-6, "us": 1e-3, "µs": 1e-3, "ms": 1, "s": 1e3, "m": 6e4, "h": 3.6e6, "d": 8.64e7}
+_TIME = re.compile(r"([0-9]{1,12}(?:\.[0-9]{1,6})?)(ms|us|µs|ns|[dhmsw])")
+_MS = {"ns": 1e-6, "us": 1e-3, "µs": 1e-3, "ms": 1, "s": 1e3, "m": 6e4, "h": 3.6e6}
+_MS |= {"d": 8.64e7, "w": 6.048e8}
 _TRUE, _FALSE = ("true", "yes", "on", "y", "1"), ("false", "no", "off", "n", "0")
 #: More has no room in a message; the field's own limit refuses it.
 _NUMBER_MAX = 2**32 - 1
@@ -55,20 +57,29 @@ def truth(part: ComposePart) -> bool:
 
 def size_mb(part: ComposePart) -> int:
     """`512m`, `1.5gb`; a bare number is one of bytes. What is less than a megabyte is one."""
+    return min(-(-size_bytes(part) // _MIB), _NUMBER_MAX)
+
+
+def size_bytes(part: ComposePart) -> int:
     match = _SIZE.fullmatch(text(part).strip())
     if match is None:
         raise ComposeError(f"{shown(part)} is not a size, such as 512m or 1g", part.place)
-    size = float(match[1]) * _UNITS[match[2].lower()]
-    return min(int(-(-size // _MIB)), _NUMBER_MAX)
+    return int(float(match[1]) * _UNITS[match[2].lower()])
 
 
 def time_ms(part: ComposePart) -> int:
     """`1m30s`."""
+    return min(round(time_ns(part) / 10**6), 2**53)
+
+
+def time_ns(part: ComposePart) -> int:
     said = text(part).strip()
+    if said == "0":
+        return 0
     found = _TIME.findall(said)
     if not found or "".join(amount + unit for amount, unit in found) != said:
         raise ComposeError(f"{shown(part)} is not a duration, such as 1m30s", part.place)
-    return min(round(sum(float(amount) * _MS[unit] for amount, unit in found)), 2**53)
+    return round(sum(float(amount) * _MS[unit] for amount, unit in found) * 10**6)
 
 
 def cpu_percent(part: ComposePart) -> int:
@@ -80,14 +91,23 @@ def cpu_percent(part: ComposePart) -> int:
 
 
 def words(part: ComposePart) -> list[str]:
-    """A command line: a list as it is, a text split as a shell does."""
+    """A command line: a list as it is, or a string split into words."""
     if isinstance(part, ComposeList):
         return ["" if is_nothing(each) else text(each) for each in part.items]
     try:
-        return shlex.split(text(part))
+        return split_command(text(part)).words
     except ValueError as error:
-        why = str(error).lower()
-        raise ComposeError(f"cannot be parsed as a command line: {why}", part.place) from None
+        raise ComposeError(f"cannot be parsed as a command line: {error}", part.place) from None
+
+
+def file_mode(part: ComposePart) -> int:
+    """`0440`, `"440"` and `288` are the same mode: only an unquoted number can be decimal."""
+    given = typed(part)
+    if isinstance(given, str) and re.fullmatch(r"(0o)?[0-7]{1,5}", given):
+        given = int(given, 8)
+    if isinstance(given, bool) or not isinstance(given, int) or not 0 <= given <= 0o7777:
+        raise ComposeError(f"{shown(part)} is not a file mode, such as 0440", part.place)
+    return given
 
 
 def texts(part: ComposePart) -> list[str]:
