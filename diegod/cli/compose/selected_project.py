@@ -3,6 +3,7 @@
 from collections.abc import Collection
 from dataclasses import replace
 
+from diegod.cli.compose.earlier_names import keep_earlier_names
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.specs.compose.configs import secret_name
@@ -14,7 +15,7 @@ from diegod.specs.compose.project import ComposeProject, convert_project
 
 
 async def loaded_model(session: Session, options: ComposeOptions) -> ComposeModel:
-    return load_model(options, session.environ)
+    return await keep_earlier_names(session, options, load_model(options, session.environ))
 
 
 def selected_project(model: ComposeModel, names: Collection[str] | None = None) -> ComposeProject:

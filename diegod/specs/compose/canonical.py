@@ -48,7 +48,7 @@ _EXPLICIT = frozenset(
     {
         *("attach", "init", "scale", "replicas", "parallelism", "max_attempts", "retries"),
         *("required", "create_host_path", "enable_ipv4", "enable_ipv6", "command", "entrypoint"),
-        *("bind", "volume"),
+        *("bind", "volume", "healthcheck"),
     }
 )
 
@@ -102,12 +102,16 @@ class _Canonical:
                     self._log.add(each.place, here, Conversion.REFUSED, unknown(name, shape))
                 elif not is_nothing(each):
                     value = self._data(each, shape[name], here)
-                    if value or name in _EXPLICIT:
+                    is_zero = value == "0s" and path.endswith(("update_config", "rollback_config"))
+                    if (value and not is_zero) or name in _EXPLICIT:
                         found[name] = value
         return found
 
     def _path(self, part: ComposePart) -> str:
-        return str(self._model.files.path(part.place.folder, values.text(part)))
+        text = values.text(part)
+        return (
+            text if text.startswith("/") else str(self._model.files.path(part.place.folder, text))
+        )
 
     def _service(self, name: str, fields: ComposeMap) -> Data:
         model, path = self._model, f"services.{name}"
@@ -131,7 +135,11 @@ class _Canonical:
         if not {"image", "build", "provider"} & found.keys():
             self._log.add(fields.place, path, Conversion.REFUSED, "must set `image` or `build`")
         found.pop("env_file", None)
-        return {key: _sorted(value) for key, value in sorted(found.items()) if value != {}}
+        return {
+            key: _sorted(value)
+            for key, value in sorted(found.items())
+            if value != {} or key in _EXPLICIT
+        }
 
     def _expanded(self, key: str, part: ComposePart) -> ComposePart:
         """The long syntax of a service's key, with its defaults."""

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 
 _OPERATORS = ";&|<>"
 _SPACES = " \t\r\n"
+_ESCAPES = {"n": "\n", "t": "\t"}
 #: The opening character of a group -> its closing character.
 _GROUPS = {"'": "'", '"': '"', "`": "`", "(": ")"}
 
@@ -38,7 +39,7 @@ def split_command(line: str) -> CommandLine:
         if character == "\\" and closing != "'":
             if (escaped := next(characters, None)) is None:
                 raise ValueError("no character follows the last backslash")
-            word.append(escaped[1])
+            word.append(_ESCAPES.get(escaped[1], escaped[1]))
             continue
         opens = not closing and character in _GROUPS and (character != "(" or word[-1:] == ["$"])
         is_delimiter = opens or character == closing

@@ -102,9 +102,15 @@ def _concatenated(base: ComposePart, over: ComposePart, path: KeyPath) -> Compos
     """A file that is included twice must not repeat its entries."""
     old, new = [*_entries(base)], [*_entries(over)]
     if _rule(_IDENTITIES, path) is None:
-        known = {each.text for each in old if isinstance(each, ComposeText)}
-        new = [each for each in new if not isinstance(each, ComposeText) or each.text not in known]
+        known = {_text_of(each, path) for each in old} - {None}
+        new = [each for each in new if _text_of(each, path) not in known]
     return ComposeList((*old, *new), over.place)
+
+
+def _text_of(entry: ComposePart, path: KeyPath) -> tuple[str | None, str] | None:
+    """The same relative path in two directories is two files."""
+    directory = entry.place.folder if path[-1] == "label_file" else ""
+    return (entry.text, directory) if isinstance(entry, ComposeText) else None
 
 
 def _entries(part: ComposePart) -> Iterator[ComposePart]:

@@ -102,7 +102,7 @@ def load_project(
 def convert_project(model: ComposeModel) -> ComposeProject:
     """Convert all active services, whichever are selected: a service's definition depends on the
     others. Never raises for bad input: the log has the errors."""
-    if model.file_names:
+    if model.file_names and model.name:
         with suppress(ExpansionError), model.log.refusing(model.document.place, ""):
             return _Project(model).read(model.active)
     return ComposeProject(model.name, model.log)

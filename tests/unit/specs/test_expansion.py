@@ -26,6 +26,10 @@ def repeated(word: str, count: int = MANY) -> str:
     return f"[{', '.join([word] * count)}]"
 
 
+def each_at(pattern: str) -> str:
+    return f"[{', '.join(pattern % n for n in range(MANY))}]"
+
+
 def services(body: str) -> str:
     return "services:\n" + "".join(f"  s{n}: {{image: x, {body}}}\n" for n in range(MANY))
 
@@ -60,6 +64,7 @@ def test_aliases_cannot_nest_deeper_than_the_text_may(tmp_path: Path) -> None:
 
 
 BASE = f"services: {{base: {{image: x, command: {TEXT}}}}}"
+CONFIGS = each_at("{source: c, target: /%d}")
 CHAIN = {f"{n}.yaml": f"include: {repeated(f'{n + 1}.yaml', 10)}" for n in range(9)}
 PROJECTS = {
     "alias": (f"x-a: &a {TEXT}\n{WEB}    command: {repeated('*a')}", {}),
@@ -71,8 +76,11 @@ PROJECTS = {
     "include": (f"include: {repeated('b.yaml')}", {"b.yaml": BASE}),
     "includes of includes": ("include: [0.yaml]", {**CHAIN, "9.yaml": WEB}),
     "env_file": (services("env_file: e"), {"e": "B=$A", ".env": f"A={TEXT}"}),
-    "config": (f"configs: {{c: {{content: {TEXT}}}}}\n{WEB}    configs: {repeated('c')}", {}),
-    "mounted file": (f"{WEB}    volumes: {repeated('./f:/f')}", {"f": TEXT}),
+    "config": (
+        f"configs: {{c: {{content: {TEXT}}}}}\n{WEB}    configs: {CONFIGS}",
+        {},
+    ),
+    "mounted file": (f"{WEB}    volumes: {each_at('./f:/f%d')}", {"f": TEXT}),
 }
 
 
