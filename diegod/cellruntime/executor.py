@@ -20,6 +20,7 @@ from diegod.cellruntime.container_access.running import ReachableContainers
 from diegod.cellruntime.containers.capability_check import require_supported
 from diegod.cellruntime.containers.domain_directories import create_domain_directories
 from diegod.cellruntime.containers.environment import bind_port, container_spec
+from diegod.cellruntime.containers.network_options import with_network
 from diegod.cellruntime.containers.run_before import as_if_in, run_before, task_with_command
 from diegod.cellruntime.containers.secrets import ContainerSecrets
 from diegod.cellruntime.core import events as e
@@ -37,6 +38,7 @@ from diegod.contracts.backend import (
     BackendError,
     ContainerSpec,
     ExecResult,
+    NetworkMode,
     Owner,
     ProgramNotFound,
 )
@@ -346,8 +348,10 @@ class Executor:
             await create_domain_directories(work.definition, facts.host_folders)
         work = backup_tasks.upgraded_work(work, facts)
         spec = container_spec(work, facts, self._owner, directory, given)
+        spec = with_network(spec, work)
         spec = backup_tasks.with_identity(spec, work, facts, given or {}, self._volume_users)
-        if self._services is not None:  # what a definition says counts more
+        has_names = spec.options.network_mode in (NetworkMode.BRIDGE, NetworkMode.SHARED)
+        if self._services is not None and has_names:  # what a definition says counts more
             has_network = self._facts_of(work.handle).network_namespace
             found = await self._services.variables(work.definition.domain, has_network)
             spec = replace(spec, env={**found, **spec.env}) if found else spec

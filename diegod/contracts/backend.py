@@ -235,7 +235,7 @@ class ContainerSpec:
     env: Mapping[str, str]
     working_dir: str  # "" means "/"
     user: str  # NAME or UID, optionally followed by :GROUP or :GID; "" means the container's root
-    hostname: str
+    hostname: str  # "" only with the network of the host or of another container: use that one's
     limits: Limits
     ports: Sequence[PortSpec] = ()
     #: Informational labels for operators: kind, guid, and the instance index or task attempt.

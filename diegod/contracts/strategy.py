@@ -13,6 +13,7 @@ from numpy.typing import NDArray
 
 from diegod.models.definitions.host_access import HostAccess
 from diegod.models.definitions.volume_places import VolumeNeed
+from diegod.models.network.published_ports import PortClaim
 from diegod.v1.record_pb2 import Cell, HostFolder, Volume, VolumeDriver
 
 Floats = NDArray[np.float64]
@@ -52,6 +53,7 @@ class Work:
     host_ports: tuple[int, ...] = ()  # the fixed host ports that it requests
     features: tuple[str, ...] = ()  # features that the cell's diegod version must support
     host_access: HostAccess | None = None  # None: an admin submitted it, or there are no users
+    published_ports: tuple[PortClaim, ...] = ()  # the ranges of host ports that it publishes
 
 
 @dataclass(frozen=True)
@@ -90,6 +92,8 @@ class CellColumns:
     #: For a workload with fixed host ports: by row, the fixed ports in use on that cell's machine.
     host_ports_taken: Mapping[int, Sequence[int]] = field(default_factory=dict)
     records: Sequence[Cell] = field(default_factory=tuple)  # the cells' records; read-only
+    #: Like `host_ports_taken`, for published ports. Both are set if the workload has either kind.
+    published_ports_taken: Mapping[int, Sequence[PortClaim]] = field(default_factory=dict)
 
     def __len__(self) -> int:
         """Return the number of cells."""

@@ -582,10 +582,14 @@ class GetNetworkReply(_message.Message):
     ISOLATING_MEMBERS_FIELD_NUMBER: _builtins.int
     HAS_RESTRICTED_USERS_FIELD_NUMBER: _builtins.int
     CLUSTER_FORMAT_FIELD_NUMBER: _builtins.int
+    ROUTERS_FIELD_NUMBER: _builtins.int
+    ROUTER_HTTP_PORTS_FIELD_NUMBER: _builtins.int
     has_restricted_users: _builtins.bool
     """At least one user is restricted to domains"""
     cluster_format: _builtins.int
     """The cluster network requires format 4"""
+    routers: _builtins.int
+    """The number of routers that have registered. Unset: not known"""
     @_builtins.property
     def nodes(self) -> _containers.RepeatedCompositeFieldContainer[_record_pb2.NetworkNode]:
         """A cell without one has not joined the cluster network"""
@@ -600,6 +604,10 @@ class GetNetworkReply(_message.Message):
     def isolating_members(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The BBS members that have set `[network] isolate_domains`"""
 
+    @_builtins.property
+    def router_http_ports(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
+        """The ports on which those routers serve HTTP and HTTPS"""
+
     def __init__(
         self,
         *,
@@ -609,12 +617,16 @@ class GetNetworkReply(_message.Message):
         isolating_members: _abc.Iterable[_builtins.str] | None = ...,
         has_restricted_users: _builtins.bool = ...,
         cluster_format: _builtins.int = ...,
+        routers: _builtins.int | None = ...,
+        router_http_ports: _abc.Iterable[_builtins.int] | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["policy", b"policy"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_routers", b"_routers", "policy", b"policy", "routers", b"routers"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cluster_format", b"cluster_format", "has_restricted_users", b"has_restricted_users", "isolating_members", b"isolating_members", "nodes", b"nodes", "policy", b"policy", "problems", b"problems"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_routers", b"_routers", "cluster_format", b"cluster_format", "has_restricted_users", b"has_restricted_users", "isolating_members", b"isolating_members", "nodes", b"nodes", "policy", b"policy", "problems", b"problems", "router_http_ports", b"router_http_ports", "routers", b"routers"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    def WhichOneof(self, oneof_group: _Never) -> None: ...
+    _WhichOneofReturnType__routers: _TypeAlias = _typing.Literal["routers"]  # noqa: Y015
+    _WhichOneofArgType__routers: _TypeAlias = _typing.Literal["_routers", b"_routers"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__routers) -> _WhichOneofReturnType__routers | None: ...
 
 Global___GetNetworkReply: _TypeAlias = GetNetworkReply  # noqa: Y015
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from diegod.contracts.backend import BackendError, Capabilities, ContainerSpec, Mount
+from diegod.contracts.backend import BackendError, Capabilities, ContainerSpec, Mount, NetworkMode
 
 
 def require_supported(spec: ContainerSpec, can: Capabilities) -> None:
@@ -17,6 +17,14 @@ def require_supported(spec: ContainerSpec, can: Capabilities) -> None:
         "egress": (
             options.egress is not None,
             "egress_rules: this cell's backend cannot restrict network access",
+        ),
+        "published_ports": (
+            options.published_ports,
+            "published_ports: this cell's backend cannot publish ports. Use `host_port` in `ports`",
+        ),
+        "network_mode": (
+            options.network_mode is not NetworkMode.BRIDGE,
+            f"network_mode: this cell's backend does not support {options.network_mode.name}",
         ),
         "standard_input": (
             options.standard_input or options.terminal,

@@ -8,6 +8,7 @@ the last to be reused.
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
+from diegod.models.network.published_ports import PortClaim, automatic_range_conflict
 from diegod.models.values import value
 from diegod.v1.record_pb2 import Resources
 
@@ -92,6 +93,10 @@ class Allocations:
         self._disk_mb -= holding.disk_mb
         for port in holding.host_ports:
             self._holders_of(port).pop(port, None)
+
+    def range_conflict(self, published: Sequence[PortClaim]) -> str:
+        """Return why these ports cannot be published on this cell, or ""."""
+        return automatic_range_conflict(published, self._host_ports)
 
     def _holders_of(self, port: int) -> dict[int, str]:
         return self._port_holders if port in self._host_ports else self._fixed_holders

@@ -12,6 +12,7 @@ from diegod.cellruntime.core.states import CellFacts
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.definitions.definition_digest import digest_of
 from diegod.models.errors import Reason
+from diegod.models.network.network_modes import uses_host_network
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import ActualLrp, MappedPort, NetInfo
 
@@ -44,7 +45,7 @@ def is_permanent_rejection(outcome: c.Outcome) -> bool:
 def start_task(container: Container, facts: CellFacts) -> c.Command:
     key = container.key
     assert isinstance(key, TaskKey)
-    has_own_address = facts.of_backend(container.backend).network_namespace
+    has_own_address = _has_own_network(container, facts)
     return c.Command(
         request_id=f"{container.handle}.start",
         cause="placed on the cell and prepared",
@@ -153,10 +154,15 @@ def adopt_instance(container: Container, facts: CellFacts) -> c.Command:
     )
 
 
+def _has_own_network(container: Container, facts: CellFacts) -> bool:
+    if container.definition is not None and uses_host_network(container.definition):
+        return False
+    return facts.of_backend(container.backend).network_namespace
+
+
 def net_info(container: Container, facts: CellFacts) -> NetInfo:
     """Where the instance is reached; its own address is the cell's where it has no other."""
-    has_own = facts.of_backend(container.backend).network_namespace
-    own = container.address if has_own else facts.address
+    own = container.address if _has_own_network(container, facts) else facts.address
     ports = [
         MappedPort(name=p.name, container_port=p.container_port, host_port=p.host_port)
         for p in container.ports

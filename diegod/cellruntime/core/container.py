@@ -63,6 +63,7 @@ class Container:
     ports: tuple[PortSpec, ...] = ()
     address: str = ""
     backend: str = ""
+    network_owner: str = ""  # the handle of the container whose network it shares
     fencing_token: int = 0
     #: The incarnation under which the start was first asked for in this life of the agent; 0 where
     #: an earlier life left a record that it had asked.
@@ -144,6 +145,7 @@ class Container:
             self.image,
             self.domain_egress,
             access_of(self.row.needs) if self.row is not None else None,
+            network_owner=self.network_owner,
         )
 
     def record(self, phase: Phase) -> ContainerRecord:
@@ -158,6 +160,7 @@ class Container:
             ports=self.ports,
             address=self.address,
             backend=self.backend,
+            network_owner=self.network_owner,
             stop=self.stop,
             image_check=self.image_check,
             started_boottime_s=self.started_boottime_s,

@@ -80,3 +80,4 @@ class ContainerRecord:
     backend: str = ""  # that holds it; empty: the one that the cell had
     image_check: Check | None = None  # the health check of its image, if that counts
     boot_id: str = ""  # of the host, when the program was started; empty: not known
+    network_owner: str = ""  # the handle of the container whose network it shares

@@ -14,6 +14,7 @@ from diegod.cellruntime.core import (
     lrps,
     recovery,
     rows,
+    shared_networks,
     shutdown,
     starting,
     steps,
@@ -57,6 +58,7 @@ class CellMachine:
         """What is to be done now that this has happened."""
         watched_before, gone_before = self.state.watched_revision, len(self.state.gone)
         _HANDLERS[type(event)](self.state, event, now)
+        shared_networks.stop_orphans(self.state)
         starting.admit_waiting(self.state)
         _drop_gone(self.state, watched_before, gone_before)
         out, self.state.out = self.state.out, []

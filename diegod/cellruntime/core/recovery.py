@@ -49,6 +49,7 @@ def _from_record(record: ContainerRecord, boottime: float, now: float) -> Contai
         ports=record.ports,
         address=record.address,
         backend=record.backend,
+        network_owner=record.network_owner,
         fencing_token=record.fencing_token,
         recorded=record.phase,
         recorded_epoch=epoch_of(record.row_revision),

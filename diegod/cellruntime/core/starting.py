@@ -6,7 +6,16 @@ disk, and nothing is started before the `starting` phase is on disk.
 
 from dataclasses import replace
 
-from diegod.cellruntime.core import ending, image_defaults, lrps, shutdown, steps, story, tasks
+from diegod.cellruntime.core import (
+    ending,
+    image_defaults,
+    lrps,
+    shared_networks,
+    shutdown,
+    steps,
+    story,
+    tasks,
+)
 from diegod.cellruntime.core import events as e
 from diegod.cellruntime.core import instructions as i
 from diegod.cellruntime.core.allocations import Shortage
@@ -19,6 +28,8 @@ from diegod.cellruntime.core.states import CellState
 from diegod.cellruntime.core.work import Definition
 from diegod.contracts.backend import PortSpec
 from diegod.models.definitions.actions import disk_mb, kind_of, memory_mb
+from diegod.models.network.network_modes import requested_host_ports
+from diegod.models.network.published_ports import claims_of
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import ActualLrp, Task
 
@@ -56,8 +67,10 @@ def admit(s: CellState, container: Container) -> None:
         return  # it stays where it is, and the brain places it elsewhere
     definition = container.definition
     assert definition is not None
+    if not _admit_network(s, container, definition):
+        return
     mappings = definition.ports if isinstance(definition, LrpDefinition) else ()
-    ports = tuple(mapping.host_port for mapping in mappings)
+    ports = requested_host_ports(definition)
     needs = Needs(memory_mb(definition), disk_mb(definition), ports)
     reserved = s.allocations.reserve(container.handle, *needs)
     if isinstance(reserved, Shortage):
@@ -74,6 +87,22 @@ def admit(s: CellState, container: Container) -> None:
     container.stop = _stop_rule(definition)
     container.result_file = tasks.result_file(definition)
     _prepare(s, container)
+
+
+def _admit_network(s: CellState, container: Container, definition: Definition) -> bool:
+    """Find the owner of a shared network, and check the published ports. False: it was rejected."""
+    if owner := definition.container.network_of:
+        container.network_owner = shared_networks.find_owner(s, container)
+        if not container.network_owner:
+            reason = f"lrp {owner}, whose network it shares, is not running on this cell"
+            ending.reject(s, container, reason, no_room=True)
+            return False
+    if isinstance(definition, LrpDefinition) and (
+        reason := s.allocations.range_conflict(claims_of(definition.published_ports))
+    ):
+        ending.reject(s, container, reason)
+        return False
+    return True
 
 
 def _is_any_leaving(s: CellState) -> bool:
@@ -229,6 +258,8 @@ def on_step_failed(s: CellState, container: Container, event: e.StepFailed) -> N
     only after its start was granted.
     """
     verdict = ContainerOutcome(OutcomeKind.REJECT, event.reason)
+    if event.step is not e.ContainerStep.START and shared_networks.has_lost_owner(s, container):
+        verdict = ContainerOutcome(OutcomeKind.REJECT, shared_networks.OWNER_EXITED, no_room=True)
     can_end = not container.is_task or event.step is not e.ContainerStep.PREPARE
     if event.step is e.ContainerStep.START or (event.program_fault != Task.NONE and can_end):
         verdict = _start_failed(container, event)

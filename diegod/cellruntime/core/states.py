@@ -59,6 +59,8 @@ class CellState:
     #: telling the BBS about. What is done for every event looks at these alone.
     at_work: dict[str, Container] = field(default_factory=dict)
     gone: dict[str, Container] = field(default_factory=dict)
+    #: Those of `at_work` that share the network of another container.
+    network_guests: dict[str, Container] = field(default_factory=dict)
     #: Those in WAITING that there was no room for.
     queue: CapacityQueue = field(default_factory=CapacityQueue)
     #: `allocations.frees` when the queue was looked through.
@@ -98,6 +100,7 @@ class CellState:
         del self.containers[container.handle]
         self.at_work.pop(container.handle, None)
         self.gone.pop(container.handle, None)
+        self.network_guests.pop(container.handle, None)
         self.queue.remove(container.handle)
         if isinstance(container.key, TaskKey):
             handles = self.task_handles[container.key.task_guid]
@@ -124,9 +127,12 @@ class CellState:
         self.queue.remove(handle)
         if container.state is State.GONE:
             self.at_work.pop(handle, None)
+            self.network_guests.pop(handle, None)
             self.gone[handle] = container
         else:
             self.at_work.setdefault(handle, container)
+            if container.network_owner:
+                self.network_guests[handle] = container
 
     def in_state(self, handle: str, *states: State) -> Container | None:
         """The container, if it is still where an answer to its last step makes sense."""

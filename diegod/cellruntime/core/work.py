@@ -20,6 +20,7 @@ class ContainerWork:
     image: ImageConfig = NO_IMAGE  # known once it is prepared
     domain_egress: tuple[EgressRule, ...] = ()  # more than this its domain does not allow
     host_access: HostAccess | None = None  # None: it may use whatever the cell offers
+    network_owner: str = ""  # the handle of the container whose network it shares
 
     @property
     def handle(self) -> str:

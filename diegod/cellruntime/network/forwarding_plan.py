@@ -72,9 +72,13 @@ class ForwardingPlan:
         resolvers: Mapping[Scope, str],
     ) -> None:
         """`resolvers`: every scope that needs rules, with its DNS server or ""."""
-        if directory.policy != self._policy_message or topology != self._topology:
+        is_cluster_new = directory.policy != self._policy_message or topology != self._topology
+        if is_cluster_new:
             self._update_cluster(directory.policy, topology)
+        has_new_scopes = resolvers.keys() != self._numbers.keys()
         self._update_scopes(resolvers)
+        if is_cluster_new or has_new_scopes:
+            self.elements.replace("published", self._of_published())
         for guid in self._services.keys() - directory.services.keys():
             self.has_lost_targets |= bool(self._services.pop(guid).rotation.targets)
             self.elements.replace(("service", guid), ())
@@ -136,7 +140,10 @@ class ForwardingPlan:
             return False  # a query to the cell's DNS server
         if Element(ruleset.HOSTS, flow.destination) in self.elements:
             fixed = Element(ruleset.GUARDED_HOST_PORTS, f"{flow.destination} . {flow.port}")
-            return fixed in self.elements or any(flow.port in ports for ports in self._guarded)
+            port = NetworkPort(flow.protocol, flow.port)
+            published = permissions.guarded_published(flow.destination, port)
+            is_listed = fixed in self.elements or published in self.elements
+            return is_listed or any(flow.port in ports for ports in self._guarded)
         address = IPv4Address(flow.destination)
         return any(address in each for each in (SERVICE_RANGE, *self._subnets))
 
@@ -198,6 +205,11 @@ class ForwardingPlan:
             if path.accepts_vxlan:
                 peers = ruleset.VXLAN_PEERS_6 if ":" in path.ip else ruleset.VXLAN_PEERS
                 yield Element(peers, path.ip)
+
+    def _of_published(self) -> Iterator[Element]:
+        for closed in self._policy_message.closed_published_ports:
+            if way := self._ways.get(closed.cell_id):
+                yield from permissions.of_published(self._numbers, closed, way.hosts)
 
     def _update_scopes(self, resolvers: Mapping[Scope, str]) -> None:
         self.has_lost_targets |= any(

@@ -11,7 +11,10 @@ from diegod.cellruntime.network.elements import Element, Elements
 from diegod.cellruntime.network.rotation import PlacedInstance
 from diegod.internal.v1.ring_pb2 import Service
 from diegod.models.network.feed_rows import service_callee
+from diegod.models.network.published_ports import claim_of
 from diegod.models.network.reachability import (
+    TCP,
+    UDP,
     AccessPolicy,
     AccessRule,
     Callee,
@@ -19,6 +22,7 @@ from diegod.models.network.reachability import (
     Scope,
 )
 from diegod.models.network.services import instance_address
+from diegod.v1.record_pb2 import CellPublishedPort
 
 #: Scope -> the number that stands for it in the table.
 ScopeNumbers = Mapping[Scope, int]
@@ -49,6 +53,22 @@ def of_addresses(
                 yield Element(ruleset.CLOSED, f"{number} . {address}")
             else:
                 yield from (_open(number, address, port) for port in access.ports - public)
+
+
+def of_published(
+    scopes: ScopeNumbers, closed: CellPublishedPort, hosts: Sequence[str]
+) -> Iterator[Element]:
+    """A published port of an isolated domain is open only to that domain's containers."""
+    claim = claim_of(closed.port)
+    numbers = [number for scope, number in scopes.items() if scope.domain == closed.domain]
+    for host in (each for each in hosts if claim.host_ip in ("", each)):
+        for port in (NetworkPort(UDP if claim.udp else TCP, each) for each in claim.numbers):
+            yield guarded_published(host, port)
+            yield from (_open(number, host, port) for number in numbers)
+
+
+def guarded_published(address: str, port: NetworkPort) -> Element:
+    return Element(ruleset.GUARDED_PUBLISHED, f"{address} . {port.protocol} . {port.number}")
 
 
 def is_permitted(elements: Elements, number: int, address: str, port: NetworkPort) -> bool:

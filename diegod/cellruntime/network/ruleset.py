@@ -28,6 +28,7 @@ SUBNETS = "subnets"
 HOSTS = "hosts"  # every address at which host ports listen
 GUARDED_PORTS = "guarded_ports"  # the host ports that need a permission
 GUARDED_HOST_PORTS = "guarded_host_ports"  # address . port: fixed ports need it only on their cell
+GUARDED_PUBLISHED = "guarded_published"  # address . protocol . port: the same for published ports
 VXLAN_PEERS, VXLAN_PEERS_6 = "vxlan_peers", "vxlan_peers6"
 # Permissions.
 OPEN = "open"  # scope . address
@@ -58,6 +59,7 @@ _SETS = {
     HOSTS: "set type ipv4_addr",
     GUARDED_PORTS: "set type inet_service; flags interval",
     GUARDED_HOST_PORTS: "set type ipv4_addr . inet_service",
+    GUARDED_PUBLISHED: "set type ipv4_addr . inet_proto . inet_service",
     VXLAN_PEERS: "set type ipv4_addr",
     VXLAN_PEERS_6: "set type ipv6_addr",
     OPEN: "set type mark . ipv4_addr",
@@ -205,6 +207,7 @@ def _nat_chains(frame: RuleFrame) -> Iterator[tuple[str, list[str]]]:
         [
             f"{_TCP_OR_UDP} th dport @{GUARDED_PORTS} goto to_container",
             f"{_TCP_OR_UDP} ip daddr . th dport @{GUARDED_HOST_PORTS} goto to_container",
+            f"{_DESTINATION} @{GUARDED_PUBLISHED} goto to_container",
         ],
     )
     yield (

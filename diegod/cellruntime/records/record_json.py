@@ -40,6 +40,7 @@ def encode(record: ContainerRecord) -> bytes:
         "stop_timeout_s": record.stop.timeout_s,
         "started_boottime_s": record.started_boottime_s,
         "boot_id": record.boot_id,
+        **({"network_owner": record.network_owner} if record.network_owner else {}),
         "image_check": MessageToDict(record.image_check) if record.image_check else None,
         "result_file": record.result_file,
         "verdict": _verdict_fields(record.verdict),
@@ -68,6 +69,7 @@ def decode(data: bytes) -> ContainerRecord:
         # Agents before this one did not write these.
         backend=body.get("backend", ""),
         boot_id=body.get("boot_id", ""),
+        network_owner=body.get("network_owner", ""),
         image_check=_check(body.get("image_check")),
         result_file=body.get("result_file", ""),
         verdict=_verdict(body["verdict"]),

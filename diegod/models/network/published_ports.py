@@ -48,6 +48,17 @@ def first_overlap(wanted: Iterable[PortClaim], taken: Iterable[PortClaim]) -> Po
     return next((each for each in wanted if any(map(each.overlaps, others))), None)
 
 
+def automatic_range_conflict(claims: Iterable[PortClaim], automatic: range) -> str:
+    """Return why a cell that assigns host ports from `automatic` rejects these, or ""."""
+    for each in claims:
+        if automatic and each.first <= automatic[-1] and automatic[0] <= each.last:
+            return (
+                f"host port {each} overlaps the cell's range for automatic assignment "
+                f"({_span(automatic)}): choose other ports, or change cell.host_ports"
+            )
+    return ""
+
+
 def canonical_ip(text: str) -> str:
     """Return the usual spelling of an address, or "" for all addresses. Raises ValueError."""
     address = ip_address(text) if text else None

@@ -2,6 +2,8 @@
 
 from collections.abc import Iterator
 
+from google.protobuf.message import Message
+
 from diegod.models import limits
 from diegod.models.errors import Problem
 from diegod.models.network.published_ports import (
@@ -12,7 +14,13 @@ from diegod.models.network.published_ports import (
 )
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation import field_rules as rules
-from diegod.v1.definition_pb2 import ContainerOptions, LrpDefinition, PublishedPort, TaskDefinition
+from diegod.v1.definition_pb2 import (
+    ContainerOptions,
+    LrpDefinition,
+    PublishedPort,
+    TaskDefinition,
+    TaskScheduleDefinition,
+)
 
 _HOST, _NONE, _SHARED = ContainerOptions.HOST, ContainerOptions.NONE, ContainerOptions.SHARED
 _NO_NETWORK = "the container has no network"
@@ -30,6 +38,18 @@ _EXCLUDED = {
         _OF_OWNER,
     ),
 }
+
+
+def needs_network_format(definition: Message) -> bool:
+    """Whether it has fields that BBS members and brains of cluster format 3 would ignore."""
+    if isinstance(definition, TaskScheduleDefinition):
+        tasks = (definition.task, *(step.task for step in definition.steps))
+        return any(map(needs_network_format, tasks))
+    if isinstance(definition, LrpDefinition) and definition.published_ports:
+        return True
+    if isinstance(definition, TaskDefinition | LrpDefinition):
+        return bool(definition.container.network_mode)
+    return False
 
 
 def network_mode(definition: TaskDefinition | LrpDefinition) -> Iterator[Problem]:

@@ -13,10 +13,11 @@ from diegod.internal.v1.command_pb2 import Command, Outcome
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.validation import admission
 from diegod.models.validation.constraint_rules import asks_of_cells
+from diegod.models.validation.network_rules import needs_network_format
 from diegod.raftbbs.api.resources.secret_references import has_secrets, unresolved
 from diegod.raftbbs.api.workloads.quota_admission import QuotaAdmission
 from diegod.raftbbs.core import FROM_FORMAT
-from diegod.raftbbs.core.formats import FORMAT_3
+from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4
 from diegod.raftbbs.core.record_kind import KEY_BYTES_MAX
 from diegod.raftbbs.member import Member
 from diegod.raftbbs.store.envelope import EnvelopeError
@@ -101,6 +102,9 @@ class MemberHandle:
         """Raises InvalidRequest with every problem at once, also of secrets that are not there."""
         found = admission.problems(definition)
         found += self._too_new(definition)
+        if needs_network_format(definition) and not self.has_format(FORMAT_4):
+            why = "published ports and network modes need cluster format 4"
+            found.append(Problem("", f"{why}: upgrade every BBS member first"))
         if has_secrets(definition) and [*self._unresolved(definition)]:
             await self.read(stale=False)  # one of them may have been set a moment ago
             found += self._unresolved(definition)

@@ -14,6 +14,8 @@ from typing import NamedTuple, TypeAlias, TypeVar
 from diegod.models.cluster.brain_lock import BRAIN_LOCK
 from diegod.models.cluster.outages import Standstill
 from diegod.models.cluster.quotas import NOTHING, LrpUse, use_of
+from diegod.models.network.published_ports import PortClaim, claims_of
+from diegod.models.network.workload_names import name_of
 from diegod.models.timestamps import seconds
 from diegod.models.validation.defaults import DEFAULT_MAX_PIDS
 from diegod.scheduler.core.auction.withheld_capacity import HeldRoom
@@ -71,6 +73,7 @@ class CellLoad:
     cpu_percent: int = 0
     pids: int = 0
     host_ports: tuple[int, ...] = ()  # that work has named; one may be here twice
+    published_ports: tuple[PortClaim, ...] = ()
 
 
 def key_of(row: Occupant) -> Key:
@@ -98,7 +101,7 @@ def pids_of(resources: Resources) -> int:
     return resources.pids or DEFAULT_MAX_PIDS
 
 
-def without_ports(held: Sequence[int], ports: Iterable[int]) -> tuple[int, ...]:
+def without_ports(held: Sequence[_V], ports: Iterable[_V]) -> tuple[_V, ...]:
     return tuple((Counter(held) - Counter(ports)).elements())
 
 
@@ -152,6 +155,8 @@ class ClusterSnapshot:
         self._unfinished: dict[str, dict[str, None]] = {}
         #: Of each task and process that something waits for: what does.
         self._dependents: dict[Key, dict[Key, None]] = {}
+        #: By an LRP's domain and name: the LRPs and unfinished tasks that join its network.
+        self._network_guests: dict[tuple[str, str], dict[Key, None]] = {}
 
     def apply_changes(self, changes: Iterable[Change]) -> Touched:
         """Rows of the beginning and changes alike; in the order of the feed."""
@@ -173,12 +178,14 @@ class ClusterSnapshot:
                     room_grew |= self._set_task(task, removed)
                 case "actual_lrp":
                     keys[Key(PROCESS, change.actual_lrp.process_guid)] = None
+                    keys.update(self.network_guests_of(change.actual_lrp.process_guid))
                     room_grew |= self._set_instance(change.actual_lrp, removed)
                 case "desired_lrp":
                     key = Key(PROCESS, change.desired_lrp.process_guid)
                     keys[key] = None
                     keys.update(self._note_name(key, change.desired_lrp, removed))
                     self._set_desired(change.desired_lrp, removed)
+                    keys.update(self.network_guests_of(key.guid))
                 case "cell":
                     keys[Key(CELL, change.cell.cell_id)] = None
                     self._set_cell(change.cell, removed)
@@ -229,6 +236,11 @@ class ClusterSnapshot:
         if row is not None and row.name:
             dependents = dependents | self._dependents.get(Key(key.kind, row.name), {})
         return dependents.keys()
+
+    def network_guests_of(self, process_guid: str) -> Mapping[Key, None]:
+        """Return the workloads that join the network namespace of this LRP."""
+        owner = self.desired.get(process_guid) if self._network_guests else None
+        return self._network_guests.get((owner.domain, name_of(owner)), {}) if owner else {}
 
     def guid_of(self, dependency: Dependency, domain: str) -> str:
         """Resolve a dependency: as a name in the domain first, and otherwise as a guid."""
@@ -333,6 +345,14 @@ class ClusterSnapshot:
             self._named[row.domain, name] = key.guid
         return self._dependents.get(name, {})
 
+    def _note_guest(
+        self, key: Key, before: Task | DesiredLrp | None, after: Task | DesiredLrp | None
+    ) -> None:
+        if before is not None and before.needs.network_of:
+            _drop(self._network_guests, (before.domain, before.needs.network_of), key)
+        if after is not None and after.needs.network_of:
+            self._network_guests.setdefault((after.domain, after.needs.network_of), {})[key] = None
+
     def _set_task(self, task: Task, removed: bool) -> bool:
         before = self.tasks.pop(task.task_guid, None)
         room_grew = self._leave(before)
@@ -340,6 +360,9 @@ class ClusterSnapshot:
             self._hold(before)
         self.pending.pop(task.task_guid, None)
         self._index(before, task, removed)
+        if task.needs.network_of:
+            is_over = removed or task.state not in (Task.PENDING, Task.RUNNING)
+            self._note_guest(Key(TASK, task.task_guid), before, None if is_over else task)
         if removed:
             return room_grew
         self.tasks[task.task_guid] = task
@@ -395,6 +418,7 @@ class ClusterSnapshot:
         guid = desired.process_guid
         self.everywhere.pop(guid, None)
         before, key = self.desired.pop(guid, None), Key(PROCESS, guid)
+        self._note_guest(key, before, None if removed else desired)
         for dependency in before.depends_on if before else ():
             _drop(self._dependents, depended_on(dependency), key)
         if before is not None:
@@ -512,6 +536,9 @@ class ClusterSnapshot:
         if ports := needs.host_ports:
             held = load.host_ports
             load.host_ports = (*held, *ports) if sign > 0 else without_ports(held, ports)
+        if needs.published_ports:
+            taken, claims = load.published_ports, claims_of(needs.published_ports)
+            load.published_ports = (*taken, *claims) if sign > 0 else without_ports(taken, claims)
         load.starting += sign * starts
         self.starting_left += sign < 0 and starts
         load.tasks += sign * is_task

@@ -12,6 +12,7 @@ from diegod.models.limits import NAME_BYTES_MAX
 from diegod.raftbbs.api.cluster.network_policy import network_policy
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.core.cluster.isolation_default import isolating_members
+from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
 from diegod.v1 import cluster_pb2 as api
@@ -65,6 +66,10 @@ class NetworkStatusService:
                 has_restricted_users=any(user.domains for user in state.users()),
                 cluster_format=state.cluster_format(),
             )
+            if reply.cluster_format >= FORMAT_4:  # before that, routers cannot register
+                routers = state.routers()
+                reply.routers = len(routers)
+                reply.router_http_ports.extend(sorted({p for r in routers for p in r.http_ports}))
         reply.problems.extend(self._problems({node.cell_id for node in reply.nodes}))
         return reply
 

@@ -3,7 +3,9 @@
 Building it reads all domains, so frequent changes, such as marking one fresh, must not cause that.
 """
 
+from diegod.models.network.published_ports import is_loopback
 from diegod.models.network.reachability import AccessPolicy
+from diegod.v1.definition_pb2 import PublishedPort
 from diegod.v1.record_pb2 import ActualLrp, Change, Domain, NetworkPolicy
 
 
@@ -12,6 +14,8 @@ class PolicyChanges:
         self._rules: dict[str, object] = {}  # by domain, if it has any
         #: By instance guid: its domain, its cell and its fixed host ports, if it has any.
         self._fixed_ports: dict[str, tuple[str, str, tuple[int, ...]]] = {}
+        #: The same for the published ports that containers can reach.
+        self._published: dict[str, tuple[str, str, tuple[PublishedPort, ...]]] = {}
 
     def note(self, change: Change) -> bool:
         """Record a change, and return whether the row's own part of the policy differs."""
@@ -19,7 +23,8 @@ class PolicyChanges:
         if change.HasField("domain"):
             return self._note_domain(change.domain, is_removed=is_removed)
         if change.HasField("actual_lrp"):
-            return self._note_instance(change.actual_lrp, is_removed=is_removed)
+            fixed = self._note_instance(change.actual_lrp, is_removed=is_removed)
+            return self._note_published(change.actual_lrp, is_removed=is_removed) or fixed
         return False
 
     def with_host_ports(self, policy: NetworkPolicy) -> NetworkPolicy:
@@ -33,6 +38,9 @@ class PolicyChanges:
         }
         for cell_id, port in sorted(closed):
             policy.closed_host_ports.add(cell_id=cell_id, port=port)
+        for _, (domain, cell_id, published) in sorted(self._published.items()):
+            for each in published if access.is_isolated(domain) else ():
+                policy.closed_published_ports.add(cell_id=cell_id, domain=domain, port=each)
         return policy
 
     def _note_domain(self, row: Domain, *, is_removed: bool) -> bool:
@@ -49,3 +57,11 @@ class PolicyChanges:
         if not is_removed and cell_id and row.needs.host_ports:
             self._fixed_ports[row.instance_guid] = (row.domain, cell_id, (*row.needs.host_ports,))
         return before != self._fixed_ports.get(row.instance_guid)
+
+    def _note_published(self, row: ActualLrp, *, is_removed: bool) -> bool:
+        before = self._published.pop(row.instance_guid, None)
+        cell_id = row.cell_id or row.placed_cell_id
+        ports = tuple(each for each in row.needs.published_ports if not is_loopback(each.host_ip))
+        if not is_removed and cell_id and ports:
+            self._published[row.instance_guid] = (row.domain, cell_id, ports)
+        return before != self._published.get(row.instance_guid)

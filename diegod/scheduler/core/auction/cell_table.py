@@ -169,7 +169,7 @@ class CellTable:
         rows.memory_mb_free[row] -= work.memory_mb
         rows.disk_mb_free[row] -= work.disk_mb
         rows.containers_free[row] -= work.containers
-        if work.host_ports or self.facts.bounded_extras:
+        if work.host_ports or work.published_ports or self.facts.bounded_extras:
             self.extras.take(row, work)
         rows.starting[row] += 1
         self.starting_count += 1

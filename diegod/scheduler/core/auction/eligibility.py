@@ -11,7 +11,7 @@ from diegod.contracts.strategy import Work
 from diegod.models.definitions.host_access import access_of
 from diegod.scheduler.core.auction.cell_table import CellTable
 from diegod.scheduler.core.auction.filters import BUILTIN
-from diegod.scheduler.core.auction.pending_work import host_folders_of
+from diegod.scheduler.core.auction.work_item import host_folders_of
 from diegod.scheduler.core.snapshot import CellLoad, ClusterSnapshot, InstancesByCell, containers_of
 from diegod.v1.record_pb2 import PlacementNeeds
 

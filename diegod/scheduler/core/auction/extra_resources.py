@@ -3,8 +3,8 @@
 They are separate from memory, disk and containers, so they cost nothing in an auction without them.
 """
 
-from collections.abc import Sequence
-from typing import Any
+from collections.abc import Mapping, Sequence
+from typing import Any, TypeVar
 
 import numpy as np
 
@@ -15,6 +15,8 @@ from diegod.scheduler.core.snapshot import CellLoad, without_ports
 #: Free on a cell that does not count it.
 _PLENTY = 2**62
 
+T = TypeVar("T")
+
 
 class ExtraResources:
     """By row, while an auction goes on."""
@@ -22,6 +24,9 @@ class ExtraResources:
     def __init__(self, facts: CellIndex, loads: Sequence[CellLoad]) -> None:
         self._facts = facts
         self._ports = {row: load.host_ports for row, load in enumerate(loads) if load.host_ports}
+        self._published = {
+            row: load.published_ports for row, load in enumerate(loads) if load.published_ports
+        }
         self._free: dict[str, Ints] = {
             name: np.array(
                 [
@@ -36,11 +41,21 @@ class ExtraResources:
 
     def columns(self, work: Work) -> dict[str, Any]:
         free = {f"{name}_free": read_only(column) for name, column in self._free.items()}
-        taken: dict[int, tuple[int, ...]] = {}
-        for row, ports in self._ports.items() if work.host_ports else ():
+        if not (work.host_ports or work.published_ports):
+            return free
+        return {
+            **free,
+            "host_ports_taken": self._by_machine(self._ports),
+            "published_ports_taken": self._by_machine(self._published),
+        }
+
+    def _by_machine(self, by_row: Mapping[int, tuple[T, ...]]) -> dict[int, tuple[T, ...]]:
+        """Cells on one machine share its ports."""
+        taken: dict[int, tuple[T, ...]] = {}
+        for row, ports in by_row.items():
             for other in self._facts.neighbours[row]:
                 taken[other] = taken.get(other, ()) + ports
-        return {**free, "host_ports_taken": taken}
+        return taken
 
     def lack(self, row: int, name: str, work: Work) -> int:
         """How much more of it the cell would need; 0 or less: it has enough."""
@@ -75,9 +90,13 @@ class ExtraResources:
             free[row] -= getattr(work, name)
         if work.host_ports:
             self._ports[row] = (*self._ports.get(row, ()), *work.host_ports)
+        if work.published_ports:
+            self._published[row] = (*self._published.get(row, ()), *work.published_ports)
 
     def give_back(self, row: int, work: Work) -> None:
         for name, free in self._free.items():
             free[row] += getattr(work, name)
         if work.host_ports:
             self._ports[row] = without_ports(self._ports.get(row, ()), work.host_ports)
+        if work.published_ports:
+            self._published[row] = without_ports(self._published.get(row, ()), work.published_ports)

@@ -15,6 +15,7 @@ from diegod.models.definitions import features, host_access
 from diegod.models.definitions.constraints import parsed
 from diegod.models.definitions.host_folders import refusal
 from diegod.models.definitions.volume_places import driver_problem, place_of, reserved_cells
+from diegod.models.network.published_ports import PortClaim, first_overlap, fixed_claims
 from diegod.v1.record_pb2 import HostFolderUse, VolumeDriver
 
 _UNITS = {"": "", "mb": " MB", "percent": " %"}
@@ -204,11 +205,11 @@ class HostPortsFilter(_YesOrNo):
     """No other work on the cell may have named the same port."""
 
     def alike_for(self, work: Work) -> Hashable:
-        return work.host_ports
+        return work.host_ports, work.published_ports
 
     def admits(self, cells: CellColumns, work: Work) -> Mask:
         admitted = np.ones(len(cells), dtype=np.bool_)
-        for row in cells.host_ports_taken if work.host_ports else ():
+        for row in {*cells.host_ports_taken, *cells.published_ports_taken}:
             admitted[row] = not self._taken(cells, row, work)
         return admitted
 
@@ -219,9 +220,10 @@ class HostPortsFilter(_YesOrNo):
     def explain_one(self, cells: CellColumns, row: int, work: Work) -> str:
         return f"already has host port {self._taken(cells, row, work)} in use"
 
-    def _taken(self, cells: CellColumns, row: int, work: Work) -> int:
-        taken = cells.host_ports_taken.get(row, ())
-        return next((port for port in work.host_ports if port in taken), 0)
+    def _taken(self, cells: CellColumns, row: int, work: Work) -> PortClaim | None:
+        fixed = fixed_claims(cells.host_ports_taken.get(row, ()))
+        taken = (*fixed, *cells.published_ports_taken.get(row, ()))
+        return first_overlap((*fixed_claims(work.host_ports), *work.published_ports), taken)
 
 
 def fulfilling(cells: CellColumns, constraint: str) -> Mask:

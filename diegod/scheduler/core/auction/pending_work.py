@@ -12,9 +12,10 @@ from dataclasses import replace
 from itertools import chain
 from typing import Any
 
-from diegod.contracts.strategy import HostFolderNeed, Work
+from diegod.contracts.strategy import Work
 from diegod.models.definitions.host_access import access_of
 from diegod.models.definitions.volume_places import VolumeNeed
+from diegod.models.network.published_ports import claims_of
 from diegod.models.timestamps import seconds
 from diegod.models.validation.defaults import value_of
 from diegod.scheduler.core.auction.domain_use import DomainUse
@@ -24,7 +25,8 @@ from diegod.scheduler.core.auction.failing_cells import (
     wishes_to_leave,
 )
 from diegod.scheduler.core.auction.fair_share import FairShareQueue
-from diegod.scheduler.core.auction.work_item import PendingWork, Turn
+from diegod.scheduler.core.auction.shared_networks import near_guests, on_owners_cell
+from diegod.scheduler.core.auction.work_item import PendingWork, Turn, host_folders_of
 from diegod.scheduler.core.convergence.dependencies import gates, unmet
 from diegod.scheduler.core.convergence.task_repairs import start_deadline
 from diegod.scheduler.core.snapshot import (
@@ -113,7 +115,7 @@ def turn(work_item: PendingWork) -> Turn:
 
 
 def pending_task(snapshot: ClusterSnapshot, task: Task) -> PendingWork:
-    return PendingWork(
+    work_item = PendingWork(
         _work(TASK, task.task_guid, 0, task.needs),
         task.task_guid,
         task.provenance.revision,
@@ -125,6 +127,7 @@ def pending_task(snapshot: ClusterSnapshot, task: Task) -> PendingWork:
         value_of(task.needs, "priority"),
         task.needs.preempt,
     )
+    return on_owners_cell(snapshot, work_item, task.needs.network_of)
 
 
 def pending_instances(snapshot: ClusterSnapshot, process_guid: str) -> list[PendingWork]:
@@ -135,7 +138,7 @@ def pending_instances(snapshot: ClusterSnapshot, process_guid: str) -> list[Pend
     leaving = [(row.index, row.cell_id) for row in making_way if row.process_guid == process_guid]
     rows = snapshot.unclaimed_of(process_guid)
     blames = any(map(keeps_failing, rows)) and may_blame_cells(snapshot, process_guid)
-    return [
+    work_items = [
         pending_instance(
             row,
             waits_for,
@@ -143,6 +146,10 @@ def pending_instances(snapshot: ClusterSnapshot, process_guid: str) -> list[Pend
             blames_cells=blames,
         )
         for row in rows
+    ]
+    return [
+        on_owners_cell(snapshot, each, row.needs.network_of)
+        for row, each in zip(rows, near_guests(snapshot, process_guid, work_items), strict=True)
     ]
 
 
@@ -188,6 +195,7 @@ def _work(kind: str, guid: str, index: int, needs: PlacementNeeds) -> Work:
         cpu_percent=needs.resources.cpu_percent,
         pids=pids_of(needs.resources),
         host_ports=tuple(needs.host_ports),
+        published_ports=claims_of(needs.published_ports) if needs.published_ports else (),
         features=tuple(needs.features),
         host_access=access_of(needs),
     )
@@ -197,10 +205,4 @@ def _volumes_of(needs: PlacementNeeds, index: int) -> frozenset[VolumeNeed]:
     return frozenset(
         VolumeNeed(use.volume, (index or use.index) if use.per_instance else 0, use.domain)
         for use in needs.volumes
-    )
-
-
-def host_folders_of(needs: PlacementNeeds) -> frozenset[HostFolderNeed]:
-    return frozenset(
-        HostFolderNeed(use.folder, use.written, use.domain) for use in needs.host_folders
     )

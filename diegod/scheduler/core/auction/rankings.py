@@ -307,7 +307,8 @@ def can_rank(filters: Mapping[str, PlacementFilter]) -> bool:
 def is_alone(work: Work) -> bool:
     """Whether it has to be asked of all cells each time: what is possible changes with siblings,
     with the ports of others, or with how full the cells are that it prefers."""
-    return bool(work.max_per_cell or work.max_per_zone or work.preferences or work.host_ports)
+    has_ports = work.host_ports or work.published_ports
+    return bool(work.max_per_cell or work.max_per_zone or work.preferences or has_ports)
 
 
 def likeness(
@@ -343,6 +344,7 @@ def _looked_at(work: Work) -> Hashable:
         work.max_per_cell,
         work.max_per_zone,
         work.host_ports,
+        work.published_ports,
         work.features,
         work.host_access,
     )

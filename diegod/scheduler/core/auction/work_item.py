@@ -5,11 +5,12 @@ Does not belong here: building items from rows, and ordering them (`pending_work
 
 from typing import TypeAlias
 
-from diegod.contracts.strategy import Work
+from diegod.contracts.strategy import HostFolderNeed, Work
 from diegod.models.validation.defaults import DEFAULT_PRIORITY
 from diegod.models.values import value
 from diegod.scheduler.core.decision import process_key, task_key
 from diegod.scheduler.core.snapshot import TASK, Key
+from diegod.v1.record_pb2 import PlacementNeeds
 
 #: The sort key of an item in the auction. It is unique per item.
 Turn: TypeAlias = tuple[int, int, float, int, list[str], str, str, int]
@@ -39,3 +40,9 @@ class PendingWork:
     def title(self) -> str:
         """As people call it: a task by its guid, an instance by process and index."""
         return self.work.guid if self.work.kind == TASK else f"{self.work.guid}/{self.work.index}"
+
+
+def host_folders_of(needs: PlacementNeeds) -> frozenset[HostFolderNeed]:
+    return frozenset(
+        HostFolderNeed(use.folder, use.written, use.domain) for use in needs.host_folders
+    )

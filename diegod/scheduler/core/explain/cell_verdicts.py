@@ -244,4 +244,5 @@ def without(load: CellLoad, work: Work, *, is_starting: bool) -> CellLoad:
         cpu_percent=load.cpu_percent - work.cpu_percent,
         pids=load.pids - work.pids,
         host_ports=without_ports(load.host_ports, work.host_ports),
+        published_ports=without_ports(load.published_ports, work.published_ports),
     )

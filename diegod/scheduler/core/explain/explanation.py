@@ -13,6 +13,7 @@ from diegod.scheduler.core.auction.domain_use import DomainUse
 from diegod.scheduler.core.auction.failing_cells import may_blame_cells
 from diegod.scheduler.core.auction.pending_work import pending_instance, pending_task
 from diegod.scheduler.core.auction.run import PlacementRules
+from diegod.scheduler.core.auction.shared_networks import on_owners_cell
 from diegod.scheduler.core.auction.work_item import PendingWork
 from diegod.scheduler.core.convergence.dependencies import gates, unmet
 from diegod.scheduler.core.convergence.run import converge
@@ -63,7 +64,9 @@ def explain_task(
     if task.state in (Task.PENDING, Task.RUNNING):
         work_item = pending_task(snapshot, task)
         placement = _placement(snapshot, task, work_item, rules, now)
-        waits_for = waits_for or DomainUse(snapshot, rules.quota).waits(work_item)
+        waits_for = (
+            waits_for or work_item.waits_for or DomainUse(snapshot, rules.quota).waits(work_item)
+        )
         deadline = _earliest(deadline, _times_out_at(task))
     reason = _of_task(snapshot, task, waits_for, placement)
     state = Task.State.Name(task.state)
@@ -89,6 +92,8 @@ def explain_instance(
     waits_for = unmet(snapshot, gates(desired), desired.domain) if desired else ""
     if row.state != ActualLrp.CRASHED:
         work_item = pending_instance(row, blames_cells=may_blame_cells(snapshot, process_guid))
+        work_item = on_owners_cell(snapshot, work_item, row.needs.network_of)
+        waits_for = waits_for or work_item.waits_for
         placement = _placement(snapshot, row, work_item, rules, now)
     elif desired is not None:
         restarts = restart(desired.crash_policy, row.crash_count, seconds(row.since), now)

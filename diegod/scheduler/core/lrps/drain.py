@@ -55,6 +55,8 @@ def _has_to_move(process: ProcessInstances, slot: Slot) -> bool:
         return False
     if process.drained_cell(row) is None:
         return False
+    if row.needs.network_of and not process.is_past_deadline(row):
+        return False  # its cell stops it when the owner of its network has moved
     is_kept = is_tied(process.snapshot.volumes, process.desired.needs)
     if is_kept and not process.is_past_deadline(row):
         return False  # it would find its data nowhere else

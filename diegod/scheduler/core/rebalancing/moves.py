@@ -305,7 +305,7 @@ def _movable(snapshot: ClusterSnapshot) -> Steps[dict[str, list[ActualLrp]]]:
 def movable_rows(snapshot: ClusterSnapshot, process_guid: str) -> Collection[ActualLrp]:
     """The instances of an LRP, if they may be moved and all of them are at rest."""
     desired = snapshot.desired.get(process_guid)
-    if desired is None or not may_move(desired):
+    if desired is None or not may_move(desired) or snapshot.network_guests_of(process_guid):
         return ()
     rows = snapshot.rows_of(process_guid)
     return rows if all(map(is_at_rest, rows)) else ()

@@ -156,7 +156,7 @@ def _below(snapshot: ClusterSnapshot, cell_id: str, priority: int) -> Iterator[A
     """What may leave the cell for something of this priority."""
     for key in snapshot.keys_on(cell_id):
         desired = snapshot.desired.get(key.guid) if key.kind == PROCESS else None
-        if desired is None or not may_move(desired):
+        if desired is None or not may_move(desired) or snapshot.network_guests_of(key.guid):
             continue
         rows = snapshot.rows_of(key.guid)
         if value_of(desired.needs, "priority") < priority and all(map(is_at_rest, rows)):
