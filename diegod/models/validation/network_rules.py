@@ -66,8 +66,8 @@ def network_mode(definition: TaskDefinition | LrpDefinition) -> Iterator[Problem
     for name, why in _EXCLUDED.get(mode, {}).items():
         if getattr(definition, name, None):
             yield Problem(name, f"{conflict}: {why}")
-    if options.user_namespace and mode in (_HOST, _SHARED):
-        yield Problem("container.user_namespace", f"{conflict}: it needs its own network")
+    if options.user_namespace and mode != ContainerOptions.BRIDGE:
+        yield Problem("container.user_namespace", f"{conflict}: it requires BRIDGE")
     if mode == _HOST and isinstance(definition, LrpDefinition):
         for number, port in enumerate(definition.ports):
             if port.host_port not in (0, port.container_port):

@@ -21,6 +21,7 @@ from diegod.contracts.backend import (
     ContainerState,
     ContainerStatus,
     ExecResult,
+    NetworkMode,
     Owner,
     SecretFile,
     ServiceNetwork,
@@ -222,6 +223,11 @@ class DockerBackend:
         if self._records.load(spec.handle) is not None:
             return
         image = await self._images.provide(spec.rootfs)
+        if (mode := spec.options.network_mode) is not NetworkMode.BRIDGE:
+            address = "127.0.0.1" if mode is NetworkMode.HOST else ""
+            record = DockerRecord(spec.handle, str(spec.directory), address, image)
+            self._records.save(replace(record, is_off_bridge=True))
+            return
         if spec.options.mounts:  # after `prepare`, the cell records that a new volume exists
             root = self._images.folder_of(spec.rootfs)
             await asyncio.to_thread(fill_mounts, root, spec.options.mounts)
@@ -240,7 +246,9 @@ class DockerBackend:
         if record.start_called:
             return
         folder, private = self._images.folder_of(spec.rootfs), self._private(spec.handle)
-        name_server = self._cluster.name_server
+        name_server = "" if record.is_off_bridge else self._cluster.name_server
+        owner = await self._network_owner(spec)
+        spec = resolver.with_shared_file(spec, _beside(owner), _beside(record)) if owner else spec
         told = await asyncio.to_thread(furnish, spec, folder, _beside(record), private, name_server)
         pins = self._pins(spec.handle)
         mounts = await asyncio.to_thread(pinned_mounts.pin, pins, told.options.mounts)
@@ -250,6 +258,8 @@ class DockerBackend:
         place = description.ContainerParts(
             image, record.address, "init" in self._capabilities.options, dns, self._network.gateway
         )
+        if record.is_off_bridge:
+            place = replace(place, resolver={}, network_owner=owner.container if owner else "")
         described = description.container(told, place, self.names, self._settings)
         container = await self._made(spec.handle, described)
         record = replace(
@@ -262,6 +272,14 @@ class DockerBackend:
         )
         self._records.save(record)
         await self._keep_log(record).ready()
+
+    async def _network_owner(self, spec: ContainerSpec) -> DockerRecord | None:
+        if spec.options.network_mode is not NetworkMode.SHARED:
+            return None
+        try:
+            return await self._running(spec.options.network_owner)
+        except BackendError as error:
+            raise BackendError(f"cannot share another container's network: {error}") from None
 
     async def _made(self, handle: str, described: object) -> str:
         """Its id. What an agent that died here has left may know less, and is replaced."""

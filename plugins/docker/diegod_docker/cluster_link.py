@@ -4,6 +4,7 @@ import asyncio
 import os
 from collections.abc import Callable
 from contextlib import suppress
+from ipaddress import ip_address
 
 from diegod.contracts.backend import BackendError
 from diegod.contracts.network import ClusterNetwork
@@ -59,7 +60,7 @@ class ClusterLink:
 
     async def connect(self, record: DockerRecord) -> None:
         """Do the setup that needs a running container: Docker creates its namespace at start."""
-        if self._cluster is None or record.handle in self._connected:
+        if self._cluster is None or record.is_off_bridge or record.handle in self._connected:
             return
         if (namespace_fd := await self._open_namespace(record)) is not None:
             try:
@@ -110,6 +111,8 @@ class ClusterLink:
             if (endpoint := container["NetworkSettings"]["Networks"].get(self._names.network))
             for port in container["Ports"] or ()
             if port.get("PublicPort") and endpoint["IPAddress"]
+            # A port that is bound to one address must not be opened on the others.
+            if ip_address(port.get("IP") or "::").is_unspecified
         }
 
     async def _open_namespace(self, record: DockerRecord) -> int | None:

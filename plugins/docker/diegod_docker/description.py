@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from diegod.contracts.backend import DEFAULT_PATH, ContainerSpec, Mount, PortSpec
+from diegod.contracts.backend import DEFAULT_PATH, ContainerSpec, Mount, NetworkMode, PortSpec
 from diegod.contracts.network import HOST_GATEWAY, OWN_ADDRESS
 
 from diegod_docker import capabilities
@@ -30,6 +30,7 @@ class ContainerParts:
     has_init: bool
     resolver: Mapping[str, Sequence[str]] = field(default_factory=dict)
     gateway: str = ""
+    network_owner: str = ""  # Docker's ID of the container whose network it shares
 
 
 def container(
@@ -53,12 +54,10 @@ def container(
             **names.labels,
             HANDLE: spec.handle,
         },
-        "ExposedPorts": {name: {} for port in spec.ports for name in _by_protocol(port)},
+        "ExposedPorts": {name: {} for name in _port_bindings(spec)},
         "Volumes": {volume: {} for volume in spec.options.volumes},
         "HostConfig": _host_config(spec, place, names, settings),
-        "NetworkingConfig": {
-            "EndpointsConfig": {names.network: {"IPAMConfig": {"IPv4Address": place.address}}}
-        },
+        "NetworkingConfig": {"EndpointsConfig": _endpoints(spec, place, names)},
     }
 
 
@@ -67,7 +66,7 @@ def _host_config(
 ) -> dict[str, Any]:
     options = spec.options
     return {
-        "NetworkMode": names.network,
+        "NetworkMode": _network_mode(spec, place, names),
         "PortBindings": _port_bindings(spec),
         "RestartPolicy": {"Name": "no"},  # whether something runs again is the brain's to say
         "LogConfig": LOG_CONFIG,
@@ -92,9 +91,26 @@ def has_init(spec: ContainerSpec, host_has_one: bool) -> bool:
     return spec.options.init and host_has_one and name not in _INITS
 
 
+def _network_mode(spec: ContainerSpec, place: ContainerParts, names: DockerNames) -> str:
+    return {
+        NetworkMode.BRIDGE: names.network,
+        NetworkMode.HOST: "host",
+        NetworkMode.NONE: "none",
+        NetworkMode.SHARED: f"container:{place.network_owner}",
+    }[spec.options.network_mode]
+
+
+def _endpoints(spec: ContainerSpec, place: ContainerParts, names: DockerNames) -> dict[str, Any]:
+    if spec.options.network_mode is not NetworkMode.BRIDGE:
+        return {}
+    return {names.network: {"IPAMConfig": {"IPv4Address": place.address}}}
+
+
 def _extra_hosts(spec: ContainerSpec, place: ContainerParts) -> list[str]:
     """Docker's own `host-gateway` is the address of its default bridge, not of this one."""
-    special = {OWN_ADDRESS: place.address, HOST_GATEWAY: place.gateway}
+    if spec.options.network_mode is NetworkMode.SHARED:
+        return []  # it has the hosts file of the other container
+    special = {OWN_ADDRESS: place.address or "127.0.0.1", HOST_GATEWAY: place.gateway}
     return [f"{name}:{special.get(address, address)}" for name, address in spec.extra_hosts]
 
 
@@ -104,6 +120,10 @@ def _port_bindings(spec: ContainerSpec) -> Mapping[str, Any]:
         for name in _by_protocol(port):
             bound = bindings.setdefault(name, [])
             bound.append({"HostIp": "", "HostPort": str(port.host_port)})
+    for each in spec.options.published_ports:
+        for inside, outside in enumerate(each.host_ports, each.container_port):
+            bound = bindings.setdefault(f"{inside}/{'udp' if each.udp else 'tcp'}", [])
+            bound.append({"HostIp": each.host_ip, "HostPort": str(outside)})
     return bindings
 
 

@@ -31,6 +31,7 @@ class DockerRecord:
     daemon: str = ""  # which life of dockerd started it
     #: How it ended, once an agent has seen that: a status, and whether memory ran out. [-1]: lost.
     ended: Sequence[int] = ()
+    is_off_bridge: bool = False  # it has the host's network, another container's, or none
 
     @property
     def exit(self) -> Exit | None:
@@ -65,7 +66,10 @@ class DockerRecords:
         """Whole or not at all."""
         path = self._path(record.handle)
         aside = path.with_name(f"new{path.name}")
-        aside.write_text(json.dumps(asdict(record)))
+        fields = asdict(record)
+        if not record.is_off_bridge:  # an earlier release cannot read a record that has it
+            del fields["is_off_bridge"]
+        aside.write_text(json.dumps(fields))
         aside.replace(path)
 
     def forget(self, handle: str) -> None:

@@ -5,6 +5,7 @@ on the network, whatever its domain, and it stops with dockerd. Each container t
 resolv.conf that names the gateway, and queries to 127.0.0.11 are redirected to the gateway too.
 """
 
+from dataclasses import replace
 from pathlib import Path
 from textwrap import dedent
 
@@ -29,13 +30,33 @@ def engine_settings(gateway: str) -> dict[str, list[str]]:
 
 def resolv_conf(spec: ContainerSpec, directory: Path, gateway: str) -> list[Mount]:
     """Write the file, and return its mount unless the workload has its own. Blocking."""
-    taken = [each.path for each in spec.options.mounts] + [each.path for each in spec.secret_files]
-    if _PATH in taken:
+    if _has_own_file(spec):
         return []
     file = directory / "resolv.conf"
     file.write_text(f"nameserver {gateway}\nsearch {' '.join(host_search_domains())}\n")
     file.chmod(0o644)
     return [Mount(_PATH, file, read_only=spec.options.read_only_root)]
+
+
+def with_shared_file(spec: ContainerSpec, of_owner: Path, directory: Path) -> ContainerSpec:
+    """Mount the resolv.conf of the container whose network this one shares, if the cell wrote it.
+
+    The hard link in `directory` serves the containers that share this one's network in turn.
+    """
+    source, link = of_owner / "resolv.conf", directory / "resolv.conf"
+    if _has_own_file(spec) or not source.exists():
+        return spec
+    directory.mkdir(mode=0o700, exist_ok=True)
+    link.unlink(missing_ok=True)
+    link.hardlink_to(source)
+    mounts = (*spec.options.mounts, Mount(_PATH, link, read_only=spec.options.read_only_root))
+    return replace(spec, options=replace(spec.options, mounts=mounts))
+
+
+def _has_own_file(spec: ContainerSpec) -> bool:
+    return _PATH in [each.path for each in spec.options.mounts] + [
+        e.path for e in spec.secret_files
+    ]
 
 
 async def redirect(namespace_fd: int, address: str, gateway: str) -> None:

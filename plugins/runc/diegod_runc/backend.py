@@ -10,7 +10,7 @@ import os
 import shutil
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import astuple, replace
 from pathlib import Path
 
 from diegod.contracts.backend import (
@@ -22,7 +22,9 @@ from diegod.contracts.backend import (
     Destination,
     ExecResult,
     Exit,
+    NetworkMode,
     Owner,
+    PublishedRange,
     SecretFile,
     ServiceNetwork,
     ServicePorts,
@@ -44,6 +46,7 @@ from diegod_runc import (
     host,
     host_programs,
     nat,
+    network_modes,
     opening,
     private,
     procfs,
@@ -61,6 +64,7 @@ from diegod_runc.file_access import open_access
 from diegod_runc.guard import guard
 from diegod_runc.names import Names
 from diegod_runc.network import Network
+from diegod_runc.network_modes import Attachment
 from diegod_runc.record import Record, Records, bundle_of
 from diegod_runc.settings import RuncSettings
 
@@ -96,7 +100,7 @@ class RuncBackend:
         given = self._settings.preloaded
         directories = await asyncio.to_thread(opening.preloaded, given, self._state_dir)
         self._settings = replace(self._settings, preloaded=directories)
-        await self._network.open(found.nft, etc.name_servers(resolv_conf))
+        await self._network.open(found.nft, etc.name_servers(resolv_conf), self._published_ports())
         try:
             await self._network.reopen_ports(self._mapped_ports(), self._limits())
         except BackendError:
@@ -129,6 +133,14 @@ class RuncBackend:
             for record in records
             if record is not None
             for host_port, port in record.ports.items()
+        }
+
+    def _published_ports(self) -> dict[str, list[PublishedRange]]:
+        records = (self._records.load(handle) for handle in self._records.handles())
+        return {
+            record.address: [PublishedRange(*each) for each in record.published]
+            for record in records
+            if record is not None and record.published
         }
 
     def _limits(self) -> nat.Limits:
@@ -258,27 +270,55 @@ class RuncBackend:
         lower = rootfs.find_lower(spec.rootfs, self._settings.preloaded)
         is_new = self._records.register(spec.handle, spec.directory)
         ids = self._ids(spec)
+        if spec.options.network_mode is not NetworkMode.BRIDGE:
+            attachment = await asyncio.to_thread(self._attach_without_bridge, spec, ids)
+            await asyncio.to_thread(self._furnish, spec, lower, attachment, ids)
+            self._records.save(self._first_record(spec, attachment.address))
+            return
         if isinstance(ids, userns.OwnIds):
             slot = await self._network.acquire_own(spec.handle, ids.enter_new)
         else:
             slot = await self._network.acquire(spec.handle, is_new=is_new)
-        await asyncio.to_thread(self._furnish, spec, lower, slot, ids)
+        await asyncio.to_thread(self._furnish, spec, lower, self._attachment(spec, slot), ids)
         if spec.options.egress is not None:
             await self._network.limit(slot, spec.options.egress)
         if spec.ports:
             await self._network.map_ports(slot, spec.ports)
-        self._records.save(self._first_record(spec, slot))
+        if spec.options.published_ports:
+            await self._network.publish(slot, spec.options.published_ports)
+        self._records.save(self._first_record(spec, self._network.address(slot)))
+
+    def _attach_without_bridge(self, spec: ContainerSpec, ids: userns.IdMapping) -> Attachment:
+        """Blocking."""
+        mode, owner = spec.options.network_mode, spec.options.network_owner
+        if isinstance(ids, userns.OwnIds):
+            raise BackendError(f"user_namespace cannot be used with network_mode {mode.name}")
+        if mode is NetworkMode.HOST:
+            return network_modes.on_host(spec, self._network.gateway)
+        if mode is NetworkMode.NONE:
+            return network_modes.without_network(spec, self._network.gateway)
+        record, directory = self._records.load(owner), self._records.directory(owner)
+        if record is None or directory is None:
+            raise BackendError("the container whose network it shares does not exist")
+        if record.network_owner:  # it is a guest itself, and has none of the name files
+            options = replace(spec.options, network_owner=record.network_owner)
+            return self._attach_without_bridge(replace(spec, options=options), ids)
+        process, root = record.process(self._ready.boot_id), rootfs.rootfs_of(bundle_of(directory))
+        return network_modes.join(self._names.joined_network(spec.handle), process, root)
 
     def _ids(self, spec: ContainerSpec) -> userns.IdMapping:
         if not spec.options.user_namespace:
             return userns.HostIds()
         return userns.OwnIds(self._names.own_ids(spec.handle), self._state_dir / "owners")
 
-    def _furnish(self, spec: ContainerSpec, lower: Path, slot: int, ids: userns.IdMapping) -> None:
+    def _furnish(
+        self, spec: ContainerSpec, lower: Path, network: Attachment, ids: userns.IdMapping
+    ) -> None:
         """Root file system and config.json. In a thread: disks may be slow."""
         ready, folder = self._ready, bundle_of(spec.directory)
         folder.mkdir(mode=0o700, exist_ok=True)
-        root = ids.lay_out(lower, folder, self._etc(spec, slot))
+        spec = network_modes.with_hostname(spec, network)
+        root = ids.lay_out(lower, folder, network.etc)
         volumes.attach(folder, root, spec.options.volumes, spec.options.mounts, ids)
         passwd, group = (safe_paths.read_text(root, name) for name in ("etc/passwd", "etc/group"))
         identity = identify(spec.user, passwd, group, spec.options.groups)
@@ -290,25 +330,30 @@ class RuncBackend:
             lambda who: ids.of(identify(who, passwd, group)),
         )
         ids.of(identity)  # or it is refused
-        place = ids.place(bundle.Place(root, self._network.namespace(slot), cgroup, secrets))
+        place = ids.place(
+            bundle.Place(root, network.namespace, cgroup, secrets, name_files=network.bound_files)
+        )
         config_file.write(folder, bundle.config(spec, identity, place, ready.host))
 
-    def _etc(self, spec: ContainerSpec, slot: int) -> dict[str, str]:
+    def _attachment(self, spec: ContainerSpec, slot: int) -> Attachment:
         address, gateway = self._network.address(slot), self._network.gateway
-        return {
+        files = {
             "hosts": etc.hosts(address, spec.hostname, gateway, spec.extra_hosts),
             "hostname": f"{spec.hostname}\n",
             "resolv.conf": self._ready.resolv_conf,
         }
+        return Attachment(spec.hostname, files, address, self._network.namespace(slot))
 
-    def _first_record(self, spec: ContainerSpec, slot: int) -> Record:
+    def _first_record(self, spec: ContainerSpec, address: str) -> Record:
         return Record(
             spec.handle,
             spec.rootfs,
             self._ready.boot_id,
-            self._network.address(slot),
+            address,
             {str(port.host_port): port.container_port for port in spec.ports},
             egress=spec.options.egress,
+            published=[astuple(each) for each in spec.options.published_ports],
+            network_owner=spec.options.network_owner,
         )
 
     async def create(self, spec: ContainerSpec) -> None:
@@ -508,12 +553,24 @@ class RuncBackend:
         else:
             return
         await self._end(handle, folder, self._records.load(handle))
+        if self._has_guests(handle):
+            await self._network.disconnect(handle)
         await self._network.release(handle)
+        network_modes.leave(self._names.joined_network(handle))
         private.remove(self._names.private(handle))
         userns.remove(self._names.own_ids(handle))
         if folder is not None:
             await asyncio.to_thread(rootfs.take_down, folder)
         self._records.forget(handle)
+
+    def _has_guests(self, handle: str) -> bool:
+        """Whether another container shares this one's network, or is about to."""
+        try:
+            guests = os.listdir(self._names.joined_network())
+        except FileNotFoundError:
+            return False
+        records = map(self._records.load, guests)
+        return any(record is None or record.network_owner == handle for record in records)
 
     async def _end(self, handle: str, folder: Path | None, record: Record | None) -> None:
         """End every process of a container, and remove what runc and the kernel keep of it."""

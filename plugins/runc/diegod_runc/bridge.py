@@ -94,6 +94,10 @@ def remove_veths(names: Names) -> None:
     _remove([name for name in links(names) if name != names.bridge])
 
 
+def remove_veth(names: Names, slot: int) -> None:
+    _remove([names.veth(slot)])
+
+
 def _remove(link_names: Sequence[str]) -> None:
     with netlink.Netlink() as kernel:
         for name in link_names:

@@ -6,12 +6,18 @@ needs.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cached_property, lru_cache, partial
 from pathlib import Path
 from typing import Any
 
-from diegod.contracts.backend import DEFAULT_PATH, ContainerOptions, ContainerSpec, Limits
+from diegod.contracts.backend import (
+    DEFAULT_PATH,
+    ContainerOptions,
+    ContainerSpec,
+    Limits,
+    NetworkMode,
+)
 from diegod.rootfs.identity import ProcessUser
 
 from diegod_runc import capabilities, container_init, seccomp
@@ -64,11 +70,14 @@ class Place:
     """Where this container's parts are on the host."""
 
     rootfs: Path
-    netns: Path
+    netns: Path | None  # None: the host's network, or a new one without interfaces
     cgroup: str
     secret_files: Sequence[Path] = ()  # of the spec, in its order
     userns: Path | None = None
     ids: Mapping[str, int] | None = None  # the mapping that it has
+    name_files: Mapping[str, Path] = field(
+        default_factory=dict
+    )  # to bind, by path in the container
 
 
 def config(spec: ContainerSpec, identity: ProcessUser, place: Place, host: Host) -> dict[str, Any]:
@@ -76,7 +85,7 @@ def config(spec: ContainerSpec, identity: ProcessUser, place: Place, host: Host)
     program = process(spec, identity, host)
     linux: dict[str, Any] = {
         "cgroupsPath": place.cgroup,
-        "namespaces": _namespaces(place),
+        "namespaces": _namespaces(place, spec.options.network_mode),
         "resources": resources(_for_runc(spec.limits), host, spec.options),
         "maskedPaths": list(MASKED_PATHS),
         "readonlyPaths": list(READONLY_PATHS),
@@ -91,7 +100,7 @@ def config(spec: ContainerSpec, identity: ProcessUser, place: Place, host: Host)
         "process": program,
         "root": {"path": str(place.rootfs), "readonly": spec.options.read_only_root},
         "hostname": spec.hostname,
-        "mounts": [*_mounts(spec, host), *_secrets(spec, place)],
+        "mounts": [*_mounts(spec, host), *_name_files(spec, place), *_secrets(spec, place)],
         "annotations": {f"diegod.{key}": value for key, value in sorted(spec.labels.items())},
         "linux": linux,
     }
@@ -183,11 +192,22 @@ def _user(identity: ProcessUser) -> dict[str, Any]:
     return user
 
 
-def _namespaces(place: Place) -> list[dict[str, str]]:
+def _namespaces(place: Place, mode: NetworkMode) -> list[dict[str, str]]:
     own = [{"type": kind} for kind in ("pid", "mount", "ipc", "uts", "cgroup")]
     if place.userns is not None:
         own.append({"type": "user", "path": str(place.userns)})
-    return [*own, {"type": "network", "path": str(place.netns)}]
+    if place.netns is not None:
+        return [*own, {"type": "network", "path": str(place.netns)}]
+    return own if mode is NetworkMode.HOST else [*own, {"type": "network"}]
+
+
+def _name_files(spec: ContainerSpec, place: Place) -> Iterator[dict[str, Any]]:
+    """A file that the workload mounts itself takes precedence."""
+    own = {mount.path for mount in spec.options.mounts}
+    options = ["bind", "nosuid", "nodev", "noexec", "ro" if spec.options.read_only_root else "rw"]
+    for path, source in place.name_files.items():
+        if path not in own:
+            yield {"destination": path, "type": "bind", "source": str(source), "options": options}
 
 
 def _mounts(spec: ContainerSpec, host: Host) -> list[dict[str, Any]]:

@@ -13,14 +13,18 @@ def hosts(
 ) -> str:
     """As in Docker, a host name with dots also resolves by its first label."""
     name = hostname or "container"
-    placeholders = {OWN_ADDRESS: address, HOST_GATEWAY: gateway}
     lines = [
         ("127.0.0.1", "localhost"),
         ("::1", "localhost ip6-localhost ip6-loopback"),
         (address, " ".join(dict.fromkeys((name, name.partition(".")[0])))),
-        *((placeholders.get(ip, ip), extra) for extra, ip in extra_hosts),
     ]
-    return "".join(f"{ip}\t{names}\n" for ip, names in lines)
+    own = "".join(f"{ip}\t{names}\n" for ip, names in lines)
+    return own + extra_lines(address, gateway, extra_hosts)
+
+
+def extra_lines(address: str, gateway: str, extra_hosts: Sequence[tuple[str, str]]) -> str:
+    placeholders = {OWN_ADDRESS: address, HOST_GATEWAY: gateway}
+    return "".join(f"{placeholders.get(ip, ip)}\t{name}\n" for name, ip in extra_hosts)
 
 
 def resolv_conf(host: str, systemd_resolved: str) -> str:

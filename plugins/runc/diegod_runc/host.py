@@ -101,6 +101,11 @@ def resolver(name_servers: Sequence[str] = ()) -> str:
     return etc.with_servers(found, name_servers) if name_servers else found
 
 
+def name_files() -> tuple[str, str]:
+    """Return the host's own /etc/hosts and /etc/resolv.conf."""
+    return _text(Path("/etc/hosts")), _text(_RESOLV_CONF)
+
+
 def links() -> list[str]:
     """The interfaces by which this host reaches others: neither loopback, nor bridges and cables
     of containers, whoever made them."""

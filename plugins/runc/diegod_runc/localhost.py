@@ -1,7 +1,7 @@
-"""Serves published ports on ::1, to which `localhost` resolves first on most hosts.
+"""Serves host ports on IPv6 addresses, such as ::1, to which `localhost` often resolves first.
 
 The firewall maps only IPv4, because containers have no IPv6 addresses. The agent proxies
-connections to ::1 itself. That is enough for a user on this machine, but it is unavailable while
+IPv6 connections itself. That is enough for a user on this machine, but it is unavailable while
 the agent restarts.
 """
 
@@ -16,38 +16,43 @@ _CONNECT_S = 5.0
 
 class Localhost:
     def __init__(self) -> None:
-        self._servers: dict[int, asyncio.Server] = {}
+        self._servers: dict[tuple[str, int], asyncio.Server] = {}
         self._relays: set[asyncio.Task[None]] = set()
 
     async def open(self, ports: Iterable[int]) -> None:
         """Listen on these, too. A host without IPv6, or a port that somebody has there, is left."""
         for port in ports:
-            if port not in self._servers:
-                with suppress(OSError):
-                    relay = partial(self._relay, port)
-                    self._servers[port] = await asyncio.start_server(relay, "::1", port)
+            with suppress(OSError):
+                await self.listen("::1", port, ("127.0.0.1", port))
 
-    def close(self, ports: Iterable[int]) -> None:
+    async def listen(self, host_ip: str, port: int, target: tuple[str, int]) -> None:
+        """Relay the connections to this port to `target`. Raises OSError."""
+        if (host_ip, port) not in self._servers:
+            relay = partial(self._relay, target)
+            self._servers[host_ip, port] = await asyncio.start_server(relay, host_ip, port)
+
+    def close(self, ports: Iterable[int], host_ip: str = "::1") -> None:
         for port in ports:
-            if server := self._servers.pop(port, None):
+            if server := self._servers.pop((host_ip, port), None):
                 server.close()
 
     async def end(self) -> None:
-        self.close(list(self._servers))
+        for host_ip, port in list(self._servers):
+            self.close([port], host_ip)
         relays = list(self._relays)
         for relay in relays:
             relay.cancel()
         await asyncio.gather(*relays, return_exceptions=True)
 
     async def _relay(
-        self, port: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+        self, target: tuple[str, int], reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
         task = asyncio.current_task()
         assert task is not None
         self._relays.add(task)
         try:
             async with asyncio.timeout(_CONNECT_S):
-                inner_reader, inner_writer = await asyncio.open_connection("127.0.0.1", port)
+                inner_reader, inner_writer = await asyncio.open_connection(*target)
             await asyncio.gather(_copy(reader, inner_writer), _copy(inner_reader, writer))
             inner_writer.close()
         except (OSError, TimeoutError):

@@ -92,6 +92,10 @@ class Names:
         """Where a container's secrets are mounted."""
         return self.run_dir / "private" / handle
 
+    def joined_network(self, handle: str = "") -> Path:
+        """Where a container mounts the network namespace that it shares with another."""
+        return self.run_dir / "joined" / handle
+
     @cached_property
     def netns(self) -> Path:
         return self.run_dir / "netns"

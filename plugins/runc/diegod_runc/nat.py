@@ -9,7 +9,7 @@ of the oldest supported nft: `make test-programs PROGRAMS=oldest` checks it.
 import asyncio
 import json
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Network
 from textwrap import dedent
 
@@ -22,7 +22,7 @@ from diegod.contracts.backend import (
 )
 from diegod.contracts.network import DOCKER_RESOLVER, ClusterNetwork
 
-from diegod_runc import processes
+from diegod_runc import processes, published
 
 Target = tuple[str, int]  # address and port of a container
 #: By the address of a container, for those that have any: all that it reaches outside.
@@ -56,6 +56,7 @@ class Rules:
     datagrams: Sequence[UdpPort] = ()
     #: The traffic that the cell filters itself. It replaces `services` and `datagrams`.
     cluster: ClusterNetwork | None = None
+    published_ports: published.Published = field(default_factory=dict)
 
     def text(self, ports: Mapping[int, Target], limits: Limits = _NO_LIMITS) -> str:
         """The whole table, replacing what is there in one transaction.
@@ -95,15 +96,21 @@ class Rules:
                 ip saddr . ip protocol . ip daddr . th dport @reachable return
                 drop
               }}
+              chain published {{
+                {published.rules(self.published_ports, loopback=False)}
+              }}
               chain arriving {{
                 type nat hook prerouting priority -100;
                 {self._to_services()}
                 {self._to_instances()}
                 {_TO_MAPPED_PORT}
+                fib daddr type local ip daddr != 127.0.0.0/8 jump published
               }}
               chain local {{
                 type nat hook output priority -100;
                 {_TO_MAPPED_PORT}
+                {published.rules(self.published_ports, loopback=True)}
+                fib daddr type local jump published
               }}
               chain leaving {{
                 type nat hook postrouting priority 100;
@@ -343,6 +350,10 @@ class MappedPorts:
             del self._wanted[port]
         await self._apply()
         return ports
+
+    @property
+    def host_ports(self) -> Iterable[int]:
+        return self._wanted.keys()
 
     def taken(self, ports: Iterable[int], address: str) -> int | None:
         """A port that leads to another address already."""

@@ -17,10 +17,18 @@ from ipaddress import IPv4Network
 from pathlib import Path
 from typing import TypeVar
 
-from diegod.contracts.backend import BackendError, Destination, PortSpec, ServicePorts, UdpPort
+from diegod.contracts.backend import (
+    BackendError,
+    Destination,
+    PortSpec,
+    PublishedRange,
+    ServicePorts,
+    UdpPort,
+)
 from diegod.contracts.network import BridgeNetwork, ClusterNetwork
+from diegod.models.network.published_ports import fixed_claims
 
-from diegod_runc import bridge, host, namespaces, nat, processes, uplinks
+from diegod_runc import bridge, host, namespaces, nat, processes, published, uplinks
 from diegod_runc.addresses import Subnet
 from diegod_runc.forwarding import Forwarding
 from diegod_runc.leases import Leases
@@ -61,6 +69,7 @@ class Network:
         self._datagrams: Sequence[UdpPort] = ()
         self._forwarding = Forwarding(bridge.exists)
         self._localhost = Localhost()
+        self._published: dict[str, Sequence[PublishedRange]] = {}  # by container address
         self._spare: deque[int] = deque()
         self._waiting = 0  # containers that want a slot
         self._making = asyncio.Lock()
@@ -72,8 +81,14 @@ class Network:
         self._mtu = 0  # of all namespaces
         self._moving = asyncio.Lock()  # a repair must not restore the previous subnet
 
-    async def open(self, nft: str, servers: Sequence[str]) -> None:
-        """Make bridge, table and folders, or find them. Ports are mapped by `reopen_ports`."""
+    async def open(
+        self, nft: str, servers: Sequence[str], ranges: published.Published | None = None
+    ) -> None:
+        """Make bridge, table and folders, or find them. Ports are mapped by `reopen_ports`.
+
+        `ranges`: the published ports of the containers that exist.
+        """
+        self._published = dict(ranges or {})
         self._names.netns.mkdir(parents=True, exist_ok=True)
         self._leases.open()
         self._nft = nft
@@ -101,6 +116,9 @@ class Network:
         """Map all and only these, which are those of the containers that are there."""
         await self._ports.open(ports, limits)
         await self._localhost.open(ports)
+        for address in self._published:
+            with suppress(BackendError):  # a process took the port while the agent was down
+                await self._listen_on_ipv6(address)
 
     @property
     def gateway(self) -> str:
@@ -308,12 +326,42 @@ class Network:
         await self._ports.map({port.host_port: (address, port.container_port) for port in ports})
         await self._localhost.open(port.host_port for port in ports)
 
+    async def publish(self, slot: int, ranges: Sequence[PublishedRange]) -> None:
+        address = self.address(slot)
+        if address not in self._published:
+            others = (published.claim(each) for one in self._published.values() for each in one)
+            published.require_free(ranges, [*others, *fixed_claims(self._ports.host_ports)])
+            self._published[address] = ranges
+        await self._ports.change(self._rules())
+        await self._listen_on_ipv6(address)
+        await published.forget_udp_flows(ranges, self.gateway)
+
+    async def _listen_on_ipv6(self, address: str) -> None:
+        for host_ip, port, target in published.relays(address, self._published[address]):
+            try:
+                await self._localhost.listen(host_ip, port, target)
+            except OSError as error:
+                raise BackendError(f"cannot listen on [{host_ip}]:{port}: {error}") from None
+
+    async def _unpublish(self, address: str) -> None:
+        if ranges := self._published.pop(address, ()):
+            for host_ip, port, _ in published.relays(address, ranges):
+                self._localhost.close([port], host_ip)
+            await self._ports.change(self._rules())
+            await published.forget_udp_flows(ranges, self.gateway)
+
+    async def disconnect(self, handle: str) -> None:
+        """Remove a container's veth. Its namespace lives on while other containers share it."""
+        for slot in self._leases.slots_of(handle):
+            await asyncio.to_thread(bridge.remove_veth, self._names, slot)
+
     async def limit(self, slot: int, destinations: Sequence[Destination]) -> None:
         await self._ports.limit(self.address(slot), destinations)
 
     async def release(self, handle: str) -> None:
         """Give up what a container has here."""
         for slot in self._leases.slots_of(handle):
+            await self._unpublish(self.address(slot))
             self._localhost.close(await self._ports.unmap(self.address(slot)))
             self._drop(slot)
 
@@ -372,6 +420,7 @@ class Network:
             gateway=self.gateway,
             datagrams=self._datagrams,
             cluster=self._cluster,
+            published_ports=dict(self._published),
         )
 
     def _settle_subnet(self, servers: Sequence[str]) -> Subnet:

@@ -13,6 +13,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import lru_cache
 from pathlib import Path
+from typing import Any
 
 from diegod.contracts.backend import BackendError, Destination
 
@@ -21,6 +22,8 @@ from diegod_runc.procfs import Process
 
 #: Longer than nearly every record: a file that stays as it is costs least.
 _LENGTH_MIN = 1024
+#: An earlier release cannot read a record that has these.
+_OMITTED_IF_EMPTY = ("published", "network_owner")
 _BUNDLE, _FILE = "bundle", "container.json"
 _HANDLE = re.compile(r"(?!\.+$)[A-Za-z0-9_.-]{1,128}")  # never `.` or `..`: it becomes a file name
 
@@ -48,6 +51,8 @@ class Record:
     conmon_started: int = 0
     egress: Sequence[Destination] | None = None  # all that it reaches outside
     start_called: bool = False  # set before the program is run: from then on it may have run
+    published: Sequence[Sequence[Any]] = ()  # the fields of each `PublishedRange`
+    network_owner: str = ""  # the handle of the container whose network it shares
 
     def process(self, boot_id: str) -> Process | None:
         """The container's first process; None when it can't be there any more."""
@@ -116,7 +121,8 @@ class Records:
 
     def save(self, record: Record) -> None:
         """A reader finds the old record or the new one."""
-        data = json.dumps(vars(record)).encode().ljust(_LENGTH_MIN)
+        fields = {k: v for k, v in vars(record).items() if v or k not in _OMITTED_IF_EMPTY}
+        data = json.dumps(fields).encode().ljust(_LENGTH_MIN)
         with suppress(FileNotFoundError):  # destroyed meanwhile
             small_files.overwrite_json(self._file(record.handle), data)
 

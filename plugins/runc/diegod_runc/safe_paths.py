@@ -35,6 +35,11 @@ def _plain(descriptor: int, path: str) -> int:
     raise OSError(errno.EINVAL, "not a regular file", path)
 
 
+def open_to_read(root: Path, path: str) -> int:
+    """Return a descriptor of a regular file. Raises OSError."""
+    return _open(root, path, os.O_RDONLY)
+
+
 def read_text(root: Path, path: str) -> str:
     """The text of a plain file, cut at 1 MiB; "" when there is no such plain file."""
     try:

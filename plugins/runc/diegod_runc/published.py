@@ -1,0 +1,86 @@
+"""Checks a container's published ports, and renders their nftables rules.
+
+A range is one rule, so its size costs nothing. Ports on IPv6 addresses are relayed by `localhost`.
+"""
+
+import re
+import shutil
+from collections.abc import Iterator, Mapping, Sequence
+
+from diegod.contracts.backend import BackendError, PublishedRange
+from diegod.models.network.published_ports import PortClaim, first_overlap, is_loopback
+from diegod.world import host_sockets
+
+from diegod_runc import processes
+
+#: By a container's address.
+Published = Mapping[str, Sequence[PublishedRange]]
+Target = tuple[str, int]
+
+_FLOW = re.compile(r"src=\S+ dst=(\S+) sport=\d+ dport=(\d+)")
+
+
+def rules(published: Published, *, loopback: bool) -> str:
+    """Return the rules of the ports that are bound to a loopback address, or of all others."""
+    return "; ".join(
+        _rule(address, each)
+        for address, ranges in sorted(published.items())
+        for each in ranges
+        if ":" not in each.host_ip and is_loopback(each.host_ip) == loopback
+    )
+
+
+def _rule(address: str, ports: PublishedRange) -> str:
+    protocol, outside = "udp" if ports.udp else "tcp", ports.host_ports
+    match = f"ip daddr {ports.host_ip}" if ports.host_ip else "meta nfproto ipv4"
+    if ports.count == 1:
+        return f"{match} {protocol} dport {outside[0]} dnat ip to {address}:{ports.container_port}"
+    rule = f"{match} {protocol} dport {outside[0]}-{outside[-1]} dnat ip to {address}"
+    if ports.host_port == ports.container_port:
+        return rule
+    pairs = ", ".join(f"{port} : {to}" for to, port in enumerate(outside, ports.container_port))
+    return f"{rule} : {protocol} dport map {{ {pairs} }}"
+
+
+def require_free(ranges: Sequence[PublishedRange], of_containers: Sequence[PortClaim]) -> None:
+    """Raise BackendError if the rules would take traffic from a container or a host process."""
+    if taken := first_overlap(map(claim, ranges), of_containers):
+        raise BackendError(f"host port {taken} is already used by another container on this cell")
+    for each in ranges:
+        if each.host_ip and not host_sockets.is_own_address(each.host_ip):
+            raise BackendError(
+                f"cannot publish {claim(each)}: this host does not have the address {each.host_ip}"
+            )
+        if port := host_sockets.first_in_use(each.host_ip, each.host_ports, udp=each.udp):
+            used = claim(each)._replace(first=port, last=port)
+            raise BackendError(f"host port {used} is already used by a process on this host")
+
+
+def claim(ports: PublishedRange) -> PortClaim:
+    return PortClaim(ports.host_port, ports.host_ports[-1], ports.udp, ports.host_ip)
+
+
+def relays(address: str, ranges: Sequence[PublishedRange]) -> Iterator[tuple[str, int, Target]]:
+    """Yield the IPv6 address and port of each listener, and its target."""
+    for each in ranges:
+        if ":" in each.host_ip:
+            for to, port in enumerate(each.host_ports, each.container_port):
+                yield each.host_ip, port, (address, to)
+
+
+async def forget_udp_flows(ranges: Sequence[PublishedRange], gateway: str) -> None:
+    """Make the kernel apply the current rules to senders that it already tracks.
+
+    Otherwise a sender that never pauses keeps the destination of its first packet. Without
+    conntrack(8), that lasts until it has been silent for 2 min.
+    """
+    udp = [each for each in ranges if each.udp]
+    if not udp or (conntrack := shutil.which("conntrack")) is None:
+        return
+    listed = await processes.run([conntrack, "-L", "-f", "ipv4", "-p", "udp"])
+    flows = filter(None, map(_FLOW.search, listed.output.splitlines()))
+    for host_ip, port in sorted({(flow[1], int(flow[2])) for flow in flows}):
+        is_published = any(port in e.host_ports and e.host_ip in ("", host_ip) for e in udp)
+        if is_published and host_ip != gateway and host_sockets.is_own_address(host_ip):
+            words = ["-D", "-p", "udp", "--orig-dst", host_ip, "--orig-port-dst", str(port)]
+            await processes.run([conntrack, *words])  # it fails if the flow has just expired
