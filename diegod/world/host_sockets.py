@@ -14,6 +14,13 @@ def is_own_address(host_ip: str) -> bool:
     return not _bind_error(host_ip, 0, udp=False)
 
 
+def has_interface(name: str) -> bool:
+    try:
+        return socket.if_nametoindex(name) > 0
+    except OSError:
+        return False
+
+
 def _bind_error(host_ip: str, port: int, *, udp: bool) -> int:
     family = socket.AF_INET6 if ":" in host_ip else socket.AF_INET
     try:

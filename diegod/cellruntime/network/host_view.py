@@ -3,7 +3,6 @@
 import hashlib
 import json
 import os
-import socket
 from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import dataclass
@@ -53,13 +52,6 @@ def machine_id(boot_id: str) -> str:
     with suppress(OSError):  # only Linux has network namespaces
         namespace = os.stat("/proc/self/ns/net").st_ino
     return hashlib.blake2b(f"{boot_id}/{namespace}".encode(), digest_size=8).hexdigest()
-
-
-def has_interface(name: str) -> bool:
-    try:
-        return socket.if_nametoindex(name) > 0
-    except OSError:
-        return False
 
 
 def mac_of(bridge: str) -> str:

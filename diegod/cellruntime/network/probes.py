@@ -12,10 +12,10 @@ import struct
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 
-from diegod.cellruntime.network.host_view import has_interface
 from diegod.cellruntime.network.liveness import ROUND_S, Lane, PeerLiveness, Reach
 from diegod.cellruntime.network.paths import PeerPath, Tunnel
 from diegod.v1.record_pb2 import PeerProblem
+from diegod.world.host_sockets import has_interface
 
 _ECHO_REQUEST, _ECHO_REPLY = 8, 0
 _ECHO = struct.Struct("!BBHHH")  # type, code, checksum, identifier, sequence number

@@ -15,11 +15,11 @@ from ipaddress import IPv4Network, ip_address
 from pathlib import Path
 from typing import Any
 
-from diegod.cellruntime.network.host_view import has_interface
 from diegod.cellruntime.network.paths import PeerPath, Tunnel
 from diegod.cellruntime.network.programs import NetworkError, run_blocking
 from diegod.cellruntime.network.ruleset import TunnelNames
 from diegod.wireguard.link import path_mtu
+from diegod.world.host_sockets import has_interface
 
 #: The outer IP, UDP and VXLAN headers, and the inner Ethernet header.
 _OVERHEAD_BYTES = {4: 50, 6: 70}

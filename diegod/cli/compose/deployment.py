@@ -12,6 +12,8 @@ from diegod.cli.compose.differences import DifferencePrinter
 from diegod.cli.compose.exposed_ports import ask_images, keep_exposed, with_image_ports
 from diegod.cli.compose.image_versions import ImagePolicy, choose_images, earlier_builds
 from diegod.cli.compose.kept_routes import keep_routes, taken_routes
+from diegod.cli.compose.network_steps import complete_network
+from diegod.cli.compose.port_conflicts import port_conflicts
 from diegod.cli.compose.project_parts import (
     build_images,
     create_volumes,
@@ -143,6 +145,7 @@ class _Deployment:
         names = {build: name for build, (name, _) in self.built.items()}
         if not self.options.build:
             names = await earlier_builds(client, project) | names
+        await complete_network(client, project)
         await choose_images(self.session, client, project, self.options.newer_images)
         return names
 
@@ -166,6 +169,10 @@ class _Deployment:
         plans = await plans_of(self.session, client, documents)
         obstacles = [each.refusal for each in plans if each.refusal]
         obstacles += await taken_routes(client, documents)
+        leaving = (
+            await orphans(client, self.project, documents) if self.options.remove_orphans else ()
+        )
+        obstacles += await port_conflicts(client, documents, leaving)
         if obstacles:
             raise CliError("nothing was stored", REFUSED, obstacles)
         volumes = await lacking_volumes(client, self.project)

@@ -14,6 +14,7 @@ from diegod.cli.terminal.session import Session
 from diegod.models.definitions.image_reference import is_image
 from diegod.models.errors import DomainError
 from diegod.models.limits import PORTS_MAX
+from diegod.models.network.network_modes import takes_image_ports
 from diegod.specs.apply_order import Document
 from diegod.specs.compose.project import EXPOSED_TAG
 from diegod.v1.definition_pb2 import LrpDefinition
@@ -25,7 +26,11 @@ if TYPE_CHECKING:
 def with_image_ports(documents: Iterable[Document]) -> list[LrpDefinition]:
     """Return the services for which the file declares no ports."""
     lrps = (each for each in documents if isinstance(each, LrpDefinition) and is_image(each.rootfs))
-    return [each for each in lrps if not each.ports or EXPOSED_TAG in each.metric_tags]
+    return [
+        each
+        for each in filter(takes_image_ports, lrps)
+        if not each.ports or EXPOSED_TAG in each.metric_tags
+    ]
 
 
 async def keep_exposed(client: "Client", services: Iterable[LrpDefinition]) -> None:

@@ -32,6 +32,11 @@ def _keep(definition: LrpDefinition, stored: LrpDefinition) -> None:
         http=stored.routes.http,
         tcp=[each for each in stored.routes.tcp if str(each.external_port) not in of_file],
     )
+    # A port that the file binds to one address is not declared, but a route to it needs that.
+    routed = {*(each.port for each in given.http), *(each.port for each in given.tcp)}
+    bound = {each.container_port for each in definition.published_ports if not each.udp}
+    for port in sorted((routed & bound) - ports):
+        ports.add(definition.ports.add(container_port=port).container_port)
     for http in given.http:
         if http.port in ports:
             definition.routes.http.append(http)

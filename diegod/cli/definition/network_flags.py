@@ -9,7 +9,13 @@ from diegod.cli.definition.repeated_fields import put_by_key
 from diegod.models.network.workload_names import split_extra_host
 from diegod.models.validation.admission import Work
 from diegod.specs.extra_hosts import extra_host_entry
-from diegod.v1.definition_pb2 import LrpDefinition
+from diegod.v1.definition_pb2 import ContainerOptions, LrpDefinition
+
+_MODES = {
+    "bridge": ContainerOptions.BRIDGE,
+    "host": ContainerOptions.HOST,
+    "none": ContainerOptions.NONE,
+}
 
 
 @dataclass(frozen=True)
@@ -36,7 +42,8 @@ class NetworkFlags:
             "--network",
             metavar="NAME",
             help="Join this network of the domain (repeatable). Within a domain, containers reach "
-            "only workloads that share a network with them (default: the network default).",
+            "only workloads that share a network with them (default: the network default). "
+            "As in Docker, host, none, container:LRP and bridge select a network mode instead.",
         ),
     ] = None
 
@@ -45,7 +52,21 @@ class NetworkFlags:
             definition.hostname = self.hostname
         entries = [extra_host_entry(text) for text in self.add_host or ()]
         put_by_key(definition.extra_hosts, entries, lambda entry: split_extra_host(entry)[0])
-        put_by_key(definition.networks, self.network or (), str)
+        for name in self.network or ():
+            kind, is_shared, owner = name.partition(":")
+            if is_shared and kind in ("container", "service"):
+                _set_mode(definition, ContainerOptions.SHARED, owner)
+            elif name in _MODES:
+                _set_mode(definition, _MODES[name])
+            else:
+                put_by_key(definition.networks, [name], str)
+
+
+def _set_mode(
+    definition: Work, mode: ContainerOptions.NetworkMode.ValueType, owner: str = ""
+) -> None:
+    if mode or definition.HasField("container"):
+        definition.container.network_mode, definition.container.network_of = mode, owner
 
 
 @dataclass(frozen=True)

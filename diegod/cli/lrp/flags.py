@@ -8,11 +8,15 @@ import typer
 
 from diegod.cli.definition.repeated_fields import put_by_key
 from diegod.cli.terminal.errors import USAGE, CliError
-from diegod.v1.definition_pb2 import Check, LrpDefinition, PortMapping
+from diegod.models.network.published_ports import claim_of
+from diegod.specs.port_syntax import parse_ports
+from diegod.v1.definition_pb2 import Check, LrpDefinition, PortMapping, PublishedPort
 
 _PORT = re.compile(r"([0-9]{1,9})(?:/(tcp|udp))?(?::(.+))?")
 #: HOST_PORT:CONTAINER_PORT, as container tools publish one.
-_PUBLISHED = re.compile(r"(?:(.*):)?([0-9]{0,9}):([0-9]{1,9})(?:/(tcp|udp))?")
+_PUBLISHED = re.compile(r"(?:(?:0\.0\.0\.0)?:)?([0-9]{0,9}):([0-9]{1,9})(?:/(tcp|udp))?")
+#: The same with an address or a range, which `ports` cannot express.
+_ON_CELL = re.compile(r"(?:.*:.*:|[0-9]+-[0-9]+:)[0-9-]+(?:/[a-z]+)?|[0-9]+-[0-9]+(?:/[a-z]+)?")
 _CHECK = re.compile(r"(http|tcp|grpc):([0-9]{1,9})(/.*)?")
 
 
@@ -25,14 +29,17 @@ class PortFlags:
             "--port",
             metavar="PORT[/udp][:NAME]",
             help="Container port to expose (repeatable). The cell maps a free host port to it. "
-            "To choose the host port, use HOST_PORT:PORT, such as 8080:80.",
+            "To choose the host port, use HOST_PORT:PORT, such as 8080:80. An address "
+            "or a range, as in 127.0.0.1:8080:80 or 7000-7100/udp, is published only as given.",
         ),
     ] = None
 
     def apply(self, definition: LrpDefinition) -> None:
         """A mapping replaces the one for the same container port, and inherits its name."""
         names = {each.container_port: each.name for each in definition.ports}
-        given = [port_mapping(text) for text in self.port or ()]
+        published = [published_port(text) for text in self.port or () if _is_published(text)]
+        put_by_key(definition.published_ports, published, claim_of)
+        given = [port_mapping(text) for text in self.port or () if not _is_published(text)]
         for each in given:
             each.name = each.name or names.get(each.container_port, "")
         put_by_key(definition.ports, given, lambda each: each.container_port)
@@ -98,16 +105,25 @@ class CheckFlags:
                 setattr(each, field, value)
 
 
+def _is_published(text: str) -> bool:
+    return _ON_CELL.fullmatch(text) is not None and _PUBLISHED.fullmatch(text) is None
+
+
+def published_port(text: str) -> PublishedPort:
+    """`127.0.0.1:8080:80`, `7000-7100:8000-8100/udp`, or `7000-7100` for the same numbers."""
+    try:
+        request = parse_ports(text)
+    except ValueError as error:
+        raise CliError(f"--port: {error}", USAGE) from None
+    if request.protocol not in ("tcp", "udp"):
+        raise CliError(f'--port: the protocol of "{text}" is not tcp or udp', USAGE)
+    return request.published_at((request.outside or request.inside)[0])
+
+
 def port_mapping(text: str) -> PortMapping:
     """`8080`, `8080:http`, `53/udp` or `53/udp:dns`; or `8080:80`, as Docker has it."""
     if published := _PUBLISHED.fullmatch(text):
-        address, host_port, port, protocol = published.groups()
-        if address not in (None, "", "0.0.0.0"):  # noqa: S104 nothing is bound here
-            raise CliError(
-                f"--port: {text} includes an address, but ports are always open on all addresses "
-                f"of the cell. Use --port {host_port}:{port}",
-                USAGE,
-            )
+        host_port, port, protocol = published.groups()
         return PortMapping(
             container_port=int(port), host_port=int(host_port or 0), udp=protocol == "udp"
         )

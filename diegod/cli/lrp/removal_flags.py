@@ -18,6 +18,7 @@ from diegod.v1.definition_pb2 import (
     LrpDefinition,
     MountedFile,
     PortMapping,
+    PublishedPort,
     SecretReference,
     VolumeMount,
 )
@@ -67,7 +68,10 @@ class RemovalFlags:
         remove("--host-rm", "extra host", self.host_rm, lrp.extra_hosts, _is_extra_host)
         remove("--network-rm", "network", self.network_rm, lrp.networks, str.__eq__)
         remove("--alias-rm", "alias", self.alias_rm, lrp.aliases, str.__eq__)
-        remove("--port-rm", "port", self.port_rm, lrp.ports, _is_port)
+        for text in self.port_rm or ():
+            fields = (lrp.ports, lrp.published_ports)
+            if not sum(remove_where(field, partial(_is_port, text)) for field in fields):
+                raise _missing("--port-rm", lrp, "port", text)
         for name in self.ulimit_rm or ():
             if container_rules.ulimit(name) not in lrp.container.ulimits:
                 raise _missing("--ulimit-rm", lrp, "ulimit", name)
@@ -109,5 +113,6 @@ def _is_extra_host(name: str, entry: str) -> bool:
     return name in (entry, split_extra_host(entry)[0])
 
 
-def _is_port(text: str, mapping: PortMapping) -> bool:
-    return str(mapping.container_port) == text
+def _is_port(text: str, mapping: PortMapping | PublishedPort) -> bool:
+    """A range is named by its first container port."""
+    return str(mapping.container_port) == text.partition("-")[0]

@@ -10,10 +10,11 @@ from diegod.cli.record.views import (
     running_of,
 )
 from diegod.models.definitions.actions import text_of
+from diegod.models.network.published_ports import port_text
 from diegod.models.network.routes import route_texts
 from diegod.models.network.services import ZONE, names
 from diegod.models.network.workload_names import name_of
-from diegod.v1.definition_pb2 import Check, PortMapping
+from diegod.v1.definition_pb2 import Check, ContainerOptions, PortMapping
 from diegod.v1.record_pb2 import DesiredLrp
 
 
@@ -36,6 +37,8 @@ def lrp_fields(lrp: DesiredLrp) -> Iterator[tuple[str, str]]:
         "ports",
         " ".join(map(_port, definition.ports)),
     )
+    yield "published", " ".join(map(port_text, definition.published_ports))
+    yield "network mode", _network_mode(definition.container)
     yield "service", _service(lrp)
     yield "aliases", " ".join(definition.aliases)
     yield "hostname", definition.hostname
@@ -74,6 +77,13 @@ def _check(check: Check) -> str:
     if kind == "plugin_check":
         return check.plugin_check.name
     return f"command:{check.command_check.path}"
+
+
+def _network_mode(options: ContainerOptions) -> str:
+    if options.network_of:
+        return f"shared with {options.network_of}"
+    name = ContainerOptions.NetworkMode.Name(options.network_mode)
+    return name.lower() if options.network_mode else ""
 
 
 def _port(port: PortMapping) -> str:

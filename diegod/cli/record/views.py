@@ -10,6 +10,7 @@ from google.protobuf.timestamp_pb2 import Timestamp
 
 from diegod.cli.terminal.quantities import age, amount_mb
 from diegod.cli.terminal.render import Column, RecordView
+from diegod.models.network.published_ports import port_text
 from diegod.models.network.workload_names import name_of
 from diegod.models.timestamps import seconds
 from diegod.specs.json_form import json_form
@@ -179,7 +180,9 @@ def instance_state(instance: ActualLrp) -> str:
 
 def port_mappings(instance: ActualLrp) -> str:
     """`61003→8080`, as the cell has them."""
-    return " ".join(f"{port.host_port}→{port.container_port}" for port in instance.net_info.ports)
+    mapped = [f"{port.host_port}→{port.container_port}" for port in instance.net_info.ports]
+    published = instance.needs.published_ports if instance.HasField("net_info") else ()
+    return " ".join([*mapped, *(port_text(each, "→") for each in published)])
 
 
 def instance_note(instance: ActualLrp) -> str:

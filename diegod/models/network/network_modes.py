@@ -14,6 +14,11 @@ def can_have_ports(definition: Definition) -> bool:
     return definition.container.network_mode in (ContainerOptions.BRIDGE, ContainerOptions.HOST)
 
 
+def takes_image_ports(lrp: LrpDefinition) -> bool:
+    """Whether its image's exposed ports may be declared for it. Each would get a host port."""
+    return lrp.container.network_mode == ContainerOptions.BRIDGE and not lrp.published_ports
+
+
 def requested_host_ports(definition: Definition) -> tuple[int, ...]:
     """Return the host port for each of `ports`. 0: the cell picks one."""
     if not isinstance(definition, LrpDefinition):

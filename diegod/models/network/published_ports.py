@@ -69,10 +69,10 @@ def is_loopback(host_ip: str) -> bool:
     return bool(host_ip) and ip_address(host_ip).is_loopback
 
 
-def port_text(port: PublishedPort) -> str:
+def port_text(port: PublishedPort, separator: str = ":") -> str:
     """Return Docker's short syntax, such as 127.0.0.1:5353:53/udp."""
     outside, inside = (_span(_numbers(n, port)) for n in (port.host_port, port.container_port))
-    return f"{_prefix(port.host_ip)}{outside}:{inside}{'/udp' if port.udp else ''}"
+    return f"{_prefix(port.host_ip)}{outside}{separator}{inside}{'/udp' if port.udp else ''}"
 
 
 def _numbers(first: int, port: PublishedPort) -> range:

@@ -38,6 +38,8 @@ def assembled(
     definitions: dict[str, LrpDefinition | TaskDefinition] = {}
     for service in project.services:
         made = _with_image(service, images)
+        if made.container.network_of:
+            made.container.network_of = prefix + made.container.network_of
         if isinstance(made, LrpDefinition):
             definitions[service.name] = _lrp(made, prefix, scoped_names=scoped_names)
         else:

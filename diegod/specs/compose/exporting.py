@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from diegod.models.definitions.image_reference import registry_image, without_digest
+from diegod.models.network.published_ports import port_text
 from diegod.models.network.reachability import DEFAULT_NETWORK
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.defaults import DEFAULT_DOMAIN, fill_defaults
@@ -14,7 +15,13 @@ from diegod.specs.compose.configs import SECRET_KEY
 from diegod.specs.compose.project import EXPOSED_TAG, PORTS_TAG, PROJECT_TAG, SERVICE_TAG
 from diegod.specs.definition_diff import differences
 from diegod.specs.yaml_nodes import dump
-from diegod.v1.definition_pb2 import Check, LrpDefinition, UpdatePolicy, VolumeMount
+from diegod.v1.definition_pb2 import (
+    Check,
+    ContainerOptions,
+    LrpDefinition,
+    UpdatePolicy,
+    VolumeMount,
+)
 
 _MIN_CPU_SHARES = 2
 #: What has its place in a Compose file, by the beginning of its path.
@@ -22,7 +29,7 @@ _SAID = (
     *("process_guid", "domain", "rootfs", "instances", "mode", "action.run", "memory_mb"),
     *("cpu_weight", "max_pids", "environment_variables", "check_definition.checks"),
     *("ports", "routes.tcp", "name", "aliases", "hostname", "extra_hosts", "networks"),
-    "resolve_to_self",
+    *("resolve_to_self", "published_ports", "container.network_mode", "container.network_of"),
     *("start_timeout_ms", "stop_signal", "stop_timeout_ms", "metric_tags", "depends_on"),
     *("crash_policy.max_restarts", "crash_policy.backoff_ms", "crash_policy.reset_after_ms"),
     *("crash_policy.max_backoff_ms", "update.order", "update.max_in_flight", "update.on_failure"),
@@ -138,24 +145,45 @@ class _Exported:
         return {name: variables[name] for name in sorted(variables)}
 
     def ports(self) -> list[str]:
-        outside = {each.port: f"{each.external_port}:" for each in self._given.routes.tcp}
+        given = self._given
+        if given.container.network_mode == ContainerOptions.HOST:
+            return []
+        outside = {each.port: f"{each.external_port}:" for each in given.routes.tcp}
         found = []
-        for each in self._given.ports:
-            fixed = f"{each.host_port}:" if each.host_port else ""
-            found.append(f"{outside.get(each.container_port, fixed)}{each.container_port}")
-            if each.udp:
-                found.append(f"{each.container_port}/udp")
-            if fixed:
+        for each in given.ports:
+            number, fixed = each.container_port, f"{each.host_port}:" if each.host_port else ""
+            published = {
+                other.udp
+                for other in given.published_ports
+                if 0 <= number - other.container_port < max(other.count, 1)
+            }
+            if number in outside or fixed or not published:
+                found.append(f"{outside.get(number, fixed)}{number}")
+            if each.udp and (fixed or True not in published):
+                found.append(f"{fixed}{number}/udp")
+            if fixed and not each.udp:
                 self.notes.append(
                     f"host_port {each.host_port} becomes a router port if this file is deployed"
                 )
-        return found
+        return [*found, *map(port_text, given.published_ports)]
+
+    def expose(self) -> list[str]:
+        is_on_host = self._given.container.network_mode == ContainerOptions.HOST
+        ports = self._given.ports if is_on_host else ()
+        return [f"{each.container_port}{'/udp' if each.udp else ''}" for each in ports]
+
+    def network_mode(self) -> str:
+        options = self._given.container
+        if options.network_mode == ContainerOptions.SHARED:
+            return f"service:{self._names.get(options.network_of, options.network_of)}"
+        mode = ContainerOptions.NetworkMode.Name(options.network_mode).lower()
+        return mode if options.network_mode else ""
 
     def networks(self) -> list[str] | dict[str, Any]:
         """Compose has aliases per network, so each network gets all of them."""
         given = self._given
         aliases = [each for each in given.aliases if each != self._name]
-        if not aliases:
+        if not aliases or given.container.network_mode:
             return list(given.networks)
         return {name: {"aliases": list(aliases)} for name in given.networks or [DEFAULT_NETWORK]}
 
@@ -286,6 +314,8 @@ _FIELDS: dict[str, Callable[[_Exported], Any]] = {
     "working_dir": lambda each: each._given.action.run.dir,
     "environment": _Exported.environment,
     "ports": _Exported.ports,
+    "expose": _Exported.expose,
+    "network_mode": _Exported.network_mode,
     "hostname": lambda each: each._given.hostname,
     "networks": _Exported.networks,
     "extra_hosts": lambda each: list(each._given.extra_hosts),

@@ -16,7 +16,8 @@ from diegod.specs.compose.conversion_report import Conversion, ConversionReport
 from diegod.specs.compose.model import ComposeModel, load_model
 from diegod.specs.compose.mounts import MOUNT_FIELDS
 from diegod.specs.compose.names import NAME_FIELDS, add_alias, add_links, report_networks
-from diegod.specs.compose.network import NETWORK_FIELDS, add_known_port
+from diegod.specs.compose.network import NETWORK_FIELDS, add_exposed_ports
+from diegod.specs.compose.network_modes import NETWORK_MODE_FIELDS, share_networks
 from diegod.specs.compose.options import ComposeOptions
 from diegod.specs.compose.parts import (
     ComposeMap,
@@ -54,6 +55,7 @@ SERVICE_FIELDS: dict[str, ServiceFieldReader] = {
     **PROGRAM_FIELDS,
     **RESOURCE_FIELDS,
     **NETWORK_FIELDS,
+    **NETWORK_MODE_FIELDS,
     **NAME_FIELDS,
     **CHECK_FIELDS,
     **MOUNT_FIELDS,
@@ -134,6 +136,7 @@ class _Project:
             name: self._service(name, each, order.job_reason(name)) for name, each in fields.items()
         }
         add_links(services)
+        share_networks(services)
         self._check_unique_names(services.values())
         dependencies = order.dependencies(services)
         for each in services.values():
@@ -191,7 +194,7 @@ class _Project:
         given = {key: part for key, part in {**first, **fields.members}.items() if _counts(part)}
         for other in service.each(given, SERVICE_FIELDS, ""):
             self._other(service, other)
-        add_known_port(service)
+        add_exposed_ports(service)
         self._tag(service)
         with self._log.refusing(place, service.path):
             self._around.files.budget.spend(definition.ByteSize())
@@ -270,6 +273,8 @@ _ORIGINS = {
     "rootfs": "image",
     "environment_variables": "environment",
     "ports": "ports",
+    "published_ports": "ports",
+    "container.network": "network_mode",
     "extra_hosts": "extra_hosts",
     "networks": "networks",
     "volume_mounts": "volumes",

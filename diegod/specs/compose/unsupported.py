@@ -37,7 +37,6 @@ LEFT_OUT: dict[str, str] = {
     "logging": "cells store the logs: read them with `diegod lrp logs`",
     "mac_address": _BACKEND,
     "mem_swappiness": "use `swap_mb` in a spec to limit swap",
-    "network_mode": "a container always has its own network namespace: use service names",
     "oom_kill_disable": _OOM,
     "oom_score_adj": _OOM,
     "pid": _HOST,
