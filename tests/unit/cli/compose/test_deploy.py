@@ -11,7 +11,7 @@ import pytest
 from diegod.models.errors import DomainError, Reason
 from diegod.specs.compose.project import PORTS_TAG, PROJECT_TAG, SERVICE_TAG
 from diegod.v1.cell_pb2 import ListCellsReply
-from diegod.v1.cluster_pb2 import GetBbsStatusReply
+from diegod.v1.cluster_pb2 import GetBbsStatusReply, GetNetworkReply
 from diegod.v1.domain_pb2 import ListDomainsReply, UpsertDomainReply
 from diegod.v1.image_pb2 import PullImageReply
 from diegod.v1.imported_image_pb2 import ImportedImage, ListImportedImagesReply
@@ -46,6 +46,7 @@ def shop(cluster: FakeCluster, home: Path) -> FakeCluster:
         "LrpService/Get": NOT_FOUND,
         "TaskService/Get": NOT_FOUND,
         "ClusterService/GetBbsStatus": GetBbsStatusReply(cluster_format=4),
+        "ClusterService/GetNetwork": GetNetworkReply(cluster_format=4, routers=1),
         "DomainService/List": ListDomainsReply(),
         "DomainService/Upsert": UpsertDomainReply(),
         "VolumeService/List": ListVolumesReply(),

@@ -2,9 +2,10 @@
 
 import pytest
 
-from diegod.cli.lrp.flags import check, port_mapping
+from diegod.cli.lrp.flags import PortFlags, check, port_mapping
 from diegod.cli.lrp.route_flags import RouteFlags, remove_routes, set_routes
 from diegod.cli.terminal.errors import CliError
+from diegod.models.network.published_ports import port_text
 from diegod.v1.definition_pb2 import HttpRoute, LrpDefinition, PortMapping, TcpRoute
 
 
@@ -21,11 +22,27 @@ def test_a_check_of_a_grpc_server(text: str, service: str) -> None:
     assert (made.port, made.service) == (9000, service)
 
 
-@pytest.mark.parametrize("text", ["127.0.0.1:8080:80", "[::1]:8080:80/tcp"])
-def test_a_published_port_is_refused_with_the_cure(text: str) -> None:
-    with pytest.raises(CliError, match=r"Use --port 8080:80$") as refused:
-        port_mapping(text)
-    assert refused.value.status == 2
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("127.0.0.1:8080:80", "127.0.0.1:8080:80"),
+        ("[::1]:8080:80/tcp", "[::1]:8080:80"),
+        ("7000-7100:8000-8100/udp", "7000-7100:8000-8100/udp"),
+        ("7000-7100", "7000-7100:7000-7100"),
+    ],
+)
+def test_an_address_or_a_range_is_published_on_the_cell(text: str, expected: str) -> None:
+    lrp = LrpDefinition()
+    for _ in range(2):  # the second time replaces the entry
+        PortFlags([text]).apply(lrp)
+    assert (list(map(port_text, lrp.published_ports)), list(lrp.ports)) == ([expected], [])
+
+
+@pytest.mark.parametrize("text", ["example:8080:80", "1-3:1-2", "9-8", "1-2/sctp"])
+def test_an_invalid_address_or_range_is_a_usage_error(text: str) -> None:
+    with pytest.raises(CliError) as rejected:
+        PortFlags([text]).apply(LrpDefinition())
+    assert rejected.value.status == 2
 
 
 def test_routes_and_the_ports_that_they_name() -> None:

@@ -102,8 +102,8 @@ def test_a_field_becomes(tmp_path: Path, fields: str, expected: str) -> None:
     [
         ("[8080:80/sctp]", []),
         ("[53:53/udp, 53]", [53]),
-        ("['127.0.0.1:8080:80']", [80]),
-        ("['[::1]:8080:80', ':81:81']", [80, 81]),
+        ("['127.0.0.1:8080:80']", []),
+        ("['[::1]:8080:80', ':81:81']", [81]),
         ("[22:22, 3000]", [22, 3000]),  # 1342 for a reader of YAML 1.1
         ("['9000-9002:7000-7002', 7001]", [7000, 7001, 7002]),
         ("[{target: 80, published: '8080', protocol: tcp, mode: host}]", [80]),
@@ -117,7 +117,7 @@ def test_ports(tmp_path: Path, ports: str, expected: list[int]) -> None:
 @pytest.mark.parametrize(
     ("ports", "expected"),
     [
-        ("[80, '127.0.0.1:8080:80', '8080-8090:80', '70000:80']", []),
+        ("[80, '127.0.0.1:8080:80', '8081-8090:80']", [(8081, 80)]),
         (
             "['0.0.0.0:8080:80', '8080:80', '9000-9001:7000-7001']",
             [(8080, 80), (9000, 7000), (9001, 7001)],
@@ -145,7 +145,7 @@ def test_a_well_known_image_declares_its_port(tmp_path: Path) -> None:
     [
         ("ports: [http]", '3 services.web.ports[0]: "http" is not [ADDRESS:][PORT:]PORT[/tcp]'),
         ("ports: [70000]", "3 services.web.ports[0]: 70000 is out of range (1–65535)"),
-        ("ports: [1-999]", "3 services.web.ports[0]: the range 1-999 has more than 32 ports"),
+        ("ports: ['70000:80']", "3 services.web.ports[0]: 70000 is out of range (1–65535)"),
         ("comand: x", "3 services.web.comand: unknown; did you mean command?"),
         (
             "command: echo 'a",
@@ -210,12 +210,12 @@ def test_what_can_not_be_used_is_refused_at_its_line(
         (
             "ports: ['127.0.0.1:8080:80']",
             Conversion.CHANGED,
-            "ports[0]: port 8080 is bound to one address",
+            "ports[0]: port 127.0.0.1:8080 is published on the cell",
         ),
         (
             "ports: ['8080-8090:80']",
             Conversion.CHANGED,
-            "ports[0]: a free port of its cell is used instead of one of 8080-8090",
+            "ports[0]: port 8080 is published on the cluster's routers",
         ),
         ("deploy: {resources: {limits: {devices: []}}}", Conversion.LEFT_OUT, "limits.devices: "),
         (
