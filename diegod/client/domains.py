@@ -64,6 +64,24 @@ class Domains:
         reply: domain_pb2.UpsertDomainReply = await self._call("Upsert", request)
         return reply.domain
 
+    async def set_jobs(
+        self, domain: str, jobs: Sequence[record_pb2.Job], cause: str = ""
+    ) -> record_pb2.Domain:
+        """Add jobs to a domain or replace them by name, and return the domain.
+
+        If the task of a job succeeds, dependencies on it stay met after its record is deleted.
+        The domain's freshness does not change.
+        """
+        request = domain_pb2.UpsertDomainRequest(
+            request_id=self._ids.new_id(),
+            domain=domain,
+            cause=cause,
+            keep_freshness=True,
+            jobs=jobs,
+        )
+        reply: domain_pb2.UpsertDomainReply = await self._call("Upsert", request)
+        return reply.domain
+
     async def grant_hostnames(
         self, domain: str, add: Sequence[str] = (), remove: Sequence[str] = (), cause: str = ""
     ) -> record_pb2.Domain:

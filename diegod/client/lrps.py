@@ -118,17 +118,20 @@ class Lrps:
         to_version: int = 0,
         expected_revision: int = 0,
         cause: str = "",
+        after_dependencies: bool = False,
     ) -> lrp_pb2.ControlLrpReply:
         """Apply STOP, START, RESTART, PAUSE, RESUME, PROMOTE or ROLLBACK, and return the result.
 
         PAUSE, RESUME and PROMOTE apply to a rolling update in progress. `to_version` is the target
-        of a ROLLBACK; 0 means the last stable version before the current one.
+        of a ROLLBACK; 0 means the last stable version before the current one. With
+        `after_dependencies`, a RESTART waits until the LRP's dependencies are met.
         """
         request = lrp_pb2.ControlLrpRequest(
             request_id=self._ids.new_id(),
             process_guid=guid,
             verb=verb,
             to_version=to_version,
+            after_dependencies=after_dependencies,
             expected_revision=expected_revision,
             cause=cause,
         )

@@ -55,6 +55,7 @@ EGRESS_RULES_MAX = 64  # `egress_rules`, and the destinations or ports of one ru
 MOUNTED_FILES_MAX = 32  # `volume_mounted_files`
 VOLUME_MOUNTS_MAX = 32  # `volume_mounts`
 PLUGIN_SETTINGS_MAX = 64  # `settings` of a plugin check
+DOMAIN_JOBS_MAX = 1000  # job results that a domain retains
 DEPENDENCIES_MAX = 32  # dependencies (`depends_on`) of a task or an LRP
 STEPS_MAX = 32  # steps of a schedule
 RETRIES_MAX = 10  # `retries` of a schedule

@@ -12,6 +12,7 @@ from typing import Any
 import structlog
 
 from diegod.contracts.strategy import PlacementFilter, PlacementStrategy
+from diegod.models.lifecycle.dependencies import WAITING_VERSIONS
 from diegod.models.lifecycle.standbys import STANDBYS
 from diegod.scheduler.alert_watch import AlertWatch
 from diegod.scheduler.api.explaining import ExplainService
@@ -190,7 +191,7 @@ def settings_of(
 ) -> BrainSettings:
     """What a brain goes by, as it is written beside its lock."""
     return BrainSettings(
-        features=[STANDBYS],
+        features=[WAITING_VERSIONS, STANDBYS],
         strategy=default_strategy,
         mass_loss_percent=limits.mass_loss_percent,
         mass_loss_cells_min=limits.mass_loss_cells_min,

@@ -1089,34 +1089,40 @@ class Dependency(_message.Message):
         HEALTHY: Dependency._Condition.ValueType  # 1
         SUCCEEDED: Dependency._Condition.ValueType  # 2
         COMPLETED: Dependency._Condition.ValueType  # 3
+        STARTED: Dependency._Condition.ValueType  # 4
 
     class Condition(_Condition, metaclass=_ConditionEnumTypeWrapper): ...
     DEFAULT: Dependency.Condition.ValueType  # 0
     HEALTHY: Dependency.Condition.ValueType  # 1
     SUCCEEDED: Dependency.Condition.ValueType  # 2
     COMPLETED: Dependency.Condition.ValueType  # 3
+    STARTED: Dependency.Condition.ValueType  # 4
 
     LRP_FIELD_NUMBER: _builtins.int
     TASK_FIELD_NUMBER: _builtins.int
     CONDITION_FIELD_NUMBER: _builtins.int
+    OPTIONAL_FIELD_NUMBER: _builtins.int
     lrp: _builtins.str
     """The process_guid of the LRP to wait for"""
     task: _builtins.str
     """The task_guid of the task to wait for"""
     condition: Global___Dependency.Condition.ValueType
     """The state to wait for. HEALTHY: all instances of the LRP are running and routable (with `update.allow_standbys`: all are healthy, and one is routable). SUCCEEDED: the task
-    has succeeded. COMPLETED: the task has finished with any result.
+    has succeeded. COMPLETED: the task has finished with any result. STARTED: the task, or every instance of the LRP, has started.
     """
+    optional: _builtins.bool
+    """Stop waiting if the dependency fails, is stopped or does not exist"""
     def __init__(
         self,
         *,
         lrp: _builtins.str = ...,
         task: _builtins.str = ...,
         condition: Global___Dependency.Condition.ValueType = ...,
+        optional: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["condition", b"condition", "lrp", b"lrp", "task", b"task"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["condition", b"condition", "lrp", b"lrp", "optional", b"optional", "task", b"task"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -34,6 +34,7 @@ class UpsertDomainRequest(_message.Message):
     KEEP_FRESHNESS_FIELD_NUMBER: _builtins.int
     ADD_HOSTNAMES_FIELD_NUMBER: _builtins.int
     REMOVE_HOSTNAMES_FIELD_NUMBER: _builtins.int
+    JOBS_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     domain: _builtins.str
     ttl_s: _builtins.int
@@ -57,6 +58,10 @@ class UpsertDomainRequest(_message.Message):
     def remove_hostnames(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Host name grants to revoke. Existing routes that use them remain"""
 
+    @_builtins.property
+    def jobs(self) -> _containers.RepeatedCompositeFieldContainer[_record_pb2.Job]:
+        """Jobs to add, or to replace by name. `succeeded` is retained unless `task` changes"""
+
     def __init__(
         self,
         *,
@@ -69,10 +74,11 @@ class UpsertDomainRequest(_message.Message):
         keep_freshness: _builtins.bool = ...,
         add_hostnames: _abc.Iterable[_builtins.str] | None = ...,
         remove_hostnames: _abc.Iterable[_builtins.str] | None = ...,
+        jobs: _abc.Iterable[_record_pb2.Job] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["egress", b"egress", "quota", b"quota"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["add_hostnames", b"add_hostnames", "cause", b"cause", "domain", b"domain", "egress", b"egress", "keep_freshness", b"keep_freshness", "quota", b"quota", "remove_hostnames", b"remove_hostnames", "request_id", b"request_id", "ttl_s", b"ttl_s"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["add_hostnames", b"add_hostnames", "cause", b"cause", "domain", b"domain", "egress", b"egress", "jobs", b"jobs", "keep_freshness", b"keep_freshness", "quota", b"quota", "remove_hostnames", b"remove_hostnames", "request_id", b"request_id", "ttl_s", b"ttl_s"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -304,6 +304,7 @@ class ControlLrpRequest(_message.Message):
     TO_VERSION_FIELD_NUMBER: _builtins.int
     EXPECTED_REVISION_FIELD_NUMBER: _builtins.int
     CAUSE_FIELD_NUMBER: _builtins.int
+    AFTER_DEPENDENCIES_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     process_guid: _builtins.str
     verb: Global___ControlLrpRequest.Verb.ValueType
@@ -311,6 +312,8 @@ class ControlLrpRequest(_message.Message):
     """For ROLLBACK: the target version. 0: the last stable version before the current one"""
     expected_revision: _builtins.int
     cause: _builtins.str
+    after_dependencies: _builtins.bool
+    """For RESTART: wait until the dependencies are met, as a new definition does"""
     def __init__(
         self,
         *,
@@ -320,10 +323,11 @@ class ControlLrpRequest(_message.Message):
         to_version: _builtins.int = ...,
         expected_revision: _builtins.int = ...,
         cause: _builtins.str = ...,
+        after_dependencies: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "expected_revision", b"expected_revision", "process_guid", b"process_guid", "request_id", b"request_id", "to_version", b"to_version", "verb", b"verb"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["after_dependencies", b"after_dependencies", "cause", b"cause", "expected_revision", b"expected_revision", "process_guid", b"process_guid", "request_id", b"request_id", "to_version", b"to_version", "verb", b"verb"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

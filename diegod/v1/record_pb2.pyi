@@ -1058,6 +1058,7 @@ class DesiredLrp(_message.Message):
     NAME_FIELD_NUMBER: _builtins.int
     ALIASES_FIELD_NUMBER: _builtins.int
     NETWORKS_FIELD_NUMBER: _builtins.int
+    WAITING_FIELD_NUMBER: _builtins.int
     process_guid: _builtins.str
     domain: _builtins.str
     instances: _builtins.int
@@ -1114,6 +1115,10 @@ class DesiredLrp(_message.Message):
     def networks(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Copied from the definition"""
 
+    @_builtins.property
+    def waiting(self) -> Global___WaitingVersion:
+        """A newer version that waits for its dependencies. Only `definition` describes it too"""
+
     def __init__(
         self,
         *,
@@ -1141,14 +1146,59 @@ class DesiredLrp(_message.Message):
         name: _builtins.str = ...,
         aliases: _abc.Iterable[_builtins.str] | None = ...,
         networks: _abc.Iterable[_builtins.str] | None = ...,
+        waiting: Global___WaitingVersion | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["counts", b"counts", "crash_policy", b"crash_policy", "created_at", b"created_at", "definition", b"definition", "needs", b"needs", "provenance", b"provenance", "rollout", b"rollout", "routes", b"routes", "update", b"update"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["counts", b"counts", "crash_policy", b"crash_policy", "created_at", b"created_at", "definition", b"definition", "needs", b"needs", "provenance", b"provenance", "rollout", b"rollout", "routes", b"routes", "update", b"update", "waiting", b"waiting"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["aliases", b"aliases", "counts", b"counts", "crash_policy", b"crash_policy", "created_at", b"created_at", "definition", b"definition", "definition_revision", b"definition_revision", "depends_on", b"depends_on", "domain", b"domain", "instances", b"instances", "mode", b"mode", "name", b"name", "needs", b"needs", "networks", b"networks", "ports", b"ports", "process_guid", b"process_guid", "provenance", b"provenance", "removing", b"removing", "rollout", b"rollout", "routes", b"routes", "scaled_revision", b"scaled_revision", "stopped", b"stopped", "update", b"update", "version", b"version", "virtual_address", b"virtual_address"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["aliases", b"aliases", "counts", b"counts", "crash_policy", b"crash_policy", "created_at", b"created_at", "definition", b"definition", "definition_revision", b"definition_revision", "depends_on", b"depends_on", "domain", b"domain", "instances", b"instances", "mode", b"mode", "name", b"name", "needs", b"needs", "networks", b"networks", "ports", b"ports", "process_guid", b"process_guid", "provenance", b"provenance", "removing", b"removing", "rollout", b"rollout", "routes", b"routes", "scaled_revision", b"scaled_revision", "stopped", b"stopped", "update", b"update", "version", b"version", "virtual_address", b"virtual_address", "waiting", b"waiting"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___DesiredLrp: _TypeAlias = DesiredLrp  # noqa: Y015
+
+@_typing.final
+class WaitingVersion(_message.Message):
+    """A version of an LRP that starts to roll out once its dependencies are met. It then gets its version number."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DEFINITION_REVISION_FIELD_NUMBER: _builtins.int
+    DESIRED_FIELD_NUMBER: _builtins.int
+    DEPENDS_ON_FIELD_NUMBER: _builtins.int
+    SINCE_FIELD_NUMBER: _builtins.int
+    BY_FIELD_NUMBER: _builtins.int
+    CAUSE_FIELD_NUMBER: _builtins.int
+    definition_revision: _builtins.int
+    """The revision that stored its definition"""
+    by: _builtins.str
+    cause: _builtins.str
+    @_builtins.property
+    def desired(self) -> Global___DesiredLrp:
+        """The fields of the row that derive from its definition"""
+
+    @_builtins.property
+    def depends_on(self) -> _containers.RepeatedCompositeFieldContainer[_definition_pb2.Dependency]:
+        """Its dependencies, without the tasks that were done when it was stored"""
+
+    @_builtins.property
+    def since(self) -> _timestamp_pb2.Timestamp: ...
+    def __init__(
+        self,
+        *,
+        definition_revision: _builtins.int = ...,
+        desired: Global___DesiredLrp | None = ...,
+        depends_on: _abc.Iterable[_definition_pb2.Dependency] | None = ...,
+        since: _timestamp_pb2.Timestamp | None = ...,
+        by: _builtins.str = ...,
+        cause: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["desired", b"desired", "since", b"since"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["by", b"by", "cause", b"cause", "definition_revision", b"definition_revision", "depends_on", b"depends_on", "desired", b"desired", "since", b"since"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___WaitingVersion: _TypeAlias = WaitingVersion  # noqa: Y015
 
 @_typing.final
 class Rollout(_message.Message):
@@ -1893,6 +1943,7 @@ class Domain(_message.Message):
     HOSTNAMES_FIELD_NUMBER: _builtins.int
     ISOLATED_FIELD_NUMBER: _builtins.int
     ALLOW_RULES_FIELD_NUMBER: _builtins.int
+    JOBS_FIELD_NUMBER: _builtins.int
     domain: _builtins.str
     ttl_s: _builtins.int
     """0: always fresh"""
@@ -1918,6 +1969,10 @@ class Domain(_message.Message):
     def allow_rules(self) -> _containers.RepeatedCompositeFieldContainer[Global___AllowRule]:
         """Access that containers of other domains have to this domain"""
 
+    @_builtins.property
+    def jobs(self) -> _containers.RepeatedCompositeFieldContainer[Global___Job]:
+        """Sorted by name"""
+
     def __init__(
         self,
         *,
@@ -1930,16 +1985,55 @@ class Domain(_message.Message):
         hostnames: _abc.Iterable[_builtins.str] | None = ...,
         isolated: _builtins.bool | None = ...,
         allow_rules: _abc.Iterable[Global___AllowRule] | None = ...,
+        jobs: _abc.Iterable[Global___Job] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_isolated", b"_isolated", "fresh_until", b"fresh_until", "isolated", b"isolated", "provenance", b"provenance", "quota", b"quota"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_isolated", b"_isolated", "allow_rules", b"allow_rules", "domain", b"domain", "egress_rules", b"egress_rules", "fresh_until", b"fresh_until", "hostnames", b"hostnames", "isolated", b"isolated", "provenance", b"provenance", "quota", b"quota", "ttl_s", b"ttl_s"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_isolated", b"_isolated", "allow_rules", b"allow_rules", "domain", b"domain", "egress_rules", b"egress_rules", "fresh_until", b"fresh_until", "hostnames", b"hostnames", "isolated", b"isolated", "jobs", b"jobs", "provenance", b"provenance", "quota", b"quota", "ttl_s", b"ttl_s"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__isolated: _TypeAlias = _typing.Literal["isolated"]  # noqa: Y015
     _WhichOneofArgType__isolated: _TypeAlias = _typing.Literal["_isolated", b"_isolated"]  # noqa: Y015
     def WhichOneof(self, oneof_group: _WhichOneofArgType__isolated) -> _WhichOneofReturnType__isolated | None: ...
 
 Global___Domain: _TypeAlias = Domain  # noqa: Y015
+
+@_typing.final
+class Job(_message.Message):
+    """A task that is part of a deployment, such as a migration. Its result outlives the task's record."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NAME_FIELD_NUMBER: _builtins.int
+    TASK_FIELD_NUMBER: _builtins.int
+    DIGEST_FIELD_NUMBER: _builtins.int
+    IMAGE_FIELD_NUMBER: _builtins.int
+    SUCCEEDED_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    """Unique in the domain"""
+    task: _builtins.str
+    """The name of the task of its latest run"""
+    digest: _builtins.str
+    """Identifies the definition of that run. Empty: the next deployment runs it again"""
+    image: _builtins.str
+    """The image of that run, with its digest, if it is known"""
+    succeeded: _builtins.bool
+    """The task had succeeded when its record was deleted"""
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        task: _builtins.str = ...,
+        digest: _builtins.str = ...,
+        image: _builtins.str = ...,
+        succeeded: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["digest", b"digest", "image", b"image", "name", b"name", "succeeded", b"succeeded", "task", b"task"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___Job: _TypeAlias = Job  # noqa: Y015
 
 @_typing.final
 class AllowRule(_message.Message):

@@ -675,10 +675,12 @@ class ControlLrp(_message.Message):
     VERB_FIELD_NUMBER: _builtins.int
     TO_VERSION_FIELD_NUMBER: _builtins.int
     EXPECTED_REVISION_FIELD_NUMBER: _builtins.int
+    AFTER_DEPENDENCIES_FIELD_NUMBER: _builtins.int
     process_guid: _builtins.str
     verb: _lrp_pb2.ControlLrpRequest.Verb.ValueType
     to_version: _builtins.int
     expected_revision: _builtins.int
+    after_dependencies: _builtins.bool
     def __init__(
         self,
         *,
@@ -686,10 +688,11 @@ class ControlLrp(_message.Message):
         verb: _lrp_pb2.ControlLrpRequest.Verb.ValueType = ...,
         to_version: _builtins.int = ...,
         expected_revision: _builtins.int = ...,
+        after_dependencies: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["expected_revision", b"expected_revision", "process_guid", b"process_guid", "to_version", b"to_version", "verb", b"verb"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["after_dependencies", b"after_dependencies", "expected_revision", b"expected_revision", "process_guid", b"process_guid", "to_version", b"to_version", "verb", b"verb"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -740,6 +743,28 @@ class FinishRollout(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___FinishRollout: _TypeAlias = FinishRollout  # noqa: Y015
+
+@_typing.final
+class ReleaseVersion(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    PROCESS_GUID_FIELD_NUMBER: _builtins.int
+    ROW_REVISION_FIELD_NUMBER: _builtins.int
+    process_guid: _builtins.str
+    row_revision: _builtins.int
+    def __init__(
+        self,
+        *,
+        process_guid: _builtins.str = ...,
+        row_revision: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["process_guid", b"process_guid", "row_revision", b"row_revision"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ReleaseVersion: _TypeAlias = ReleaseVersion  # noqa: Y015
 
 @_typing.final
 class AwaitPromotion(_message.Message):
@@ -1463,6 +1488,7 @@ class UpsertDomain(_message.Message):
     KEEP_FRESHNESS_FIELD_NUMBER: _builtins.int
     ADD_HOSTNAMES_FIELD_NUMBER: _builtins.int
     REMOVE_HOSTNAMES_FIELD_NUMBER: _builtins.int
+    JOBS_FIELD_NUMBER: _builtins.int
     domain: _builtins.str
     ttl_s: _builtins.int
     keep_freshness: _builtins.bool
@@ -1479,6 +1505,8 @@ class UpsertDomain(_message.Message):
     def add_hostnames(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
     @_builtins.property
     def remove_hostnames(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
+    @_builtins.property
+    def jobs(self) -> _containers.RepeatedCompositeFieldContainer[_record_pb2.Job]: ...
     def __init__(
         self,
         *,
@@ -1489,10 +1517,11 @@ class UpsertDomain(_message.Message):
         keep_freshness: _builtins.bool = ...,
         add_hostnames: _abc.Iterable[_builtins.str] | None = ...,
         remove_hostnames: _abc.Iterable[_builtins.str] | None = ...,
+        jobs: _abc.Iterable[_record_pb2.Job] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["egress", b"egress", "quota", b"quota"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["add_hostnames", b"add_hostnames", "domain", b"domain", "egress", b"egress", "keep_freshness", b"keep_freshness", "quota", b"quota", "remove_hostnames", b"remove_hostnames", "ttl_s", b"ttl_s"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["add_hostnames", b"add_hostnames", "domain", b"domain", "egress", b"egress", "jobs", b"jobs", "keep_freshness", b"keep_freshness", "quota", b"quota", "remove_hostnames", b"remove_hostnames", "ttl_s", b"ttl_s"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -2632,6 +2661,7 @@ class Command(_message.Message):
     AWAIT_PROMOTION_FIELD_NUMBER: _builtins.int
     FAIL_ROLLOUT_FIELD_NUMBER: _builtins.int
     FORGET_LRP_FIELD_NUMBER: _builtins.int
+    RELEASE_VERSION_FIELD_NUMBER: _builtins.int
     CREATE_VOLUME_FIELD_NUMBER: _builtins.int
     REMOVE_VOLUME_FIELD_NUMBER: _builtins.int
     USE_VOLUME_FIELD_NUMBER: _builtins.int
@@ -2797,6 +2827,8 @@ class Command(_message.Message):
     @_builtins.property
     def forget_lrp(self) -> Global___ForgetLrp: ...
     @_builtins.property
+    def release_version(self) -> Global___ReleaseVersion: ...
+    @_builtins.property
     def create_volume(self) -> Global___CreateVolume: ...
     @_builtins.property
     def remove_volume(self) -> Global___RemoveVolume: ...
@@ -2911,6 +2943,7 @@ class Command(_message.Message):
         await_promotion: Global___AwaitPromotion | None = ...,
         fail_rollout: Global___FailRollout | None = ...,
         forget_lrp: Global___ForgetLrp | None = ...,
+        release_version: Global___ReleaseVersion | None = ...,
         create_volume: Global___CreateVolume | None = ...,
         remove_volume: Global___RemoveVolume | None = ...,
         use_volume: Global___UseVolume | None = ...,
@@ -2931,11 +2964,11 @@ class Command(_message.Message):
         report_address: Global___ReportAddress | None = ...,
         give_up_volume_folder: Global___GiveUpVolumeFolder | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["acquire_lock", b"acquire_lock", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "await_promotion", b"await_promotion", "cancel_task", b"cancel_task", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_instance", b"create_instance", "create_volume", b"create_volume", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "give_up_volume_folder", b"give_up_volume_folder", "hold_image", b"hold_image", "join_network", b"join_network", "keep_image", b"keep_image", "move_volume", b"move_volume", "place_instance", b"place_instance", "place_task", b"place_task", "raise_format", b"raise_format", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "reopen_task", b"reopen_task", "report_address", b"report_address", "report_leaving", b"report_leaving", "report_pulls", b"report_pulls", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "review_cell_isolation", b"review_cell_isolation", "save_authority", b"save_authority", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "set_domain_access", b"set_domain_access", "set_isolation_default", b"set_isolation_default", "skip_slots", b"skip_slots", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "unclaim_instance", b"unclaim_instance", "unname_image", b"unname_image", "unsuspect_instance", b"unsuspect_instance", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["acquire_lock", b"acquire_lock", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "await_promotion", b"await_promotion", "cancel_task", b"cancel_task", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_instance", b"create_instance", "create_volume", b"create_volume", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "give_up_volume_folder", b"give_up_volume_folder", "hold_image", b"hold_image", "join_network", b"join_network", "keep_image", b"keep_image", "move_volume", b"move_volume", "place_instance", b"place_instance", "place_task", b"place_task", "raise_format", b"raise_format", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "release_version", b"release_version", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "reopen_task", b"reopen_task", "report_address", b"report_address", "report_leaving", b"report_leaving", "report_pulls", b"report_pulls", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "review_cell_isolation", b"review_cell_isolation", "save_authority", b"save_authority", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "set_domain_access", b"set_domain_access", "set_isolation_default", b"set_isolation_default", "skip_slots", b"skip_slots", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "unclaim_instance", b"unclaim_instance", "unname_image", b"unname_image", "unsuspect_instance", b"unsuspect_instance", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["acquire_lock", b"acquire_lock", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "await_promotion", b"await_promotion", "by", b"by", "cancel_task", b"cancel_task", "cause", b"cause", "cell_incarnation", b"cell_incarnation", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_instance", b"create_instance", "create_volume", b"create_volume", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "give_up_volume_folder", b"give_up_volume_folder", "hold_image", b"hold_image", "join_network", b"join_network", "keep_image", b"keep_image", "lock_name", b"lock_name", "lock_token", b"lock_token", "move_volume", b"move_volume", "place_instance", b"place_instance", "place_task", b"place_task", "raise_format", b"raise_format", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "reopen_task", b"reopen_task", "report_address", b"report_address", "report_leaving", b"report_leaving", "report_pulls", b"report_pulls", "request_id", b"request_id", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "review_cell_isolation", b"review_cell_isolation", "save_authority", b"save_authority", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "set_domain_access", b"set_domain_access", "set_isolation_default", b"set_isolation_default", "skip_slots", b"skip_slots", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "unclaim_instance", b"unclaim_instance", "unname_image", b"unname_image", "unsuspect_instance", b"unsuspect_instance", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["acquire_lock", b"acquire_lock", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "await_promotion", b"await_promotion", "by", b"by", "cancel_task", b"cancel_task", "cause", b"cause", "cell_incarnation", b"cell_incarnation", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_instance", b"create_instance", "create_volume", b"create_volume", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "give_up_volume_folder", b"give_up_volume_folder", "hold_image", b"hold_image", "join_network", b"join_network", "keep_image", b"keep_image", "lock_name", b"lock_name", "lock_token", b"lock_token", "move_volume", b"move_volume", "place_instance", b"place_instance", "place_task", b"place_task", "raise_format", b"raise_format", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "release_version", b"release_version", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "reopen_task", b"reopen_task", "report_address", b"report_address", "report_leaving", b"report_leaving", "report_pulls", b"report_pulls", "request_id", b"request_id", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "review_cell_isolation", b"review_cell_isolation", "save_authority", b"save_authority", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "set_domain_access", b"set_domain_access", "set_isolation_default", b"set_isolation_default", "skip_slots", b"skip_slots", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "unclaim_instance", b"unclaim_instance", "unname_image", b"unname_image", "unsuspect_instance", b"unsuspect_instance", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    _WhichOneofReturnType_command: _TypeAlias = _typing.Literal["desire_task", "cancel_task", "delete_task", "place_task", "refuse_task", "withdraw_task", "fail_task", "expire_task", "start_task", "reject_task", "complete_task", "resolve_task", "claim_callback", "finish_callback", "reopen_task", "desire_schedule", "control_schedule", "fire_schedule", "skip_slots", "retry_slot", "desire_lrp", "scale_lrp", "remove_lrp", "create_instance", "place_instance", "refuse_instance", "withdraw_instance", "unclaim_instance", "suspect_instance", "unsuspect_instance", "retire_instance", "claim_instance", "start_instance", "crash_instance", "remove_instance", "reject_instance", "adopt_instance", "evacuate_instance", "reinstate_instance", "register_cell", "expire_cell", "acquire_lock", "expire_lock", "release_lock", "upsert_domain", "remove_domain", "set_domain_access", "set_isolation_default", "review_cell_isolation", "control_cell", "report_leaving", "report_pulls", "change_members", "raise_format", "save_login", "remove_login", "keep_image", "hold_image", "unname_image", "remove_image", "save_secret", "remove_secret", "control_lrp", "retire_index", "finish_rollout", "await_promotion", "fail_rollout", "forget_lrp", "create_volume", "remove_volume", "use_volume", "drop_volume_folder", "move_volume", "take_volume_folder", "address_lrp", "save_token", "remove_token", "use_token", "save_authority", "remove_machine", "save_user", "remove_user", "tell_alerts", "register_router", "join_network", "report_address", "give_up_volume_folder"]  # noqa: Y015
+    _WhichOneofReturnType_command: _TypeAlias = _typing.Literal["desire_task", "cancel_task", "delete_task", "place_task", "refuse_task", "withdraw_task", "fail_task", "expire_task", "start_task", "reject_task", "complete_task", "resolve_task", "claim_callback", "finish_callback", "reopen_task", "desire_schedule", "control_schedule", "fire_schedule", "skip_slots", "retry_slot", "desire_lrp", "scale_lrp", "remove_lrp", "create_instance", "place_instance", "refuse_instance", "withdraw_instance", "unclaim_instance", "suspect_instance", "unsuspect_instance", "retire_instance", "claim_instance", "start_instance", "crash_instance", "remove_instance", "reject_instance", "adopt_instance", "evacuate_instance", "reinstate_instance", "register_cell", "expire_cell", "acquire_lock", "expire_lock", "release_lock", "upsert_domain", "remove_domain", "set_domain_access", "set_isolation_default", "review_cell_isolation", "control_cell", "report_leaving", "report_pulls", "change_members", "raise_format", "save_login", "remove_login", "keep_image", "hold_image", "unname_image", "remove_image", "save_secret", "remove_secret", "control_lrp", "retire_index", "finish_rollout", "await_promotion", "fail_rollout", "forget_lrp", "release_version", "create_volume", "remove_volume", "use_volume", "drop_volume_folder", "move_volume", "take_volume_folder", "address_lrp", "save_token", "remove_token", "use_token", "save_authority", "remove_machine", "save_user", "remove_user", "tell_alerts", "register_router", "join_network", "report_address", "give_up_volume_folder"]  # noqa: Y015
     _WhichOneofArgType_command: _TypeAlias = _typing.Literal["command", b"command"]  # noqa: Y015
     def WhichOneof(self, oneof_group: _WhichOneofArgType_command) -> _WhichOneofReturnType_command | None: ...
 

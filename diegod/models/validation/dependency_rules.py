@@ -1,4 +1,4 @@
-"""Validates `depends_on`, which is the same for tasks and LRPs.
+"""Validates `depends_on`, which is the same for tasks and LRPs, and the jobs of a domain.
 
 Does not belong here: deciding whether a dependency is satisfied (the brain does that).
 """
@@ -9,9 +9,11 @@ from diegod.models import limits
 from diegod.models.errors import Problem
 from diegod.models.validation import field_rules as rules
 from diegod.v1.definition_pb2 import Dependency
+from diegod.v1.record_pb2 import Job
 
-_OF_LRPS = (Dependency.DEFAULT, Dependency.HEALTHY)
-_OF_TASKS = (Dependency.DEFAULT, Dependency.SUCCEEDED, Dependency.COMPLETED)
+_JOB_BYTES_MAX = 1024
+_OF_LRPS = (Dependency.DEFAULT, Dependency.HEALTHY, Dependency.STARTED)
+_OF_TASKS = (Dependency.DEFAULT, Dependency.SUCCEEDED, Dependency.COMPLETED, Dependency.STARTED)
 
 
 def dependencies(path: str, deps: Sequence[Dependency], own: tuple[str, str]) -> Iterator[Problem]:
@@ -24,6 +26,19 @@ def dependencies(path: str, deps: Sequence[Dependency], own: tuple[str, str]) ->
     for number, dep in enumerate(deps):
         yield from _dependency(f"{path}[{number}]", dep, own)
     yield from rules.unique(path, [_named(dep) for dep in deps])
+
+
+def job_problems(jobs: Sequence[Job]) -> Iterator[Problem]:
+    if len(jobs) > limits.DOMAIN_JOBS_MAX:
+        yield Problem("jobs", f"{len(jobs)} jobs, at most {limits.DOMAIN_JOBS_MAX} are allowed")
+        return
+    for number, job in enumerate(jobs):
+        for field in ("name", "task"):
+            yield from rules.required(f"jobs[{number}].{field}", getattr(job, field))
+            yield from rules.guid(f"jobs[{number}].{field}", getattr(job, field))
+        if job.ByteSize() > _JOB_BYTES_MAX:
+            yield Problem(f"jobs[{number}]", f"is larger than {_JOB_BYTES_MAX} bytes")
+    yield from rules.unique("jobs", [job.name for job in jobs])
 
 
 def _dependency(path: str, dep: Dependency, own: tuple[str, str]) -> Iterator[Problem]:

@@ -54,6 +54,7 @@ class RowChange(NamedTuple):
     versions: tuple[LrpVersion, ...] = ()  # of a desired LRP: new or changed entries of its history
     task_definition: bytes | None = None  # of a schedule: what its tasks are made from
     guid_free_at_ns: int = 0  # of a task that is removed: until then its guid names no other one
+    is_waiting_definition: bool = False  # `definition` is that of the LRP's waiting version
 
 
 #: The records of kinds that are not watched. Watchers do not receive them, nor do outcomes.

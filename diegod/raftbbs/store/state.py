@@ -420,7 +420,8 @@ class StateWriter(StateView):
         for claim in claims(row.routes):
             transaction.put(self.tables.routes, route_key(claim), row.process_guid.encode())
         if decided.definition is not None:
-            key = number + number_key(row.definition_revision)
+            owner = row.waiting if decided.is_waiting_definition else row
+            key = number + number_key(owner.definition_revision)
             transaction.put(self.tables.lrp_definitions, key, decided.definition)
         if decided.versions:
             versions.write(self.tables, transaction, number, row, decided.versions)

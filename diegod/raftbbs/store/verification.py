@@ -214,6 +214,13 @@ class Verification:
             _require(
                 found, tables.lrp_definitions, f"is missing a definition of {row.process_guid!r}"
             )
+            if row.HasField("waiting"):
+                waiting = number + number_key(row.waiting.definition_revision)
+                _require(
+                    transaction.get(tables.lrp_definitions, waiting) is not None,
+                    tables.lrp_definitions,
+                    f"is missing the waiting definition of {row.process_guid!r}",
+                )
             version = version_key(number, row.version)
             is_there = transaction.get(tables.lrp_versions, version) is not None
             has_history = is_there or not row.version

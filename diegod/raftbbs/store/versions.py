@@ -1,7 +1,7 @@
 """Stores an LRP's recent versions, and removes the definitions that it does not need.
 
-A definition is retained while a retained version uses it, a failed update would roll back to it, or
-an instance runs it. Does not belong here: what a version is (`core.lrps.versions`).
+A definition is retained while a retained or waiting version uses it, a failed update would roll
+back to it, or an instance runs it. Does not belong here: what a version is (`core.lrps.versions`).
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -65,6 +65,7 @@ def drop_unused_definitions(
 ) -> None:
     """`instances` is not looked at where no definition could go: there may be thousands."""
     kept = {row.definition_revision, row.rollout.stable_definition_revision}
+    kept.add(row.waiting.definition_revision)
     kept.update(each.definition_revision for each in read(tables, transaction, number))
     spare = [key for key in _definitions(tables, transaction, number) if _revision(key) not in kept]
     if spare:

@@ -26,6 +26,7 @@ from diegod.internal.v1.command_pb2 import (
     RefuseInstance,
     RefuseTask,
     ReinstateInstance,
+    ReleaseVersion,
     ReopenTask,
     RetireInstance,
     RetrySlot,
@@ -60,7 +61,7 @@ OnInstance: TypeAlias = (
     | ReinstateInstance
     | RetireInstance
 )
-OnLrp: TypeAlias = FinishRollout | AwaitPromotion | FailRollout | ForgetLrp
+OnLrp: TypeAlias = FinishRollout | AwaitPromotion | FailRollout | ForgetLrp | ReleaseVersion
 Action: TypeAlias = OnTask | OnInstance | OnLrp | OnSchedule | CreateInstance
 
 #: PlaceTask -> place_task: which field of a command carries which message.

@@ -192,6 +192,8 @@ class ClusterSnapshot:
                     room_grew = True
                 case "domain":
                     keys[Key(DOMAIN, change.domain.domain)] = None
+                    for job in change.domain.jobs:
+                        keys.update(self._dependents.get(Key(TASK, job.task), ()))
                     room_grew |= self._may_have_more(change.domain, removed)
                     self._set_domain(change.domain, removed)
                 case "lock" if change.lock.name == BRAIN_LOCK:
@@ -419,7 +421,7 @@ class ClusterSnapshot:
         self.everywhere.pop(guid, None)
         before, key = self.desired.pop(guid, None), Key(PROCESS, guid)
         self._note_guest(key, before, None if removed else desired)
-        for dependency in before.depends_on if before else ():
+        for dependency in (*before.depends_on, *before.waiting.depends_on) if before else ():
             _drop(self._dependents, depended_on(dependency), key)
         if before is not None:
             self._count_desired(before, -1)
@@ -427,7 +429,7 @@ class ClusterSnapshot:
             return
         self.desired[guid] = desired
         self._count_desired(desired, 1)
-        for dependency in desired.depends_on:
+        for dependency in (*desired.depends_on, *desired.waiting.depends_on):
             self._dependents.setdefault(depended_on(dependency), {})[key] = None
         if desired.mode == LrpDefinition.GLOBAL:
             self.everywhere[guid] = None

@@ -48,7 +48,7 @@ VISIBLE: Mapping[type[Message], frozenset[str]] = {
     ),
     r.DesiredLrp: _fields(
         "process_guid domain instances definition_revision needs created_at counts mode rollout "
-        "update version stopped removing ports virtual_address routes name provenance"
+        "update version stopped removing ports virtual_address routes name provenance waiting"
     ),
     r.ActualLrp: _fields(
         "process_guid index domain instance_guid state presence definition_revision needs "
@@ -62,6 +62,7 @@ VISIBLE: Mapping[type[Message], frozenset[str]] = {
     secret_pb2.Secret: _fields("name domain version since"),
     r.PlacementNeeds: _fields("resources host_ports published_ports priority"),
     UpdatePolicy: _fields("allow_standbys"),
+    r.WaitingVersion: _fields("since"),
     r.Rollout: _fields("state began_at finished_at"),
     r.VolumeFolder: _fields("index cell_id since lost moving_to used_mb"),
     r.Provenance: _fields("revision by"),

@@ -155,6 +155,12 @@ def _users(state: StateView, domain: str, name: str) -> Iterator[str]:
     word = name.encode()
     for lrp, _ in _lrps(state, domain, name):
         yield f"LRP {lrp.process_guid}" if lrp is not None else ""
+    for _, lrp in state.tables.desired_lrps.scan(state.transaction):
+        waits = lrp.domain == domain and lrp.HasField("waiting")
+        revision = lrp.waiting.definition_revision
+        stored = state.lrp_definition(lrp.process_guid, revision) if waits else None
+        is_user = _names(LrpDefinition.FromString(stored or b""), name)
+        yield f"the waiting version of LRP {lrp.process_guid}" if is_user else ""
     for number, task in state.tables.tasks.scan(state.transaction):
         may_start = task.state == Task.PENDING and task.domain == domain
         encoded = b""

@@ -168,7 +168,8 @@ async def _statuses(state: StateView, name: str = "") -> Mapping[str, api.Volume
         return statuses
     async for _, lrp in unhurried(state.tables.desired_lrps.scan(state.transaction)):
         if not lrp.removing:
-            for status in _used(statuses, lrp.needs):
+            both = (*_used(statuses, lrp.needs), *_used(statuses, lrp.waiting.desired.needs))
+            for status in {each.volume.name: each for each in both}.values():
                 status.lrps.append(lrp.process_guid)
     async for _, task in unhurried(state.tables.tasks.scan(state.transaction)):
         if task.state in (Task.PENDING, Task.RUNNING):

@@ -13,6 +13,7 @@ from diegod.models.network.routes import hostname_problems
 from diegod.models.validation import field_rules as rules
 from diegod.models.validation.allow_rules import allow_rule_problems
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
+from diegod.models.validation.dependency_rules import job_problems
 from diegod.models.validation.egress_rules import egress_rules
 from diegod.raftbbs.api.auth.permissions import require_admin
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid, unhurried
@@ -54,6 +55,7 @@ class DomainService:
             keep_freshness=request.keep_freshness,
             add_hostnames=[name.lower() for name in request.add_hostnames],
             remove_hostnames=[name.lower() for name in request.remove_hostnames],
+            jobs=request.jobs,
         )
         if request.HasField("egress"):
             self._handle.defer_until_format(FORMAT_3)  # or the rules are not stored
@@ -85,6 +87,7 @@ class DomainService:
             return [Problem("quota", "needs cluster format 3: upgrade every BBS member first")]
         used = {
             "hostnames": bool(request.add_hostnames or request.remove_hostnames),
+            "jobs": bool(request.jobs),
             "quota.max_priority": request.quota.HasField("max_priority"),
         }
         if not any(used.values()) or self._handle.has_format(FORMAT_4):
@@ -141,6 +144,7 @@ def _problems(request: api.UpsertDomainRequest) -> list[Problem]:
         *rules.between("quota.memory_mb", request.quota.memory_mb, 0, QUOTA_MEMORY_MB_MAX),
         *rules.between("quota.max_priority", request.quota.max_priority, 0, PRIORITY_MAX),
         *egress_rules("egress.rules", request.egress.rules),
+        *job_problems(request.jobs),
         *(
             problem
             for name in request.add_hostnames

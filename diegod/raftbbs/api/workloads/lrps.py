@@ -65,7 +65,7 @@ class LrpService:
         check_support(self._handle, request.definition)
         if request.definition.update.allow_standbys and not before.update.allow_standbys:
             self._require_standby_support()
-        await self._images.pin([request.definition], [before.rootfs])
+        await self._images.pin([request.definition], [self._waiting_image(before), before.rootfs])
         is_same = bool(stored) and is_same_document(before, request.definition)
         in_place = None if is_same else changed_in_place(before, request.definition)
         row, encoded = _encoded(request.definition)
@@ -87,7 +87,7 @@ class LrpService:
         reply.desired_lrp.CopyFrom(outcome.desired_lrp)
         row = reply.desired_lrp
         with self._handle.state() as state:
-            row.definition.CopyFrom(_definition(state, row, row.definition_revision))
+            row.definition.CopyFrom(_latest_definition(state, row))
         return reply
 
     def _require_standby_support(self) -> None:
@@ -148,6 +148,7 @@ class LrpService:
             verb=request.verb,
             to_version=request.to_version,
             expected_revision=request.expected_revision,
+            after_dependencies=request.after_dependencies,
         )
         outcome = await self._handle.write(caller, request, c.Command(control_lrp=control))
         reply = api.ControlLrpReply(unchanged=outcome.unchanged)
@@ -193,7 +194,7 @@ class LrpService:
             desired = _existing(state, request.process_guid, request.in_domain)
             instances = state.instances(desired.process_guid)
             desired.counts.CopyFrom(instance_counts(instances))
-            desired.definition.CopyFrom(_definition(state, desired, desired.definition_revision))
+            desired.definition.CopyFrom(_latest_definition(state, desired))
             return api.GetLrpReply(
                 desired_lrp=desired, instances=instances, revision=state.counters().revision
             )
@@ -226,6 +227,12 @@ class LrpService:
         )
         async for rows, revision, token in pages:
             yield api.ListInstancesReply(actual_lrps=rows, revision=revision, page_token=token)
+
+    def _waiting_image(self, present: LrpDefinition) -> str:
+        """Return the image of the LRP's waiting version, or ""."""
+        with self._handle.state() as state:
+            row = state.desired_lrp(present.process_guid) if present.process_guid else None
+            return _latest_definition(state, row).rootfs if row and row.HasField("waiting") else ""
 
     def _stored(self, process_guid: str) -> tuple[int, bytes]:
         """The revision of its present definition, and that; 0 and empty: there is none.
@@ -262,6 +269,13 @@ def _definition(state: StateView, desired: DesiredLrp, revision: int) -> LrpDefi
     return definition
 
 
+def _latest_definition(state: StateView, desired: DesiredLrp) -> LrpDefinition:
+    """Return the definition that was stored last, which is the one that a client would edit."""
+    if desired.HasField("waiting"):
+        return _definition(state, desired.waiting.desired, desired.waiting.definition_revision)
+    return _definition(state, desired, desired.definition_revision)
+
+
 def _encoded(definition: LrpDefinition) -> tuple[DesiredLrp, bytes]:
     """The row made of a definition, and the definition, encoded, that is stored beside it.
 
@@ -280,3 +294,5 @@ def _wrong_control(request: api.ControlLrpRequest) -> Iterator[Problem]:
         yield Problem("verb", f"must be one of {known}")
     if request.to_version and request.verb != verbs.ROLLBACK:
         yield Problem("to_version", "is allowed only with the verb ROLLBACK")
+    if request.after_dependencies and request.verb != verbs.RESTART:
+        yield Problem("after_dependencies", "is allowed only with the verb RESTART")

@@ -15,7 +15,7 @@ from diegod.models.timestamps import set_stamp, stamp
 from diegod.models.validation.defaults import value_of
 from diegod.raftbbs.core.decision import Changed, Decision, Refused, Unchanged, changed
 from diegod.raftbbs.core.guards import not_found
-from diegod.raftbbs.core.lrps import routes, versions
+from diegod.raftbbs.core.lrps import routes, versions, waiting
 from diegod.raftbbs.core.lrps.desired import being_removed, unexpected
 from diegod.raftbbs.core.resources.owners import restrict_rollback
 from diegod.raftbbs.core.view import CommandContext, View
@@ -30,6 +30,7 @@ class _ControlRequest(NamedTuple):
     desired: DesiredLrp
     to_version: int
     context: CommandContext
+    after_dependencies: bool
 
 
 def control(view: View, command: c.ControlLrp, context: CommandContext) -> Decision:
@@ -43,7 +44,8 @@ def control(view: View, command: c.ControlLrp, context: CommandContext) -> Decis
     rule = _RULES.get(command.verb)
     if rule is None:
         return Refused(Reason.INVALID_REQUEST, "the verb is missing or is not supported for LRPs")
-    return rule(_ControlRequest(view, desired, command.to_version, context))
+    after_dependencies = command.after_dependencies
+    return rule(_ControlRequest(view, desired, command.to_version, context, after_dependencies))
 
 
 def _stop(asked: _ControlRequest) -> Decision:
@@ -69,7 +71,17 @@ def _restart(asked: _ControlRequest) -> Decision:
     desired = asked.desired
     if desired.stopped:
         return _impossible(desired, "is stopped: start it instead")
+    if asked.after_dependencies and (later := _postponed_restart(asked)):
+        return later
     return restarted(asked.view, desired, asked.context)
+
+
+def _postponed_restart(asked: _ControlRequest) -> Decision | None:
+    view, desired = asked.view, asked.desired
+    if desired.HasField("waiting"):
+        return Unchanged(desired)  # that version will replace every instance
+    definition = view.lrp_definition(desired.process_guid, desired.definition_revision) or b""
+    return waiting.postponed(view, desired, desired, definition, asked.context)
 
 
 def restarted(view: View, desired: DesiredLrp, context: CommandContext) -> Changed:
@@ -86,12 +98,17 @@ def restarted(view: View, desired: DesiredLrp, context: CommandContext) -> Chang
 
 
 def _roll_back(asked: _ControlRequest) -> Decision:
+    """A rollback discards the waiting version. Without a target, it does nothing else."""
     desired, past = asked.desired, versions.history(asked.view, asked.desired)
+    had_waiting = desired.HasField("waiting")
+    desired.ClearField("waiting")
+    if had_waiting and asked.to_version in (0, desired.version):
+        return changed(desired, versions=versions.as_it_is(asked.view, desired))
     target = _target(desired, past, asked.to_version)
     if isinstance(target, Refused):
         return target
     if target.definition_revision == desired.definition_revision:
-        return Unchanged(desired)
+        return changed(desired) if had_waiting else Unchanged(desired)
     stable, priority = versions.stable_before(desired), value_of(desired.needs, "priority")
     versions.go_back(desired, target)
     if refusal := restrict_rollback(asked.view, desired, priority, asked.context):

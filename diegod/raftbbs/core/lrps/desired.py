@@ -1,17 +1,18 @@
 """Rules for desired LRPs: create, update, scale and remove. Convergence adjusts the instances.
 
-A new definition starts a version and its rollout. `scaled_revision` records when the number of
-instances was last set: surplus instances that existed at that time can be stopped even if the
-domain is not fresh. Does not belong here: commands that need no new definition (`control`).
+A new definition starts a version and its rollout, unless it must wait for its dependencies
+(`waiting`). `scaled_revision` records when the number of instances was last set: surplus instances
+that existed at that time can be stopped even if the domain is not fresh. Does not belong here:
+commands that need no new definition (`control`).
 """
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
-from diegod.models.timestamps import set_stamp
+from diegod.models.timestamps import nanoseconds, set_stamp
 from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed, created, removed
 from diegod.raftbbs.core.formats import knows_health
 from diegod.raftbbs.core.guards import not_found, stale_row
-from diegod.raftbbs.core.lrps import routes, versions, virtual_addresses
+from diegod.raftbbs.core.lrps import routes, versions, virtual_addresses, waiting
 from diegod.raftbbs.core.resources import owners
 from diegod.raftbbs.core.resources.scoped_names import check_lrp_name
 from diegod.raftbbs.core.view import CommandContext, View
@@ -38,26 +39,55 @@ def desire(view: View, command: c.DesireLrp, context: CommandContext) -> Decisio
     is_in_place = not same and command.in_place_of == old.definition_revision
     if old.domain != new.domain:
         return _of_another_domain(old)
-    new.created_at.CopyFrom(old.created_at)
-    keeps_instances = same or is_in_place
-    new.definition_revision = old.definition_revision if keeps_instances else context.revision
-    _carry_over(old, new)
+    if not same and not is_in_place:
+        later = waiting.postponed(view, old, new, command.definition, context)
+        return later or _rolled_out(view, old, new, command.definition, context)
+    new.definition_revision = old.definition_revision
+    _carry_over(old, new, context)
+    had_waiting = old.HasField("waiting")  # the row's own definition is wanted again
     as_before = old.instances == new.instances and old.routes == new.routes  # some may be free now
-    if same and as_before and not virtual_addresses.is_due(view, new):
+    if same and as_before and not had_waiting and not virtual_addresses.is_due(view, new):
         return Unchanged(old)
     virtual_addresses.allot(view, new)
-    if old.instances != new.instances:
-        new.scaled_revision = context.revision
-    if same and old.routes == new.routes:
+    if same and old.routes == new.routes and not had_waiting:
         return changed(new)
-    if keeps_instances:
-        return changed(new, command.definition, versions=versions.as_it_is(view, new))
+    return changed(new, command.definition, versions=versions.as_it_is(view, new))
+
+
+def release(view: View, command: c.ReleaseVersion, context: CommandContext) -> Decision:
+    """By the brain: the dependencies of the waiting version are met, so its rollout starts."""
+    old = view.desired_lrp(command.process_guid)
+    if old is None:
+        return not_found("LRP", command.process_guid)
+    guid, version = old.process_guid, old.waiting
+    if refusal := stale_row("LRP", guid, command.row_revision, old.provenance.revision):
+        return refusal
+    if not old.HasField("waiting"):
+        return Refused(Reason.INVALID_STATE_TRANSITION, f"{guid} has no waiting version")
+    if unmet := waiting.unmet(view, version.depends_on, old.domain, nanoseconds(version.since)):
+        name = unmet[0].lrp or unmet[0].task
+        return Refused(Reason.RESOURCE_CONFLICT, f"the new version of {guid} waits for {name}")
+    new = DesiredLrp()
+    new.CopyFrom(version.desired)
+    routes.leave_taken(view, new, context)
+    definition = view.lrp_definition(guid, version.definition_revision) or b""
+    as_requested = context._replace(by=version.by, cause=version.cause)
+    return _rolled_out(view, old, new, definition, as_requested)
+
+
+def _rolled_out(
+    view: View, old: DesiredLrp, new: DesiredLrp, definition: bytes, context: CommandContext
+) -> Decision:
+    """`new` becomes the next version, and replaces any version that waits."""
+    new.definition_revision = context.revision
+    _carry_over(old, new, context)
+    virtual_addresses.allot(view, new)
     past = versions.history(view, old)
     versions.begin_rollout(new, versions.stable_before(old), context)
     if knows_health(view):
         new.rollout.way_back_revision = new.rollout.stable_definition_revision
     entries = versions.next_version(new, past, context)
-    return changed(new, command.definition, versions=entries)
+    return changed(new, definition, versions=entries)
 
 
 def scale(view: View, command: c.ScaleLrp, context: CommandContext) -> Decision:
@@ -74,9 +104,11 @@ def scale(view: View, command: c.ScaleLrp, context: CommandContext) -> Decision:
             f"{desired.process_guid} cannot be scaled: its mode is GLOBAL, so it runs one instance "
             "on every eligible cell",
         )
-    if desired.instances == command.instances:
+    counted = [desired, desired.waiting.desired] if desired.HasField("waiting") else [desired]
+    if all(each.instances == command.instances for each in counted):
         return Unchanged(desired)
-    desired.instances = command.instances
+    for each in counted:
+        each.instances = command.instances
     desired.scaled_revision = context.revision
     return changed(desired)
 
@@ -91,6 +123,7 @@ def remove(view: View, command: c.RemoveLrp, context: CommandContext) -> Decisio
     if desired.removing:
         return Unchanged(desired)
     desired.removing = True
+    desired.ClearField("waiting")
     desired.ClearField("routes")  # another LRP may have them from now on
     desired.scaled_revision = context.revision
     return changed(desired)
@@ -172,17 +205,20 @@ def _only_as_desired(new: DesiredLrp) -> None:
         "removing",
         "scaled_revision",
         "virtual_address",
+        "waiting",
     ):
         new.ClearField(field)
 
 
-def _carry_over(old: DesiredLrp, new: DesiredLrp) -> None:
+def _carry_over(old: DesiredLrp, new: DesiredLrp, context: CommandContext) -> None:
     """What is not part of a definition stays as it is."""
     _only_as_desired(new)
     new.version = old.version
     new.stopped = old.stopped
     new.virtual_address = old.virtual_address
-    new.scaled_revision = old.scaled_revision
+    new.created_at.CopyFrom(old.created_at)
+    is_scaled = old.instances != new.instances
+    new.scaled_revision = context.revision if is_scaled else old.scaled_revision
     if old.HasField("rollout"):
         new.rollout.CopyFrom(old.rollout)
 

@@ -58,6 +58,7 @@ DESIRED_KIND = RecordKind(
         "remove_lrp": CommandRule(USER, desired.remove, retry=_lrp),
         "control_lrp": CommandRule(USER, control.control, retry=_lrp),
         "finish_rollout": CommandRule(BRAIN, rollouts.finish, retry=_lrp),
+        "release_version": CommandRule(BRAIN, desired.release, retry=_lrp, from_format=FORMAT_4),
         "await_promotion": CommandRule(BRAIN, rollouts.await_promotion, retry=_lrp),
         "fail_rollout": CommandRule(BRAIN, rollouts.fail, retry=_lrp),
         "forget_lrp": CommandRule(BRAIN, desired.forget, retry=_lrp),

@@ -5,7 +5,7 @@ Marking a domain fresh confirms, for a limited time, that its list of desired LR
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
-from diegod.models.limits import DOMAIN_ALLOW_RULES_MAX, DOMAIN_HOSTNAMES_MAX
+from diegod.models.limits import DOMAIN_ALLOW_RULES_MAX, DOMAIN_HOSTNAMES_MAX, DOMAIN_JOBS_MAX
 from diegod.models.network.allow_rules import changed_access, missing_rules, rule_text
 from diegod.models.timestamps import NS_PER_S, set_stamp, stamp
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
@@ -14,6 +14,7 @@ from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed, 
 from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.record_kind import USER, Carried, CommandRule, RecordKind
+from diegod.raftbbs.core.resources.jobs import merged_jobs
 from diegod.raftbbs.core.view import CommandContext, Opening, View
 from diegod.v1.definition_pb2 import DomainQuota
 from diegod.v1.record_pb2 import Domain
@@ -43,6 +44,13 @@ def upsert_domain(view: View, command: c.UpsertDomain, context: CommandContext) 
             domain.allow_rules.extend(old.allow_rules)
             if old.HasField("isolated"):
                 domain.isolated = old.isolated
+        domain.jobs.extend(merged_jobs(view, old, command.jobs))
+        if len(domain.jobs) > DOMAIN_JOBS_MAX:
+            return Refused(
+                Reason.RESOURCE_EXHAUSTED,
+                f"a domain can have at most {DOMAIN_JOBS_MAX} jobs: delete completed ones with "
+                "diegod task rm",
+            )
     return created(domain) if old is None else changed(domain)
 
 
@@ -109,8 +117,8 @@ def remove_domain(view: View, command: c.RemoveDomain, context: CommandContext) 
 
 
 def _on_new_epoch(domain: Domain, opening: Opening, revision: int) -> Carried:
-    """The domain becomes stale. Its quota, egress rules, host names and isolation still apply."""
-    has_rules = domain.egress_rules or domain.hostnames or domain.allow_rules
+    """The domain becomes stale. It retains its quota, rules, host names, isolation and jobs."""
+    has_rules = domain.egress_rules or domain.hostnames or domain.allow_rules or domain.jobs
     if not (has_rules or domain.HasField("quota") or domain.HasField("isolated")):
         return Carried.DROPPED
     domain.ttl_s = domain.ttl_s or 1

@@ -16,6 +16,7 @@ from diegod.raftbbs.core import stored_text
 from diegod.raftbbs.core.decision import Changed, Decision, Refused, Unchanged, created, removed
 from diegod.raftbbs.core.formats import FORMAT_3
 from diegod.raftbbs.core.guards import not_found
+from diegod.raftbbs.core.resources.jobs import retained_success
 from diegod.raftbbs.core.resources.owners import reserved_guid
 from diegod.raftbbs.core.resources.scoped_names import check_task_name
 from diegod.raftbbs.core.tasks.rows import changed_to, failed, illegal, repairable
@@ -112,7 +113,7 @@ def delete(view: View, command: c.DeleteTask, context: CommandContext) -> Decisi
     task = view.task(command.task_guid)
     if task is None:
         return not_found("task", command.task_guid)
-    return illegal(task, "delete_task") or _gone(task, context)
+    return illegal(task, "delete_task") or _gone(view, task, context)
 
 
 def expire(view: View, command: c.ExpireTask, context: CommandContext) -> Decision:
@@ -125,9 +126,9 @@ def expire(view: View, command: c.ExpireTask, context: CommandContext) -> Decisi
             f"task {task.task_guid}: the completion callback to {task.callback.url} is "
             "still pending",
         )
-    return _gone(task, context)
+    return _gone(view, task, context)
 
 
-def _gone(task: Task, context: CommandContext) -> Changed:
+def _gone(view: View, task: Task, context: CommandContext) -> Changed:
     free_at_ns = context.at_ns + GUID_KEPT_NS
-    return removed(task, free_at_ns)
+    return Changed((*retained_success(view, task), *removed(task, free_at_ns).changes))

@@ -27,7 +27,7 @@ from diegod.scheduler.core.auction.failing_cells import (
 from diegod.scheduler.core.auction.fair_share import FairShareQueue
 from diegod.scheduler.core.auction.shared_networks import near_guests, on_owners_cell
 from diegod.scheduler.core.auction.work_item import PendingWork, Turn, host_folders_of
-from diegod.scheduler.core.convergence.dependencies import gates, unmet
+from diegod.scheduler.core.convergence.dependencies import instances_wait_for, task_waits_for
 from diegod.scheduler.core.convergence.task_repairs import start_deadline
 from diegod.scheduler.core.snapshot import (
     TASK,
@@ -121,7 +121,7 @@ def pending_task(snapshot: ClusterSnapshot, task: Task) -> PendingWork:
         task.provenance.revision,
         task.needs.strategy,
         task.placement_error,
-        unmet(snapshot, task.depends_on, task.domain),
+        task_waits_for(snapshot, task),
         seconds(task.created_at),
         task.domain,
         value_of(task.needs, "priority"),
@@ -133,7 +133,7 @@ def pending_task(snapshot: ClusterSnapshot, task: Task) -> PendingWork:
 def pending_instances(snapshot: ClusterSnapshot, process_guid: str) -> list[PendingWork]:
     """Of one process; all its instances wait for the same."""
     desired = snapshot.desired.get(process_guid)
-    waits_for = unmet(snapshot, gates(desired), desired.domain) if desired else ""
+    waits_for = instances_wait_for(snapshot, desired)
     making_way = snapshot.making_way.values()
     leaving = [(row.index, row.cell_id) for row in making_way if row.process_guid == process_guid]
     rows = snapshot.unclaimed_of(process_guid)

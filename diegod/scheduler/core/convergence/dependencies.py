@@ -1,69 +1,102 @@
-"""Checks whether a workload's dependencies are met before its first placement, or never can be.
+"""Looks up a workload's dependencies in the snapshot: which are not met, or never can be.
 
-Does not belong here: acting on the result (`task_repairs` fails a task whose dependency failed, and
-`auction.pending_work` excludes waiting workloads from the auction).
+Does not belong here: the rules (`models.lifecycle.dependencies`), and acting on the result
+(`task_repairs` fails a task whose dependency failed, `auction.pending_work` excludes waiting
+workloads from the auction, and `lrps.waiting_version` releases a new version).
 """
 
 from collections.abc import Iterable
 
-from diegod.models.lifecycle.standbys import are_all_standbys, is_ready_or_standby
-from diegod.models.timestamps import seconds
+from diegod.models.lifecycle.dependencies import (
+    DependencyState,
+    DependencyStatus,
+    failure_suffix,
+    first_gates,
+    job_of,
+    lrp_status,
+    needs_latest,
+    satisfies,
+    task_status,
+)
+from diegod.models.timestamps import nanoseconds, seconds
 from diegod.scheduler.core.snapshot import PROCESS, ClusterSnapshot, Key
-from diegod.v1.definition_pb2 import Dependency, LrpDefinition
-from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, Rollout, Task
+from diegod.v1.definition_pb2 import Dependency
+from diegod.v1.record_pb2 import DesiredLrp, Task
+
+_CONDITIONS = (Dependency(condition=Dependency.HEALTHY), Dependency(condition=Dependency.STARTED))
 
 
-def unmet(snapshot: ClusterSnapshot, dependencies: Iterable[Dependency], domain: str) -> str:
-    """The first that is not met: "waits for lrp db: 1 of 2 healthy"; empty: all are.
+def unmet(
+    snapshot: ClusterSnapshot,
+    dependencies: Iterable[Dependency],
+    domain: str,
+    *,
+    latest: bool = False,
+    since_ns: int | None = None,
+) -> str:
+    """Describe the first that is not met: "waits for lrp db: 1 of 2 healthy". Empty: all are met.
 
-    `domain`: of the work that waits, whose users will read the answer.
+    `domain` is that of the waiting workload. `latest` and `since_ns` are passed to `lrp_status`.
     """
-    for dependency in dependencies:
-        if why := _unmet(snapshot, dependency, domain):
-            return why
+    for each in dependencies:
+        status = _status(snapshot, each, domain, latest, since_ns)
+        if not status.is_met:
+            name = f"lrp {each.lrp}" if each.lrp else f"task {each.task}"
+            return f"waits for {name}: {status.detail}"
     return ""
 
 
-def met_at(
-    snapshot: ClusterSnapshot, dependencies: Iterable[Dependency], domain: str
-) -> float | None:
-    """When the last of them was met; None: one is not."""
-    latest = 0.0
-    for dependency in dependencies:
-        if _unmet(snapshot, dependency, domain):
-            return None
-        latest = max(latest, _met_at(snapshot, dependency, domain))
-    return latest
+def task_waits_for(snapshot: ClusterSnapshot, task: Task) -> str:
+    if not task.depends_on:
+        return ""
+    latest = needs_latest(task, snapshot.domains.get(task.domain))
+    return unmet(snapshot, task.depends_on, task.domain, latest=latest)
+
+
+def instances_wait_for(snapshot: ClusterSnapshot, desired: DesiredLrp | None) -> str:
+    """Describe what holds back the instances of an LRP that has never been stable."""
+    if desired is None:
+        return ""
+    return unmet(snapshot, first_gates(desired), desired.domain, latest=True)
+
+
+def version_waits_for(snapshot: ClusterSnapshot, desired: DesiredLrp) -> str:
+    """Describe what holds back the LRP's waiting version."""
+    waiting = desired.waiting
+    since_ns = nanoseconds(waiting.since)
+    return unmet(snapshot, waiting.depends_on, desired.domain, latest=True, since_ns=since_ns)
+
+
+def met_at(snapshot: ClusterSnapshot, dependencies: Iterable[Dependency], domain: str) -> float:
+    """Return when the last of these dependencies was met. All of them must be met."""
+    return max((_met_at(snapshot, each, domain) for each in dependencies), default=0.0)
 
 
 def in_vain(snapshot: ClusterSnapshot, dependencies: Iterable[Dependency], domain: str) -> str:
-    """Why one of them can never be met any more; empty: each of them may be."""
-    for dependency in dependencies:
-        task = _task(snapshot, dependency, domain)
-        if task is not None and _has_ended(task) and not _suffices(task, dependency):
-            return f"task {dependency.task} failed{_reason(task, domain)}"
+    """Return why one of them can never be met, or "" if each still can."""
+    for each in dependencies:
+        task = _task(snapshot, each, domain)
+        if task is not None and _status(snapshot, each, domain).state is DependencyState.FAILED:
+            return f"task {each.task} failed{failure_suffix(task, domain)}"
     return ""
 
 
 def vanished(snapshot: ClusterSnapshot, dependencies: Iterable[Dependency], domain: str) -> str:
-    """The first task among them that is not there; empty: all are."""
-    gone = (d.task for d in dependencies if d.task and _task(snapshot, d, domain) is None)
-    return next(gone, "")
-
-
-def gates(desired: DesiredLrp) -> Iterable[Dependency]:
-    """What the instances of an LRP wait for: nothing, once one version of it was up in full."""
-    rollout = desired.rollout
-    has_been_up = rollout.state == Rollout.DONE or rollout.stable_definition_revision
-    return () if has_been_up else desired.depends_on
+    """Return the first required task that does not exist, or ""."""
+    for each in dependencies:
+        if each.task and _status(snapshot, each, domain).state is DependencyState.ABSENT:
+            return each.task
+    return ""
 
 
 class DependencyWatch:
-    """Which of what waits for an LRP has to be looked at again, since that LRP serves or serves no
-    longer. What waits for a task is touched by every change of it."""
+    """Finds the workloads to review because an LRP that they depend on has changed its status.
+
+    The snapshot itself wakes the workloads that depend on a task.
+    """
 
     def __init__(self) -> None:
-        self._lacks: dict[str, str] = {}  # by LRP, as it was when last looked at
+        self._seen: dict[str, object] = {}  # by LRP
 
     def woken_by(self, snapshot: ClusterSnapshot, keys: Iterable[Key]) -> list[Key]:
         woken: dict[Key, None] = {}
@@ -71,13 +104,39 @@ class DependencyWatch:
             if key.kind != PROCESS:
                 continue
             if not (dependents := snapshot.dependents_of(key)):
-                self._lacks.pop(key.guid, None)
+                self._seen.pop(key.guid, None)
                 continue
-            lacks = _lrp_lacks(snapshot, key.guid)
-            if self._lacks.get(key.guid) != lacks:
-                self._lacks[key.guid] = lacks
+            summary = _summary(snapshot, key.guid)
+            if self._seen.get(key.guid) != summary:
+                self._seen[key.guid] = summary
                 woken |= dict.fromkeys(dependents)
         return list(woken)
+
+
+def _summary(snapshot: ClusterSnapshot, process_guid: str) -> object:
+    """Return everything about an LRP that any dependency on it can observe."""
+    desired, rows = snapshot.desired.get(process_guid), snapshot.rows_of(process_guid)
+    statuses = [
+        lrp_status(each, desired, rows, needs_latest=latest)
+        for each in _CONDITIONS
+        for latest in (False, True)
+    ]
+    return desired.version if desired is not None else 0, statuses
+
+
+def _status(
+    snapshot: ClusterSnapshot,
+    dependency: Dependency,
+    domain: str,
+    latest: bool = False,
+    since_ns: int | None = None,
+) -> DependencyStatus:
+    if dependency.task:
+        job = job_of(snapshot.domains.get(domain), dependency.task)
+        return task_status(dependency, _task(snapshot, dependency, domain), job, domain)
+    guid = snapshot.guid_of(dependency, domain)
+    desired, rows = snapshot.desired.get(guid), snapshot.rows_of(guid)
+    return lrp_status(dependency, desired, rows, needs_latest=latest, since_ns=since_ns)
 
 
 def _task(snapshot: ClusterSnapshot, dependency: Dependency, domain: str) -> Task | None:
@@ -85,64 +144,15 @@ def _task(snapshot: ClusterSnapshot, dependency: Dependency, domain: str) -> Tas
 
 
 def _met_at(snapshot: ClusterSnapshot, dependency: Dependency, domain: str) -> float:
-    """Of one that is met."""
-    if task := _task(snapshot, dependency, domain):
-        return seconds(task.completed_at)
-    rows = snapshot.rows_of(snapshot.guid_of(dependency, domain))
-    desired = snapshot.desired[dependency.lrp]
-    return max((seconds(row.since) for row in rows if _serves(row, desired)), default=0.0)
-
-
-def _unmet(snapshot: ClusterSnapshot, dependency: Dependency, domain: str) -> str:
-    if dependency.lrp:
-        lacks = _lrp_lacks(snapshot, snapshot.guid_of(dependency, domain))
-        return lacks and f"waits for lrp {dependency.lrp}: {lacks}"
-    lacks = _task_lacks(snapshot, dependency, domain)
-    return lacks and f"waits for task {dependency.task}: {lacks}"
-
-
-def _lrp_lacks(snapshot: ClusterSnapshot, process_guid: str) -> str:
-    desired = snapshot.desired.get(process_guid)
-    if desired is None or desired.removing:
-        return "it does not exist" if desired is None else "it is being removed"
-    if desired.stopped:
-        return "it is stopped"
-    ordinary = [
-        row
-        for row in snapshot.instances_of(process_guid)
-        if row.presence == ActualLrp.ORDINARY and not row.stopping
-    ]
-    healthy = [row for row in ordinary if _serves(row, desired)]
-    wanted = desired.instances
-    if desired.mode == LrpDefinition.GLOBAL:  # one a cell: as many as there are rows, and one
-        wanted = max(len(ordinary), 1)
-    if len(healthy) < wanted:
-        return f"{len(healthy)} of {wanted} healthy"
-    return "all its instances are standbys" if wanted and are_all_standbys(healthy) else ""
-
-
-def _serves(row: ActualLrp, desired: DesiredLrp) -> bool:
-    is_ordinary = row.presence == ActualLrp.ORDINARY and not row.stopping
-    return is_ordinary and row.state == ActualLrp.RUNNING and is_ready_or_standby(row, desired)
-
-
-def _task_lacks(snapshot: ClusterSnapshot, dependency: Dependency, domain: str) -> str:
-    task = _task(snapshot, dependency, domain)
-    if task is None:
-        return "it does not exist"
-    if not _has_ended(task):
-        return f"it is {Task.State.Name(task.state)}"
-    return "" if _suffices(task, dependency) else f"it failed{_reason(task, domain)}"
-
-
-def _reason(task: Task, domain: str) -> str:
-    """A failure reason may quote a URL or an image, so it stays within its own domain."""
-    return f": {task.failure_reason}" if task.domain == domain else f" in domain {task.domain}"
-
-
-def _has_ended(task: Task) -> bool:
-    return task.state in (Task.COMPLETED, Task.RESOLVING)
-
-
-def _suffices(task: Task, dependency: Dependency) -> bool:
-    return not task.failed or dependency.condition == Dependency.COMPLETED
+    if dependency.task:
+        task = _task(snapshot, dependency, domain)
+        if task is None:
+            return 0.0
+        is_start = dependency.condition == Dependency.STARTED and task.HasField("started_at")
+        return seconds(task.started_at if is_start else task.completed_at)
+    guid = snapshot.guid_of(dependency, domain)
+    desired = snapshot.desired.get(guid)
+    if desired is None:
+        return 0.0
+    up = (row for row in snapshot.rows_of(guid) if satisfies(row, dependency, desired))
+    return max((seconds(row.since) for row in up), default=0.0)

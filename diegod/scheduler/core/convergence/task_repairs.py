@@ -14,7 +14,7 @@ from diegod.internal.v1.command_pb2 import (
 )
 from diegod.models.cluster.outages import deadline
 from diegod.models.timestamps import seconds
-from diegod.scheduler.core.convergence.dependencies import in_vain, met_at, vanished
+from diegod.scheduler.core.convergence.dependencies import in_vain, met_at, task_waits_for, vanished
 from diegod.scheduler.core.convergence.placements import not_taken_up
 from diegod.scheduler.core.convergence.repairs import RepairPlanner
 from diegod.scheduler.core.decision import Action, task_key
@@ -47,10 +47,9 @@ def repair_task(planner: RepairPlanner, task: Task) -> None:
 def start_deadline(snapshot: ClusterSnapshot, task: Task) -> float:
     """Not started by then, it is failed and never run; infinite: there is none. It counts from when
     the task could have run: what waits for others is not late."""
-    ready_at = met_at(snapshot, task.depends_on, task.domain) if task.start_deadline_ms else None
-    if ready_at is None:
+    if not task.start_deadline_ms or task_waits_for(snapshot, task):
         return float("inf")
-    since = max(seconds(task.created_at), ready_at)
+    since = max(seconds(task.created_at), met_at(snapshot, task.depends_on, task.domain))
     return deadline(since, task.start_deadline_ms / 1000, snapshot.standstills)
 
 

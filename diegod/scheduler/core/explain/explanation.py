@@ -15,7 +15,11 @@ from diegod.scheduler.core.auction.pending_work import pending_instance, pending
 from diegod.scheduler.core.auction.run import PlacementRules
 from diegod.scheduler.core.auction.shared_networks import on_owners_cell
 from diegod.scheduler.core.auction.work_item import PendingWork
-from diegod.scheduler.core.convergence.dependencies import gates, unmet
+from diegod.scheduler.core.convergence.dependencies import (
+    instances_wait_for,
+    task_waits_for,
+    version_waits_for,
+)
 from diegod.scheduler.core.convergence.run import converge
 from diegod.scheduler.core.convergence.task_repairs import callback_is_due_sometime
 from diegod.scheduler.core.decision import process_key, task_key
@@ -60,7 +64,7 @@ def explain_task(
     if task is None:
         return Explanation(task_guid, "", f"task {task_guid} does not exist")
     due, deadline = _next(snapshot, task_key(task_guid), now, limits)
-    placement, waits_for = None, unmet(snapshot, task.depends_on, task.domain)
+    placement, waits_for = None, task_waits_for(snapshot, task)
     if task.state in (Task.PENDING, Task.RUNNING):
         work_item = pending_task(snapshot, task)
         placement = _placement(snapshot, task, work_item, rules, now)
@@ -89,7 +93,7 @@ def explain_instance(
     if not rows:
         return Explanation(title, "", _why_none(desired, process_guid, index), "", due, deadline)
     row, placement = rows[0], None
-    waits_for = unmet(snapshot, gates(desired), desired.domain) if desired else ""
+    waits_for = instances_wait_for(snapshot, desired)
     if row.state != ActualLrp.CRASHED:
         work_item = pending_instance(row, blames_cells=may_blame_cells(snapshot, process_guid))
         work_item = on_owners_cell(snapshot, work_item, row.needs.network_of)
@@ -114,9 +118,8 @@ def explain_process(
         return Explanation(process_guid, "", f"LRP {process_guid} does not exist")
     due, deadline = _next(snapshot, process_key(process_guid), now, limits)
     state = Rollout.State.Name(desired.rollout.state)
-    return Explanation(
-        process_guid, state, unmet(snapshot, gates(desired), desired.domain), "", due, deadline
-    )
+    waits_for = version_waits_for(snapshot, desired) or instances_wait_for(snapshot, desired)
+    return Explanation(process_guid, state, waits_for, "", due, deadline)
 
 
 def _created(row: Row) -> Change:

@@ -25,6 +25,7 @@ from diegod.scheduler.core.lrps.rollout import begin_replacing, replace_what_ser
 from diegod.scheduler.core.lrps.suspicion import replace_lost, settle_suspects, take_back
 from diegod.scheduler.core.lrps.unwanted import end_unwanted, forget, retire_extra
 from diegod.scheduler.core.lrps.verdict import Failed, apply_verdict, verdict
+from diegod.scheduler.core.lrps.waiting_version import release_version
 from diegod.scheduler.core.steps import Steps, in_portions
 
 
@@ -35,7 +36,7 @@ def repair_process(planner: RepairPlanner, process_guid: str) -> Steps[None]:
     if desired is None:
         yield from end_unwanted(planner, rows)
         return
-    if is_at_rest(snapshot, desired, rows):
+    if release_version(planner, desired) or is_at_rest(snapshot, desired, rows):
         return
     yield
     process = yield from placed_out(planner, desired, rows)

@@ -4,11 +4,12 @@ from dataclasses import dataclass
 from typing import TypeAlias
 
 from diegod.internal.v1.command_pb2 import AwaitPromotion, FailRollout, FinishRollout
+from diegod.models.lifecycle.dependencies import first_gates
 from diegod.models.lifecycle.restart import immediate_restarts
 from diegod.models.lifecycle.rollout_lifecycle import watched_until
 from diegod.models.lifecycle.standbys import are_all_standbys, is_standby
 from diegod.models.timestamps import seconds
-from diegod.scheduler.core.convergence.dependencies import gates
+from diegod.scheduler.core.convergence.dependencies import instances_wait_for, met_at
 from diegod.scheduler.core.lrps.process import ProcessInstances
 from diegod.scheduler.core.lrps.rollout import is_canary_phase
 from diegod.scheduler.core.steps import Steps, in_portions
@@ -147,14 +148,14 @@ def _waits_for_files(process: ProcessInstances) -> bool:
 def _too_slow(
     process: ProcessInstances, healthy: list[ActualLrp], *, lacks_ready: bool = False
 ) -> Failed | None:
-    """No new instance became healthy for as long as the update allows. A first version that waits
-    for others has no such time: what it waits for is no fault of its own. Nor is it that there was
-    no brain: the time begins anew with each that takes over."""
+    """Fail if no new instance became healthy within the progress deadline. The time does not run
+    while a first version waits for its dependencies, and restarts when another brain takes over."""
     rollout, rules = process.desired.rollout, process.rules
-    if gates(process.desired) or _waits_for_files(process):
+    if instances_wait_for(process.snapshot, process.desired) or _waits_for_files(process):
         return None
     latest = max([seconds(row.since) + rules.min_healthy_s for row in healthy], default=0.0)
-    since = max(seconds(rollout.began_at), latest, process.planner.tended_since)
+    ready_at = met_at(process.snapshot, first_gates(process.desired), process.desired.domain)
+    since = max(seconds(rollout.began_at), ready_at, latest, process.planner.tended_since)
     if not process.planner.is_due(
         process.key, process.planner.deadline(since, rules.progress_deadline_s)
     ):

@@ -32,7 +32,7 @@ ANN, BRAIN, C1, BBS = "user/ann", "brain/b1", "cell/c1", "bbs/m1"
 
 
 #: Commands of the brain whose `row_revision` is the LRP's.
-OF_ROLLOUTS = ("finish_rollout", "await_promotion", "fail_rollout", "forget_lrp")
+OF_ROLLOUTS = ("finish_rollout", "await_promotion", "fail_rollout", "forget_lrp", "release_version")
 NIGHTLY = "nightly"
 #: A slot of it that comes soon.
 SLOT_NS = BEGIN + 60 * SECOND
@@ -240,6 +240,18 @@ def _superfluous(scene: Scene) -> None:
     scene.carried_out("scale_lrp", instances=0)
 
 
+def _waiting_version(scene: Scene) -> None:
+    scene.carried_out("finish_rollout")
+    lrp = an_lrp()
+    lrp.depends_on.add(task="t1")
+    scene.carried_out("desire_lrp", desired_lrp=lrp)
+
+
+def _version_with_met_dependencies(scene: Scene) -> None:
+    _waiting_version(scene)
+    _after("place_task", "start_task", "complete_task")(scene)
+
+
 SCENES: dict[str, Callable[[Scene], None]] = {
     "superfluous": _superfluous,
     "pending": pending,
@@ -261,6 +273,8 @@ SCENES: dict[str, Callable[[Scene], None]] = {
     "for a cell": _for_a_cell,
     "removing": _after("create_instance", "remove_lrp"),
     "removed but for its row": _after("create_instance", "remove_lrp", "retire_instance"),
+    "waiting version": _waiting_version,
+    "version with met dependencies": _version_with_met_dependencies,
     "rolled out": _after("finish_rollout"),
     "canaries": _after("await_promotion"),
     "failed rollout": _after("fail_rollout"),
@@ -289,6 +303,7 @@ GOOD: dict[str, tuple[str, str, dict[str, Any]]] = {
     "control_lrp": ("no instance", ANN, {"verb": ControlLrpRequest.RESTART}),
     "retire_index": ("running instance", ANN, {"index": 0}),
     "finish_rollout": ("no instance", BRAIN, {}),
+    "release_version": ("version with met dependencies", BRAIN, {}),
     "await_promotion": ("no instance", BRAIN, {}),
     "fail_rollout": ("no instance", BRAIN, {"reason": "why"}),
     "forget_lrp": ("removed but for its row", BRAIN, {}),

@@ -142,6 +142,8 @@ CASES = [
     _state("reinstate_instance", "claimed"),
     _state("finish_rollout", "rolled out"),
     _state("await_promotion", "canaries"),
+    Case("waiting", "release_version", ILLEGAL, "rolled out"),
+    Case("dependencies", "release_version", CONFLICT, "waiting version"),
     _state("fail_rollout", "failed rollout"),
     Case("way_back", "fail_rollout", ILLEGAL, "rolled out"),
     _state("forget_lrp", "no instance"),

@@ -2,8 +2,9 @@
 
 import pytest
 
+from diegod.models.lifecycle.dependencies import first_gates
 from diegod.scheduler.core.auction.pending_work import pending_work
-from diegod.scheduler.core.convergence.dependencies import gates, unmet
+from diegod.scheduler.core.convergence.dependencies import unmet
 from diegod.scheduler.core.convergence.repairs import Deadline
 from diegod.scheduler.core.decision import task_key
 from diegod.scheduler.core.snapshot import Key
@@ -167,7 +168,7 @@ class TestAnLrp:
         self, rollout: Rollout, is_gated: bool
     ) -> None:
         desired = an_lrp("web", depends_on=[on_lrp("db")], rollout=rollout)
-        assert bool(list(gates(desired))) == is_gated
+        assert bool(list(first_gates(desired))) == is_gated
 
     def test_it_waits_on_when_what_it_waits_for_has_failed(self) -> None:
         seed = a_task("seed", Task.COMPLETED, failed=True, failure_reason="exit status 3")
