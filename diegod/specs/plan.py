@@ -110,6 +110,8 @@ def _nothing(current: DesiredLrp, instances: Sequence[ActualLrp]) -> Plan:
     notes = []
     if current.stopped:
         notes.append(_STOPPED.format(current.process_guid))
+    if current.HasField("waiting"):
+        notes.append("this definition is stored, and waits for its dependencies")
     if current.rollout.state != Rollout.DONE:
         ours = current.definition_revision
         new = sum(r.definition_revision == ours and _stays(r) for r in instances)
@@ -126,7 +128,8 @@ def _as_scaled(current: DesiredLrp) -> LrpDefinition:
     """The stored definition; the number of instances belongs to the row."""
     definition = LrpDefinition()
     definition.CopyFrom(current.definition)
-    definition.instances = current.instances
+    latest = current.waiting.desired if current.HasField("waiting") else current
+    definition.instances = latest.instances
     return definition
 
 
@@ -192,8 +195,12 @@ def _notes(
         notes.append("the LRP is being removed, and will be created again")
     if _stays_stopped(current):
         return [*notes, _STOPPED.format(current.process_guid)]
+    if current.HasField("waiting"):
+        notes.append("this definition replaces the one that waits for its dependencies")
     if not is_rollout:
         return notes
+    if new.depends_on and not current.removing:
+        notes.append(f"version {current.version} keeps running until the dependencies are met")
     if current.rollout.state != Rollout.DONE and not current.removing:
         notes.append(f"this update supersedes the unfinished rollout of version {current.version}")
     return [*notes, *_manner(new), _on_failure(current, instances, new.update)]

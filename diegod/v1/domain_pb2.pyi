@@ -60,7 +60,7 @@ class UpsertDomainRequest(_message.Message):
 
     @_builtins.property
     def jobs(self) -> _containers.RepeatedCompositeFieldContainer[_record_pb2.Job]:
-        """Jobs to add, or to replace by name. `succeeded` is retained unless `task` changes"""
+        """Jobs to add, or to replace by name. `succeeded` is retained unless `task` or `digest` changes"""
 
     def __init__(
         self,

@@ -142,7 +142,7 @@ _REPAIRS_OF_INSTANCES = tuple(
         *("evacuate", "reinstate"),
     )
 )
-_OF_ROLLOUTS = ("finish_rollout", "await_promotion", "fail_rollout")
+_OF_ROLLOUTS = ("finish_rollout", "await_promotion", "fail_rollout", "release_version")
 _RESULTS_OF_INSTANCES = (
     "report_address",
     *(f"{verb}_instance" for verb in ("start", "crash", "remove", "reject")),

@@ -5,6 +5,8 @@ from typing import TYPE_CHECKING
 from diegod.cli.definition.files import SpecFilesArgument, read_documents
 from diegod.cli.definition.plans import refuse
 from diegod.cli.documents.kinds import apply_one, ordered, plans_of, refused
+from diegod.cli.documents.job_records import record_jobs, without_succeeded
+from diegod.cli.lrp.job_wait import jobs_of
 from diegod.cli.lrp.group import DetachOption
 from diegod.cli.lrp.store import report_progress, watched
 from diegod.cli.terminal.session import Session
@@ -37,8 +39,8 @@ async def apply(
     """Create or update resources from spec files.
 
     Stores tasks, LRPs, task schedules and domains, dependencies first, then waits until the LRPs
-    are running. Nothing is stored if any document is invalid or would be rejected in the cluster's
-    current state.
+    are running and the tasks that they depend on have completed. Nothing is stored if any document
+    is invalid or would be rejected in the cluster's current state.
 
     Examples:
         # Preview the changes, then apply them
@@ -50,9 +52,12 @@ async def apply(
     """
     documents = ordered(read_documents(file))
     async with session.client() as client:
+        documents = await without_succeeded(session, client, documents)
         refuse(await plans_of(session, client, documents))
+        await record_jobs(client, documents, "diegod apply")
         lrps = await stored(session, client, documents)
-        await watched(session, client, lrps, detach=detach)
+        jobs = [each for each in jobs_of(documents) if each.must_complete]
+        await watched(session, client, lrps, detach=detach, jobs=jobs)
 
 
 async def stored(

@@ -145,7 +145,6 @@ async def update(
         before = (await find_lrp(client, name, "diegod lrp update")).desired_lrp
         new = LrpDefinition()
         new.CopyFrom(before.definition)
-        new.instances = before.instances
         removals.apply(new)
         flags.apply(new, session)
         removals.remove_variables(new)

@@ -16,7 +16,7 @@ from diegod.models.lifecycle.restart import RestartAt, immediate_restarts, resta
 from diegod.models.lifecycle.retirement import starts_first
 from diegod.models.lifecycle.standbys import are_all_standbys, is_ready_or_standby
 from diegod.v1.definition_pb2 import LrpDefinition
-from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, Rollout
+from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, PlacementObstacle, Rollout, Task
 
 #: A placement error may be over at the next auction; one that lasts this long is reported.
 PLACEMENT_PATIENCE_S = 3.0
@@ -32,6 +32,7 @@ class RolloutProgress:
     desired: DesiredLrp
     began_at: float
     must_go: frozenset[str] = frozenset()  # instances that are being replaced
+    awaited_revision: int = 0  # of a waiting version, until its rollout starts
     removed: bool = False
     rows: dict[str, ActualLrp] = field(default_factory=dict)  # by instance_guid
     refused_since: dict[int, float] = field(default_factory=dict)  # by index: can't be placed
@@ -63,11 +64,21 @@ class RolloutProgress:
         if self.removed:
             return []
         before, self.desired = self.desired, change.desired_lrp
+        if self.awaited_revision:
+            return self._observe_waiting(before)
         if self.desired.version > before.version and self._is_rolled_back():
             return [
                 f"  version {before.version} failed: {self._reason()}; rolling back automatically"
             ]
         return []
+
+    def _observe_waiting(self, before: DesiredLrp) -> list[str]:
+        """A waiting version gets the next version number when it is released."""
+        if self.desired.HasField("waiting") or self.desired.version == before.version:
+            return []
+        self.awaited_revision, self.version = 0, before.version + 1
+        self.up_since.clear()
+        return [f"{self.desired.process_guid}  version {self.version} starts"]
 
     def _forget_earlier(self, row: ActualLrp) -> None:
         """An instance that is to be placed again has a new guid and no other row of its own."""
@@ -83,12 +94,14 @@ class RolloutProgress:
             self.up_since.pop(row.instance_guid, None)
 
     def _note_refusal(self, row: ActualLrp, now: float) -> None:
-        if _is_refused(row):
+        if is_refused(row):
             self.refused_since.setdefault(row.index, now)
         else:
             self.refused_since.pop(row.index, None)
 
     def _lines(self, row: ActualLrp, now: float) -> list[str]:
+        if self.awaited_revision:
+            return []
         if self._runs(row) and not row.routable:
             return self._not_ready_line(row, now)
         is_crash = row.state == ActualLrp.CRASHED and self._is_ours(row) and self._is_rolling()
@@ -153,6 +166,11 @@ class RolloutProgress:
             return WaitResult(FAILED, f"{guid} was removed during the wait")
         if self.desired.stopped:
             return WaitResult(DONE, f"{guid} is stopped. To start it: diegod lrp start {guid}")
+        if self.awaited_revision:
+            if self.desired.waiting.definition_revision == self.awaited_revision:
+                return None
+            by = self.desired.provenance.by
+            return WaitResult(FAILED, f"{by} replaced or discarded the waiting version of {guid}")
         if self.desired.version > self.version and not self.desired.rollout.rolled_back:
             later, by = self.desired.version, self.desired.provenance.by
             return WaitResult(FAILED, f"{by} updated {guid} to version {later} during the wait")
@@ -186,7 +204,7 @@ class RolloutProgress:
         wanted = self._wanted()
         if len(up) < wanted or self.must_go & self.rows.keys() or not self._brain_is_done():
             return None
-        if now < self._settled_at() or self._lacks_ready_instance():
+        if now < self._settled_at() or self._lacks_ready_instance() or self._has_old_instance():
             return None
         guid = self.desired.process_guid
         if self._is_rolled_back():
@@ -194,6 +212,16 @@ class RolloutProgress:
             back = f"Rolled back: {len(up)} of {wanted} running. See diegod lrp history {guid}"
             return WaitResult(FAILED, f"{what}. {back}")
         return WaitResult(DONE, self._up_message(len(up), wanted), runs=True)
+
+    def _has_old_instance(self) -> bool:
+        """Return whether an instance of another version may still answer requests."""
+        return any(
+            row.state == ActualLrp.RUNNING
+            and not self._is_ours(row)
+            and row.presence != ActualLrp.SUSPECT
+            and (row.stopping or row.presence == ActualLrp.EVACUATING)
+            for row in self.rows.values()
+        )
 
     def _lacks_ready_instance(self) -> bool:
         return are_all_standbys(filter(self._is_up, self.rows.values()))
@@ -247,7 +275,7 @@ class RolloutProgress:
     def _placement_verdict(self, now: float) -> WaitResult | None:
         for row in sorted(self.rows.values(), key=lambda row: row.index):
             since = self.refused_since.get(row.index)
-            if not _is_refused(row):
+            if not is_refused(row):
                 continue  # it shares its index with one that is
             if since is not None and now - since >= PLACEMENT_PATIENCE_S:
                 ref = instance_ref(row)
@@ -302,6 +330,9 @@ class InstanceReplaced(RolloutProgress):
     def _lacks_ready_instance(self) -> bool:
         return False
 
+    def _has_old_instance(self) -> bool:
+        return False
+
     def _rollout_verdict(self) -> None:
         return None
 
@@ -309,10 +340,12 @@ class InstanceReplaced(RolloutProgress):
         return f"{self.desired.process_guid}/{self.index} is running again"
 
 
-def _is_refused(row: ActualLrp) -> bool:
-    """Whether the brain found no place for it."""
-    is_waiting = row.state == ActualLrp.UNCLAIMED and not row.placed_cell_id
-    return is_waiting and bool(row.placement_error)
+def is_refused(row: ActualLrp | Task) -> bool:
+    """Return whether the brain found no cell for it. Waiting for a dependency is no refusal."""
+    unplaced = Task.PENDING if isinstance(row, Task) else ActualLrp.UNCLAIMED
+    if row.state != unplaced or row.placed_cell_id or not row.placement_error:
+        return False
+    return row.placement_obstacle != PlacementObstacle.WAITS_FOR_DEPENDENCY
 
 
 def _replaced_by(other: ActualLrp, row: ActualLrp) -> bool:

@@ -116,7 +116,6 @@ async def _run_newer_image(session: Session, name: str, *, detach: bool) -> bool
         if definition.rootfs == before.definition.rootfs:
             session.say(f"{without_digest(definition.rootfs)} is up to date")
             return False
-        definition.instances = before.instances
         revision = before.provenance.revision
         stored = [await store(session, client, definition, at=revision, cause=command)]
         await watched(session, client, stored, detach=detach)
@@ -254,7 +253,7 @@ async def wait(
                 await wait_until_gone(session, client, found.desired_lrp, removed=True)
             return
         desired = (await find_lrp(client, name)).desired_lrp
-        await wait_until_up(session, client, desired)
+        await wait_until_up(session, client, desired, latest=True)
     print_changed(session, [desired])
 
 

@@ -9,6 +9,8 @@ from typing import TYPE_CHECKING
 
 from diegod.cli.definition.name_support import check_format
 from diegod.cli.definition.pulls import pulls_told
+from diegod.cli.lrp.dependency_wait import DependencyWait
+from diegod.cli.lrp.job_wait import DeployedJob, wait_for_job
 from diegod.cli.lrp.group import print_changed
 from diegod.cli.lrp.watch import wait_until_up
 from diegod.cli.record.workloads import stored_lrp
@@ -80,13 +82,18 @@ def report_progress(session: Session, failed: str, done: int, count: int) -> Non
 
 
 async def watched(
-    session: Session, client: "Client", stored: Sequence[DesiredLrp], *, detach: bool
+    session: Session,
+    client: "Client",
+    stored: Sequence[DesiredLrp],
+    *,
+    detach: bool,
+    jobs: Sequence[DeployedJob] = (),
 ) -> None:
-    """See them come up together; then the records, for programs."""
+    """Wait for the LRPs and jobs concurrently, and then print the records of the LRPs."""
     if not detach:
         async with pulls_told(session, client, [each.definition.rootfs for each in stored]):
             try:
-                await all_up(session, session.patient(client), stored)
+                await all_up(session, session.patient(client), stored, jobs)
             except DomainError:
                 what = stored[0].process_guid if len(stored) == 1 else f"all {len(stored)} LRPs"
                 session.say(f"{what}: stored; only the wait failed. Check with: diegod lrp ls")
@@ -94,9 +101,18 @@ async def watched(
     print_changed(session, list(stored))
 
 
-async def all_up(session: Session, client: "Client", lrps: Sequence[DesiredLrp]) -> None:
-    """Wait for each; of several failures each is told, and the first decides the status."""
-    waits = (wait_until_up(session, client, lrp) for lrp in lrps)
+async def all_up(
+    session: Session,
+    client: "Client",
+    lrps: Sequence[DesiredLrp],
+    jobs: Sequence[DeployedJob] = (),
+) -> None:
+    """Wait for each one. All failures are reported, and the first decides the exit status."""
+    dependencies = DependencyWait(session, client)
+    waits = [
+        *(wait_for_job(session, client, dependencies, job) for job in jobs),
+        *(wait_until_up(session, client, lrp, dependencies, latest=True) for lrp in lrps),
+    ]
     results = await asyncio.gather(*waits, return_exceptions=True)
     failures = [each for each in results if isinstance(each, BaseException)]
     for failure in failures:
@@ -106,4 +122,5 @@ async def all_up(session: Session, client: "Client", lrps: Sequence[DesiredLrp])
         first = failures[0]
         status = first.status if isinstance(first, CliError) else FAILED
         lines = [str(each) for each in failures]
-        raise CliError(f"{len(failures)} of {len(lrps)} LRPs failed to start", status, lines)
+        what = "jobs and LRPs failed" if jobs else "LRPs failed to start"
+        raise CliError(f"{len(failures)} of {len(waits)} {what}", status, lines)

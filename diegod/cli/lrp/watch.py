@@ -4,9 +4,13 @@ Interrupting the wait does not affect the cluster.
 """
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterator
+from contextlib import contextmanager
 from typing import TYPE_CHECKING, Protocol
 
+from diegod.cli.lrp.dependency_wait import DependencyWait
+from diegod.cli.record.dependencies import has_unplaced
+from diegod.models.network.workload_names import name_of
 from diegod.cli.lrp.ending import LrpRemoval
 from diegod.cli.lrp.progress import InstanceReplaced, RolloutProgress
 from diegod.cli.record.views import instances_text
@@ -31,12 +35,36 @@ class LrpWatcher(Protocol):
     def deadline(self, now: float) -> float | None: ...
 
 
-async def wait_until_up(session: Session, client: "Client", desired: DesiredLrp) -> None:
-    """Show how it comes up; CliError when it doesn't."""
+async def wait_until_up(
+    session: Session,
+    client: "Client",
+    desired: DesiredLrp,
+    dependencies: DependencyWait | None = None,
+    *,
+    latest: bool = False,
+) -> None:
+    """Show how it comes up; CliError when it doesn't.
+
+    `latest`: if it has a waiting version, wait for that one instead of the current one.
+    """
     guid = desired.process_guid
-    session.say(f"{guid}  {_headline(desired)}")
-    progress = RolloutProgress(desired, session.clock.monotonic())
-    verdict = await _watched(session, client, progress, guid)
+    awaited = desired.waiting.definition_revision if latest else 0
+    if awaited:
+        session.say(f"{guid}  version {desired.version} stays until the dependencies are met")
+    else:
+        session.say(f"{guid}  {_headline(desired)}")
+    progress = RolloutProgress(desired, session.clock.monotonic(), awaited_revision=awaited)
+
+    def waiting_row() -> DesiredLrp | None:
+        row = progress.desired
+        if row.HasField("waiting"):
+            return row if progress.awaited_revision else None
+        return row if has_unplaced(progress.rows.values()) and progress.rows else None
+
+    with _interruption_reported(session, guid):
+        verdict = await (dependencies or DependencyWait(session, client)).during(
+            _outcome(session, client, progress, guid), name_of(desired), waiting_row
+        )
     logs = f". Logs: diegod lrp logs {guid} -f" if verdict.runs else ""
     session.say(f"{verdict.message}{logs}")
 
@@ -78,11 +106,23 @@ def _headline(desired: DesiredLrp) -> str:
 async def _watched(
     session: Session, client: "Client", watcher: LrpWatcher, guid: str
 ) -> WaitResult:
+    with _interruption_reported(session, guid):
+        return await _outcome(session, client, watcher, guid)
+
+
+@contextmanager
+def _interruption_reported(session: Session, guid: str) -> Iterator[None]:
     try:
-        verdict = await _verdict(session, client.lrps.watch(guid), watcher)
+        yield
     except asyncio.CancelledError:
         session.say(f"\nstopped waiting; the cluster continues. See diegod lrp show {guid}")
         raise
+
+
+async def _outcome(
+    session: Session, client: "Client", watcher: LrpWatcher, guid: str
+) -> WaitResult:
+    verdict = await _verdict(session, client.lrps.watch(guid), watcher)
     if verdict.status:
         raise CliError(verdict.message, verdict.status)
     return verdict

@@ -18,7 +18,8 @@ def merged_jobs(view: View, old: Domain | None, given: Sequence[Job]) -> list[Jo
     for job in given:
         before, jobs[job.name] = jobs.get(job.name), Job()
         jobs[job.name].CopyFrom(job)
-        if before is not None and before.task == job.task and before.succeeded:
+        is_same_run = before is not None and (before.task, before.digest) == (job.task, job.digest)
+        if before is not None and is_same_run and before.succeeded:
             jobs[job.name].succeeded = True  # the task was deleted after the client's read
     if old is not None and (excess := len(jobs) - DOMAIN_JOBS_MAX) > 0:
         others = sorted(jobs.keys() - {job.name for job in given})

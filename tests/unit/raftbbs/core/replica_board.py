@@ -73,10 +73,12 @@ class ReplicaBoard:
 
     # What most tests begin with.
 
-    def with_brain(self) -> "ReplicaBoard":
+    def with_brain(self, *features: str) -> "ReplicaBoard":
         from diegod.internal.v1.command_pb2 import AcquireLock
 
-        outcome = self.say("brain/b1", acquire_lock=AcquireLock(name="brain"))
+        acquire = AcquireLock(name="brain")
+        acquire.brain.features.extend(features)
+        outcome = self.say("brain/b1", acquire_lock=acquire)
         self.lock_token = outcome.lock.token
         return self
 

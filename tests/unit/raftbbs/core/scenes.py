@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from diegod.internal.v1 import command_pb2 as c
+from diegod.models.lifecycle.dependencies import WAITING_VERSIONS
 from diegod.v1.cell_pb2 import ControlCellRequest
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.imported_image_pb2 import ImportedImage
@@ -59,7 +60,8 @@ class Scene:
     """A board with a brain, two cells, a task t1 and an LRP web/0 as far as they are wanted."""
 
     def __init__(self, folder: Path) -> None:
-        self.board = ReplicaBoard.open(folder).with_brain().with_cell("c1").with_cell("c2")
+        self.board = ReplicaBoard.open(folder).with_brain(WAITING_VERSIONS)
+        self.board.with_cell("c1").with_cell("c2")
         self._done(ANN, desire_lrp=c.DesireLrp(desired_lrp=an_lrp(), definition=b"v1"))
         self._done(ANN, desire_task=c.DesireTask(task=a_told_task(), definition=b"d"))
 
