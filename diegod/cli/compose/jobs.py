@@ -6,11 +6,13 @@ a task with a new name, because a task runs at most once.
 
 import re
 from collections.abc import Sequence
+from copy import deepcopy
+from diegod.models.validation.admission import fill_defaults
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from diegod.cli.record.workloads import or_none, stored_lrp
-from diegod.models.definitions.image_reference import is_same_image, needs_resolving
+from diegod.models.definitions.image_reference import is_same_image, needs_resolving, without_digest
 from diegod.models.errors import DomainError, Reason
 from diegod.models.lifecycle.dependencies import first_gates, has_completed
 from diegod.models.network.workload_names import name_of
@@ -77,8 +79,9 @@ async def store_jobs(
 ) -> None:
     """Cancel outdated runs that have not started, and record the jobs if the cluster can."""
     for run in jobs.runs:
-        if run.previous is not None and run.previous.state == Task.PENDING:
-            await or_none(client.tasks.cancel(run.previous.task_guid, cause=cause))
+        task = await or_none(client.tasks.get(run.previous.task_guid)) if run.previous else None
+        if task is not None and task.state == Task.PENDING and not task.placed_cell_id:
+            await or_none(client.tasks.cancel(task.task_guid, cause=cause))
     if jobs.runs and has_records:
         await client.domains.set_jobs(domain, [run.job for run in jobs.runs], cause)
 
@@ -125,7 +128,7 @@ class _JobPlanner:
             task = await self._latest_task(name)
             is_same = task is not None and self._is_same_unrecorded(task, wanted, digest)
             succeeded = await self._deleted_earlier_run(name, wanted) if task is None else ""
-        if task is not None and is_same and not task.failed:
+        if task is not None and is_same and not task.failed and not _waits_wrongly(task, wanted):
             job.task = name_of(task)
             return JobRun(job, is_new=False), task.definition
         if task is None and succeeded:
@@ -182,7 +185,12 @@ class _JobPlanner:
     async def _deleted_earlier_run(self, job_name: str, wanted: TaskDefinition) -> str:
         """Return the name of an identical run that a stable service depends on, or ""."""
         names = earlier_names(job_name, self._as_earlier(wanted), wanted.rootfs)
-        for lrp in await self.client.lrps.list(domain=self.project.name):
+        lrps = await self.client.lrps.list(domain=self.project.name)
+        tag = without_digest(wanted.rootfs)
+        deployed = {each.needs.image for each in lrps if is_same_image(each.needs.image, tag)}
+        if deployed and not any(_is_same_image(each, wanted.rootfs) for each in deployed):
+            return ""  # the services get a newer version of the job's image
+        for lrp in lrps:
             if not lrp.removing and not first_gates(lrp):
                 for each in lrp.depends_on:
                     if each.task in names and each.condition == Dependency.SUCCEEDED:
@@ -195,6 +203,20 @@ class _JobPlanner:
         service = next(each for each in self.project.services if each.name == name)
         assert isinstance(service.definition, TaskDefinition)
         return service.earlier_definition or service.definition
+
+
+def _waits_wrongly(task: Task, wanted: TaskDefinition) -> bool:
+    """Return whether a pending run has other dependencies than the job has now."""
+    if task.state != Task.PENDING or task.placed_cell_id:
+        return False
+    now = deepcopy(wanted)
+    fill_defaults(now)
+    own = [each for each in task.depends_on if not _is_previous_run(each)]
+    return own != list(now.depends_on)
+
+
+def _is_previous_run(dependency: Dependency) -> bool:
+    return dependency.optional and dependency.condition == Dependency.COMPLETED
 
 
 def _is_same_image(one: str, other: str) -> bool:

@@ -100,14 +100,6 @@ async def set_secrets(
             session.say(f"secret {name} stored as version {reply.secret.version}")
 
 
-async def succeeded_jobs(client: "Client", project: ComposeProject) -> set[str]:
-    """Return the names of the successful tasks in the project's domain."""
-    if not any(isinstance(each.definition, TaskDefinition) for each in project.services):
-        return set()
-    tasks = await client.tasks.list(domain=project.name, state=Task.COMPLETED)
-    return {name_of(task) for task in tasks if not task.failed}
-
-
 async def orphans(
     client: "Client", project: ComposeProject, documents: Iterable[Document]
 ) -> list[DesiredLrp]:

@@ -21,8 +21,9 @@ class DependencyFlags:
         typer.Option(
             "--depends-on",
             metavar="KIND/NAME",
-            help="Delay the first start until lrp/NAME is healthy, task/NAME has succeeded, or "
-            "task/NAME:completed has finished with any result (repeatable).",
+            help="Delay each new version, or the task, until lrp/NAME is healthy or task/NAME has "
+            "succeeded. Append :started to wait only for the start, or :completed to accept a "
+            "failed task (repeatable).",
         ),
     ] = None
 
@@ -37,7 +38,7 @@ def _dependency(text: str) -> Dependency:
     condition = (match[3] or "DEFAULT").upper() if match else ""
     if match is None or condition not in conditions:
         raise CliError(
-            f'--depends-on: "{text}" is not lrp/NAME, task/NAME or task/NAME:completed', USAGE
+            f'--depends-on: "{text}" is not lrp/NAME[:started] or task/NAME[:started|:completed]', USAGE
         )
     made = Dependency(condition=Dependency.Condition.Value(condition))
     setattr(made, match[1].lower(), match[2])

@@ -2,6 +2,7 @@
 
 from diegod.cli.definition.files import SpecFilesArgument, read_documents
 from diegod.cli.definition.plans import WOULD_CHANGE, ExitCodeOption, print_plans, refuse
+from diegod.cli.documents.job_records import without_succeeded
 from diegod.cli.documents.kinds import ordered, plans_of
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import single, verb
@@ -25,6 +26,7 @@ async def plan(
     """
     documents = ordered(read_documents(file))
     async with session.client() as client:
+        documents = await without_succeeded(session, client, documents)
         plans = await plans_of(session, client, documents)
     print_plans(session, plans, f"diegod apply {' '.join(file)}", can_name_revision=False)
     refuse(plans)

@@ -5,6 +5,7 @@ from collections.abc import Collection, Mapping
 from copy import deepcopy
 from typing import TypeVar
 
+from diegod.models.definitions.image_reference import without_digest
 from diegod.models.network.workload_names import guid_of
 from diegod.specs.apply_order import Document
 from diegod.specs.compose.names import add_alias
@@ -28,12 +29,11 @@ def assembled(
     *,
     prefix: str = "",
     scoped_names: bool = True,
-    succeeded: Collection[str] = (),
 ) -> list[Document]:
     """Return the project's documents. `images` has the name of each build.
 
     `prefix` precedes the name of each service. `scoped_names`: the cluster supports aliases, host
-    names, extra hosts and networks. `succeeded` has the names of the project's successful tasks.
+    names, extra hosts and networks.
     """
     definitions: dict[str, LrpDefinition | TaskDefinition] = {}
     for service in project.services:
@@ -43,17 +43,14 @@ def assembled(
         if isinstance(made, LrpDefinition):
             definitions[service.name] = _lrp(made, prefix, scoped_names=scoped_names)
         else:
-            plain = _task(_without_scoped_names(made), prefix)
-            # An earlier release ignored those fields. An upgrade must not repeat its jobs.
-            is_plain = not scoped_names or plain.task_guid in succeeded
-            definitions[service.name] = plain if is_plain else _task(made, prefix)
+            definitions[service.name] = _task(made, prefix, scoped_names=scoped_names)
     guids = {name: guid_of(made) for name, made in definitions.items()}
     for name, made in definitions.items():
         made.depends_on.extend(_renamed(each, guids) for each in project.dependencies.get(name, ()))
     return [DomainDefinition(domain=project.name), *definitions.values()]
 
 
-def _without_scoped_names(definition: _D) -> _D:
+def without_scoped_names(definition: _D) -> _D:
     """Return a copy without the fields that an earlier release ignores."""
     plain = deepcopy(definition)
     plain.hostname = ""
@@ -66,18 +63,26 @@ def _without_scoped_names(definition: _D) -> _D:
 def _lrp(lrp: LrpDefinition, prefix: str, *, scoped_names: bool) -> LrpDefinition:
     name, lrp.process_guid = lrp.process_guid, prefix + lrp.process_guid
     if not scoped_names:
-        return _without_scoped_names(lrp)
+        return without_scoped_names(lrp)
     add_alias(lrp, name)
     lrp.resolve_to_self = True
     return lrp
 
 
-def _task(task: TaskDefinition, prefix: str) -> TaskDefinition:
-    """A task runs once for each definition, so its name ends in a digest of that and its domain."""
+def _task(task: TaskDefinition, prefix: str, *, scoped_names: bool) -> TaskDefinition:
+    """A job runs once for each definition, so its name ends in a digest of that.
+
+    The digest does not depend on the version of the image, which is compared separately.
+    """
+    unpinned = deepcopy(task)
+    unpinned.rootfs = without_digest(task.rootfs)
+    task.task_guid = f"{prefix}{task.task_guid}-{job_digest(unpinned)}"
+    return task if scoped_names else without_scoped_names(task)
+
+
+def job_digest(task: TaskDefinition) -> str:
     encoded = task.SerializeToString(deterministic=True)
-    digest = hashlib.blake2b(encoded, digest_size=_DIGEST_BYTES).hexdigest()
-    task.task_guid = f"{prefix}{task.task_guid}-{digest}"
-    return task
+    return hashlib.blake2b(encoded, digest_size=_DIGEST_BYTES).hexdigest()
 
 
 def _with_image(
@@ -90,6 +95,9 @@ def _with_image(
 
 
 def _renamed(dependency: Dependency, guids: Mapping[str, str]) -> Dependency:
+    renamed = deepcopy(dependency)
     if dependency.task:
-        return Dependency(task=guids[dependency.task], condition=dependency.condition)
-    return Dependency(lrp=guids[dependency.lrp], condition=dependency.condition)
+        renamed.task = guids[dependency.task]
+    else:
+        renamed.lrp = guids[dependency.lrp]
+    return renamed

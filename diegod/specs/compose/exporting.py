@@ -18,6 +18,7 @@ from diegod.specs.yaml_nodes import dump
 from diegod.v1.definition_pb2 import (
     Check,
     ContainerOptions,
+    Dependency,
     LrpDefinition,
     UpdatePolicy,
     VolumeMount,
@@ -211,8 +212,11 @@ class _Exported:
         found = {}
         for each in self._given.depends_on:
             if each.lrp in self._names:
-                has_check = "service_healthy"
-                found[self._names[each.lrp]] = {"condition": has_check}
+                is_start = each.condition == Dependency.STARTED
+                settings: dict[str, Any] = {
+                    "condition": "service_started" if is_start else "service_healthy"
+                }
+                found[self._names[each.lrp]] = settings | ({"required": False} if each.optional else {})
             else:
                 self.notes.append(
                     f"it depends on {each.lrp or each.task}, which is not in the file"

@@ -120,8 +120,7 @@ def add_links(services: Mapping[str, ComposeService]) -> None:
                 if why := _link(services, target, alias):
                     service.left_out(part, "links", why)
                 else:
-                    how = "a link does not delay the start: use `depends_on` for that"
-                    service.changed(part, "links", how)
+                    service.log.add(part.place, f"{service.path}.links", Conversion.TAKEN)
 
 
 def _links(service: ComposeService) -> Iterator[tuple[ComposePart, str, str]]:

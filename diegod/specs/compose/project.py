@@ -75,6 +75,8 @@ class ComposeProject:
     dependencies: Mapping[str, tuple[Dependency, ...]] = field(default_factory=dict)
     secrets: Mapping[str, bytes] = field(default_factory=dict, repr=False)
     all_services: tuple[str, ...] = ()  # of profiles that are not asked for, too
+    #: For each service, the services whose update or restart also restarts it.
+    restarts_with: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
 
     @property
     def volumes(self) -> tuple[ComposeVolume, ...]:
@@ -146,6 +148,7 @@ class _Project:
             log=self._log,
             services=tuple(services.values()),
             dependencies=dependencies,
+            restarts_with=order.restarts_with(),
             secrets=self._secrets(services.values()),
             all_services=tuple(self._services.members),
         )

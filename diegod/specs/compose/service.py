@@ -58,6 +58,8 @@ class ComposeService:
     around: ComposeSurroundings
     log: ConversionReport
     build: ImageBuild | None = None
+    #: Of a job: its definition with the mounts and files of earlier releases, if those differ.
+    earlier_definition: TaskDefinition | None = None
     volumes: dict[str, ComposeVolume] = field(default_factory=dict)  # that it mounts, by name
     labels: dict[str, str] = field(default_factory=dict)  # of `labels` and `label_file`
     secrets: set[str] = field(default_factory=set)  # of the file, that it uses

@@ -31,11 +31,11 @@ def merged_jobs(view: View, old: Domain | None, given: Sequence[Job]) -> list[Jo
 
 def retained_success(view: View, task: Task) -> tuple[RowChange, ...]:
     """Return the change to the domain of a task that is being deleted, if it is a job."""
-    if task.failed or view.cluster_format() < FORMAT_4:
+    if view.cluster_format() < FORMAT_4:
         return ()
     domain = view.domain(task.domain)
     job = job_of(domain, name_of(task))
-    if domain is None or job is None:
+    if domain is None or job is None or job.succeeded != task.failed:
         return ()
-    job.succeeded = True
+    job.succeeded = not task.failed
     return (RowChange(Change.CHANGED, domain),)

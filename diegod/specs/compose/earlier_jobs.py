@@ -1,0 +1,36 @@
+"""Recognizes a job that an earlier release has run, although today's definition differs. Pure."""
+
+from copy import deepcopy
+
+from diegod.models.definitions.image_reference import without_digest
+from diegod.models.validation.admission import fill_defaults
+from diegod.specs.compose.assembly import job_digest, without_scoped_names
+from diegod.v1.definition_pb2 import TaskDefinition
+
+
+def is_same_job(stored: TaskDefinition, wanted: TaskDefinition) -> bool:
+    """Return whether both run the same command on the same input. Limits and names may differ.
+
+    `wanted` has the mounts and files of the earlier release. The caller compares the images.
+    """
+    one, other = deepcopy(stored), deepcopy(wanted)
+    fill_defaults(one)
+    fill_defaults(other)
+    fields = ("action", "environment_variables", "volume_mounted_files", "secrets")
+    if any(getattr(one, field) != getattr(other, field) for field in fields):
+        return False
+    return _sources(one) <= _sources(other)  # an image's VOLUME is now a mount, too
+
+
+def earlier_names(job_name: str, wanted: TaskDefinition, image: str) -> set[str]:
+    """Return the names that earlier releases gave the task of this job."""
+    names = set()
+    for definition in (deepcopy(wanted), without_scoped_names(wanted)):
+        for rootfs in (image, without_digest(image)):
+            definition.rootfs = rootfs
+            names.add(f"{job_name}-{job_digest(definition)}")
+    return names
+
+
+def _sources(task: TaskDefinition) -> set[tuple[str, str, str]]:
+    return {(each.container_dir, each.volume, each.host_folder) for each in task.volume_mounts}
