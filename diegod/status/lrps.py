@@ -14,6 +14,11 @@ def of_lrp(lrp: DesiredLrp, facts: StatusFacts, now: float) -> RecordStatus:
     if lrp.stopped:
         return _stopped(lrp, facts, now)
     guid, rollout = lrp.process_guid, lrp.rollout
+    if lrp.HasField("waiting") and rollout.state != Rollout.ROLLING:
+        return at_rest(
+            f"a new version waits for its dependencies, and version {lrp.version} stays until they "
+            f"are met. To discard the new version: diegod lrp rollback {guid}"
+        )
     if rollout.state == Rollout.CANARIES:
         return at_rest(f"the canaries are healthy. To continue: diegod lrp promote {guid}")
     if rollout.state == Rollout.PAUSED:

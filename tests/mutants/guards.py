@@ -151,7 +151,13 @@ _RESULTS_OF_INSTANCES = (
 #: What is compared -> by which commands, how each is made blind for it, and what that breaks.
 _BLIND: dict[str, tuple[tuple[str, ...], Any, str]] = {
     "row_revision": (
-        (*_REPAIRS_OF_TASKS, *_REPAIRS_OF_INSTANCES, *_OF_ROLLOUTS, "forget_lrp", "release_version"),
+        (
+            *_REPAIRS_OF_TASKS,
+            *_REPAIRS_OF_INSTANCES,
+            *_OF_ROLLOUTS,
+            "forget_lrp",
+            "release_version",
+        ),
         _revision,
         "a repair is carried out on a row that has changed since it was decided",
     ),

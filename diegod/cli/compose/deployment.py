@@ -21,14 +21,15 @@ from diegod.cli.compose.project_parts import (
     lacking_volumes,
     orphans,
     set_secrets,
-    succeeded_jobs,
 )
+from diegod.cli.compose.start_order import DeploymentOrder, plan_order
 from diegod.cli.compose.unchanged_services import start_unchanged
 from diegod.cli.definition.name_support import names_obstacle
 from diegod.cli.definition.plans import plan_lines, print_plans
 from diegod.cli.documents.apply import stored
 from diegod.cli.documents.kinds import ordered, plans_of
 from diegod.cli.image.builders import BuiltImage
+from diegod.cli.lrp.job_wait import jobs_of
 from diegod.cli.lrp.store import watched
 from diegod.cli.terminal.asking import is_agreed
 from diegod.cli.terminal.errors import FAILED, REFUSED, CliError
@@ -81,7 +82,9 @@ async def deploy_project(session: Session, project: ComposeProject, options: Dep
     async with session.client() as client:
         built = build_images(await _needed_builds(client, project, options))
         deployment = _Deployment(session, client, project, options, built)
-        changes = await deployment.check(await deployment.prepare())
+        order = await plan_order(client, project, await deployment.prepare())
+        changes = await deployment.check(order.documents)
+        order.report_unordered(changes.plans)
         differences.report()
         deployment.print_plan(changes)
         if options.dry_run:
@@ -89,12 +92,12 @@ async def deploy_project(session: Session, project: ComposeProject, options: Dep
         if not deployment.is_confirmed(changes):
             session.say("nothing was stored")
             return FAILED
-        lrps = await deployment.store(changes)
+        lrps = await deployment.store(changes, order)
         if options.start_stopped:
             lrps = await start_unchanged(
                 client, lrps, changes.plans, options.force_recreate, options.command
             )
-        await watched(session, client, lrps, detach=options.detach)
+        await watched(session, client, lrps, detach=options.detach, jobs=jobs_of(order.documents))
     return 0
 
 
@@ -155,10 +158,7 @@ class _Deployment:
         names = await self.complete_services()
         documents = ordered(assembled(project, names, prefix=prefix))
         scoped_names = await self._has_scoped_names(documents)
-        succeeded = await succeeded_jobs(client, project)
-        documents = ordered(
-            assembled(project, names, prefix=prefix, scoped_names=scoped_names, succeeded=succeeded)
-        )
+        documents = ordered(assembled(project, names, prefix=prefix, scoped_names=scoped_names))
         await keep_exposed(client, with_image_ports(documents))
         await keep_routes(client, documents)
         return documents
@@ -211,7 +211,7 @@ class _Deployment:
         await set_secrets(session, client, project, cause)
         await import_images(session, client, self.built.values(), project.name, cause)
 
-    async def store(self, changes: _Changes) -> list[DesiredLrp]:
+    async def store(self, changes: _Changes, order: DeploymentOrder) -> list[DesiredLrp]:
         """Store what the workloads need, and then the workloads. Return the LRPs."""
         session, client, cause = self.session, self.client, self.options.command
         await self.store_resources(changes)
@@ -221,7 +221,9 @@ class _Deployment:
             if plan.changes_something
         ]
         await ask_images(session, client, with_image_ports(changed))
-        lrps = await stored(session, client, list(changes.documents), cause)
+        await order.store_jobs(client, cause)
+        lrps = await stored(session, client, order.without_existing_tasks(), cause)
+        lrps = await order.restart_dependants(session, client, lrps, changes.plans, cause)
         for lrp in changes.orphans if self.options.remove_orphans else ():
             await client.lrps.remove(lrp.process_guid, cause=cause)
             session.say(f"{name_of(lrp)} is removed; its instances are being stopped")

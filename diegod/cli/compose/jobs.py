@@ -7,7 +7,6 @@ a task with a new name, because a task runs at most once.
 import re
 from collections.abc import Sequence
 from copy import deepcopy
-from diegod.models.validation.admission import fill_defaults
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -16,6 +15,7 @@ from diegod.models.definitions.image_reference import is_same_image, needs_resol
 from diegod.models.errors import DomainError, Reason
 from diegod.models.lifecycle.dependencies import first_gates, has_completed
 from diegod.models.network.workload_names import name_of
+from diegod.models.validation.admission import fill_defaults
 from diegod.specs.apply_order import Document
 from diegod.specs.compose.earlier_jobs import earlier_names, is_same_job
 from diegod.specs.compose.project import PROJECT_TAG, SERVICE_TAG, ComposeProject
@@ -36,28 +36,15 @@ class JobRun:
     previous: Task | None = None  # the run that this one replaces, if it has not completed
 
 
-@dataclass(frozen=True)
-class ProjectJobs:
-    """The result of planning. `documents` omits the successful jobs whose tasks were deleted."""
-
-    documents: list[Document]
-    runs: Sequence[JobRun]
-
-    def without_existing_tasks(self, documents: Sequence[Document]) -> list[Document]:
-        existing = {run.job.task for run in self.runs if not run.is_new}
-        return [
-            each
-            for each in documents
-            if not (isinstance(each, TaskDefinition) and name_of(each) in existing)
-        ]
-
-
 async def plan_jobs(
     client: "Client", project: ComposeProject, documents: Sequence[Document]
-) -> ProjectJobs:
-    """Give each job the name of its run, in the documents and in their dependencies."""
+) -> tuple[list[Document], list[JobRun]]:
+    """Give each job the name of its run, in the documents and in their dependencies.
+
+    The returned documents omit each successful job whose task was deleted.
+    """
     if not any(isinstance(each, TaskDefinition) for each in documents):
-        return ProjectJobs(list(documents), ())
+        return list(documents), []
     planner = _JobPlanner(client, project, documents, await _domain(client, project.name))
     runs: dict[str, JobRun] = {}
     planned: list[Document] = []
@@ -71,19 +58,15 @@ async def plan_jobs(
         name = document.task_guid
         runs[name], definition = await planner.run_of(document)
         planned += [definition] if definition is not None else []
-    return ProjectJobs(planned, list(runs.values()))
+    return planned, list(runs.values())
 
 
-async def store_jobs(
-    client: "Client", domain: str, jobs: ProjectJobs, cause: str, *, has_records: bool
-) -> None:
-    """Cancel outdated runs that have not started, and record the jobs if the cluster can."""
-    for run in jobs.runs:
+async def cancel_replaced_runs(client: "Client", runs: Sequence[JobRun], cause: str) -> None:
+    """Cancel the earlier runs that have not started. A running one may finish."""
+    for run in runs:
         task = await or_none(client.tasks.get(run.previous.task_guid)) if run.previous else None
         if task is not None and task.state == Task.PENDING and not task.placed_cell_id:
             await or_none(client.tasks.cancel(task.task_guid, cause=cause))
-    if jobs.runs and has_records:
-        await client.domains.set_jobs(domain, [run.job for run in jobs.runs], cause)
 
 
 async def forget_jobs(client: "Client", project_name: str, cause: str) -> None:
@@ -117,7 +100,9 @@ class _JobPlanner:
         name, _, digest = wanted.task_guid.rpartition("-")
         wanted.rootfs = await self._image(wanted)
         job = Job(name=name, digest=digest, image=wanted.rootfs)
-        recorded = next((e for e in self.domain.jobs if e.name == name), None) if self.domain else None
+        recorded = (
+            next((e for e in self.domain.jobs if e.name == name), None) if self.domain else None
+        )
         if recorded is not None:
             task = await or_none(self.client.tasks.get(recorded.task, in_domain=wanted.domain))
             is_same = recorded.digest == digest and _is_same_image(recorded.image, wanted.rootfs)

@@ -20,8 +20,7 @@ from diegod.specs.apply_order import Document, ref_of
 from diegod.specs.compose.configs import SECRET_KEY
 from diegod.specs.compose.project import PROJECT_TAG, SERVICE_TAG, VOLUME_MB, ComposeProject
 from diegod.specs.compose.service import ImageBuild
-from diegod.v1.definition_pb2 import TaskDefinition
-from diegod.v1.record_pb2 import DesiredLrp, Task
+from diegod.v1.record_pb2 import DesiredLrp
 
 if TYPE_CHECKING:
     from diegod.client import Client

@@ -1,9 +1,11 @@
-"""Applies `depends_on` options that need the cluster: `restart: true`, and limits of old nodes."""
+"""The deployment steps for `depends_on`: jobs, `restart: true`, and clusters of format 3."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from diegod.cli.compose.jobs import ProjectJobs
+from diegod.cli.compose.jobs import JobRun, cancel_replaced_runs, plan_jobs
+from diegod.cli.documents.job_records import has_job_records
 from diegod.cli.terminal.session import Session
 from diegod.models.network.workload_names import name_of
 from diegod.specs.apply_order import Document
@@ -17,60 +19,115 @@ if TYPE_CHECKING:
     from diegod.client import Client
 
 _REPLACED = (PlanStep.REPLACED_START_FIRST, PlanStep.REPLACED_STOP_FIRST, PlanStep.REPLACED_AT_ONCE)
+_UNORDERED = (
+    "the new version does not wait for its jobs, because that needs cluster format 4: upgrade "
+    "every BBS member first"
+)
 
 
-def use_earlier_conditions(documents: Sequence[Document]) -> None:
-    """Replace STARTED and `optional`, which a cluster of format 3 does not support."""
-    for document in documents:
-        if not isinstance(document, LrpDefinition | TaskDefinition):
-            continue
-        known = []
-        for each in document.depends_on:
-            if each.lrp:
-                known.append(Dependency(lrp=each.lrp))
-            elif each.condition != Dependency.STARTED:
-                condition = Dependency.COMPLETED if each.optional else each.condition
-                known.append(Dependency(task=each.task, condition=condition))
-        del document.depends_on[:]
-        document.depends_on.extend(known)
+@dataclass(frozen=True)
+class DeploymentOrder:
+    """The `plans` of its methods have one plan for each document."""
 
+    project: ComposeProject
+    documents: list[Document]
+    runs: Sequence[JobRun]
+    is_supported: bool  # the cluster orders updates, and retains the results of jobs
 
-def dependants_to_restart(
-    project: ComposeProject, documents: Sequence[Document], plans: Sequence[Plan], jobs: ProjectJobs
-) -> set[str]:
-    """Return the LRPs that keep their definition, but restart with a dependency that changes."""
-    new_runs = {run.job.task for run in jobs.runs if run.is_new}
-    replaced, kept = set(), {}
-    for document, plan in zip(documents, plans, strict=True):
-        if not isinstance(document, LrpDefinition | TaskDefinition):
-            continue
-        service = document.metric_tags[SERVICE_TAG]
-        if isinstance(document, TaskDefinition):
-            replaced |= {service} if name_of(document) in new_runs else set()
-        elif any(each.step in _REPLACED for each in plan.steps):
-            replaced.add(service)
-        elif plan.revision:
-            kept[service] = name_of(document)
-    return {
-        name
-        for service, name in kept.items()
-        if replaced.intersection(project.restarts_with.get(service, ()))
-    }
+    def report_unordered(self, plans: Sequence[Plan]) -> None:
+        """Report each update that a cluster of format 3 would start before its jobs complete."""
+        new_runs = self._new_runs()
+        services = {each.name: each for each in self.project.services}
+        for lrp, plan in () if self.is_supported else self._lrps(plans):
+            if _is_replaced(plan) and any(each.task in new_runs for each in lrp.depends_on):
+                service = services[lrp.metric_tags[SERVICE_TAG]]
+                part = service.fields.get("depends_on") or service.fields
+                service.changed(part, "depends_on", _UNORDERED, breaking=True)
 
+    async def store_jobs(self, client: "Client", cause: str) -> None:
+        """Record the jobs in the domain, before their tasks are stored."""
+        await cancel_replaced_runs(client, self.runs, cause)
+        if self.runs and self.is_supported:
+            await client.domains.set_jobs(self.project.name, [e.job for e in self.runs], cause)
 
-async def restart_dependants(
-    session: Session, client: "Client", lrps: Sequence[DesiredLrp], names: set[str], cause: str
-) -> list[DesiredLrp]:
-    """Restart the named LRPs once their dependencies are met. Return the current rows of all."""
-    rows = []
-    for lrp in lrps:
-        row = lrp
-        if name_of(lrp) in names and not lrp.stopped:
+    def without_existing_tasks(self) -> list[Document]:
+        new_runs = self._new_runs()
+        return [
+            each
+            for each in self.documents
+            if not isinstance(each, TaskDefinition) or name_of(each) in new_runs
+        ]
+
+    async def restart_dependants(
+        self,
+        session: Session,
+        client: "Client",
+        lrps: Sequence[DesiredLrp],
+        plans: Sequence[Plan],
+        cause: str,
+    ) -> list[DesiredLrp]:
+        """Apply `restart: true` to the unchanged services. Return the current rows of `lrps`."""
+        names, rows = self._dependants(plans), []
+        for lrp in lrps:
+            if name_of(lrp) not in names or lrp.stopped:
+                rows.append(lrp)
+                continue
             reply = await client.lrps.control(
-                lrp.process_guid, ControlLrpRequest.RESTART, cause=cause, after_dependencies=True
+                lrp.process_guid,
+                ControlLrpRequest.RESTART,
+                cause=cause,
+                after_dependencies=self.is_supported,
             )
-            row = reply.desired_lrp
-            row.definition.CopyFrom(lrp.definition)
+            reply.desired_lrp.definition.CopyFrom(lrp.definition)
+            rows.append(reply.desired_lrp)
             session.say(f"{name_of(lrp)} restarts, because a dependency has changed")
-        rows.append(row)
-    return rows
+        return rows
+
+    def _dependants(self, plans: Sequence[Plan]) -> set[str]:
+        new_runs = self._new_runs()
+        tasks = (each for each in self.documents if isinstance(each, TaskDefinition))
+        changed = {each.metric_tags[SERVICE_TAG] for each in tasks if name_of(each) in new_runs}
+        kept = {}
+        for lrp, plan in self._lrps(plans):
+            if _is_replaced(plan):
+                changed.add(lrp.metric_tags[SERVICE_TAG])
+            elif plan.revision:
+                kept[lrp.metric_tags[SERVICE_TAG]] = name_of(lrp)
+        restarts_with = self.project.restarts_with
+        return {kept[each] for each in kept if changed.intersection(restarts_with.get(each, ()))}
+
+    def _new_runs(self) -> set[str]:
+        return {run.job.task for run in self.runs if run.is_new}
+
+    def _lrps(self, plans: Sequence[Plan]) -> Iterator[tuple[LrpDefinition, Plan]]:
+        for document, plan in zip(self.documents, plans, strict=True):
+            if isinstance(document, LrpDefinition):
+                yield document, plan
+
+
+async def plan_order(
+    client: "Client", project: ComposeProject, documents: Sequence[Document]
+) -> DeploymentOrder:
+    """Decide which jobs run. Stores nothing."""
+    is_supported = await has_job_records(client)
+    for each in () if is_supported else documents:
+        if isinstance(each, LrpDefinition | TaskDefinition):
+            _use_earlier_conditions(each)
+    return DeploymentOrder(project, *await plan_jobs(client, project, documents), is_supported)
+
+
+def _use_earlier_conditions(workload: LrpDefinition | TaskDefinition) -> None:
+    """Replace STARTED and `optional`, which a cluster of format 3 does not support."""
+    known = []
+    for each in workload.depends_on:
+        if each.lrp:
+            known.append(Dependency(lrp=each.lrp))
+        elif each.condition != Dependency.STARTED:
+            condition = Dependency.COMPLETED if each.optional else each.condition
+            known.append(Dependency(task=each.task, condition=condition))
+    del workload.depends_on[:]
+    workload.depends_on.extend(known)
+
+
+def _is_replaced(plan: Plan) -> bool:
+    return any(each.step in _REPLACED for each in plan.steps)

@@ -38,7 +38,8 @@ def _dependency(text: str) -> Dependency:
     condition = (match[3] or "DEFAULT").upper() if match else ""
     if match is None or condition not in conditions:
         raise CliError(
-            f'--depends-on: "{text}" is not lrp/NAME[:started] or task/NAME[:started|:completed]', USAGE
+            f'--depends-on: "{text}" is not lrp/NAME[:started] or task/NAME[:started|:completed]',
+            USAGE,
         )
     made = Dependency(condition=Dependency.Condition.Value(condition))
     setattr(made, match[1].lower(), match[2])

@@ -4,10 +4,10 @@ from typing import TYPE_CHECKING
 
 from diegod.cli.definition.files import SpecFilesArgument, read_documents
 from diegod.cli.definition.plans import refuse
-from diegod.cli.documents.kinds import apply_one, ordered, plans_of, refused
 from diegod.cli.documents.job_records import record_jobs, without_succeeded
-from diegod.cli.lrp.job_wait import jobs_of
+from diegod.cli.documents.kinds import apply_one, ordered, plans_of, refused
 from diegod.cli.lrp.group import DetachOption
+from diegod.cli.lrp.job_wait import jobs_of
 from diegod.cli.lrp.store import report_progress, watched
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import single, verb

@@ -67,7 +67,7 @@ class DependencyWait:
             return
         self._printed.add(task.task_guid)
         try:
-            text = await self._client.logs.task(task.task_guid, tail_lines=_LOG_LINES).text()
+            text = await self._client.logs(task, tail_lines=_LOG_LINES).text()
         except DomainError as error:
             self._session.say(f"cannot read the logs of {label}: {error.message}")
             return

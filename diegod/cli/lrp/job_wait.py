@@ -95,7 +95,9 @@ class _JobProgress:
                         self.session.say(f"{self.label} is running on {task.cell_id}")
                 if is_refused(task) and now - since >= PLACEMENT_PATIENCE_S:
                     why = f"{self.label} could not be placed: {task.placement_error}"
-                    raise CliError(f"{why}. For details: diegod explain {task.task_guid}", NOT_PLACED)
+                    raise CliError(
+                        f"{why}. For details: diegod explain {task.task_guid}", NOT_PLACED
+                    )
                 is_long = task.state == Task.RUNNING and now - since >= _UNAWAITED_JOB_S
                 if is_long and not must_complete:
                     return

@@ -1,12 +1,14 @@
 """`diegod lrp ls|ps|show|scale`: list, inspect and scale LRPs."""
 
-from typing import Annotated
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from diegod.cli.lrp.group import NameArgument, RefArgument, app, print_changed
 from diegod.cli.lrp.table import lrp_fields
 from diegod.cli.record.cluster_facts import statuses_of_instances
+from diegod.cli.record.dependencies import DependencyReader
 from diegod.cli.record.refs import split_instance
 from diegod.cli.record.views import (
     instance_view,
@@ -18,7 +20,12 @@ from diegod.cli.record.workloads import find_lrp
 from diegod.cli.terminal.render import print_fields, print_json, print_row, print_rows, print_yaml
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import CellOption, DomainOption, verb
+from diegod.models.network.workload_names import name_of
 from diegod.specs.json_form import json_form, spec_form
+from diegod.v1.record_pb2 import ActualLrp
+
+if TYPE_CHECKING:
+    from diegod.client import Client
 
 
 @verb(app, "ls", aliases=["list"])
@@ -59,7 +66,30 @@ async def ps(
         now, statuses = session.clock.wall(), None
         if session.output is Output.WIDE:
             statuses = await statuses_of_instances(client, rows, now)
+        notes = await _waiting_versions(client, guid, wanted, rows)
     print_rows(session, instance_view(now, statuses), instances_in_order(rows))
+    for note in notes:
+        session.say(note)
+
+
+async def _waiting_versions(
+    client: "Client", guid: str, domain: str, rows: Sequence[ActualLrp]
+) -> list[str]:
+    """Describe why the new versions of these instances' LRPs have not started."""
+    if guid:
+        lrps = [(await client.lrps.get(guid)).desired_lrp]
+    else:
+        shown = {row.process_guid for row in rows}
+        lrps = [
+            each for each in await client.lrps.list(domain=domain) if each.process_guid in shown
+        ]
+    reader = DependencyReader(client)
+    return [
+        f"the new version of {name_of(lrp)} waits for {each}"
+        for lrp in lrps
+        if lrp.HasField("waiting")
+        for each in await reader.unmet(lrp)
+    ]
 
 
 @verb(app, "show", finds_names=True)

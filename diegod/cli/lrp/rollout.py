@@ -66,9 +66,13 @@ async def _roll(
     to_version: int = 0,
 ) -> None:
     """A verb after which instances come up."""
+    is_rollback = asked == ControlLrpRequest.ROLLBACK
     async with session.client() as client:
+        before = (await find_lrp(client, name)).desired_lrp if is_rollback else None
         reply = await _control(client, name, asked, to_version)
         desired = reply.desired_lrp
+        if before is not None and before.HasField("waiting") and before.version == desired.version:
+            said = "{name}: the waiting version is discarded, and version {version} stays"
         text = said.format(name=desired.process_guid, version=desired.version)
         session.say(f"{desired.process_guid}: no change" if reply.unchanged else text)
         if not detach:
@@ -159,7 +163,9 @@ async def rollback(
 ) -> None:
     """Roll back an LRP to an earlier version.
 
-    The earlier definition is rolled out as a new version. `lrp history` lists the versions.
+    The earlier definition is rolled out as a new version. `lrp history` lists the versions. If a
+    new version still waits for its dependencies, the command discards it; without --to, it does
+    nothing else.
 
     Examples:
         # Roll back to the last stable version

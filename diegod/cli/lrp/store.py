@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 from diegod.cli.definition.name_support import check_format
 from diegod.cli.definition.pulls import pulls_told
 from diegod.cli.lrp.dependency_wait import DependencyWait
-from diegod.cli.lrp.job_wait import DeployedJob, wait_for_job
 from diegod.cli.lrp.group import print_changed
+from diegod.cli.lrp.job_wait import DeployedJob, wait_for_job
 from diegod.cli.lrp.watch import wait_until_up
 from diegod.cli.record.workloads import stored_lrp
 from diegod.cli.terminal.errors import FAILED, REFUSED, CliError

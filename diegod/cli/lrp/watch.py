@@ -9,14 +9,14 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, Protocol
 
 from diegod.cli.lrp.dependency_wait import DependencyWait
-from diegod.cli.record.dependencies import has_unplaced
-from diegod.models.network.workload_names import name_of
 from diegod.cli.lrp.ending import LrpRemoval
 from diegod.cli.lrp.progress import InstanceReplaced, RolloutProgress
+from diegod.cli.record.dependencies import has_unplaced
 from diegod.cli.record.views import instances_text
 from diegod.cli.terminal.errors import CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verdict import WaitResult
+from diegod.models.network.workload_names import name_of
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.event_pb2 import WatchReply
 from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp

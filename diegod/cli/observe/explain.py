@@ -15,9 +15,9 @@ from diegod.cli.observe.explain_text import (
 )
 from diegod.cli.observe.reach import explain_reach
 from diegod.cli.record.cluster_facts import ClusterFacts, read_cluster_facts
+from diegod.cli.record.dependencies import AwaitedDependency, DependencyReader
 from diegod.cli.record.subject import CELL, EVERYTHING, LRP, TASK, Subject, find
 from diegod.cli.record.views import instance_ref, instance_state
-from diegod.cli.record.workloads import or_none
 from diegod.cli.terminal.errors import DONE, NOT_FOUND, CliError
 from diegod.cli.terminal.render import print_fields, print_json, print_rows, print_yaml
 from diegod.cli.terminal.session import Output, Session
@@ -26,7 +26,7 @@ from diegod.models.errors import DomainError, Reason
 from diegod.models.lifecycle.standbys import is_standby
 from diegod.v1.brain_pb2 import ExplainReply
 from diegod.v1.cell_pb2 import CellStatus
-from diegod.v1.definition_pb2 import Dependency, LrpDefinition
+from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.lrp_pb2 import GetLrpReply
 from diegod.v1.record_pb2 import (
     ActualLrp,
@@ -196,7 +196,7 @@ async def explained(
 async def _task(
     client: "Client", task: Task, around: ClusterFacts, brain: ActiveBrain, now: float
 ) -> Explained:
-    needed = await _needed(client, task) if task.state == Task.PENDING else []
+    needed = await _needed(client, task)
     told = await brain.of_task(task.task_guid)
     cell_id = task.cell_id or task.placed_cell_id
     story = await client.stories.of_task(task.task_guid) if cell_id else []
@@ -206,7 +206,7 @@ async def _task(
         cell_id,
         around.of_task(task, now),
         placing_cause(story),
-        tuple(_dependency(*each) for each in needed),
+        tuple(_dependency(each) for each in needed),
         tuple(told.due),
         told.placement if told.HasField("placement") else None,
         failed_because=task.failure_reason,
@@ -223,7 +223,7 @@ async def _instance(
 ) -> Explained:
     lrp = reply.desired_lrp
     cell_id = row.cell_id or row.placed_cell_id
-    needed = await _needed(client, lrp) if is_gated(lrp.rollout) else []
+    needed = [] if lrp.HasField("waiting") else await _needed(client, lrp)
     ordinary = row.presence == ActualLrp.ORDINARY
     told = await brain.of_instance(row.process_guid, row.index) if ordinary else ExplainReply()
     story = await client.stories.of_instance(row.process_guid, row.index) if cell_id else []
@@ -233,7 +233,7 @@ async def _instance(
         cell_id,
         around.of_instance(row, lrp, reply.instances, now),
         placing_cause([each for each in story if each.instance_guid == row.instance_guid]),
-        tuple(_dependency(*each) for each in needed),
+        tuple(_dependency(each) for each in needed),
         tuple(told.due),
         told.placement if told.HasField("placement") else None,
         failed_because=row.crash_reason,
@@ -261,8 +261,8 @@ async def explained_lrp(
     lrp = reply.desired_lrp
     status = around.of_lrp(lrp, reply.instances, now)
     state = "STOPPED" if lrp.stopped else Rollout.State.Name(lrp.rollout.state)
-    needed = await _needed(client, lrp) if is_gated(lrp.rollout) else []
-    depends = tuple(_dependency(*each) for each in needed)
+    needed = await _needed(client, lrp)
+    depends = tuple(_dependency(each) for each in needed)
     summary = _count(lrp, reply.instances)
     told = await brain.of_lrp(lrp.process_guid)
     return Explained(
@@ -356,33 +356,23 @@ def placing_cause(story: list[Transition]) -> str:
     return f"{placing.cause} (revision {placing.revision}, {placing.by})" if placing else ""
 
 
-def is_gated(rollout: Rollout) -> bool:
-    """Dependencies count until one version was up in full."""
-    return rollout.state != Rollout.DONE and not rollout.stable_definition_revision
+async def _needed(client: "Client", row: Task | DesiredLrp) -> list[AwaitedDependency]:
+    return await DependencyReader(client).statuses(row)
 
 
-#: A dependency, and what it names, if that is there.
-Needed = tuple[Dependency, Task | GetLrpReply | None]
-
-
-async def _needed(client: "Client", row: Task | DesiredLrp) -> list[Needed]:
-    return [(each, await _named(client, each, row.domain)) for each in row.depends_on]
-
-
-async def _named(client: "Client", each: Dependency, domain: str) -> Task | GetLrpReply | None:
-    if each.task:
-        return await or_none(client.tasks.find(each.task, domain))
-    return await or_none(client.lrps.find(each.lrp, domain))
-
-
-def _dependency(each: Dependency, found: Task | GetLrpReply | None) -> str:
+def _dependency(awaited: AwaitedDependency) -> str:
     """`lrp db: 1 of 2 running and routable`, as it is now."""
+    each, found, status = awaited.dependency, awaited.found, awaited.status
     name = f"task {each.task}" if each.task else f"lrp {each.lrp}"
     if found is None:
-        return f"{name}: not found"
+        is_retained = status.is_met and each.task and not each.optional
+        return f"{name}: {'succeeded, and its record was deleted' if is_retained else 'not found'}"
     if isinstance(found, Task):
         ended = " (failed)" if found.failed else ""
         return f"{name}: {Task.State.Name(found.state)}{ended}"
     wanted = found.desired_lrp.instances
     standbys = _standbys(found.desired_lrp, found.instances)
-    return f"{name}: {_serving(found.instances)} of {wanted} running and routable{standbys}"
+    serving = _serving(found.instances)
+    is_unexplained = not status.is_met and serving >= wanted
+    but = f", but {status.detail}" if is_unexplained else ""
+    return f"{name}: {serving} of {wanted} running and routable{standbys}{but}"

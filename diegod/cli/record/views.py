@@ -51,6 +51,7 @@ def task_result(task: Task) -> str:
 def dependency_text(dependency: Dependency) -> str:
     """`lrp db`, `task schema-17 (SUCCEEDED)`."""
     what = f"lrp {dependency.lrp}" if dependency.lrp else f"task {dependency.task}"
+    what = f"optional {what}" if dependency.optional else what
     if dependency.condition == Dependency.DEFAULT:
         return what
     return f"{what} ({Dependency.Condition.Name(dependency.condition)})"
@@ -124,6 +125,8 @@ def lrp_note(lrp: DesiredLrp) -> str:
         return "being removed"
     if lrp.stopped:
         return "stopped"
+    if lrp.HasField("waiting"):
+        return "a new version waits for its dependencies"
     rollout = lrp.rollout
     if rollout.state == Rollout.DONE:
         return f"rolled back: {rollout.reason}" if rollout.rolled_back else ""

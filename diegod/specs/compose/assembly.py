@@ -1,7 +1,7 @@
 """Assembles the documents of a Compose project after its images are built. Pure."""
 
 import hashlib
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from copy import deepcopy
 from typing import TypeVar
 

@@ -216,7 +216,9 @@ class _Exported:
                 settings: dict[str, Any] = {
                     "condition": "service_started" if is_start else "service_healthy"
                 }
-                found[self._names[each.lrp]] = settings | ({"required": False} if each.optional else {})
+                found[self._names[each.lrp]] = settings | (
+                    {"required": False} if each.optional else {}
+                )
             else:
                 self.notes.append(
                     f"it depends on {each.lrp or each.task}, which is not in the file"

@@ -10,7 +10,14 @@ from dataclasses import dataclass
 from diegod.models.hints.did_you_mean import unknown
 from diegod.specs.compose import values
 from diegod.specs.compose.conversion_report import Conversion, ConversionReport
-from diegod.specs.compose.parts import ComposeError, ComposeList, ComposeMap, ComposePart, ComposeText, listed
+from diegod.specs.compose.parts import (
+    ComposeError,
+    ComposeList,
+    ComposeMap,
+    ComposePart,
+    ComposeText,
+    listed,
+)
 from diegod.specs.compose.service import ComposeService
 from diegod.v1.definition_pb2 import Dependency, TaskDefinition
 

@@ -82,13 +82,12 @@ def test_a_prefixed_service_answers_to_its_plain_name(tmp_path):
     assert (db.process_guid, db.aliases) == ("shop-db", ["db"])
 
 
-def test_a_job_that_succeeded_before_its_networks_applied_does_not_run_again(tmp_path):
-    _, old = assembled(project(tmp_path, JOB % ""), {})
+def test_a_job_has_the_same_name_whether_or_not_the_cluster_applies_its_networks(tmp_path):
     found = project(tmp_path, JOB % "networks: [back]")
-    assert assembled(found, {}, scoped_names=False)[1] == old
-    assert assembled(found, {}, succeeded={old.task_guid})[1] == old
-    _, new = assembled(found, {})
-    assert (new.networks, new.task_guid == old.task_guid) == (["back"], False)
+    _, plain = assembled(found, {}, scoped_names=False)
+    _, full = assembled(found, {})
+    assert (plain.networks, full.networks) == ([], ["back"])
+    assert plain.task_guid == full.task_guid
 
 
 def test_the_jobs_of_two_projects_have_different_guids(tmp_path):

@@ -28,7 +28,7 @@ def test_what_waits_for_what(tmp_path: Path) -> None:
     init = made["init"]
     assert isinstance(init, TaskDefinition)
     assert list(made["web"].depends_on) == [Dependency(lrp="db"), Dependency(task=init.task_guid)]
-    assert list(init.depends_on) == [Dependency(lrp="db")]
+    assert list(init.depends_on) == [Dependency(lrp="db", condition=Dependency.STARTED)]
 
 
 @pytest.mark.parametrize(
