@@ -42,6 +42,7 @@ from diegod.cellruntime.executor import Executor
 from diegod.cellruntime.interfaces import CellBbs, ContainerRecords, Directories, Images
 from diegod.cellruntime.logs.rotation import LogRotation
 from diegod.cellruntime.logs.story import Story
+from diegod.cellruntime.memory_ceiling import limit_total_memory
 from diegod.cellruntime.network.local_containers import LocalContainer, local_container
 from diegod.cellruntime.records.writer import RecordInstruction, RecordWriter
 from diegod.cellruntime.self_test import try_container
@@ -193,6 +194,8 @@ class Agent:
         self._stopped.clear()
         try:
             await self._backends.open()
+            capacity_mb = self.machine.state.allocations.memory_capacity_mb
+            await limit_total_memory(self._backends.all(), capacity_mb)
             if self._services is not None:
                 self.row.note(await self._services.open(self._backends.all()))
             if self._images is not None:
@@ -287,7 +290,7 @@ class Agent:
             handle: ReachableContainer(
                 handle,
                 container.key,
-                container.memory_mb,
+                container.memory_limit_mb,
                 self._backends.name_of(handle),
                 self._backends.of(handle),
                 container.definition.domain if container.definition else "",

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from diegod.cellruntime.core import events as e
 from diegod.cellruntime.core.lifecycle import State
 from diegod.cellruntime.core.states import StateChange
-from diegod.v1.record_pb2 import ActualLrp
+from diegod.models.lifecycle.instance_health import has_crashed
 
 
 class ContainerCounters:
@@ -18,5 +18,5 @@ class ContainerCounters:
         for move in moves:
             self.starts += move.after is State.RUNNING and move.before is State.STARTING
         if isinstance(event, e.Answered) and not event.outcome.reason:
-            is_crashed = event.outcome.actual_lrp.state == ActualLrp.CRASHED
+            is_crashed = has_crashed(event.outcome.actual_lrp)
             self.crashes += is_crashed and not event.outcome.unchanged

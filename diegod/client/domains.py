@@ -156,6 +156,14 @@ class Domains:
         )
         return list(reply.domains)
 
+    async def quota(self, domain: str) -> DomainQuota:
+        """Return the effective quota of a domain, which does not have to exist."""
+        reply: domain_pb2.ListDomainsReply = await self._call(
+            "List", domain_pb2.ListDomainsRequest()
+        )
+        quotas = (each.quota for each in reply.domains if each.domain.domain == domain)
+        return next(quotas, reply.default_quota)
+
     async def remove(self, domain: str, cause: str = "") -> int:
         """Remove a domain's record, so that it is not fresh. Return the revision of the removal."""
         request = domain_pb2.RemoveDomainRequest(

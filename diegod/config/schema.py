@@ -372,7 +372,8 @@ class CellSettings:
     memory_mb: int | None = setting(
         None,
         rules.auto_or(rules.whole_number(16, 2**32 - 1)),
-        'the memory that containers can reserve, in MB; "auto": 90 % of the host\'s memory',
+        'the memory that all containers together can reserve and use, in MB; "auto": 90 % of the '
+        "host's memory",
     )
     disk_mb: int | None = setting(
         None,

@@ -191,6 +191,10 @@ class ContainerOptions:
     volumes: Sequence[str] = ()
     #: Host directories and tmpfs mounts. A mount replaces an entry of `volumes` with the same path.
     mounts: Sequence[Mount] = ()
+    #: Hard limits for some names in `ulimits`, whose values are then only the soft limits.
+    hard_ulimits: Mapping[str, int] = field(default_factory=dict, kw_only=True)
+    #: From 0 to 1000. When memory runs out, processes with a higher value are killed first.
+    oom_score_adj: int = field(default=0, kw_only=True)
     #: Capabilities that an admin has granted to this container's domain. Allow them in
     #: `add_capabilities`, in addition to those that the backend's settings allow. ALL allows all.
     granted_capabilities: Sequence[str] = ()
@@ -418,6 +422,17 @@ class ReopensLog(Protocol):
         The cell creates a hard link to the current file first, and repeats the call if it does not
         know the outcome. Therefore never replace a file that has only one link. Do nothing if the
         process has exited.
+        """
+
+
+@runtime_checkable
+class LimitsTotalMemory(Protocol):
+    """Optional: protect the host from containers whose limits add up to more than its memory."""
+
+    async def limit_total_memory(self, memory_mb: int) -> None:
+        """Limit the memory of all this owner's containers together. Raises BackendError.
+
+        The cell calls it once after `open`, before it creates a container.
         """
 
 

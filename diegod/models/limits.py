@@ -79,6 +79,7 @@ DOMAIN_HOSTNAMES_MAX = 1000  # host names and wildcards that are granted to one 
 DOMAIN_ALLOW_RULES_MAX = 256  # allow rules of one domain
 PRIORITY_MAX = 100  # `priority`
 PIDS_MAX = 4_194_304  # `max_pids`
+UNRESERVED_PIDS_MAX = 16_384  # processes and threads of a container with `max_pids: 0`
 CONSTRAINTS_MAX = 32  # `placement.constraints` and `placement.preferences` together
 PREFERENCE_WEIGHT_MAX = 1000  # `weight` of a preference
 PLACEMENT_ATTEMPTS_MAX = 1000  # `max_placement_attempts`

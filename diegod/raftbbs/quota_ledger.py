@@ -11,7 +11,15 @@ from collections import Counter, OrderedDict
 from collections.abc import Sequence
 from typing import Generic, TypeVar
 
-from diegod.models.cluster.quotas import NOTHING, LrpUse, holding, lrp_refusal, task_refusal, use_of
+from diegod.models.cluster.quotas import (
+    NOTHING,
+    LrpUse,
+    holding,
+    lrp_refusal,
+    task_refusal,
+    unlimited_refusal,
+    use_of,
+)
 from diegod.v1.definition_pb2 import DomainQuota
 from diegod.v1.record_pb2 import Change, DesiredLrp, Domain, Task
 
@@ -127,7 +135,9 @@ class QuotaLedger:
         guid, domain, memory_mb = task.task_guid, task.domain, task.needs.resources.memory_mb
         if guid in self._pending or guid in self._expected_tasks:
             return ""  # sent again
-        why = task_refusal(domain, self.quota_of(domain), self._pending_in[domain], memory_mb)
+        quota = self.quota_of(domain)
+        why = task_refusal(domain, quota, self._pending_in[domain], memory_mb)
+        why = why or unlimited_refusal(domain, quota, task.needs)
         if not why:
             self._pending_in[domain] += 1
             self._expected_tasks.add(guid, domain, now)

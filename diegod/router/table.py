@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from diegod.contracts.routes import HttpRoute, RouteTable, RouteTarget, ServicePort, TcpRoute
 from diegod.internal.v1.ring_pb2 import Service, ServiceInstance
+from diegod.models.network.instance_preference import preferred
 from diegod.models.network.service_directory import ServiceDirectory
 from diegod.models.network.services import automatic_names
 from diegod.v1.definition_pb2 import PortMapping
@@ -93,13 +94,11 @@ class RouteTables:
     def _targets(
         self, port: PortMapping, instances: Sequence[ServiceInstance]
     ) -> Iterator[RouteTarget]:
-        """Instances on cells that are missing count only as long as there is no other."""
-        serving = [each for each in instances if each.state == ServiceInstance.SERVING]
-        certain = any(not each.suspect for each in serving)
+        chosen = preferred(instances)
         for each in instances:
             ip, host_port = self._ip_of(each.address), _host_port(port, each)
             if ip and host_port:
-                is_draining = each.state != ServiceInstance.SERVING or (each.suspect and certain)
+                is_draining = each.instance_guid not in chosen
                 yield RouteTarget(each.instance_guid, each.index, ip, host_port, is_draining)
 
 

@@ -12,6 +12,7 @@ from enum import StrEnum
 
 from diegod.models.definitions import in_place
 from diegod.models.definitions.rows import lrp_row
+from diegod.models.lifecycle.instance_health import state_name
 from diegod.models.lifecycle.retirement import max_unavailable, starts_first
 from diegod.models.network.workload_names import name_of
 from diegod.specs.definition_diff import FieldChange, differences
@@ -172,7 +173,7 @@ def _stays(row: ActualLrp) -> bool:
 
 
 def _step(row: ActualLrp, step: PlanStep) -> InstanceStep:
-    state = ActualLrp.State.Name(row.state)
+    state = state_name(row)
     return InstanceStep(row.index, step, state, row.cell_id or row.placed_cell_id)
 
 

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import replace
 
+from diegod.models.lifecycle.instance_health import EXITED, health_label
 from diegod.models.lifecycle.restart import NeverAgain, RestartAt, backoff_s, restart
 from diegod.models.lifecycle.retirement import may_end
 from diegod.models.lifecycle.standbys import is_standby
@@ -158,6 +159,8 @@ def _in_its_state(row: ActualLrp, facts: StatusFacts, now: float) -> RecordStatu
         return _unclaimed(row, facts, now)
     if row.state == ActualLrp.CLAIMED:
         return _claimed(row, facts)
+    if row.finished:
+        return at_rest(f"{EXITED}. To run it again: diegod lrp start {row.process_guid}")
     if row.state == ActualLrp.CRASHED:
         return _crashed(row, facts, now)
     if row.unhealthy_reason:
@@ -197,7 +200,9 @@ def _running(row: ActualLrp, facts: StatusFacts) -> RecordStatus:
             then = "so it will be moved, or stopped if its data exists only there"
         return moving(f"running; {row.cell_id} is draining, {then}", limit)
     if row.routable:
-        return at_rest(f"running on {row.cell_id}")
+        health = f", {health_label(row)}" if row.health else ""
+        why = f": {row.health_reason}" if row.health_reason else ""
+        return at_rest(f"running on {row.cell_id}{health}{why}")
     why = f": {row.unready_reason}" if row.unready_reason else ""
     role = " as a standby" if facts.lrp is not None and is_standby(row, facts.lrp) else ""
     return at_rest(f"running on {row.cell_id}{role}, not routable{why}")

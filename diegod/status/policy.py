@@ -28,7 +28,7 @@ def by_rollout(
 
 def is_new_and_runs(row: ActualLrp, lrp: DesiredLrp) -> bool:
     return (
-        row.state == ActualLrp.RUNNING
+        (row.state == ActualLrp.RUNNING or row.finished)
         and row.presence == ActualLrp.ORDINARY
         and row.definition_revision == lrp.definition_revision
     )

@@ -647,7 +647,7 @@ class ContainerOptions(_message.Message):
     memory_limit_mb: _builtins.int
     """A memory limit above `memory_mb`, which is then only the reservation. 0: no limit. Omitted: `memory_mb`. A domain with a memory quota rejects it"""
     oom_score_adj: _builtins.int
-    """From 0 to 1000. When the cell runs out of memory, containers with a higher value are killed first"""
+    """From -1000 to 1000. When the cell runs out of memory, containers with a higher value are killed first. It is added to 900 with `memory_limit_mb`, and the result is at least 0"""
     @_builtins.property
     def ulimits(self) -> _containers.ScalarMap[_builtins.str, _builtins.int]:
         """Resource limits by their setrlimit names, such as "nofile": 65536. -1: no limit"""
@@ -796,7 +796,7 @@ class Tmpfs(_message.Message):
     UID_FIELD_NUMBER: _builtins.int
     GID_FIELD_NUMBER: _builtins.int
     size_mb: _builtins.int
-    """The maximum size, which counts toward the container's memory limit. 0: the value of `memory_mb`"""
+    """The maximum size, which counts toward the container's memory limit. 0: the same as that limit"""
     mode: _builtins.str
     """The permissions of the directory, in octal as for chmod; default "1777" """
     executable: _builtins.bool
@@ -1305,7 +1305,7 @@ class TaskDefinition(_message.Message):
     cpu_weight: _builtins.int
     """The task's share of CPU time relative to other containers when the CPUs are busy; default 50"""
     max_pids: _builtins.int
-    """The maximum number of processes and threads; default 1024"""
+    """The maximum number of processes and threads. 0: 16384, of which the cell reserves only the default; default 1024"""
     start_deadline_ms: _builtins.int
     """If the task has not started this long after it was ready to start, it fails without running. Omitted: no deadline"""
     execution_timeout_ms: _builtins.int
@@ -2416,7 +2416,7 @@ class LrpDefinition(_message.Message):
     cpu_weight: _builtins.int
     """Each instance's share of CPU time relative to other containers when the CPUs are busy; default 50"""
     max_pids: _builtins.int
-    """The maximum number of processes and threads per instance; default 1024"""
+    """The maximum number of processes and threads per instance. 0: 16384, of which the cell reserves only the default; default 1024"""
     start_timeout_ms: _builtins.int
     """An instance that is not healthy within this time counts as crashed. 0: no limit; default 1 min"""
     stop_signal: _builtins.str

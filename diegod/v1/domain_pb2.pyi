@@ -233,18 +233,24 @@ class ListDomainsReply(_message.Message):
 
     DOMAINS_FIELD_NUMBER: _builtins.int
     REVISION_FIELD_NUMBER: _builtins.int
+    DEFAULT_QUOTA_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
     @_builtins.property
     def domains(self) -> _containers.RepeatedCompositeFieldContainer[Global___DomainStatus]: ...
+    @_builtins.property
+    def default_quota(self) -> _definition_pb2.DomainQuota:
+        """The quota of a domain that is not listed"""
+
     def __init__(
         self,
         *,
         domains: _abc.Iterable[Global___DomainStatus] | None = ...,
         revision: _builtins.int = ...,
+        default_quota: _definition_pb2.DomainQuota | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["default_quota", b"default_quota"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["domains", b"domains", "revision", b"revision"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["default_quota", b"default_quota", "domains", b"domains", "revision", b"revision"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -469,6 +469,7 @@ class PlacementNeeds(_message.Message):
     PUBLISHED_PORTS_FIELD_NUMBER: _builtins.int
     NETWORK_OF_FIELD_NUMBER: _builtins.int
     HOST_NETWORK_FIELD_NUMBER: _builtins.int
+    MAY_EXCEED_MEMORY_FIELD_NUMBER: _builtins.int
     rootfs_provider: _builtins.str
     """The rootfs's scheme and, for preloaded, its name: "preloaded:busybox", "dir" """
     strategy: _builtins.str
@@ -489,6 +490,8 @@ class PlacementNeeds(_message.Message):
     """The LRP whose network namespace the workload joins"""
     host_network: _builtins.bool
     """The workload uses the network of its cell's host"""
+    may_exceed_memory: _builtins.bool
+    """Its memory limit is above its reservation, or it has none"""
     @_builtins.property
     def resources(self) -> Global___Resources: ...
     @_builtins.property
@@ -537,10 +540,11 @@ class PlacementNeeds(_message.Message):
         published_ports: _abc.Iterable[_definition_pb2.PublishedPort] | None = ...,
         network_of: _builtins.str = ...,
         host_network: _builtins.bool = ...,
+        may_exceed_memory: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_priority", b"_priority", "priority", b"priority", "resources", b"resources"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_priority", b"_priority", "cell_id", b"cell_id", "constraints", b"constraints", "features", b"features", "host_folders", b"host_folders", "host_network", b"host_network", "host_ports", b"host_ports", "image", b"image", "max_per_cell", b"max_per_cell", "max_per_zone", b"max_per_zone", "network_of", b"network_of", "placement_tags", b"placement_tags", "preempt", b"preempt", "preferences", b"preferences", "priority", b"priority", "published_ports", b"published_ports", "resources", b"resources", "restricted_domain", b"restricted_domain", "rootfs_path", b"rootfs_path", "rootfs_provider", b"rootfs_provider", "strategy", b"strategy", "volumes", b"volumes"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_priority", b"_priority", "cell_id", b"cell_id", "constraints", b"constraints", "features", b"features", "host_folders", b"host_folders", "host_network", b"host_network", "host_ports", b"host_ports", "image", b"image", "max_per_cell", b"max_per_cell", "max_per_zone", b"max_per_zone", "may_exceed_memory", b"may_exceed_memory", "network_of", b"network_of", "placement_tags", b"placement_tags", "preempt", b"preempt", "preferences", b"preferences", "priority", b"priority", "published_ports", b"published_ports", "resources", b"resources", "restricted_domain", b"restricted_domain", "rootfs_path", b"rootfs_path", "rootfs_provider", b"rootfs_provider", "strategy", b"strategy", "volumes", b"volumes"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__priority: _TypeAlias = _typing.Literal["priority"]  # noqa: Y015
     _WhichOneofArgType__priority: _TypeAlias = _typing.Literal["_priority", b"_priority"]  # noqa: Y015

@@ -12,7 +12,7 @@ from diegod.contracts.backend import ContainerBackend
 class ReachableContainer:
     handle: str
     key: Key
-    memory_mb: int
+    memory_mb: int  # its limit
     backend_name: str
     backend: ContainerBackend
     domain: str = ""  # of its definition; empty: the BBS has not said it yet

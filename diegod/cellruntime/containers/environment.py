@@ -26,6 +26,7 @@ from diegod.contracts.backend import (
     SecretFile,
 )
 from diegod.models.definitions.actions import disk_mb, memory_mb
+from diegod.models.limits import UNRESERVED_PIDS_MAX
 from diegod.models.validation.mounted_files import DEFAULT_FILE_MODE
 from diegod.v1.definition_pb2 import MountedFile
 
@@ -54,11 +55,16 @@ def container_spec(
         user=run.user or work.image.user,
         hostname=definition.hostname or _hostname(work.key, definition.name),
         extra_hosts=extra_hosts(work),
-        limits=_limits(definition),
+        limits=_limits(definition, work.memory_limit_mb),
         ports=work.ports,
         labels=_labels(work.key),
         options=container_options(
-            definition, work.image.volumes, facts.host_folders, given, work.domain_egress
+            definition,
+            work.image.volumes,
+            facts.host_folders,
+            given,
+            work.domain_egress,
+            memory_limit_mb=work.memory_limit_mb,
         ),
         secret_files=[_file(each) for each in definition.volume_mounted_files],
     )
@@ -125,11 +131,11 @@ def _identity(work: ContainerWork, facts: CellFacts) -> dict[str, str]:
     }
 
 
-def _limits(definition: Definition) -> Limits:
+def _limits(definition: Definition, memory_limit_mb: int) -> Limits:
     return Limits(
-        memory_mb=memory_mb(definition),
+        memory_mb=memory_limit_mb or memory_mb(definition),
         cpu_weight=definition.cpu_weight,
-        max_pids=definition.max_pids,
+        max_pids=definition.max_pids or UNRESERVED_PIDS_MAX,
         disk_mb=disk_mb(definition),
     )
 

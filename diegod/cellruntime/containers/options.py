@@ -11,6 +11,7 @@ from diegod.cellruntime.core.work import Definition
 from diegod.cellruntime.volumes.folders import VolumeDirectory
 from diegod.contracts.backend import BackendError, ContainerOptions, Mount
 from diegod.models.definitions import host_folders
+from diegod.models.definitions.resource_limits import may_exceed_reservation, oom_score_adj
 from diegod.models.validation.mount_rules import DEFAULT_TMPFS_MODE, place_of
 from diegod.v1.definition_pb2 import EgressRule, TaskDefinition, VolumeMount
 from diegod.v1.record_pb2 import HostFolder, HostFolderUse
@@ -24,6 +25,8 @@ def container_options(
     offered: Sequence[HostFolder] = (),
     given: Mapping[str, VolumeDirectory] | None = None,
     domain_egress: Sequence[EgressRule] = (),
+    *,
+    memory_limit_mb: int = 0,
 ) -> ContainerOptions:
     """`volumes` are those that the image declares; `offered` the host folders of this cell; `given`
     the folders of volumes, by their path in the container; `domain_egress` the rules of its domain.
@@ -33,7 +36,8 @@ def container_options(
     said, default = definition.container, _DEFAULT
     if not (volumes or domain_egress or _sets_any_option(definition)):
         return default
-    mounts = tuple(_mounts(definition, offered, given or {}))
+    tmpfs_mb = memory_limit_mb if may_exceed_reservation(definition) else definition.memory_mb
+    mounts = tuple(_mounts(definition, offered, given or {}, tmpfs_mb))
     ephemeral = [mount.path for mount in definition.volume_mounts if mount.ephemeral]
     taken = {place_of(mount.path) for mount in definition.volume_mounts}
     return ContainerOptions(
@@ -48,6 +52,8 @@ def container_options(
         egress=reachable(definition.egress_rules, domain_egress),
         cpu_percent=said.cpu_percent,
         swap_mb=said.swap_mb,
+        hard_ulimits=dict(said.hard_ulimits),
+        oom_score_adj=oom_score_adj(definition),
         standard_input=isinstance(definition, TaskDefinition) and definition.standard_input,
         terminal=isinstance(definition, TaskDefinition) and definition.terminal,
         volumes=(*(volume for volume in volumes if place_of(volume) not in taken), *ephemeral),
@@ -65,13 +71,16 @@ def _sets_any_option(definition: Definition) -> bool:
 
 
 def _mounts(
-    definition: Definition, offered: Sequence[HostFolder], given: Mapping[str, VolumeDirectory]
+    definition: Definition,
+    offered: Sequence[HostFolder],
+    given: Mapping[str, VolumeDirectory],
+    tmpfs_mb: int,
 ) -> Iterator[Mount]:
     for mount in definition.volume_mounts:
         if mount.ephemeral:
             continue
         if mount.HasField("tmpfs"):
-            yield _in_memory(mount, definition.memory_mb)
+            yield _in_memory(mount, tmpfs_mb)
         elif mount.HasField("host_folder"):
             yield _of_host(mount, definition.domain, offered)
         elif mount.path in given:

@@ -51,6 +51,10 @@ class Allocations:
     def holdings(self) -> Mapping[str, Reservation]:
         return self._holdings
 
+    @property
+    def memory_capacity_mb(self) -> int:
+        return self._capacity.memory_mb
+
     def used(self) -> Resources:
         return Resources(
             memory_mb=self._memory_mb, disk_mb=self._disk_mb, containers=len(self._holdings)

@@ -82,7 +82,7 @@ def report_address(container: Container, facts: CellFacts) -> c.Command:
 def start_instance(container: Container, facts: CellFacts, monitor: Monitor) -> c.Command:
     return c.Command(
         request_id=f"{container.handle}.start",
-        cause="running and healthy",
+        cause="running" if monitor.status else "running and healthy",
         start_instance=_start_instance(container, facts, monitor),
     )
 
@@ -93,6 +93,8 @@ def report_health(container: Container, facts: CellFacts, monitor: Monitor) -> c
         cause = f"unhealthy: {why}"
     elif why := monitor.why_not_routable():
         cause = f"not ready: {why}"
+    elif monitor.status is not None and monitor.status.reason:
+        cause = f"unhealthy: {monitor.status.reason}"
     else:
         cause = "health checks pass"
     return c.Command(
@@ -114,6 +116,8 @@ def report_unroutable(container: Container, facts: CellFacts, why: str) -> c.Com
             net_info=net_info(container, facts),
             unhealthy_reason=row.unhealthy_reason,
             unready_reason=why,
+            health=row.health,
+            health_reason=row.health_reason,
         ),
     )
 
@@ -127,6 +131,8 @@ def _start_instance(container: Container, facts: CellFacts, monitor: Monitor) ->
         routable=monitor.routable,
         unhealthy_reason=monitor.why_unhealthy(),
         unready_reason=monitor.unready_reason(),
+        health=monitor.status.health if monitor.status else ActualLrp.UNCHECKED,
+        health_reason=monitor.status.reason if monitor.status else "",
     )
 
 
@@ -226,5 +232,6 @@ def _report_instance(command: c.Command, key: InstanceKey, verdict: ContainerOut
                 instance_guid=guid,
                 crash_reason=verdict.reason,
                 host_shut_down=verdict.host_shut_down,
+                succeeded=verdict.exit_status == 0,
             )
         )

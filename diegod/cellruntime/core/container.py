@@ -20,7 +20,7 @@ from diegod.cellruntime.core.work import ContainerWork, Definition
 from diegod.contracts.backend import Exit, PortSpec
 from diegod.internal.v1.command_pb2 import Command
 from diegod.models.definitions.host_access import access_of
-from diegod.v1.definition_pb2 import Check, EgressRule
+from diegod.v1.definition_pb2 import Check, EgressRule, StatusCheck
 from diegod.v1.record_pb2 import ActualLrp, Task
 
 Row = Task | ActualLrp
@@ -58,7 +58,9 @@ class Container:
     definition: Definition | None = None
     #: From the same row: the answer to a command carries neither.
     domain_egress: tuple[EgressRule, ...] = ()
-    memory_mb: int = 0
+    domain_memory_mb: int = 0
+    memory_mb: int = 0  # its reservation
+    memory_limit_mb: int = 0
     disk_mb: int = 0
     ports: tuple[PortSpec, ...] = ()
     address: str = ""
@@ -79,6 +81,7 @@ class Container:
     #: What its image says of the program, and the check among that: known again after a restart.
     image: ImageConfig = NO_IMAGE
     image_check: Check | None = None
+    status_check: StatusCheck | None = None  # completed from its image
     #: How its program ended, where that is known and not yet said.
     exit: Exit | None = None
     pending: PendingCommand | None = None
@@ -101,6 +104,8 @@ class Container:
     monitor: Monitor | None = None
     #: The BBS has answered the report of the address, which an earlier release rejects.
     is_address_answered: bool = False
+    #: The BBS did not store its health, because the cluster is not at format 4 yet.
+    is_health_ignored: bool = False
     #: It has exited or is about to be destroyed, so its health is no longer reported.
     is_out_of_routing: bool = False
     readiness_changes: int = 0
@@ -146,6 +151,7 @@ class Container:
             self.domain_egress,
             access_of(self.row.needs) if self.row is not None else None,
             network_owner=self.network_owner,
+            memory_limit_mb=self.memory_limit_mb,
         )
 
     def record(self, phase: Phase) -> ContainerRecord:
@@ -163,6 +169,8 @@ class Container:
             network_owner=self.network_owner,
             stop=self.stop,
             image_check=self.image_check,
+            status_check=self.status_check,
+            memory_limit_mb=self.memory_limit_mb,
             started_boottime_s=self.started_boottime_s,
             boot_id=self.boot_id,
             result_file=self.result_file,
@@ -221,6 +229,7 @@ def note_row(container: Container, row: Row, revision: int, cell_id: str) -> boo
     if row.HasField("definition"):
         container.definition = row.definition
         container.domain_egress = tuple(row.domain_egress_rules)
+        container.domain_memory_mb = row.domain_memory_mb
     return True
 
 

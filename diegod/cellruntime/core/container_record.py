@@ -18,7 +18,7 @@ from enum import StrEnum
 from diegod.cellruntime.core.keys import Key
 from diegod.contracts.backend import PortSpec
 from diegod.models.values import value
-from diegod.v1.definition_pb2 import Check
+from diegod.v1.definition_pb2 import Check, StatusCheck
 from diegod.v1.record_pb2 import Task
 
 
@@ -41,7 +41,8 @@ class OutcomeKind(StrEnum):
 
 @value
 class ContainerOutcome:
-    """What the BBS is told of the end of a container. `failed` and below concern tasks only."""
+    """What the BBS is told of the end of a container. `failed`, `outcome_unknown`, `failure`
+    and `result` apply only to tasks."""
 
     kind: OutcomeKind
     reason: str = ""
@@ -81,3 +82,5 @@ class ContainerRecord:
     image_check: Check | None = None  # the health check of its image, if that counts
     boot_id: str = ""  # of the host, when the program was started; empty: not known
     network_owner: str = ""  # the handle of the container whose network it shares
+    status_check: StatusCheck | None = None  # completed from its image
+    memory_limit_mb: int = 0  # 0: the same as `memory_mb`

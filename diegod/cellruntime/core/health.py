@@ -14,12 +14,15 @@ Readiness checks also start once the container is healthy, and decide only wheth
 It is routable once each has passed. `failure_threshold` consecutive failures of one check make it
 unroutable, and one success of that check makes it routable again.
 
+A status check (`status_check.py`) affects none of this. Its probe has the index after all others.
+
 Does not belong here: how a probe runs, and what is done when health changes.
 """
 
 from dataclasses import dataclass
 
 from diegod.cellruntime.core.checks import STARTUP_INTERVAL_S, Checks, Purpose, Rule
+from diegod.cellruntime.core.status_check import StatusMonitor
 
 #: An agent that finds a container beyond its start timeout has not looked at it yet.
 _FIRST_CHECK_S = 5.0
@@ -78,8 +81,10 @@ class Monitor:
         healthy: bool = False,
         ready: bool = False,
         min_healthy_s: float = 0.0,
+        status: StatusMonitor | None = None,
     ) -> None:
         """`healthy` and `ready`: what an agent before this one had found."""
+        self.status = status
         self._min_healthy_s = min_healthy_s
         self._healthy_at: float | None = None  # None: not yet, or long ago
         self._tracks = [_Track(rule, ready=ready) for rule in checks.rules()]
@@ -116,6 +121,8 @@ class Monitor:
         times = [track.due_at for track in self._tracks if track.due_at is not None]
         if self._give_up_at is not None:
             times.append(self._give_up_at)
+        if self.status is not None and self.status.due_at is not None:
+            times.append(self.status.due_at)
         return min(times, default=None)
 
     def on_timer(self, now: float) -> list[int]:
@@ -127,6 +134,8 @@ class Monitor:
         ]
         for index in due:
             self._tracks[index].due_at = None
+        if self.status is not None and self.status.take_due(now):
+            due.append(len(self._tracks))
         return due
 
     def given_up(self, now: float) -> HealthChange | None:
@@ -138,6 +147,10 @@ class Monitor:
         return HealthChange(
             False, f"did not become healthy within {self._start_timeout_s:g} s: {why}"
         )
+
+    def status_at(self, index: int) -> StatusMonitor | None:
+        """Return the status monitor if this is the index of its probe."""
+        return self.status if index == len(self._tracks) else None
 
     def on_result(self, index: int, problem: str, now: float) -> HealthChange | None:
         track = self._tracks[index]

@@ -13,6 +13,7 @@ class ImageHealthCheck:
     timeout_s: float = 0.0
     start_period_s: float = 0.0
     retries: int = 0
+    start_interval_s: float = 0.0
 
 
 @dataclass(frozen=True)

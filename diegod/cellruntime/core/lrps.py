@@ -20,7 +20,8 @@ from diegod.cellruntime.core.health import HealthChange, Monitor
 from diegod.cellruntime.core.keys import InstanceKey
 from diegod.cellruntime.core.lifecycle import State
 from diegod.cellruntime.core.states import CellState
-from diegod.cellruntime.core.tasks import exit_reason
+from diegod.cellruntime.core.status_check import StatusMonitor, probe_of
+from diegod.cellruntime.core.tasks import exit_reason, oom_advice
 from diegod.contracts.backend import Exit
 from diegod.internal.v1.command_pb2 import Outcome
 from diegod.models.cluster.epochs import epoch_of
@@ -67,6 +68,8 @@ def on_answered(s: CellState, container: Container, outcome: Outcome, now: float
         return
     row = outcome.actual_lrp
     note_row(container, row, row.provenance.revision, s.facts.cell_id)
+    if pending is not None and pending.command.start_instance.health and not outcome.reason:
+        container.is_health_ignored = not row.health
     said = pending.command.start_instance.unhealthy_reason if pending else ""
     if said and not row.unhealthy_reason and not row.stopping:
         # Not every member of the BBS knows yet that a brain decides about it.
@@ -181,6 +184,8 @@ def _should_report(container: Container, row: ActualLrp, monitor: Monitor, now: 
         return True
     if bool(row.unhealthy_reason) != bool(monitor.why_unhealthy()):
         return True
+    if monitor.status is not None and row.health != monitor.status.health:
+        return not container.is_health_ignored
     last = container.unready_reported_at
     if monitor.unready_reason() in ("", row.unready_reason):
         return False
@@ -202,6 +207,8 @@ def _checks(container: Container) -> Checks:
 def _monitor(container: Container, row: ActualLrp, now: float) -> Monitor:
     """What the BBS has as RUNNING, or as routable, was so before the agent was restarted."""
     is_running = row.state == ActualLrp.RUNNING
+    check = container.status_check
+    started_at = now if container.started_at is None else container.started_at
     return Monitor(
         _checks(container),
         now,
@@ -210,6 +217,7 @@ def _monitor(container: Container, row: ActualLrp, now: float) -> Monitor:
         healthy=is_running,
         ready=is_running and row.routable,
         min_healthy_s=_min_healthy_s(container),
+        status=StatusMonitor(check, started_at, row, now) if check else None,
     )
 
 
@@ -234,6 +242,8 @@ def probe_due(s: CellState, container: Container, now: float) -> None:
         _give_up(s, container, finding)
         return
     checks = _checks(container).every
+    if container.status_check is not None:
+        checks = (*checks, probe_of(container.status_check))
     for index in monitor.on_timer(now):
         s.emit(_probe(container, index, checks[index]))
 
@@ -247,6 +257,9 @@ def _probe(container: Container, index: int, check: Check) -> i.Probe:
 def on_probed(s: CellState, container: Container, event: e.Probed, now: float) -> None:
     if container.monitor is None:
         return
+    if status := container.monitor.status_at(event.index):
+        _on_status_probed(s, container, status, event.problem, now)
+        return
     was_routable = container.monitor.routable
     finding = container.monitor.on_result(event.index, event.problem, now)
     if event.lasts and not container.monitor.healthy:
@@ -257,6 +270,16 @@ def on_probed(s: CellState, container: Container, event: e.Probed, now: float) -
         on_running(s, container, now)
     else:
         _give_up(s, container, finding)
+
+
+def _on_status_probed(
+    s: CellState, container: Container, status: StatusMonitor, problem: str, now: float
+) -> None:
+    before = status.health
+    status.on_result(problem, now)
+    if status.health != before:
+        s.note(container, f"unhealthy: {status.reason}" if status.reason else "healthy")
+    on_running(s, container, now)
 
 
 def _note_readiness(
@@ -274,7 +297,10 @@ def _give_up(s: CellState, container: Container, finding: HealthChange) -> None:
 
 def on_exited(s: CellState, container: Container, how: Exit, last_output: str = "") -> None:
     said = f"; last output: {last_output}" if last_output else ""
-    on_lost(s, container, exit_reason(how, container.memory_mb) + said)
+    reason = exit_reason(how, oom_advice(s, container)) + said
+    ending.close(
+        s, container, ContainerOutcome(OutcomeKind.CRASH, reason, exit_status=how.status), reason
+    )
 
 
 def on_lost(s: CellState, container: Container, reason: str) -> None:

@@ -56,6 +56,8 @@ def _from_record(record: ContainerRecord, boottime: float, now: float) -> Contai
         record_issued=True,
         stop=record.stop,
         image_check=record.image_check,
+        status_check=record.status_check,
+        memory_limit_mb=record.memory_limit_mb or record.memory_mb,
         result_file=record.result_file,
         start_issued=record.phase not in (Phase.INTENT, Phase.GRANTED),
         started_at=now - ran_for_s if record.started_boottime_s else now,

@@ -25,9 +25,11 @@ from diegod.cellruntime.core.container_record import ContainerOutcome, OutcomeKi
 from diegod.cellruntime.core.image_config import ImageConfig
 from diegod.cellruntime.core.lifecycle import LEAVING, State
 from diegod.cellruntime.core.states import CellState
+from diegod.cellruntime.core.status_check import effective_check
 from diegod.cellruntime.core.work import Definition
 from diegod.contracts.backend import PortSpec
 from diegod.models.definitions.actions import disk_mb, kind_of, memory_mb
+from diegod.models.definitions.resource_limits import memory_limit_mb
 from diegod.models.network.network_modes import requested_host_ports
 from diegod.models.network.published_ports import claims_of
 from diegod.v1.definition_pb2 import LrpDefinition
@@ -80,6 +82,9 @@ def admit(s: CellState, container: Container) -> None:
             ending.reject(s, container, reserved.reason, no_room=reserved.is_passing)
         return
     container.memory_mb, container.disk_mb = needs.memory_mb, needs.disk_mb
+    container.memory_limit_mb = memory_limit_mb(
+        definition, s.allocations.memory_capacity_mb, container.domain_memory_mb
+    )
     container.ports = tuple(
         PortSpec(mapping.name, mapping.container_port, host_port, mapping.udp)
         for mapping, host_port in zip(mappings, reserved, strict=True)
@@ -168,8 +173,12 @@ def _apply_image_config(container: Container, image: ImageConfig) -> None:
     container.image = image
     if definition is not None and not definition.stop_signal and image.stop_signal:
         container.stop = replace(container.stop, signal=image.stop_signal)
-    if isinstance(definition, LrpDefinition) and not definition.HasField("check_definition"):
+    if not isinstance(definition, LrpDefinition):
+        return
+    if not definition.HasField("check_definition"):
         container.image_check = image_defaults.check_of(image)
+    elif definition.check_definition.HasField("status_check"):
+        container.status_check = effective_check(definition.check_definition.status_check, image)
 
 
 def on_recorded(s: CellState, event: e.Recorded, now: float) -> None:

@@ -39,9 +39,9 @@ def failed_outcome(reason: str, failure: Task.Failure.ValueType) -> ContainerOut
     return ContainerOutcome(OutcomeKind.COMPLETE, reason, failed=True, failure=failure)
 
 
-def outcome(ended: Exit, memory_mb: int, result: str = "", problem: str = "") -> ContainerOutcome:
+def outcome(ended: Exit, advice: str, result: str = "", problem: str = "") -> ContainerOutcome:
     """How it ended. A `problem` with its result fails a task that would have succeeded."""
-    reason = problem if ended.status == 0 else exit_reason(ended, memory_mb)
+    reason = problem if ended.status == 0 else exit_reason(ended, advice)
     failure = Task.OUT_OF_MEMORY if ended.oom_killed else Task.PROGRAM
     return ContainerOutcome(
         OutcomeKind.COMPLETE,
@@ -53,10 +53,22 @@ def outcome(ended: Exit, memory_mb: int, result: str = "", problem: str = "") ->
     )
 
 
-def exit_reason(ended: Exit, memory_mb: int) -> str:
-    """Describes an exit. After an OOM kill it names the limit and the flag that raises it."""
-    oom = f": out of memory (limit {memory_mb} MB; raise it with -m)" if ended.oom_killed else ""
+def exit_reason(ended: Exit, advice: str) -> str:
+    """Describes an exit. `advice` (from `oom_advice`) is added after an OOM kill."""
+    oom = f": out of memory ({advice})" if ended.oom_killed else ""
     return f"exited with status {ended.status}{oom}"
+
+
+def oom_advice(s: CellState, container: Container) -> str:
+    """Names the limit that applies to a container, and how to raise it."""
+    limit_mb = container.memory_limit_mb
+    if limit_mb <= container.memory_mb:
+        return f"limit {container.memory_mb} MB; raise it with -m"
+    if limit_mb >= s.allocations.memory_capacity_mb:
+        return f"it has no limit, but its cell has only {limit_mb} MB for all containers"
+    if limit_mb == container.domain_memory_mb:
+        return f"limit {limit_mb} MB, which is the quota of its domain"
+    return f"limit {limit_mb} MB; raise it with --memory-limit, or add memory to a full cell"
 
 
 def on_prepared(s: CellState, container: Container) -> None:
@@ -121,12 +133,12 @@ def on_time_limit(s: CellState, container: Container) -> None:
 
 
 def on_exited(s: CellState, container: Container, how: Exit) -> None:
-    why = exit_reason(how, container.memory_mb)
+    why = exit_reason(how, oom_advice(s, container))
     if container.result_file and not container.is_away:
         container.exit = how
         steps.read_result(s, container, why)
     else:
-        ending.report_first(s, container, outcome(how, container.memory_mb), why)
+        ending.report_first(s, container, outcome(how, oom_advice(s, container)), why)
 
 
 def on_result_read(s: CellState, container: Container, content: bytes | None) -> None:
@@ -144,7 +156,7 @@ def on_result_unreadable(s: CellState, container: Container, reason: str) -> Non
 def _report(s: CellState, container: Container, *, result: str = "", problem: str = "") -> None:
     how = container.exit
     assert how is not None
-    verdict = outcome(how, container.memory_mb, result, problem)
+    verdict = outcome(how, oom_advice(s, container), result, problem)
     ending.report_first(s, container, verdict, "checked for the result file")
 
 

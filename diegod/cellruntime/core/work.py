@@ -21,6 +21,7 @@ class ContainerWork:
     domain_egress: tuple[EgressRule, ...] = ()  # more than this its domain does not allow
     host_access: HostAccess | None = None  # None: it may use whatever the cell offers
     network_owner: str = ""  # the handle of the container whose network it shares
+    memory_limit_mb: int = 0  # 0: its reservation
 
     @property
     def handle(self) -> str:

@@ -71,6 +71,7 @@ def _health_check(fields: Mapping[str, Any]) -> ImageHealthCheck | None:
         timeout_s=_number(fields, "Timeout") / _NS,
         start_period_s=_number(fields, "StartPeriod") / _NS,
         retries=_number(fields, "Retries"),
+        start_interval_s=_number(fields, "StartInterval") / _NS,
     )
 
 

@@ -110,17 +110,27 @@ def _doubt(each: PlacedInstance) -> int:
 
 
 def _in_rotation(placed: Sequence[PlacedInstance]) -> list[PlacedInstance]:
-    """The ready instances with the least doubt. A silent machine may only have paused."""
+    """The ready instances with the least doubt. A silent machine may only have paused.
+
+    Among them, those that pass their status check are preferred.
+    """
     ready = [each for each in placed if each.instance.state == ServiceInstance.SERVING]
     least = min(map(_doubt, ready), default=0)
-    return [each for each in ready if _doubt(each) == least < 3]
+    reachable = [each for each in ready if _doubt(each) == least < 3]
+    return [each for each in reachable if not each.instance.unproven] or reachable
 
 
 def _best_by_index(placed: Sequence[PlacedInstance]) -> dict[int, PlacedInstance]:
     """While an instance is replaced, its name moves when the successor is at least as usable."""
 
-    def rank(each: PlacedInstance) -> tuple[int, bool, int]:
-        return _doubt(each), each.instance.stopping, _PREFERENCE.get(each.instance.state, 3)
+    def rank(each: PlacedInstance) -> tuple[int, bool, int, bool]:
+        instance = each.instance
+        return (
+            _doubt(each),
+            instance.stopping,
+            _PREFERENCE.get(instance.state, 3),
+            instance.unproven,
+        )
 
     worst_first = sorted((each for each in placed if _doubt(each) < 3), key=rank, reverse=True)
     return {each.instance.index: each for each in worst_first}

@@ -15,7 +15,7 @@ from diegod.cellruntime.core.container_record import (
 )
 from diegod.cellruntime.core.keys import InstanceKey, Key, StrayKey, TaskKey
 from diegod.contracts.backend import PortSpec
-from diegod.v1.definition_pb2 import Check
+from diegod.v1.definition_pb2 import Check, StatusCheck
 
 FORMAT = 1
 
@@ -42,6 +42,8 @@ def encode(record: ContainerRecord) -> bytes:
         "boot_id": record.boot_id,
         **({"network_owner": record.network_owner} if record.network_owner else {}),
         "image_check": MessageToDict(record.image_check) if record.image_check else None,
+        "status_check": MessageToDict(record.status_check) if record.status_check else None,
+        "memory_limit_mb": record.memory_limit_mb,
         "result_file": record.result_file,
         "verdict": _verdict_fields(record.verdict),
     }
@@ -71,6 +73,8 @@ def decode(data: bytes) -> ContainerRecord:
         boot_id=body.get("boot_id", ""),
         network_owner=body.get("network_owner", ""),
         image_check=_check(body.get("image_check")),
+        status_check=_status_check(body.get("status_check")),
+        memory_limit_mb=body.get("memory_limit_mb", 0),
         result_file=body.get("result_file", ""),
         verdict=_verdict(body["verdict"]),
     )
@@ -116,6 +120,10 @@ def _verdict(fields: Mapping[str, Any] | None) -> ContainerOutcome | None:
         return None
     given = dict(fields)
     return ContainerOutcome(kind=OutcomeKind(given.pop("verb")), **given)
+
+
+def _status_check(fields: dict[str, Any] | None) -> StatusCheck | None:
+    return ParseDict(fields, StatusCheck()) if fields else None
 
 
 def _check(fields: dict[str, Any] | None) -> Check | None:

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 from diegod.contracts.backend import UdpPort
 from diegod.internal.v1.ring_pb2 import Service, ServiceInstance
+from diegod.models.network.instance_preference import preferred
 from diegod.models.network.service_directory import ServiceDirectory
 from diegod.models.network.services import instance_address
 
@@ -33,10 +34,7 @@ def datagram_ports(
 
 
 def _serving(instances: Sequence[ServiceInstance]) -> list[ServiceInstance]:
-    """Instances on cells that are missing count only as long as there is no other."""
-    ready = [each for each in instances if each.state == ServiceInstance.SERVING]
-    certain = [each for each in ready if not each.suspect]
-    return sorted(certain or ready, key=lambda each: (each.index, each.instance_guid))
+    return sorted(preferred(instances).values(), key=lambda each: (each.index, each.instance_guid))
 
 
 def _target(

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 
 from diegod.haproxy.state import ProxyBackend, ProxyServer, ProxyState
 from diegod.internal.v1.ring_pb2 import Service, ServiceInstance
+from diegod.models.network.instance_preference import preferred
 from diegod.models.network.service_directory import ServiceDirectory
 from diegod.models.network.services import instance_address
 
@@ -107,9 +108,7 @@ class ProxyStateBuilder:
         return known[1]
 
     def _port(self, service: Service, port: int, instances: Sequence[ServiceInstance]) -> _Port:
-        """Instances on cells that are missing count only as long as there is no other."""
-        serving = [each for each in instances if each.state == ServiceInstance.SERVING]
-        certain = any(not each.suspect for each in serving)
+        chosen = preferred(instances)
         servers: dict[str, ProxyServer] = {}
         own: dict[str, str] = {}
         for each in instances:
@@ -117,11 +116,13 @@ class ProxyStateBuilder:
             host_port = next((p.host_port for p in each.ports if p.container_port == port), 0)
             if not ip or not host_port:
                 continue
-            is_draining = each.state != ServiceInstance.SERVING or (each.suspect and certain)
+            is_draining = each.instance_guid not in chosen
             servers[each.instance_guid] = ProxyServer(ip, host_port, is_draining)
             address = instance_address(service.virtual_address, each.index)
             if address and not is_draining:
                 own[f"{address}:{port}"] = f"{ip}|{host_port}"
+            elif address and each.unproven and each.state == ServiceInstance.SERVING:
+                own.setdefault(f"{address}:{port}", f"{ip}|{host_port}")
         return _Port(ProxyBackend(servers), own)
 
 

@@ -127,6 +127,8 @@ def blocker(row: ActualLrp, others: Sequence[ActualLrp], shared: Collection[str]
 
 def _replacement(other: ActualLrp) -> str:
     where = other.cell_id or other.placed_cell_id
+    if other.finished:
+        return "its replacement has finished"
     if other.state == ActualLrp.CRASHED:
         return f"its replacement has crashed: {other.crash_reason}"
     if other.state == ActualLrp.RUNNING:

@@ -8,8 +8,10 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from diegod.cli.compose.cluster_limits import adapt_to_cluster
 from diegod.cli.compose.differences import DifferencePrinter
 from diegod.cli.compose.exposed_ports import ask_images, keep_exposed, with_image_ports
+from diegod.cli.compose.former_tasks import adopt_former_tasks
 from diegod.cli.compose.image_versions import ImagePolicy, choose_images, earlier_builds
 from diegod.cli.compose.kept_routes import keep_routes, taken_routes
 from diegod.cli.compose.network_steps import complete_network
@@ -150,12 +152,14 @@ class _Deployment:
             names = await earlier_builds(client, project) | names
         await complete_network(client, project)
         await choose_images(self.session, client, project, self.options.newer_images)
+        await adapt_to_cluster(client, project)
         return names
 
     async def prepare(self) -> list[Document]:
         """Return the documents, completed with what only the cluster knows. Stores nothing."""
         client, project, prefix = self.client, self.project, self.options.prefix
         names = await self.complete_services()
+        await adopt_former_tasks(client, project, names)
         documents = ordered(assembled(project, names, prefix=prefix))
         scoped_names = await self._has_scoped_names(documents)
         documents = ordered(assembled(project, names, prefix=prefix, scoped_names=scoped_names))

@@ -19,6 +19,7 @@ from diegod.cli.record.views import (
 )
 from diegod.cli.task.schedule_table import outcome_now, when_text
 from diegod.models.lifecycle.instance_counts import instance_counts
+from diegod.models.lifecycle.instance_health import EXITED, health_label
 from diegod.models.network.services import ZONE, names
 from diegod.models.network.workload_names import guid_of, name_of
 from diegod.models.schedules.slots import next_slot
@@ -62,8 +63,15 @@ def instance_card(row: ActualLrp, color: int) -> Card:
         "since": seconds(row.since),
         "crashes": row.crash_count,
         "routable": row.routable,
-        "note": instance_note(row) or row.unhealthy_reason or row.unready_reason,
+        "note": _instance_note(row),
     }
+
+
+def _instance_note(row: ActualLrp) -> str:
+    if row.finished:
+        return EXITED
+    why = instance_note(row) or row.unhealthy_reason or row.unready_reason
+    return ": ".join(filter(None, (health_label(row), why)))
 
 
 def lrp_card(row: DesiredLrp, instances: Iterable[ActualLrp], color: int) -> Card:

@@ -57,7 +57,7 @@ class ContainerFlags:
         list[str] | None,
         typer.Option(
             "--ulimit",
-            metavar="NAME=N",
+            metavar="NAME=N[:HARD]",
             help="Set a ulimit, such as nofile=65536; -1 means unlimited (repeatable).",
         ),
     ] = None
@@ -133,7 +133,11 @@ class ContainerFlags:
         ulimits = dict(_ulimits(self.ulimit or ()))
         for name in ulimits:
             options.ulimits.pop(container_rules.ulimit(name), None)  # the stored spelling
-        options.ulimits.update(ulimits)
+            options.hard_ulimits.pop(container_rules.ulimit(name), None)
+        for name, (soft, hard) in ulimits.items():
+            options.ulimits[name] = soft
+            if hard != soft:
+                options.hard_ulimits[name] = hard
         put_by_key(options.groups, self.group_add or (), str)
         _set_capabilities(options, self.cap_add or (), self.cap_drop or ())
 
@@ -159,19 +163,13 @@ def _run_action(definition: Work, flag: str) -> RunAction:
     return definition.action.run
 
 
-def _ulimits(given: Sequence[str]) -> Iterator[tuple[str, int]]:
+def _ulimits(given: Sequence[str]) -> Iterator[tuple[str, tuple[int, int]]]:
     for text in given:
         match = _ULIMIT.fullmatch(text)
         if match is None:
             raise CliError(f'--ulimit: "{text}" is not NAME=NUMBER, such as nofile=65536', USAGE)
         name, soft, hard = match.groups()
-        if hard is not None and hard != soft:
-            raise CliError(
-                f"--ulimit: {text} has different soft and hard limits, which is not supported. "
-                f"Use {name}={hard}",
-                USAGE,
-            )
-        yield name, int(soft)
+        yield name, (int(soft), int(hard or soft))
 
 
 def cpu_percent(cpus: str) -> int:

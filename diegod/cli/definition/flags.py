@@ -62,17 +62,45 @@ class MemoryFlags:
         ),
     ] = ""
 
+    memory_limit: Annotated[
+        str,
+        typer.Option(
+            "--memory-limit",
+            metavar="MB",
+            help="Memory limit above -m, which is then only the reservation. 0 means no limit "
+            "(default: the same as -m).",
+        ),
+    ] = ""
+    oom_score_adj: Annotated[
+        int | None,
+        typer.Option(
+            "--oom-score-adj",
+            metavar="N",
+            min=-1000,
+            max=1000,
+            help="When the cell runs out of memory, containers with a higher value are killed "
+            "first (default: 0).",
+        ),
+    ] = None
+
     def apply(self, definition: Work) -> None:
+        """-m alone sets both the reservation and the limit, also in an update."""
         if self.memory:
             definition.memory_mb = memory_of(self.memory)
+            if definition.HasField("container"):
+                definition.container.ClearField("memory_limit_mb")
+        if self.memory_limit:
+            definition.container.memory_limit_mb = memory_of(self.memory_limit, "--memory-limit")
+        if self.oom_score_adj is not None:
+            definition.container.oom_score_adj = self.oom_score_adj
 
 
-def memory_of(text: str) -> int:
-    """Parse the value of -m into megabytes."""
+def memory_of(text: str, flag: str = "-m") -> int:
+    """Parse the value of a flag into megabytes."""
     try:
         return min(memory_mb(text), limits.MEMORY_MB_MAX + 1)  # a larger value overflows the field
     except ValueError as error:
-        raise CliError(f"-m: {error}", USAGE) from None
+        raise CliError(f"{flag}: {error}", USAGE) from None
 
 
 def admitted(definition: Definition) -> None:

@@ -40,6 +40,8 @@ def failure_line(task: Task) -> str:
             return f"task {guid} was stopped because cell {task.cell_id} was drained"
         case Task.CANCELLED:
             return f"task {guid} was cancelled"
+        case Task.OUT_OF_MEMORY if task.needs.may_exceed_memory:
+            return f"task {guid} {reason}"
         case Task.OUT_OF_MEMORY:
             limit = task.needs.resources.memory_mb
             return f"task {guid}: out of memory (limit {limit} MB). Raise the limit with -m"

@@ -8,6 +8,7 @@ import typer
 from diegod.cli.definition.network_flags import AliasFlags
 from diegod.cli.definition.workload_flags import WorkloadFlags
 from diegod.cli.lrp.flags import CheckFlags, PortFlags
+from diegod.cli.lrp.lifecycle_flags import LifecycleFlags
 from diegod.cli.lrp.policy import UpdatePolicyFlags
 from diegod.cli.lrp.route_flags import RouteFlags
 from diegod.cli.terminal.session import Session
@@ -34,6 +35,7 @@ class LrpFlags:
     ports: PortFlags
     routes: RouteFlags
     checks: CheckFlags
+    lifecycle: LifecycleFlags
     update_policy: UpdatePolicyFlags
 
     def apply(self, definition: LrpDefinition, session: Session) -> None:
@@ -45,4 +47,5 @@ class LrpFlags:
         self.ports.apply(definition)
         self.routes.apply(definition)  # after the ports: a route's default is the first one
         self.checks.apply(definition)
+        self.lifecycle.apply(definition)
         self.update_policy.apply(definition)

@@ -1,5 +1,6 @@
 """Formats the details of one LRP for `lrp show`, one field on each line."""
 
+import shlex
 from collections.abc import Iterator
 
 from diegod.cli.record.views import (
@@ -9,6 +10,7 @@ from diegod.cli.record.views import (
     resources_text,
     running_of,
 )
+from diegod.cli.terminal.quantities import amount_mb
 from diegod.models.definitions.actions import text_of
 from diegod.models.network.published_ports import port_text
 from diegod.models.network.routes import route_texts
@@ -46,7 +48,11 @@ def lrp_fields(lrp: DesiredLrp) -> Iterator[tuple[str, str]]:
     yield "networks", " ".join(definition.networks)
     yield "routes", " ".join(route_texts(lrp.routes))
     yield "checks", " ".join(_check(each) for each in definition.check_definition.checks)
+    yield "health command", shlex.join(definition.check_definition.status_check.command)
     yield "resources", f"{resources_text(lrp.needs.resources)} per instance"
+    if lrp.needs.may_exceed_memory:
+        limit_mb = definition.container.memory_limit_mb
+        yield "memory limit", amount_mb(limit_mb) if limit_mb else "none"
     yield "depends on", ", ".join(dependency_text(each) for each in lrp.depends_on)
     yield "annotation", definition.annotation
     yield "version", str(lrp.version or "")

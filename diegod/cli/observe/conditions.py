@@ -4,6 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from diegod.cli.record.subject import CELL, LRP, TASK
+from diegod.models.lifecycle.instance_health import passes_status_check, state_name
 from diegod.models.lifecycle.standbys import are_all_standbys, is_ready_or_standby
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import ActualLrp, Cell, Change, DesiredLrp, Rollout, Task
@@ -92,7 +93,11 @@ def _healthy(seen: WatchedRows) -> ConditionResult:
     lrp = seen.lrp
     if lrp is None:
         return ConditionResult(False, f"LRP {seen.name} was removed", hopeless=True)
-    serving = [row for row in seen.ordinary if _serves(row, lrp)]
+    if any(
+        row.finished and row.definition_revision == lrp.definition_revision for row in seen.ordinary
+    ):
+        return ConditionResult(False, f"{seen.name} has exited with status 0", hopeless=True)
+    serving = [row for row in seen.ordinary if _serves(row, lrp) and passes_status_check(row)]
     if are_all_standbys(serving):
         return ConditionResult(False, f"{seen.name}: no instance is ready")
     healthy = len({row.index for row in serving})
@@ -126,7 +131,7 @@ def _gone(seen: WatchedRows) -> ConditionResult:
 
 
 def _instance_runs(seen: WatchedRows) -> ConditionResult:
-    states = [ActualLrp.State.Name(row.state) for row in seen.ordinary]
+    states = [state_name(row) for row in seen.ordinary]
     text = f"{seen.name}/{seen.index} is {states[0] if states else 'absent'}"
     return ConditionResult(any(_serves(row, seen.lrp) for row in seen.ordinary), text)
 

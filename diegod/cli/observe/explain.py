@@ -23,6 +23,7 @@ from diegod.cli.terminal.render import print_fields, print_json, print_rows, pri
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import single, verb
 from diegod.models.errors import DomainError, Reason
+from diegod.models.lifecycle.instance_health import EXITED
 from diegod.models.lifecycle.standbys import is_standby
 from diegod.v1.brain_pb2 import ExplainReply
 from diegod.v1.cell_pb2 import CellStatus
@@ -285,7 +286,9 @@ def _count(lrp: DesiredLrp, instances: Sequence[ActualLrp]) -> str:
     of = "" if lrp.mode == LrpDefinition.GLOBAL else f" of {lrp.instances}"
     rolling = lrp.rollout.state != Rollout.DONE
     rollout = f", rollout {Rollout.State.Name(lrp.rollout.state)}" if rolling else ""
-    return f"{serving}{of} running and routable{_standbys(lrp, instances)}{rollout}"
+    exited = sum(row.finished for row in instances)
+    others = _standbys(lrp, instances) + (f", {exited} {EXITED}" if exited else "")
+    return f"{serving}{of} running and routable{others}{rollout}"
 
 
 def _standbys(lrp: DesiredLrp, instances: Iterable[ActualLrp]) -> str:

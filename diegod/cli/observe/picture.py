@@ -30,6 +30,7 @@ _GLYPHS = {
     "starting": "◐",
     "unclaimed": "○",
     "crashed": "✕",
+    "exited": "✓",
     "suspect": "◌",
     "evacuating": "◍",
 }
@@ -70,7 +71,7 @@ def look(row: ActualLrp) -> str:
         return "suspect"
     if row.presence == ActualLrp.EVACUATING:
         return "evacuating"
-    return _LOOKS[row.state]
+    return "exited" if row.finished else _LOOKS[row.state]
 
 
 def glyph(row: ActualLrp) -> str:

@@ -10,6 +10,7 @@ from google.protobuf.timestamp_pb2 import Timestamp
 
 from diegod.cli.terminal.quantities import age, amount_mb
 from diegod.cli.terminal.render import Column, RecordView
+from diegod.models.lifecycle.instance_health import EXITED, has_crashed, health_label
 from diegod.models.network.published_ports import port_text
 from diegod.models.network.workload_names import name_of
 from diegod.models.timestamps import seconds
@@ -116,7 +117,8 @@ def _wanted(lrp: DesiredLrp) -> int:
     if lrp.mode != LrpDefinition.GLOBAL or lrp.stopped or lrp.removing:
         return lrp.instances
     counts = lrp.counts
-    return counts.running + counts.unclaimed + counts.claimed + counts.crashed + counts.suspect
+    waiting = counts.unclaimed + counts.claimed
+    return counts.running + waiting + counts.crashed + counts.finished + counts.suspect
 
 
 def lrp_note(lrp: DesiredLrp) -> str:
@@ -142,6 +144,8 @@ def other_states(lrp: DesiredLrp) -> str:
         (counts.unclaimed, "unclaimed"),
         (counts.claimed, "claimed"),
         (counts.crashed, "crashed"),
+        (counts.finished, EXITED),
+        (counts.unhealthy, "unhealthy"),
         (counts.suspect, "suspect"),
         (counts.evacuating, "evacuating"),
     ]
@@ -174,8 +178,10 @@ def instance_ref(instance: ActualLrp) -> str:
 
 
 def instance_state(instance: ActualLrp) -> str:
-    """`RUNNING`, `RUNNING, SUSPECT`."""
-    state = ActualLrp.State.Name(instance.state)
+    """`RUNNING`, `RUNNING (healthy)`, `RUNNING, SUSPECT` or `EXITED (0)`."""
+    state = EXITED.upper() if instance.finished else ActualLrp.State.Name(instance.state)
+    if health := health_label(instance):
+        state += f" ({health})"
     if instance.presence == ActualLrp.ORDINARY:
         return state
     return f"{state}, {ActualLrp.Presence.Name(instance.presence)}"
@@ -194,7 +200,7 @@ def instance_note(instance: ActualLrp) -> str:
         return instance.placement_error
     if instance.stopping:
         return "stopping"
-    return instance.crash_reason if instance.state == ActualLrp.CRASHED else ""
+    return instance.crash_reason if has_crashed(instance) else instance.health_reason
 
 
 def instance_view(now: float, statuses: Mapping[str, str] | None = None) -> RecordView[ActualLrp]:

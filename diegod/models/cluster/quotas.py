@@ -9,7 +9,7 @@ if the maximum number of tasks is already pending.
 from typing import NamedTuple
 
 from diegod.v1.definition_pb2 import DomainQuota, LrpDefinition
-from diegod.v1.record_pb2 import DesiredLrp
+from diegod.v1.record_pb2 import DesiredLrp, PlacementNeeds
 
 
 class LrpUse(NamedTuple):
@@ -73,6 +73,16 @@ def task_refusal(domain: str, quota: DomainQuota, pending: int, memory_mb: int) 
     if quota.tasks_pending and pending >= quota.tasks_pending:
         return _no_more(domain, f"the limit of {quota.tasks_pending} pending tasks is reached")
     return ""
+
+
+def unlimited_refusal(domain: str, quota: DomainQuota, needs: PlacementNeeds) -> str:
+    """Return why a memory quota rejects a workload that can exceed its reservation, or ""."""
+    if not (quota.memory_mb and needs.may_exceed_memory):
+        return ""
+    return (
+        f"domain {domain} has a memory quota, so a container's limit must equal its reservation: "
+        "remove container.memory_limit_mb (--memory-limit), and set memory_mb (-m)"
+    )
 
 
 def task_waits(domain: str, quota: DomainQuota, used_mb: int, memory_mb: int) -> str:

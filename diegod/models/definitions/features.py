@@ -34,6 +34,13 @@ MOUNT_OPTIONS = "mount-options"
 #: The cell mounts file layers, and seeds volumes from them.
 FILE_LAYERS = "file-layers"
 
+#: The cell reports that an instance exited with status 0 (`crash_policy.on_success`).
+EXIT_SUCCESS = "exit-success"
+#: The cell runs `check_definition.status_check`.
+STATUS_CHECKS = "status-checks"
+#: The cell applies `memory_limit_mb`, `hard_ulimits`, `oom_score_adj` and `max_pids: 0`.
+SEPARATE_LIMITS = "separate-limits"
+
 #: Field of a task or LRP definition -> the feature that it needs whenever it is set.
 _OF_FIELD: Mapping[str, str] = {
     "container": "container-options",
@@ -86,12 +93,34 @@ def _has_mount_options(definition: Definition) -> bool:
     )
 
 
+def _handles_success(definition: Definition) -> bool:
+    return isinstance(definition, LrpDefinition) and bool(definition.crash_policy.on_success)
+
+
+def _has_status_check(definition: Definition) -> bool:
+    if not isinstance(definition, LrpDefinition):
+        return False
+    return definition.check_definition.HasField("status_check")
+
+
+def _has_separate_limits(definition: Definition) -> bool:
+    options = definition.container
+    if definition.HasField("max_pids") and not definition.max_pids:
+        return True
+    return bool(
+        options.HasField("memory_limit_mb") or options.hard_ulimits or options.oom_score_adj
+    )
+
+
 #: Features that depend on what is inside a field.
 _OF_CONTENT: Mapping[str, Callable[[Definition], bool]] = {
     "action-trees": _has_action_tree,
     "port-options": _has_port_options,
     "grpc-and-plugin-checks": _has_newer_checks,
     SCOPED_NAMES: lambda definition: bool(distinct_name(definition)),
+    EXIT_SUCCESS: _handles_success,
+    STATUS_CHECKS: _has_status_check,
+    SEPARATE_LIMITS: _has_separate_limits,
     HOST_OPTIONS: _has_host_options,
     FILE_LAYERS: lambda definition: any(m.layer or m.seed_layer for m in definition.volume_mounts),
     NETWORK_MODES: lambda definition: bool(definition.container.network_mode),

@@ -6,6 +6,7 @@ The definition itself is stored separately, encoded. `apply` sets states, times 
 from diegod.models.definitions import features
 from diegod.models.definitions.actions import disk_mb, memory_mb
 from diegod.models.definitions.image_reference import is_image
+from diegod.models.definitions.resource_limits import may_exceed_reservation
 from diegod.models.network.network_modes import requested_host_ports, uses_host_network
 from diegod.models.network.workload_names import aliases_of
 from diegod.models.validation.defaults import DEFAULT_MAX_PIDS, DEFAULT_PRIORITY
@@ -97,6 +98,7 @@ def _needs(
     resources.containers = 1
     if definition.HasField("container"):
         resources.cpu_percent = definition.container.cpu_percent
+        needs.may_exceed_memory = may_exceed_reservation(definition)
         needs.network_of = definition.container.network_of
         needs.host_network = uses_host_network(definition)
     if definition.max_pids != DEFAULT_MAX_PIDS:

@@ -9,7 +9,7 @@ from enum import Enum, auto
 from typing import NamedTuple
 
 from diegod.models.lifecycle.instance_health import has_crashed, passes_status_check
-from diegod.models.lifecycle.restart import immediate_restarts
+from diegod.models.lifecycle.restart import fails_update
 from diegod.models.lifecycle.standbys import are_all_standbys, is_ready_or_standby
 from diegod.models.network.workload_names import name_of
 from diegod.models.timestamps import nanoseconds
@@ -147,8 +147,7 @@ def _of_instances(
 def _failure(desired: DesiredLrp, rows: Collection[ActualLrp]) -> str:
     if any(row.health == ActualLrp.UNHEALTHY for row in rows):
         return "it is unhealthy"
-    allowed = immediate_restarts(desired.crash_policy)
-    if any(has_crashed(row) and row.crash_count > allowed for row in rows):
+    if any(has_crashed(row) and fails_update(desired, row.crash_count) for row in rows):
         return "it crashes repeatedly"
     if desired.rollout.state == Rollout.PAUSED and desired.rollout.reason:
         return "its rollout failed"

@@ -13,7 +13,10 @@ def instance_counts(instances: Iterable[ActualLrp]) -> InstanceCounts:
             counts.suspect += 1
         elif row.presence == ActualLrp.EVACUATING:
             counts.evacuating += 1
+        elif row.finished:
+            counts.finished += 1
         else:
+            counts.unhealthy += row.health == ActualLrp.UNHEALTHY
             name = ActualLrp.State.Name(row.state).lower()
             setattr(counts, name, getattr(counts, name) + 1)
     return counts

@@ -17,6 +17,11 @@ def has_crashed(row: ActualLrp) -> bool:
     return row.state == ActualLrp.CRASHED and not row.finished
 
 
+def state_name(row: ActualLrp) -> str:
+    """Return the name of its state, which is EXITED for a finished instance."""
+    return "EXITED" if row.finished else ActualLrp.State.Name(row.state)
+
+
 def passes_status_check(row: ActualLrp) -> bool:
     """Return whether its status check passes, or it has none."""
     return row.health in (ActualLrp.UNCHECKED, ActualLrp.HEALTHY)

@@ -16,6 +16,7 @@ from typing import TypeAlias
 
 from diegod.models.validation.defaults import value_of
 from diegod.v1.definition_pb2 import CrashPolicy
+from diegod.v1.record_pb2 import DesiredLrp
 
 #: Doubling beyond this changes nothing: any back-off of 1 ms or more has passed any ceiling.
 _DOUBLINGS_MAX = 64
@@ -48,6 +49,15 @@ def restart(policy: CrashPolicy, crash_count: int, crashed_at: float, now: float
         return NeverAgain()
     at = crashed_at + backoff_s(policy, crash_count)
     return RestartNow() if now >= at else RestartAt(at)
+
+
+def fails_update(desired: DesiredLrp, crash_count: int) -> bool:
+    """Return whether a new instance has crashed so often that its update has failed."""
+    policy = desired.crash_policy
+    if not desired.update.max_crashes:
+        return crash_count > immediate_restarts(policy)
+    has_given_up = 0 < value_of(policy, "max_restarts") <= crash_count
+    return has_given_up or crash_count >= desired.update.max_crashes
 
 
 def backoff_s(policy: CrashPolicy, crash_count: int) -> float:

@@ -4,14 +4,16 @@ An EVACUATING instance serves until its replacement is ready. A SUSPECT one may 
 ORDINARY one that receives traffic is needed unless its LRP can spare it. The brain checks before it
 retires an instance, and the BBS checks again in `apply`. Diego also stops an evacuating instance
 when its replacement has crashed. Here it keeps serving, because the update may still fail and the
-rollback needs it. A standby (`standbys`) counts as an instance that receives traffic.
+rollback needs it. A standby (`standbys`) counts as an instance that receives traffic. An
+instance that passes its status check is replaced only by one that passes it too.
 
 Does not belong here: deciding that an instance should be stopped.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection
 from typing import NamedTuple
 
+from diegod.models.lifecycle.instance_health import passes_status_check
 from diegod.models.lifecycle.standbys import is_ready_or_standby
 from diegod.models.timestamps import NS_PER_S, nanoseconds
 from diegod.models.validation.defaults import value_of
@@ -32,6 +34,7 @@ class Permission(NamedTuple):
 
 
 _GRANTED = Permission(True)
+_REPLACEMENT_FINISHED = Permission(True, "its replacement has finished")
 
 
 def is_wanted(desired: DesiredLrp | None, index: int) -> bool:
@@ -68,7 +71,7 @@ def max_unavailable(desired: DesiredLrp) -> int:
 def may_end(
     row: ActualLrp,
     desired: DesiredLrp | None,
-    of_index: Iterable[ActualLrp],
+    of_index: Collection[ActualLrp],
     cell_of: CellOf,
     at_ns: int,
     unserved: int = 0,
@@ -101,10 +104,12 @@ def may_end(
 
 
 def _of_suspect(
-    row: ActualLrp, desired: DesiredLrp, of_index: Iterable[ActualLrp], cell_of: CellOf
+    row: ActualLrp, desired: DesiredLrp, of_index: Collection[ActualLrp], cell_of: CellOf
 ) -> Permission:
     if any(_is_ordinary(other) and _runs(other, cell_of) for other in of_index):
         return Permission(True, "its replacement is running")
+    if any(other.finished for other in of_index):
+        return _REPLACEMENT_FINISHED
     if desired.mode == LrpDefinition.GLOBAL:
         return _GRANTED  # tied to its cell, which alone can replace it
     return Permission(False, f"{row.process_guid}/{row.index} has no other running instance")
@@ -113,7 +118,7 @@ def _of_suspect(
 def _of_evacuating(
     row: ActualLrp,
     desired: DesiredLrp,
-    of_index: Iterable[ActualLrp],
+    of_index: Collection[ActualLrp],
     cell_of: CellOf,
     at_ns: int,
     unserved: int,
@@ -123,11 +128,14 @@ def _of_evacuating(
         return Permission(True, "all old instances are stopped before new ones are created")
     if not starts_first(desired) and unserved < max_unavailable(desired):
         return Permission(True, "its LRP stops an instance before creating its replacement")
+    if any(other.finished for other in of_index):
+        return _REPLACEMENT_FINISHED
     min_healthy_ns = value_of(desired.update, "min_healthy_ms") * _NS_PER_MS
     healthy_at_ns = [
         nanoseconds(other.since) + min_healthy_ns
         for other in of_index
         if _is_ordinary(other) and _is_available(other, desired, cell_of)
+        if passes_status_check(other) or not passes_status_check(row)
     ]
     if not healthy_at_ns:
         return Permission(False, f"{row.process_guid}/{row.index} has no other ready instance")
@@ -141,7 +149,7 @@ def _of_evacuating(
 def _of_ordinary(
     row: ActualLrp,
     desired: DesiredLrp,
-    of_index: Iterable[ActualLrp],
+    of_index: Collection[ActualLrp],
     cell_of: CellOf,
     unserved: int,
 ) -> Permission:

@@ -23,6 +23,7 @@ from diegod.models.validation.container_rules import container_options
 from diegod.models.validation.defaults import fill_defaults
 from diegod.models.validation.dependency_rules import dependencies
 from diegod.models.validation.egress_rules import egress_rules
+from diegod.models.validation.lifecycle_rules import memory_limit, status_check
 from diegod.models.validation.mount_rules import volume_mounts
 from diegod.models.validation.mounted_files import mounted_files
 from diegod.models.validation.name_rules import workload_names
@@ -176,12 +177,13 @@ def _container(definition: Work) -> Iterator[Problem]:
             "cpu_weight", definition.cpu_weight, limits.CPU_WEIGHT_MIN, limits.CPU_WEIGHT_MAX
         )
     if definition.HasField("max_pids"):
-        yield from rules.between("max_pids", definition.max_pids, 1, limits.PIDS_MAX)
+        yield from rules.between("max_pids", definition.max_pids, 0, limits.PIDS_MAX)
     # Most definitions have few of these, and to ask each costs more than all the rest.
     if definition.environment_variables:
         yield from rules.environment("environment_variables", definition.environment_variables)
     if definition.HasField("container"):
         yield from container_options("container", definition.container)
+        yield from memory_limit("container.memory_limit_mb", definition)
         yield from network_rules.network_mode(definition)
     if definition.volume_mounts:
         yield from volume_mounts("volume_mounts", definition.volume_mounts)
@@ -235,6 +237,8 @@ def _port_names(lrp: definition_pb2.LrpDefinition) -> Iterator[str]:
 def _checks(lrp: definition_pb2.LrpDefinition) -> Iterator[Problem]:
     ports = {mapping.container_port for mapping in lrp.ports}
     definition = lrp.check_definition
+    if definition.HasField("status_check"):
+        yield from status_check("check_definition.status_check", definition.status_check)
     for name, checks in (
         ("checks", definition.checks),
         ("startup_checks", definition.startup_checks),
@@ -310,6 +314,8 @@ def _crash_policy(policy: definition_pb2.CrashPolicy) -> Iterator[Problem]:
     )
     for name, value, highest in bounds:
         yield from rules.between(f"crash_policy.{name}", value, 0, highest)
+    if policy.on_success not in definition_pb2.CrashPolicy.OnSuccess.values():
+        yield Problem("crash_policy.on_success", "must be CRASH, FINISH or RESTART")
     both = policy.HasField("backoff_ms") and policy.HasField("max_backoff_ms")
     if both and policy.backoff_ms > policy.max_backoff_ms:
         yield Problem("crash_policy.backoff_ms", "must not exceed crash_policy.max_backoff_ms")

@@ -8,6 +8,7 @@ settings define.
 from collections.abc import Iterator, Sequence
 
 from diegod.models import limits
+from diegod.models.definitions.resource_limits import OOM_SCORE_ADJ_MAX
 from diegod.models.errors import Problem
 from diegod.models.hints.did_you_mean import closest
 from diegod.models.validation import field_rules as rules
@@ -37,6 +38,10 @@ def container_options(path: str, options: ContainerOptions) -> Iterator[Problem]
     yield from rules.between(f"{path}.cpu_percent", options.cpu_percent, 0, limits.CPU_PERCENT_MAX)
     yield from rules.between(f"{path}.swap_mb", options.swap_mb, 0, limits.MEMORY_MB_MAX)
     yield from _ulimits(f"{path}.ulimits", options)
+    yield from _hard_ulimits(f"{path}.hard_ulimits", options)
+    yield from rules.between(
+        f"{path}.oom_score_adj", options.oom_score_adj, -OOM_SCORE_ADJ_MAX, OOM_SCORE_ADJ_MAX
+    )
     yield from _groups(f"{path}.groups", options.groups)
     yield from _capabilities(f"{path}.add_capabilities", options.add_capabilities)
     yield from _capabilities(f"{path}.drop_capabilities", options.drop_capabilities)
@@ -53,9 +58,10 @@ def unify_names(options: ContainerOptions) -> None:
     """Write every name in its one spelling: who writes another one changes nothing."""
     for names in (options.add_capabilities, options.drop_capabilities):
         names[:] = [capability(name) for name in names]
-    for name in sorted(options.ulimits):
-        value = options.ulimits.pop(name)
-        options.ulimits[ulimit(name)] = value
+    for ulimits in (options.ulimits, options.hard_ulimits):
+        for name in sorted(ulimits):
+            value = ulimits.pop(name)
+            ulimits[ulimit(name)] = value
 
 
 def capability(name: str) -> str:
@@ -79,6 +85,16 @@ def _ulimits(path: str, options: ContainerOptions) -> Iterator[Problem]:
             yield Problem(
                 here, f"{options.ulimits[name]} is invalid: use 0 or more, or -1 for unlimited"
             )
+
+
+def _hard_ulimits(path: str, options: ContainerOptions) -> Iterator[Problem]:
+    soft_limits = {ulimit(name): value for name, value in options.ulimits.items()}
+    for name, hard in sorted(options.hard_ulimits.items()):
+        here, soft = f"{path}.{rules.shortened(name)}", soft_limits.get(ulimit(name))
+        if soft is None:
+            yield Problem(here, "needs a soft limit of the same name in ulimits")
+        elif hard != -1 and not 0 <= soft <= hard:
+            yield Problem(here, f"{hard} is less than the soft limit: raise it, or use -1")
 
 
 def _groups(path: str, groups: Sequence[str]) -> Iterator[Problem]:

@@ -22,11 +22,12 @@ DEFAULT_STOP_SIGNAL = "TERM"
 #: How many cells have an image that was imported, so that the loss of one loses none.
 IMAGE_COPIES = 2
 
+DEFAULT_MEMORY_MB = 128
 DEFAULT_DISK_MB = 256
 DEFAULT_MAX_PIDS = 1024
 DEFAULT_PRIORITY = 50
 _CONTAINER = {
-    "memory_mb": 128,
+    "memory_mb": DEFAULT_MEMORY_MB,
     "disk_mb": DEFAULT_DISK_MB,
     "cpu_weight": 50,
     "max_pids": DEFAULT_MAX_PIDS,

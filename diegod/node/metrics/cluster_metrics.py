@@ -43,9 +43,9 @@ class ClusterFigures:
         async for row in _in_portions(snapshot.instances.values()):
             if row.routable:
                 ready.add(row.process_guid)
-            instances[row.state] += 1
+            instances[row.state] += not row.finished
             rows[row.process_guid] += 1
-            running[row.process_guid] += row.state == ActualLrp.RUNNING
+            running[row.process_guid] += row.state == ActualLrp.RUNNING or row.finished
             looping[row.process_guid] += is_looping(row, now)
         figures = [*_tasks(tasks), *_instances(instances), *self._schedules(snapshot)]
         async for lrp in _in_portions(snapshot.desired.values()):

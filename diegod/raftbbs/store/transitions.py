@@ -68,6 +68,8 @@ def _of_desired(desired: DesiredLrp, line: Transition) -> None:
 def _of_actual(row: ActualLrp, line: Transition) -> None:
     presence = "" if row.presence == ActualLrp.ORDINARY else ActualLrp.Presence.Name(row.presence)
     line.state = f"{ActualLrp.State.Name(row.state)} {presence}".rstrip()
+    if row.finished:
+        line.state = stored_text.INSTANCE_FINISHED
     line.cell_id = row.cell_id or row.placed_cell_id or row.last_cell_id
     line.instance_guid = row.instance_guid
     line.detail = _why(row)
@@ -80,7 +82,7 @@ def _why(row: ActualLrp) -> str:
         return row.crash_reason
     if row.stopping:
         return stored_text.INSTANCE_STOPPING
-    return row.unhealthy_reason or row.unready_reason
+    return row.unhealthy_reason or row.unready_reason or row.health_reason
 
 
 def _of_cell(cell: Cell, line: Transition) -> None:

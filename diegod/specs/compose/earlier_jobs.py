@@ -1,10 +1,12 @@
 """Recognizes a job that an earlier release has run, although today's definition differs. Pure."""
 
 from copy import deepcopy
+from itertools import product
 
 from diegod.models.definitions.image_reference import without_digest
 from diegod.models.validation.admission import fill_defaults
 from diegod.specs.compose.assembly import job_digest, without_scoped_names
+from diegod.specs.compose.earlier_lifecycle import remove_newer_fields
 from diegod.v1.definition_pb2 import TaskDefinition
 
 
@@ -25,9 +27,12 @@ def is_same_job(stored: TaskDefinition, wanted: TaskDefinition) -> bool:
 def earlier_names(job_name: str, wanted: TaskDefinition, image: str) -> set[str]:
     """Return the names that earlier releases gave the task of this job."""
     names = set()
-    for definition in (deepcopy(wanted), without_scoped_names(wanted)):
-        for rootfs in (image, without_digest(image)):
-            definition.rootfs = rootfs
+    earlier = deepcopy(wanted)
+    remove_newer_fields(earlier)
+    sizes_mb = {earlier.memory_mb, wanted.memory_mb}  # a reservation alone was also the limit
+    for definition in (earlier, without_scoped_names(earlier)):
+        for rootfs, size_mb in product((image, without_digest(image)), sizes_mb):
+            definition.rootfs, definition.memory_mb = rootfs, size_mb
             names.add(f"{job_name}-{job_digest(definition)}")
     return names
 

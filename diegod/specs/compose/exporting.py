@@ -7,11 +7,13 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from diegod.models.definitions.image_reference import registry_image, without_digest
+from diegod.models.definitions.resource_limits import may_exceed_reservation
 from diegod.models.network.published_ports import port_text
 from diegod.models.network.reachability import DEFAULT_NETWORK
 from diegod.models.network.workload_names import name_of
-from diegod.models.validation.defaults import DEFAULT_DOMAIN, fill_defaults
+from diegod.models.validation.defaults import DEFAULT_DOMAIN, fill_defaults, value_of
 from diegod.specs.compose.configs import SECRET_KEY
+from diegod.specs.compose.memory import KEPT_LIMIT_TAG, RESERVED_MB
 from diegod.specs.compose.project import EXPOSED_TAG, PORTS_TAG, PROJECT_TAG, SERVICE_TAG
 from diegod.specs.definition_diff import differences
 from diegod.specs.yaml_nodes import dump
@@ -20,6 +22,7 @@ from diegod.v1.definition_pb2 import (
     ContainerOptions,
     Dependency,
     LrpDefinition,
+    StatusCheck,
     UpdatePolicy,
     VolumeMount,
 )
@@ -31,6 +34,8 @@ _SAID = (
     *("cpu_weight", "max_pids", "environment_variables", "check_definition.checks"),
     *("ports", "routes.tcp", "name", "aliases", "hostname", "extra_hosts", "networks"),
     *("resolve_to_self", "published_ports", "container.network_mode", "container.network_of"),
+    *("check_definition.status_check", "crash_policy.on_success", "update.max_crashes"),
+    *("container.memory_limit_mb", "container.hard_ulimits", "container.oom_score_adj"),
     *("start_timeout_ms", "stop_signal", "stop_timeout_ms", "metric_tags", "depends_on"),
     *("crash_policy.max_restarts", "crash_policy.backoff_ms", "crash_policy.reset_after_ms"),
     *("crash_policy.max_backoff_ms", "update.order", "update.max_in_flight", "update.on_failure"),
@@ -189,6 +194,8 @@ class _Exported:
         return {name: {"aliases": list(aliases)} for name in given.networks or [DEFAULT_NETWORK]}
 
     def healthcheck(self) -> dict[str, Any]:
+        if status := _status_check(self._given.check_definition.status_check):
+            return status
         for check in self._given.check_definition.checks:
             if check.HasField("command_check"):
                 return self._check(check)
@@ -261,7 +268,7 @@ class _Exported:
 
     def labels(self) -> dict[str, str]:
         tags = self._given.metric_tags
-        own = (PROJECT_TAG, SERVICE_TAG, PORTS_TAG, EXPOSED_TAG)
+        own = (PROJECT_TAG, SERVICE_TAG, PORTS_TAG, EXPOSED_TAG, KEPT_LIMIT_TAG)
         return {name: tags[name] for name in sorted(tags) if name not in own}
 
     def deploy(self) -> dict[str, Any]:
@@ -279,10 +286,12 @@ class _Exported:
         return {"replicas": self._given.instances, **found} if self._given.instances != 1 else found
 
     def restart(self) -> str:
-        """Without a word an LRP gives up some day, and Docker would not start it again at all."""
+        """Only `on-failure` has a limit, and it counts restarts, not crashes."""
         policy = self._given.crash_policy
-        most = policy.max_restarts if policy.HasField("max_restarts") else _RESTARTS
-        return f"on-failure:{most}" if most else "always"
+        if policy.on_success != policy.FINISH:
+            return "always"
+        crashes = value_of(policy, "max_restarts")
+        return {0: "on-failure", 1: "no"}.get(crashes, f"on-failure:{crashes - 1}")
 
     def shares(self) -> int | None:
         weight = self._unless_default("cpu_weight")
@@ -301,7 +310,24 @@ class _Exported:
         return f"SIG{said}" if said not in ("", "TERM") else ""
 
     def memory(self) -> str:
+        if may_exceed_reservation(self._given):
+            limit_mb = self._given.container.memory_limit_mb
+            return f"{limit_mb}m" if limit_mb else ""
         return f"{self._given.memory_mb or self._default.memory_mb}m"
+
+    def reservation(self) -> str:
+        given = self._given
+        is_default = given.memory_mb == RESERVED_MB and not given.container.memory_limit_mb
+        if is_default or not may_exceed_reservation(given):
+            return ""
+        return f"{given.memory_mb or self._default.memory_mb}m"
+
+    def ulimits(self) -> dict[str, Any]:
+        hard = self._given.container.hard_ulimits
+        return {
+            name: {"soft": soft, "hard": hard[name]} if name in hard else soft
+            for name, soft in self._given.container.ulimits.items()
+        }
 
     def shm(self) -> str:
         return f"{self._given.container.shm_mb}m" if self._given.container.shm_mb else ""
@@ -311,7 +337,16 @@ class _Exported:
         return False if options.HasField("init") and not options.init else None
 
 
-_RESTARTS = 200  # a definition that says nothing gives up then
+def _status_check(check: StatusCheck) -> dict[str, Any]:
+    if check.disabled:
+        return {"disable": True}
+    found: dict[str, Any] = {"test": ["CMD", *check.command]} if check.command else {}
+    for name in ("interval", "timeout", "start_period", "start_interval"):
+        if time_ms := getattr(check, f"{name}_ms"):
+            found[name] = f"{time_ms}ms"
+    return found | ({"retries": check.retries} if check.retries else {})
+
+
 _FIELDS: dict[str, Callable[[_Exported], Any]] = {
     "image": _Exported.image,
     "entrypoint": _Exported.entrypoint,
@@ -333,11 +368,13 @@ _FIELDS: dict[str, Callable[[_Exported], Any]] = {
     "restart": _Exported.restart,
     "deploy": _Exported.deploy,
     "mem_limit": _Exported.memory,
+    "mem_reservation": _Exported.reservation,
+    "oom_score_adj": lambda each: each._given.container.oom_score_adj or None,
     "cpus": _Exported.cpus,
     "cpu_shares": _Exported.shares,
-    "pids_limit": lambda each: each._unless_default("max_pids"),
+    "pids_limit": lambda each: each._unless_default("max_pids") or None,
     "shm_size": _Exported.shm,
-    "ulimits": lambda each: dict(each._given.container.ulimits),
+    "ulimits": _Exported.ulimits,
     "cap_add": lambda each: list(each._given.container.add_capabilities),
     "cap_drop": lambda each: list(each._given.container.drop_capabilities),
     "group_add": lambda each: list(each._given.container.groups),

@@ -15,7 +15,6 @@ from diegod.specs.compose.parts import (
 )
 from diegod.specs.compose.service import ComposeService, ImageBuild, ServiceFieldReader
 from diegod.specs.expansion import size_of
-from diegod.v1.definition_pb2 import TaskDefinition
 
 #: Nobody writes it.
 _DOCKERS = "docker.io/library/"
@@ -156,29 +155,6 @@ def labels(service: ComposeService, part: ComposePart, path: str) -> None:
             tags[name] = value
 
 
-def restart(service: ComposeService, part: ComposePart, path: str) -> None:
-    """`always` is for ever; `on-failure:3` three times."""
-    definition = service.definition
-    policy, _, most = values.text(part).partition(":")
-    if policy not in ("no", "false", "always", "unless-stopped", "on-failure"):
-        found = f'"{policy}" is not one of no, always, unless-stopped, on-failure'
-        raise ComposeError(found, part.place)
-    if most and not most.isdecimal():
-        raise ComposeError(f'"{most}" is not a valid number of restarts', part.place)
-    if isinstance(definition, TaskDefinition):
-        if policy not in ("no", "false"):
-            cure = "a task runs once: `diegod task rerun` runs it again"
-            service.left_out(part, path, cure)
-    elif policy in ("no", "false"):
-        service.changed(
-            part,
-            path,
-            "the service has ports or a health check, so it runs as an LRP and is restarted",
-        )
-    else:
-        definition.crash_policy.max_restarts = min(int(most or 0), limits.RESTARTS_MAX)
-
-
 PROGRAM_FIELDS: dict[str, ServiceFieldReader] = {
     "image": image,
     "build": build,
@@ -194,5 +170,4 @@ PROGRAM_FIELDS: dict[str, ServiceFieldReader] = {
     "stop_grace_period": stop_grace_period,
     "labels": labels,
     "label_file": labels,
-    "restart": restart,
 }

@@ -10,9 +10,10 @@ from dataclasses import dataclass, field
 from diegod.models.errors import Problem
 from diegod.models.hints.did_you_mean import unknown
 from diegod.models.validation import admission
-from diegod.specs.compose.checks import CHECK_FIELDS
+from diegod.specs.compose.checks import CHECK_FIELDS, set_default_check
 from diegod.specs.compose.configs import CONFIG_FIELDS, secret_name, secret_value
 from diegod.specs.compose.conversion_report import Conversion, ConversionReport
+from diegod.specs.compose.memory import MEMORY_FIELDS, complete_memory
 from diegod.specs.compose.model import ComposeModel, load_model
 from diegod.specs.compose.mounts import MOUNT_FIELDS
 from diegod.specs.compose.names import NAME_FIELDS, add_alias, add_links, report_networks
@@ -27,7 +28,8 @@ from diegod.specs.compose.parts import (
     mapping,
 )
 from diegod.specs.compose.program import PROGRAM_FIELDS
-from diegod.specs.compose.resources import MEMORY_MB, RESOURCE_FIELDS
+from diegod.specs.compose.resources import RESOURCE_FIELDS
+from diegod.specs.compose.restarts import RESTART_FIELDS, set_default_restart
 from diegod.specs.compose.service import (
     ComposeService,
     ComposeSurroundings,
@@ -54,6 +56,8 @@ VOLUME_MB = 1024
 SERVICE_FIELDS: dict[str, ServiceFieldReader] = {
     **PROGRAM_FIELDS,
     **RESOURCE_FIELDS,
+    **MEMORY_FIELDS,
+    **RESTART_FIELDS,
     **NETWORK_FIELDS,
     **NETWORK_MODE_FIELDS,
     **NAME_FIELDS,
@@ -191,6 +195,8 @@ class _Project:
             also = f", and {name} is its DNS alias" if resolves else ""
             self._log.add(place, service.path, Conversion.CHANGED, f"is renamed to {guid}{also}")
         definition.action.run.SetInParent()
+        set_default_restart(service)
+        set_default_check(service)
         if not {"image", "build"} & set(fields.members):
             self._log.add(place, service.path, Conversion.REFUSED, "must set `image` or `build`")
         first = {key: fields.members[key] for key in _FIRST if key in fields.members}
@@ -198,6 +204,7 @@ class _Project:
         for other in service.each(given, SERVICE_FIELDS, ""):
             self._other(service, other)
         add_exposed_ports(service)
+        complete_memory(service)
         self._tag(service)
         with self._log.refusing(place, service.path):
             self._around.files.budget.spend(definition.ByteSize())
@@ -225,15 +232,6 @@ class _Project:
         if isinstance(definition, LrpDefinition) and definition.routes.tcp:
             published = [str(each.external_port) for each in definition.routes.tcp]
             definition.metric_tags[PORTS_TAG] = " ".join(published)
-        if not definition.HasField("memory_mb"):
-            definition.memory_mb = MEMORY_MB
-            found = (
-                f"the memory limit defaults to {MEMORY_MB} MB: for more, set a value such as "
-                "`mem_limit: 2g`"
-            )
-            self._log.add(
-                service.fields.place, f"{service.path}.mem_limit", Conversion.CHANGED, found
-            )
 
     def _other(self, service: ComposeService, key: str) -> None:
         place, path = service.fields.keys[key], f"{service.path}.{key}"
@@ -291,6 +289,8 @@ _ORIGINS = {
     "crash_policy": "deploy",
     "placement_tags": "deploy",
     "memory_mb": "mem_limit",
+    "container.memory_limit_mb": "mem_limit",
+    "container.hard_ulimits": "ulimits",
     "action.run.args": "command",
     "action.run.user": "user",
     "action.run.dir": "working_dir",

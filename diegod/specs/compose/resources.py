@@ -1,9 +1,9 @@
-"""Converts a service's resource limits, replica count, placement and update policy."""
+"""Converts a service's CPU and process limits, replica count, placement and update policy."""
 
 from collections.abc import Callable
 
 from diegod.models import limits
-from diegod.specs.compose import values
+from diegod.specs.compose import memory, values
 from diegod.specs.compose.parts import (
     ComposeError,
     ComposeList,
@@ -13,30 +13,12 @@ from diegod.specs.compose.parts import (
     mapping,
     named,
 )
+from diegod.specs.compose.restarts import restart_policy
 from diegod.specs.compose.service import ComposeService, ServiceFieldReader
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition, UpdatePolicy
 
-#: Of a service that says nothing. In Docker it could use all that there is; most need less.
-MEMORY_MB = 512
 _IN_TASK = "does not apply to a task, which runs once in one container"
 _JOBS = ("replicated-job", "global-job")
-
-
-def memory(service: ComposeService, part: ComposePart, path: str) -> None:
-    service.definition.memory_mb = max(limits.MEMORY_MB_MIN, values.size_mb(part))
-
-
-def memory_reserved(service: ComposeService, part: ComposePart, path: str) -> None:
-    """What is reserved is here the most, too; so a limit that is given counts instead."""
-    if service.definition.HasField("memory_mb") or service.fields.get("mem_limit"):
-        service.changed(part, path, "the memory limit is used as the reservation")
-    else:
-        memory(service, part, path)
-        service.changed(
-            part,
-            path,
-            "the reservation is also used as the memory limit: set a limit to allow more",
-        )
 
 
 def cpus(service: ComposeService, part: ComposePart, path: str) -> None:
@@ -44,31 +26,19 @@ def cpus(service: ComposeService, part: ComposePart, path: str) -> None:
 
 
 def cpu_shares(service: ComposeService, part: ComposePart, path: str) -> None:
-    """1024 is what everybody has in Docker, and 50 here."""
-    service.definition.cpu_weight = min(100, max(1, round(values.count(part) * 50 / 1024)))
+    """The default is 1024 (or 0) in Docker, and 50 here."""
+    shares = values.count(part) or 1024
+    service.definition.cpu_weight = min(100, max(1, round(shares * 50 / 1024)))
 
 
 def pids(service: ComposeService, part: ComposePart, path: str) -> None:
     given = values.number(part)
-    service.definition.max_pids = given if given > 0 else limits.PIDS_MAX
-
-
-def swap(service: ComposeService, part: ComposePart, path: str) -> None:
-    """In Docker it is both together."""
-    given, own = service.fields.get("mem_limit"), values.text(part).strip()
-    if own == "-1" or given is None:
-        service.left_out(
-            part, path, "it needs `mem_limit` and cannot be unlimited; in a spec, use `swap_mb`"
-        )
-        return
-    most = values.size_mb(part) - values.size_mb(given)
-    if most < 0:
-        raise ComposeError("must not be less than mem_limit", part.place)
-    service.definition.container.swap_mb = most
+    service.definition.max_pids = given if given >= 0 else limits.PIDS_MAX
 
 
 def shm_size(service: ComposeService, part: ComposePart, path: str) -> None:
-    service.definition.container.shm_mb = values.size_mb(part)
+    if size_mb := values.size_mb(part):  # 0 is the default
+        service.definition.container.shm_mb = size_mb
 
 
 def ulimits(service: ComposeService, part: ComposePart, path: str) -> None:
@@ -79,11 +49,7 @@ def ulimits(service: ComposeService, part: ComposePart, path: str) -> None:
             if either is None:
                 raise ComposeError(f"{name} must set `soft` or `hard`", value.place)
             if soft and hard and values.number(soft) != values.number(hard):
-                service.changed(
-                    value,
-                    f"{path}.{name}",
-                    "the soft limit is used as both the soft and the hard limit",
-                )
+                service.definition.container.hard_ulimits[name] = values.number(hard)
             value = either
         service.definition.container.ulimits[name] = values.number(value)
 
@@ -159,28 +125,6 @@ def _mode(service: ComposeService, part: ComposePart, path: str) -> None:
         service.definition.mode = LrpDefinition.GLOBAL
     elif given == "global-job":
         service.changed(part, path, "runs as one task on one cell, not on every cell")
-
-
-def _restart_policy(service: ComposeService, part: ComposePart, path: str) -> None:
-    if isinstance(service.definition, TaskDefinition):
-        service.left_out(part, path, _IN_TASK)
-        return
-    policy = service.definition.crash_policy
-    policy.max_restarts = 0
-    readers: dict[str, ServiceFieldReader] = {
-        "condition": _condition,
-        "delay": _into(policy, "backoff_ms", values.time_ms),
-        "max_attempts": _into(policy, "max_restarts", values.count),
-        "window": _into(policy, "reset_after_ms", values.time_ms),
-    }
-    service.each(mapping(part).members, readers, path)
-    if policy.HasField("backoff_ms"):
-        policy.max_backoff_ms = max(policy.backoff_ms, 16 * limits.MINUTE_MS)
-
-
-def _condition(service: ComposeService, part: ComposePart, path: str) -> None:
-    if values.text(part) != "any":
-        service.changed(part, path, "an LRP is always restarted, whatever its exit status")
 
 
 def _into(message: object, name: str, read: Callable[[ComposePart], int]) -> ServiceFieldReader:
@@ -266,21 +210,21 @@ def _deploy_labels(service: ComposeService, part: ComposePart, path: str) -> Non
         service.left_out(part, path, "only the service's own `labels` are stored")
 
 
-_LIMITS: dict[str, ServiceFieldReader] = {"cpus": cpus, "memory": memory, "pids": pids}
-_RESERVATIONS: dict[str, ServiceFieldReader] = {"cpus": _cpus_reserved, "memory": memory_reserved}
+_LIMITS: dict[str, ServiceFieldReader] = {"cpus": cpus, "memory": memory.limit, "pids": pids}
+_RESERVATIONS: dict[str, ServiceFieldReader] = {
+    "cpus": _cpus_reserved,
+    "memory": memory.reservation,
+}
 _DEPLOY: dict[str, ServiceFieldReader] = {
     "mode": _mode,
     "replicas": instances,
     "resources": _resources,
-    "restart_policy": _restart_policy,
+    "restart_policy": restart_policy,
     "update_config": _update_config,
     "placement": _placement,
     "labels": _deploy_labels,
 }
 RESOURCE_FIELDS: dict[str, ServiceFieldReader] = {
-    "mem_limit": memory,
-    "mem_reservation": memory_reserved,
-    "memswap_limit": swap,
     "cpus": cpus,
     "cpu_shares": cpu_shares,
     "pids_limit": pids,

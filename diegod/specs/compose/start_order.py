@@ -1,7 +1,7 @@
 """Converts `depends_on` and the keys that imply it, and decides which services are jobs.
 
-A service becomes a task instead of an LRP if another service waits for it to complete, if
-`deploy.mode` is a job, or if it has `restart: "no"` and neither ports nor a health check.
+A service becomes a task instead of an LRP if another service waits for it to complete, or if
+`deploy.mode` is a job.
 """
 
 from collections.abc import Iterator, Mapping
@@ -68,14 +68,10 @@ class StartOrder:
             return ""
         if name in self._awaited:
             return "another service waits for it to complete"
-        fields = self._active[name]
-        deploy, restart = fields.get("deploy"), fields.get("restart")
+        deploy = self._active[name].get("deploy")
         mode = deploy.get("mode") if isinstance(deploy, ComposeMap) else None
         if isinstance(mode, ComposeText) and mode.text in _JOB_MODES:
             return "deploy.mode is a job"
-        is_once = isinstance(restart, ComposeText) and restart.text in ("no", "false")
-        if is_once and not {"ports", "expose", "healthcheck"} & set(fields.members):
-            return 'restart is "no" and it has no ports or health check'
         return ""
 
     def dependencies(

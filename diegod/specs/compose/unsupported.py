@@ -38,7 +38,6 @@ LEFT_OUT: dict[str, str] = {
     "mac_address": _BACKEND,
     "mem_swappiness": "use `swap_mb` in a spec to limit swap",
     "oom_kill_disable": _OOM,
-    "oom_score_adj": _OOM,
     "pid": _HOST,
     "platform": "each cell pulls the image for its own platform",
     "post_start": "use `setup` in a spec, which runs before the main process",

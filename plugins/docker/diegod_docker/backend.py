@@ -53,6 +53,7 @@ from diegod_docker.images import DockerImages
 from diegod_docker.log_keeper import LOG_STATE, LogKeeper, LogSource
 from diegod_docker.names import HANDLE, DockerNames
 from diegod_docker.network import DockerNetwork
+from diegod_docker.parent_cgroup import ParentCgroup
 from diegod_docker.records import DockerRecord, DockerRecords
 from diegod_docker.refusals import Refusal, explained
 from diegod_docker.services import ServiceRules
@@ -99,6 +100,7 @@ class DockerBackend:
         self._network = DockerNetwork(self._engine, self.names, self._settings.subnet)
         self._services = ServiceRules(self.names, self._network)
         self._cluster = ClusterLink(self._engine, self.names, self._network, self._records)
+        self._parent_cgroup = ParentCgroup(self._engine, self.names)
         self._state_dir = state_dir
         self._preloaded = dict(self._settings.preloaded)
         self._images = DockerImages(self._engine, self.names, self._preloaded)
@@ -127,6 +129,9 @@ class DockerBackend:
             record = self._records.load(handle)
             if record is not None and record.container:
                 await self._take_over(record)
+
+    async def limit_total_memory(self, memory_mb: int) -> None:
+        await self._parent_cgroup.limit(memory_mb)
 
     async def _take_over(self, record: DockerRecord) -> None:
         """What an agent before us has begun, and nobody can go on with, is ended."""
@@ -161,6 +166,7 @@ class DockerBackend:
         with suppress(FileNotFoundError):
             self._pins("").rmdir()
         await self._images.sweep()
+        await self._parent_cgroup.remove()
         await self._services.lead_to(None)
         await self._cluster.leave()
         await self._network.sweep()
@@ -260,6 +266,7 @@ class DockerBackend:
         )
         if record.is_off_bridge:
             place = replace(place, resolver={}, network_owner=owner.container if owner else "")
+        place = replace(place, cgroup_parent=self._parent_cgroup.name)
         described = description.container(told, place, self.names, self._settings)
         container = await self._made(spec.handle, described)
         record = replace(

@@ -29,15 +29,21 @@ def capabilities(options: ContainerOptions, settings: DockerSettings) -> dict[st
 
 def ulimits(options: ContainerOptions, settings: DockerSettings) -> list[dict[str, Any]]:
     """Those that were asked for; the others are what dockerd gives. -1 is as much as allowed."""
-    return [_ulimit(name, value, settings) for name, value in sorted(options.ulimits.items())]
+    return [
+        {
+            "Name": name,
+            "Soft": _allowed_value(name, soft, settings),
+            "Hard": _allowed_value(name, options.hard_ulimits.get(name, soft), settings),
+        }
+        for name, soft in sorted(options.ulimits.items())
+    ]
 
 
-def _ulimit(name: str, value: int, settings: DockerSettings) -> dict[str, Any]:
+def _allowed_value(name: str, value: int, settings: DockerSettings) -> int:
     highest = settings.max_ulimits.get(name)
     if highest is not None and value > highest:
         raise BackendError(
             f"ulimit {name}={value} exceeds this cell's maximum of {highest}."
             f" To allow it, set max_ulimits = {{ {name} = {value} }} under [backends.docker]"
         )
-    number = highest if value < 0 and highest is not None else value
-    return {"Name": name, "Soft": number, "Hard": number}
+    return highest if value < 0 and highest is not None else value

@@ -31,6 +31,7 @@ class ContainerParts:
     resolver: Mapping[str, Sequence[str]] = field(default_factory=dict)
     gateway: str = ""
     network_owner: str = ""  # Docker's ID of the container whose network it shares
+    cgroup_parent: str = ""  # empty: the default of dockerd
 
 
 def container(
@@ -72,6 +73,8 @@ def _host_config(
         "LogConfig": LOG_CONFIG,
         "Init": has_init(spec, place.has_init),
         "ReadonlyRootfs": options.read_only_root,
+        "CgroupParent": place.cgroup_parent,
+        "OomScoreAdj": options.oom_score_adj,
         "ShmSize": options.shm_mb * _MB,
         "GroupAdd": list(options.groups),
         "SecurityOpt": ["no-new-privileges"],

@@ -1,4 +1,4 @@
-"""Runs `nft` and `ip` on the host, or in a container's network namespace."""
+"""Runs `nft`, `ip` and `systemctl` on the host, or in a container's network namespace."""
 
 import asyncio
 import subprocess
@@ -8,7 +8,7 @@ from diegod.contracts.backend import BackendError
 from diegod.world.background import find_program
 
 _TIMEOUT_S = 60.0
-_PACKAGES = {"nft": "nftables", "ip": "iproute2", "nsenter": "util-linux"}
+_PACKAGES = {"nft": "nftables", "ip": "iproute2", "nsenter": "util-linux", "systemctl": "systemd"}
 
 
 def path_of(program: str) -> str:

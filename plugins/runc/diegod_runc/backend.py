@@ -13,6 +13,7 @@ from contextlib import suppress
 from dataclasses import astuple, replace
 from pathlib import Path
 
+from diegod.backends.parent_cgroup import limit_memory
 from diegod.contracts.backend import (
     BackendError,
     Capabilities,
@@ -112,6 +113,9 @@ class RuncBackend:
         self._end_what_has_half_its_input(ready.boot_id)
         self._opened = ready
         self._update_resolver()
+
+    async def limit_total_memory(self, memory_mb: int) -> None:
+        await asyncio.to_thread(limit_memory, self._names.cgroup, memory_mb)
 
     def _make_folders(self) -> None:
         self._records.open()

@@ -108,6 +108,7 @@ def config(spec: ContainerSpec, identity: ProcessUser, place: Place, host: Host)
 
 def process(spec: ContainerSpec, identity: ProcessUser, host: Host) -> dict[str, Any]:
     """Who runs what, with which rights."""
+    oom_score_adj = spec.options.oom_score_adj
     return {
         "terminal": spec.options.terminal,
         "user": _user(identity),
@@ -117,7 +118,7 @@ def process(spec: ContainerSpec, identity: ProcessUser, host: Host) -> dict[str,
         "capabilities": capabilities.capabilities(spec.options, identity.uid, host.allowed),
         "rlimits": capabilities.rlimits(spec.options, host.allowed),
         "noNewPrivileges": True,
-        **({"oomScoreAdj": 0} if host.spares_agent else {}),
+        **({"oomScoreAdj": oom_score_adj} if oom_score_adj or host.spares_agent else {}),
     }
 
 

@@ -82,14 +82,21 @@ def rlimits(options: ContainerOptions, allowed: Allowed) -> list[dict[str, objec
     """`process.rlimits` of config.json. -1 is as much as the cell allows."""
     unasked = min(allowed.nofile, _highest("nofile", allowed))
     wanted = {"nofile": unasked, **options.ulimits}
-    return [_rlimit(name, wanted[name], allowed) for name in sorted(wanted)]
+    return [
+        {
+            "type": f"RLIMIT_{name.upper()}",
+            "hard": _allowed_value(name, options.hard_ulimits.get(name, soft), allowed),
+            "soft": _allowed_value(name, soft, allowed),
+        }
+        for name, soft in sorted(wanted.items())
+    ]
 
 
 def _highest(name: str, allowed: Allowed) -> int:
     return min(allowed.ulimits.get(name, _UNLIMITED), allowed.own_ulimits.get(name, _UNLIMITED))
 
 
-def _rlimit(name: str, value: int, allowed: Allowed) -> dict[str, object]:
+def _allowed_value(name: str, value: int, allowed: Allowed) -> int:
     highest = _highest(name, allowed)
     if value > highest:
         beyond_us = value > allowed.own_ulimits.get(name, _UNLIMITED)
@@ -100,5 +107,4 @@ def _rlimit(name: str, value: int, allowed: Allowed) -> dict[str, object]:
             f"ulimit {name}={value} exceeds this cell's maximum of {highest}."
             f" To allow it, {unit if beyond_us else setting}"
         )
-    number = highest if value < 0 else value
-    return {"type": f"RLIMIT_{name.upper()}", "hard": number, "soft": number}
+    return highest if value < 0 else value

@@ -3,7 +3,7 @@ import { keep, make, say, set } from "./elements.js";
 import { amount, counted } from "./quantities.js";
 import { all } from "./store.js";
 
-const looks = ["running", "starting", "unclaimed", "crashed", "suspect", "evacuating", "task"];
+const looks = ["running", "starting", "unclaimed", "crashed", "exited", "suspect", "evacuating", "task"];
 const inOrder = new Intl.Collator("en", { numeric: true }).compare;
 const nowhere = { name: "", zone: "", note: "", state: "", memory_mb: 0 };
 

@@ -53,7 +53,7 @@ VISIBLE: Mapping[type[Message], frozenset[str]] = {
     r.ActualLrp: _fields(
         "process_guid index domain instance_guid state presence definition_revision needs "
         "placed_cell_id placed_at cell_id last_cell_id net_info routable zone crash_count since "
-        "stopping placement_obstacle provenance"
+        "stopping placement_obstacle finished health provenance"
     ),
     r.Volume: _fields(
         "name domain size_mb cell_id folders removing created_at driver shared provenance origin"

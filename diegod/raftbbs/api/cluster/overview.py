@@ -5,6 +5,7 @@ from dataclasses import dataclass
 
 from diegod.models.cluster.brain_lock import BRAIN_LOCK
 from diegod.models.cluster.outages import told
+from diegod.models.lifecycle.instance_health import state_name
 from diegod.models.network.collisions import Collisions
 from diegod.models.timestamps import NS_PER_S, nanoseconds
 from diegod.raftbbs.api.member_handle import unhurried
@@ -39,6 +40,7 @@ _NOTICES_OF_NS = 86_400 * NS_PER_S
 class _Counted:
     rows: int = 0
     running: int = 0
+    finished: int = 0
 
 
 async def overview(state: StateView) -> GetStatusReply:
@@ -105,9 +107,10 @@ async def _count_instances(
     async for _, actual in unhurried(state.tables.actual_lrps.scan(state.transaction)):
         stale.note(actual)
         if actual.presence == ActualLrp.ORDINARY:
-            reply.instances[ActualLrp.State.Name(actual.state)] += 1
+            reply.instances[state_name(actual)] += 1
             counted[actual.process_guid].rows += 1
             counted[actual.process_guid].running += actual.state == ActualLrp.RUNNING
+            counted[actual.process_guid].finished += actual.finished
         else:
             reply.instances[ActualLrp.Presence.Name(actual.presence)] += 1
     return counted
@@ -135,7 +138,7 @@ def _note_shortfall(reply: GetStatusReply, desired: DesiredLrp, counted: _Counte
         return
     is_global = desired.mode == LrpDefinition.GLOBAL
     wanted = counted.rows if is_global else desired.instances
-    if counted.running >= wanted:
+    if counted.running + counted.finished >= wanted:
         return
     reply.short_lrps_total += 1
     if len(reply.short_lrps) < SHORTFALLS_MAX:

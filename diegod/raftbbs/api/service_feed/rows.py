@@ -7,6 +7,7 @@ from diegod.internal.v1.ring_pb2 import (
     TaskAddress,
     WatchServicesReply,
 )
+from diegod.models.lifecycle.instance_health import passes_status_check
 from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, NetworkNode, Task
 
 ROWS_PER_REPLY = 2000
@@ -97,5 +98,6 @@ def _instance(row: ActualLrp) -> ServiceInstance:
         address=row.net_info.address,
         ports=row.net_info.ports,
         suspect=row.presence == ActualLrp.SUSPECT,
+        unproven=not passes_status_check(row),
         container_address=row.net_info.instance_address,
     )

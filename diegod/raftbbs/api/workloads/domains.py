@@ -125,6 +125,7 @@ class DomainService:
         async with self._handle.snapshot() as state:
             statuses = await statuses_of(state, self._handle.member.quotas.default)
             reply = api.ListDomainsReply(revision=state.counters().revision)
+        reply.default_quota.CopyFrom(self._handle.member.quotas.default)
         reply.domains.extend(statuses[name] for name in sorted(statuses))
         return reply
 

@@ -8,6 +8,7 @@ from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from typing import Protocol
 
 from diegod.internal.v1.command_pb2 import Command
+from diegod.models.cluster.quotas import unlimited_refusal, use_of
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.member import Member
 from diegod.raftbbs.store.state import StateView
@@ -50,7 +51,9 @@ class QuotaAdmission:
                 return  # sent again: it is told what became of it
         else:
             desired = _as_asked(handle, command)
-            why = ledger.admit_lrp(desired, now) if desired is not None else ""
+            if desired is None:
+                return
+            why = _unlimited_refusal(handle, command, desired) or ledger.admit_lrp(desired, now)
         if why:
             raise DomainError(Reason.RESOURCE_EXHAUSTED, why)
 
@@ -78,6 +81,18 @@ async def _read(handle: MemberReader) -> None:
                 await asyncio.sleep(0)
         revision = state.counters().revision
     ledger.complete(revision)
+
+
+def _unlimited_refusal(handle: MemberReader, command: Command, desired: DesiredLrp) -> str:
+    """An LRP that was stored before its domain got a quota can still be scaled down."""
+    quota = handle.member.quotas.quota_of(desired.domain)
+    why = unlimited_refusal(desired.domain, quota, desired.needs)
+    if not why or command.HasField("desire_lrp"):
+        return why
+    with handle.state() as state:
+        stored = state.desired_lrp(desired.process_guid)
+    grows = stored is None or use_of(desired).instances > use_of(stored).instances
+    return why if grows else ""
 
 
 def _is_there(handle: MemberReader, task_guid: str) -> bool:

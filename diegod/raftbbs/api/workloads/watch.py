@@ -5,6 +5,7 @@ from functools import cache, partial
 from itertools import chain
 
 from diegod.models.cluster.outages import told
+from diegod.models.cluster.quotas import holding
 from diegod.models.errors import DomainError, Reason
 from diegod.models.limits import NAME_BYTES_MAX
 from diegod.models.timestamps import stamp
@@ -15,9 +16,9 @@ from diegod.raftbbs.store.counters import Counters
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal, Role
-from diegod.v1.definition_pb2 import EgressRule, LrpDefinition
+from diegod.v1.definition_pb2 import DomainQuota, LrpDefinition
 from diegod.v1.event_pb2 import Standstill, WatchReply, WatchRequest
-from diegod.v1.record_pb2 import Change, Task
+from diegod.v1.record_pb2 import ActualLrp, Change, Domain, Task
 
 #: How often a watcher hears that there was nothing to hear.
 PROGRESS_S = 2.0
@@ -32,6 +33,10 @@ _ENDED = (Task.COMPLETED, Task.RESOLVING)
 class EventService:
     def __init__(self, handle: MemberHandle) -> None:
         self._handle = handle
+
+    @property
+    def _default_quota(self) -> DomainQuota:
+        return self._handle.member.quotas.default
 
     def handlers(self) -> Handlers:
         return {"diegod.v1.EventService/Watch": self.watch}
@@ -72,7 +77,7 @@ class EventService:
                 field, changes = "rows", _rows(state, interest, counters)
                 end = WatchReply(rows_end=True, revision=counters.revision)
             if request.from_revision or not request.changes_only:
-                bundles = _Bundles(field, _completion(state, caller))
+                bundles = _Bundles(field, _completion(state, caller, self._default_quota))
                 async for change in _matching(changes, interest):
                     if (full := bundles.add(change)) is not None:
                         yield full
@@ -107,7 +112,7 @@ class EventService:
     ) -> list[WatchReply]:
         """One entry, in as many replies as its size takes; the last one says its revision."""
         with self._handle.state() as state:
-            bundles = _Bundles("changes", _completion(state, caller))
+            bundles = _Bundles("changes", _completion(state, caller, self._default_quota))
             news = _newer(entry.changes, position)
             replies = [full for change in news if (full := bundles.add(change)) is not None]
             replies.append(bundles.take())
@@ -253,15 +258,19 @@ class _Bundles:
         self._add: Callable[[], Change] = getattr(self._reply, self._field).add
 
 
-def _completion(state: StateView, caller: Principal) -> Callable[[Change], None] | None:
+def _completion(
+    state: StateView, caller: Principal, default_quota: DomainQuota
+) -> Callable[[Change], None] | None:
     """A cell gets the definitions of what is placed on it; nobody gets any other."""
     if caller.role is not Role.CELL:
         return None
-    return partial(_open_definition, state, caller.id, cache(partial(_egress, state)))
+    return partial(
+        _open_definition, state, caller.id, cache(partial(_domain, state, default_quota))
+    )
 
 
 def _open_definition(
-    state: StateView, cell_id: str, egress_of: Callable[[str], Iterable[EgressRule]], change: Change
+    state: StateView, cell_id: str, domain_of: Callable[[str], Domain], change: Change
 ) -> None:
     """Filled into the row while it is on that cell."""
     kind = change.WhichOneof("row")
@@ -271,15 +280,22 @@ def _open_definition(
         if change.verb == Change.CHANGED and task.state in _ENDED:
             return  # there is nothing left to be made of it
         task.definition.ParseFromString(state.task_definition(task.task_guid) or b"")
-        task.domain_egress_rules.extend(egress_of(task.domain))
+        _add_domain_limits(task, domain_of(task.domain))
     elif kind == "actual_lrp" and cell_id in cells_of(change.actual_lrp):
         actual = change.actual_lrp
         encoded = state.lrp_definition(actual.process_guid, actual.definition_revision)
         if encoded is not None:
             actual.definition.CopyFrom(LrpDefinition.FromString(encoded))
-            actual.domain_egress_rules.extend(egress_of(actual.domain))
+            _add_domain_limits(actual, domain_of(actual.domain))
 
 
-def _egress(state: StateView, domain: str) -> Iterable[EgressRule]:
-    row = state.domain(domain)
-    return row.egress_rules if row is not None else ()
+def _domain(state: StateView, default_quota: DomainQuota, name: str) -> Domain:
+    """Return the egress rules and the effective quota of a domain."""
+    row = state.domain(name) or Domain()
+    return Domain(egress_rules=row.egress_rules, quota=holding(row.quota, default_quota))
+
+
+def _add_domain_limits(row: Task | ActualLrp, domain: Domain) -> None:
+    row.domain_egress_rules.extend(domain.egress_rules)
+    if row.needs.may_exceed_memory:  # from before the quota, or from a rollback or a schedule
+        row.domain_memory_mb = domain.quota.memory_mb

@@ -13,14 +13,15 @@ from diegod.models.errors import Reason
 from diegod.models.lifecycle import rollout_lifecycle
 from diegod.models.timestamps import set_stamp, stamp
 from diegod.models.validation.defaults import value_of
-from diegod.raftbbs.core.decision import Changed, Decision, Refused, Unchanged, changed
+from diegod.raftbbs.core.decision import Changed, Decision, Refused, RowChange, Unchanged, changed
+from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.lrps import routes, versions, waiting
 from diegod.raftbbs.core.lrps.desired import being_removed, unexpected
 from diegod.raftbbs.core.resources.owners import restrict_rollback
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.lrp_pb2 import ControlLrpRequest
-from diegod.v1.record_pb2 import DesiredLrp, LrpVersion, Rollout
+from diegod.v1.record_pb2 import Change, DesiredLrp, LrpVersion, Rollout
 
 _Verb = ControlLrpRequest.Verb
 
@@ -53,7 +54,13 @@ def _stop(asked: _ControlRequest) -> Decision:
 
 
 def _start(asked: _ControlRequest) -> Decision:
-    return _set_stopped(asked, False)
+    """Finished instances are removed, so the brain creates them again."""
+    decision = _set_stopped(asked, False)
+    if asked.view.cluster_format() < FORMAT_4:
+        return decision
+    rows = asked.view.instances(asked.desired.process_guid)
+    removals = [RowChange(Change.REMOVED, row) for row in rows if row.finished]
+    return Changed((*removals, *changed(asked.desired).changes)) if removals else decision
 
 
 def _set_stopped(asked: _ControlRequest, stopped: bool) -> Decision:

@@ -1,7 +1,8 @@
 """Rules for a cell's reports about its instances: claimed, started, crashed, removed, rejected.
 
 Crashes are counted here; convergence decides whether and when an instance restarts. An instance
-that is stopping, EVACUATING or SUSPECT is removed as soon as it exits.
+that is stopping, EVACUATING or SUSPECT is removed as soon as it exits. An exit with status 0 is no
+crash if the LRP's policy is FINISH (`models.lifecycle.instance_health`).
 """
 
 from diegod.internal.v1 import command_pb2 as c
@@ -10,8 +11,16 @@ from diegod.models.lifecycle.retirement import is_wanted
 from diegod.models.timestamps import NS_PER_S, nanoseconds, set_stamp
 from diegod.models.validation.defaults import value_of
 from diegod.raftbbs.core import stored_text
-from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed, removed
-from diegod.raftbbs.core.formats import FORMAT_3, knows_health
+from diegod.raftbbs.core.decision import (
+    Changed,
+    Decision,
+    Refused,
+    RowChange,
+    Unchanged,
+    changed,
+    removed,
+)
+from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4, knows_health
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.lrps.instance_rows import (
     held_by_caller,
@@ -24,7 +33,7 @@ from diegod.raftbbs.core.lrps.instance_rows import (
 )
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.definition_pb2 import CrashPolicy
-from diegod.v1.record_pb2 import ActualLrp, PlacementObstacle
+from diegod.v1.record_pb2 import ActualLrp, Change, PlacementObstacle
 
 #: What crashes so soon has failed to start, however little its update asks for.
 _PROVES_NOTHING_MS = 1000
@@ -77,6 +86,9 @@ def start(view: View, command: c.StartInstance, context: CommandContext) -> Deci
         command.ClearField("unready_reason")
     elif row.stopping:
         command.routable = False
+    if view.cluster_format() < FORMAT_4:
+        command.ClearField("health")
+        command.ClearField("health_reason")
     if _says_nothing_new(row, command):
         return Unchanged(row)
     if row.state != ActualLrp.RUNNING:
@@ -86,6 +98,7 @@ def start(view: View, command: c.StartInstance, context: CommandContext) -> Deci
     row.routable = command.routable
     row.unhealthy_reason = shortened(command.unhealthy_reason)
     row.unready_reason = shortened(command.unready_reason)
+    row.health, row.health_reason = command.health, shortened(command.health_reason)
     return changed(row)
 
 
@@ -98,11 +111,15 @@ def crash(view: View, command: c.CrashInstance, context: CommandContext) -> Deci
         return refusal
     if _is_to_run_again(view, row):
         return _crashed(view, row, stored_text.became_unhealthy(row.unhealthy_reason), context)
+    on_success = _on_success(view, row) if command.succeeded else CrashPolicy.CRASH
+    if on_success == CrashPolicy.FINISH and not row.stopping:
+        return _finished(view, row, command.crash_reason, context)
     if row.stopping or row.presence != ActualLrp.ORDINARY:
         return removed(row)
     if command.host_shut_down and knows_health(view):
         return unclaimed_again(view, row, context)
-    return _crashed(view, row, command.crash_reason, context)
+    is_failure = on_success == CrashPolicy.CRASH
+    return _crashed(view, row, command.crash_reason, context, is_failure=is_failure)
 
 
 def remove(view: View, command: c.RemoveInstance, context: CommandContext) -> Decision:
@@ -140,10 +157,41 @@ def reject(view: View, command: c.RejectInstance, context: CommandContext) -> De
     return changed(row, left_cell_id=leave_cell(row))
 
 
-def _crashed(view: View, row: ActualLrp, reason: str, context: CommandContext) -> Decision:
+def _on_success(view: View, row: ActualLrp) -> CrashPolicy.OnSuccess.ValueType:
+    desired = view.desired_lrp(row.process_guid)
+    if desired is None or view.cluster_format() < FORMAT_4:
+        return CrashPolicy.CRASH
+    return desired.crash_policy.on_success
+
+
+def _finished(view: View, row: ActualLrp, reason: str, context: CommandContext) -> Decision:
+    """An instance that was being replaced cancels its replacement, unless that has been claimed."""
+    cancelled: tuple[RowChange, ...] = ()
+    other = ordinary(view, row.process_guid, row.index)
+    if row.presence != ActualLrp.ORDINARY and other is not None:
+        is_same_version = other.definition_revision == row.definition_revision
+        if other.state != ActualLrp.UNCLAIMED or not is_same_version:
+            return removed(row)
+        cancelled = (RowChange(Change.REMOVED, other),)
+    row.presence, row.makes_way_for, row.for_balance = ActualLrp.ORDINARY, "", False
+    row.state, row.finished = ActualLrp.CRASHED, True
+    row.crash_count, row.crash_reason = 0, shortened(reason)
+    del row.crashed_on_cell_ids[:]
+    set_stamp(row.since, context.at_ns)
+    return Changed((*cancelled, *changed(row, left_cell_id=leave_cell(row)).changes))
+
+
+def _crashed(
+    view: View, row: ActualLrp, reason: str, context: CommandContext, *, is_failure: bool = True
+) -> Decision:
     was_running = row.state == ActualLrp.RUNNING
     forgiven = was_running and _ran_long_enough(view, row, context)
-    if was_running and knows_health(view) and _was_taken_for_good(view, row, context):
+    if (
+        is_failure
+        and was_running
+        and knows_health(view)
+        and _was_taken_for_good(view, row, context)
+    ):
         set_stamp(row.failed_at, context.at_ns)
     row.crash_count = 1 if forgiven else row.crash_count + 1
     row.crash_reason = shortened(reason)
@@ -190,6 +238,8 @@ def _says_nothing_new(row: ActualLrp, command: c.StartInstance) -> bool:
         and row.routable == command.routable
         and row.unhealthy_reason == shortened(command.unhealthy_reason)
         and row.unready_reason == shortened(command.unready_reason)
+        and row.health == command.health
+        and row.health_reason == shortened(command.health_reason)
         and row.net_info == command.net_info
     )
 

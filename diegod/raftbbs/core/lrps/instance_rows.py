@@ -131,6 +131,7 @@ def leave_cell(row: ActualLrp) -> str:
     row.last_cell_id = cell_id
     row.routable = False
     row.unhealthy_reason = row.unready_reason = ""
+    row.health, row.health_reason = ActualLrp.UNCHECKED, ""
     row.placed_cell_id = ""
     row.cell_id = ""
     row.cell_incarnation = 0

@@ -85,6 +85,10 @@ def unclaim(view: View, command: c.UnclaimInstance, context: CommandContext) -> 
     row, refusal = repairable(view, command.instance_guid, command.row_revision, "unclaim_instance")
     if row is None or refusal:
         return refusal or not_found("instance", command.instance_guid)
+    if row.finished:  # a brain of an earlier release treats it as crashed
+        return Refused(
+            Reason.ACTUAL_LRP_CANNOT_BE_UNCLAIMED, f"instance {row.instance_guid} has finished"
+        )
     return unclaimed_again(view, row, context)
 
 

@@ -7,6 +7,7 @@ would do. Does not belong here: formatting (`cli`).
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
+from diegod.models.lifecycle.instance_health import health_label, state_name
 from diegod.models.lifecycle.restart import RestartAt, restart
 from diegod.models.timestamps import seconds
 from diegod.scheduler.core.auction.domain_use import DomainUse
@@ -99,7 +100,7 @@ def explain_instance(
         work_item = on_owners_cell(snapshot, work_item, row.needs.network_of)
         waits_for = waits_for or work_item.waits_for
         placement = _placement(snapshot, row, work_item, rules, now)
-    elif desired is not None:
+    elif desired is not None and not row.finished:
         restarts = restart(desired.crash_policy, row.crash_count, seconds(row.since), now)
         deadline = _earliest(deadline, restarts.at if isinstance(restarts, RestartAt) else None)
     reason = "; ".join([_of_instance(snapshot, row, waits_for, placement), *map(_beside, rows[1:])])
@@ -224,6 +225,8 @@ def _of_instance(
 ) -> str:
     if row.state == ActualLrp.UNCLAIMED:
         return _why_waiting(snapshot, row, waits_for, placement)
+    if row.finished:
+        return "it exited with status 0, and is not restarted"
     if row.state == ActualLrp.CRASHED:
         return f"it crashed {_times(row.crash_count)}: {row.crash_reason}"
     if row.stopping:
@@ -235,6 +238,9 @@ def _of_instance(
     if row.state == ActualLrp.CLAIMED:
         pull = fetching(snapshot.cells.get(row.cell_id), row)
         return f"{row.cell_id} {pull or 'is starting it'}"
+    if row.health and row.routable:
+        why = f": {row.health_reason}" if row.health_reason else ""
+        return f"it is running on {row.cell_id} and is {health_label(row)}{why}"
     return f"it is running on {row.cell_id}" + ("" if row.routable else " and is not routable")
 
 
@@ -253,7 +259,7 @@ def _why_none(desired: DesiredLrp | None, process_guid: str, index: int) -> str:
 
 
 def _state(row: ActualLrp) -> str:
-    words = [ActualLrp.State.Name(row.state)]
+    words = [state_name(row)]
     if row.presence != ActualLrp.ORDINARY:
         words.append(ActualLrp.Presence.Name(row.presence))
     return " ".join(words)

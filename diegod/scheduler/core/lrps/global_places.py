@@ -29,6 +29,8 @@ def global_process(
             cell_id = _home_of(row)
             is_able = cell_id in able
             may_stay = cell_id in snapshot.steady if is_able else _is_awaited(snapshot, cell_id)
+            if row.finished and cell_id in snapshot.cells:  # or it would run again after a drain
+                may_stay = may_stay or row.definition_revision == desired.definition_revision
             is_second = row.presence == ActualLrp.ORDINARY and _has_ordinary(home.get(cell_id, []))
             if may_stay and not is_second:
                 home.setdefault(cell_id, []).append(row)

@@ -3,6 +3,7 @@
 These are steps 3, 5 and 8 of Diego's convergence.
 """
 
+from diegod.models.lifecycle.instance_health import has_crashed
 from diegod.models.lifecycle.restart import RestartAt, RestartNow, restart
 from diegod.models.timestamps import seconds
 from diegod.scheduler.core.convergence.placements import not_taken_up
@@ -46,7 +47,7 @@ def end_unhealthy(process: ProcessInstances, slot: Slot) -> None:
 def restart_crashed(process: ProcessInstances, slot: Slot) -> None:
     policy, now = process.desired.crash_policy, process.planner.now
     row = slot.ordinary
-    if row is None or slot.returning or row.state != ActualLrp.CRASHED or process.is_old(row):
+    if row is None or slot.returning or not has_crashed(row) or process.is_old(row):
         return
     match restart(policy, row.crash_count, seconds(row.since), now):
         case RestartNow():

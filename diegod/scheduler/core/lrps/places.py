@@ -25,6 +25,8 @@ def is_at_rest(snapshot: ClusterSnapshot, desired: DesiredLrp, rows: Collection[
     count, wanted, steady = desired.instances, desired.definition_revision, snapshot.steady
     running, ordinary = ActualLrp.RUNNING, ActualLrp.ORDINARY
     for row in rows:
+        if row.finished and row.definition_revision == wanted and row.index < count:
+            continue
         if row.state != running or row.presence != ordinary or row.stopping:
             return False
         if row.unhealthy_reason:

@@ -11,6 +11,7 @@ from itertools import chain
 from typing import TypeAlias
 
 from diegod.internal.v1.command_pb2 import CreateInstance
+from diegod.models.lifecycle.instance_health import passes_status_check
 from diegod.models.lifecycle.retirement import Permission, may_end
 from diegod.models.lifecycle.standbys import is_ready_or_standby
 from diegod.models.timestamps import NS_PER_S, seconds
@@ -158,8 +159,12 @@ class ProcessInstances:
 
     def is_healthy(self, row: ActualLrp | None) -> bool:
         """Return whether it is available, passes its checks, and has run for long enough. If only
-        the time is missing, set a deadline."""
+        the time is missing, set a deadline. A finished instance is healthy."""
+        if row is not None and row.finished:
+            return True
         if row is None or row.unhealthy_reason or not self.is_available(row):
+            return False
+        if not passes_status_check(row) and self.has_healthy_old:
             return False
         return self.planner.is_due(self.key, seconds(row.since) + self.rules.min_healthy_s)
 
@@ -207,6 +212,12 @@ class ProcessInstances:
             self.is_old(row) and not self.goes_at_once(row)
             for row in chain(self.rows(), self.extra)
         )
+
+    @cached_property
+    def has_healthy_old(self) -> bool:
+        """Whether an old instance passes its status check. Only then do new ones have to."""
+        old = (row for row in self.rows() if self.is_old(row))
+        return any(passes_status_check(row) and self.is_available(row) for row in old)
 
     def may_create(self, slot: Slot) -> bool:
         if self.rules.starts_first:
@@ -318,7 +329,8 @@ class ProcessInstances:
     def _note_whether_served(self, place: Place) -> None:
         slot = self.slots.get(place)
         takes = self._takes(slot.cell_id if slot else self.settled[place].cell_id)
-        if takes and not any(map(self.is_available, self._rows_at(place))):
+        rows = self._rows_at(place)
+        if takes and not any(row.finished or self.is_available(row) for row in rows):
             self._unserved.add(place)
         else:
             self._unserved.discard(place)
@@ -344,7 +356,10 @@ class ProcessInstances:
         return not self.is_global or takes_more(self.snapshot, cell_id)
 
     def _returning(self, slot: Slot) -> ActualLrp | None:
-        if not self.serves(slot.ordinary):
+        ordinary = slot.ordinary
+        if ordinary is not None and ordinary.finished and not self.is_old(ordinary):
+            return None
+        if not self.serves(ordinary):
             for row in slot.suspects:
                 if self._is_back(row):
                     return row

@@ -5,7 +5,8 @@ from typing import TypeAlias
 
 from diegod.internal.v1.command_pb2 import AwaitPromotion, FailRollout, FinishRollout
 from diegod.models.lifecycle.dependencies import first_gates
-from diegod.models.lifecycle.restart import immediate_restarts
+from diegod.models.lifecycle.instance_health import has_crashed
+from diegod.models.lifecycle.restart import fails_update
 from diegod.models.lifecycle.rollout_lifecycle import watched_until
 from diegod.models.lifecycle.standbys import are_all_standbys, is_standby
 from diegod.models.timestamps import seconds
@@ -46,6 +47,8 @@ def verdict(process: ProcessInstances) -> Steps[Verdict]:
         return None
     if crashed := _crashed_too_often(process):
         return crashed
+    if unhealthy := (yield from _fails_status_check(process)):
+        return unhealthy
     if state != Rollout.ROLLING:
         return None
     yield from process.count_up()
@@ -123,14 +126,25 @@ def _found_out(process: ProcessInstances) -> Failed | None:
 def _crashed_too_often(process: ProcessInstances) -> Failed | None:
     """A new instance that waits for its restart: its immediate ones did not help."""
     began_at = seconds(process.desired.rollout.began_at)
-    allowed = immediate_restarts(process.desired.crash_policy)
     for slot in process.slots.values():
         row = slot.ordinary
-        if row is None or row.state != ActualLrp.CRASHED or process.is_old(row):
+        if row is None or not has_crashed(row) or process.is_old(row):
             continue
-        if row.crash_count > allowed and seconds(row.since) >= began_at:
+        if fails_update(process.desired, row.crash_count) and seconds(row.since) >= began_at:
             name = f"{row.process_guid}/{row.index}"
             return Failed(f"{name} crashed {row.crash_count} times: {row.crash_reason}")
+    return None
+
+
+def _fails_status_check(process: ProcessInstances) -> Steps[Failed | None]:
+    """A new instance is unhealthy, although an old one is healthy."""
+    for portion in in_portions(process.rows()):
+        yield
+        for row in portion:
+            if row.health != ActualLrp.UNHEALTHY or process.is_old(row):
+                continue
+            if process.serves(row) and process.has_healthy_old:
+                return Failed(f"{row.process_guid}/{row.index} is unhealthy: {row.health_reason}")
     return None
 
 

@@ -1,0 +1,64 @@
+"""Handles services with `restart: "no"` that an earlier release ran as tasks. They are LRPs now.
+
+A task that has succeeded is not repeated, and one that still runs gets no second container.
+"""
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING
+
+from diegod.cli.compose.cluster_limits import upgrade_obstacle
+from diegod.cli.compose.deployed import deployed_project, is_active, service_of
+from diegod.cli.terminal.errors import REFUSED, CliError
+from diegod.models.definitions.image_reference import is_same_image
+from diegod.specs.compose.project import ComposeProject
+from diegod.specs.compose.restarts import was_task_in_earlier_releases
+from diegod.specs.compose.service import ComposeService, ImageBuild
+from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+
+async def adopt_former_tasks(
+    client: "Client",
+    project: ComposeProject,
+    images: Mapping[ImageBuild, str],
+) -> None:
+    """Raises CliError if such a service cannot be deployed yet."""
+    services = [*filter(was_task_in_earlier_releases, project.services)]
+    if not services:
+        return
+    deployed = await deployed_project(client, project.name)
+    tasks = {service_of(each): each for each in deployed.jobs}
+    has_run = {service_of(each.desired_lrp) for each in deployed.lrps if each.instances}
+    obstacles = []
+    for service in services:
+        definition, task = service.definition, tasks.get(service.name)
+        assert isinstance(definition, LrpDefinition)
+        if service.name in has_run:
+            continue
+        if task is not None and is_active(task):
+            obstacles.append(
+                f"service {service.name} is still running as a task. Wait for it, or run: "
+                f"diegod task cancel {task.task_guid}"
+            )
+        elif task is not None and not task.failed and _is_same(task.definition, service, images):
+            definition.instances = 0
+            why = f"is not started, because it has already succeeded as task {task.task_guid}"
+            service.changed(service.fields.members["restart"], "restart", why)
+        elif why := await upgrade_obstacle(client):
+            obstacles.append(f"service {service.name} would be restarted after it exits: {why}")
+    if obstacles:
+        raise CliError("nothing was stored", REFUSED, obstacles)
+
+
+def _is_same(
+    task: TaskDefinition, service: ComposeService, images: Mapping[ImageBuild, str]
+) -> bool:
+    definition = service.definition
+    rootfs = f"docker://{images[service.build]}" if service.build in images else definition.rootfs
+    return (
+        is_same_image(task.rootfs, rootfs)
+        and task.action == definition.action
+        and task.environment_variables == definition.environment_variables
+    )

@@ -1,0 +1,116 @@
+"""Applies `--restart` and the flags of an LRP's status check. The flags have Docker's names."""
+
+from dataclasses import dataclass
+from typing import Annotated
+
+import typer
+
+from diegod.cli.terminal.errors import USAGE, CliError
+from diegod.models.hints.units import number_for
+from diegod.models.lifecycle.docker_restarts import parse_restart, set_restart
+from diegod.v1.definition_pb2 import LrpDefinition, StatusCheck
+
+
+@dataclass(frozen=True)
+class LifecycleFlags:
+    restart: Annotated[
+        str,
+        typer.Option(
+            "--restart",
+            metavar="POLICY",
+            help="Restart with Docker's short delays: always, or on-failure[:N], with which exit "
+            "status 0 is final (default: after any exit, with delays of 30 s to 16 min).",
+        ),
+    ] = ""
+    health_cmd: Annotated[
+        str,
+        typer.Option(
+            "--health-cmd",
+            metavar="COMMAND",
+            help="Shell command that reports the instance as healthy or unhealthy, as in Docker. "
+            "Unlike --check, it never causes a restart.",
+        ),
+    ] = ""
+    health_interval: Annotated[
+        str,
+        typer.Option(
+            "--health-interval",
+            metavar="DURATION",
+            help="Time between runs of the health command, such as 10s (default: 30s).",
+        ),
+    ] = ""
+    health_timeout: Annotated[
+        str,
+        typer.Option(
+            "--health-timeout",
+            metavar="DURATION",
+            help="Timeout of one run of the health command (default: 30s).",
+        ),
+    ] = ""
+    health_retries: Annotated[
+        int | None,
+        typer.Option(
+            "--health-retries",
+            metavar="N",
+            min=1,
+            max=2**32 - 1,
+            help="Consecutive failures of the health command that mean unhealthy (default: 3).",
+        ),
+    ] = None
+    health_start_period: Annotated[
+        str,
+        typer.Option(
+            "--health-start-period",
+            metavar="DURATION",
+            help="Time after the start in which the health command may fail (default: 0s).",
+        ),
+    ] = ""
+    health_start_interval: Annotated[
+        str,
+        typer.Option(
+            "--health-start-interval",
+            metavar="DURATION",
+            help="Time between runs of the health command in the start period (default: 5s).",
+        ),
+    ] = ""
+    no_healthcheck: Annotated[
+        bool,
+        typer.Option(
+            "--no-healthcheck", help="Disable the health command and the image's HEALTHCHECK."
+        ),
+    ] = False
+
+    def apply(self, definition: LrpDefinition) -> None:
+        if self.restart:
+            try:
+                set_restart(definition, *parse_restart(self.restart))
+            except ValueError as error:
+                raise CliError(f"--restart: {error}", USAGE) from None
+        durations = {
+            "interval_ms": self.health_interval,
+            "timeout_ms": self.health_timeout,
+            "start_period_ms": self.health_start_period,
+            "start_interval_ms": self.health_start_interval,
+        }
+        is_set = self.health_cmd or self.health_retries or any(durations.values())
+        if is_set and self.no_healthcheck:
+            raise CliError("--no-healthcheck cannot be combined with a --health-… option", USAGE)
+        check = definition.check_definition.status_check
+        if self.no_healthcheck:
+            check.CopyFrom(StatusCheck(disabled=True))
+        elif is_set:
+            check.disabled = False
+            check.retries = self.health_retries or check.retries
+            if self.health_cmd:
+                check.command[:] = ["/bin/sh", "-c", self.health_cmd]
+            for field, text in durations.items():
+                if text:
+                    setattr(check, field, _duration_ms(field, text))
+
+
+def _duration_ms(field: str, text: str) -> int:
+    found = 0 if text in ("0", "0s") else number_for(field, text)
+    if found is None:
+        flag = "--health-" + field.removesuffix("_ms").replace("_", "-")
+        raise CliError(f'{flag}: "{text}" is not a duration, such as 30s or 500ms', USAGE)
+    return min(found, 2**63)  # validation rejects this with any other problems

@@ -1,0 +1,37 @@
+"""Computes the limits of a container whose definition separates them from its reservation. Pure.
+
+A container without a memory limit may use all the memory that its cell offers to containers. The
+backend also limits the sum of all containers to that amount (`cellruntime.memory_ceiling`).
+"""
+
+from diegod.models.definitions.actions import memory_mb
+from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
+
+Definition = TaskDefinition | LrpDefinition
+
+#: Added for a container that may exceed its reservation. When a cell runs out of memory, the kernel
+#: then kills such a container before one that stays within its reservation.
+_OOM_SCORE_ABOVE_RESERVATION = 900
+OOM_SCORE_ADJ_MAX = 1000
+
+
+def may_exceed_reservation(definition: Definition) -> bool:
+    options = definition.container
+    return options.HasField("memory_limit_mb") and options.memory_limit_mb != definition.memory_mb
+
+
+def memory_limit_mb(definition: Definition, cell_mb: int, quota_mb: int = 0) -> int:
+    """Return the effective limit. `quota_mb` is the memory quota of its domain, or 0."""
+    reserved_mb = memory_mb(definition)
+    if not may_exceed_reservation(definition):
+        return reserved_mb
+    own_mb = definition.container.memory_limit_mb
+    with_sidecars_mb = own_mb and own_mb + reserved_mb - definition.memory_mb
+    bounds = (each for each in (with_sidecars_mb, cell_mb, quota_mb) if each)
+    return max(reserved_mb, min(bounds, default=0))
+
+
+def oom_score_adj(definition: Definition) -> int:
+    """The result is never negative, so no container ranks with the host's own processes."""
+    base = _OOM_SCORE_ABOVE_RESERVATION if may_exceed_reservation(definition) else 0
+    return max(0, min(OOM_SCORE_ADJ_MAX, base + definition.container.oom_score_adj))

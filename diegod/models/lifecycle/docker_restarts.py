@@ -1,0 +1,37 @@
+"""Converts Docker's restart policies, such as `on-failure:3`, to a crash policy. Pure."""
+
+from diegod.models import limits
+from diegod.v1.definition_pb2 import CrashPolicy, LrpDefinition
+
+POLICIES = ("no", "always", "unless-stopped", "on-failure")
+#: The delays before this crash add up to 25 s, in which a database that it needs can start.
+_CRASHES_PER_UPDATE = 9
+
+
+def parse_restart(text: str) -> tuple[str, int]:
+    """Return the policy and its maximum number of restarts (0: no limit). Raises ValueError."""
+    policy, colon, count = text.partition(":")
+    if policy not in POLICIES:
+        raise ValueError(f'"{policy}" is not one of {", ".join(POLICIES)}')
+    if colon and not (count.isascii() and count.isdecimal() and len(count) < 19):
+        raise ValueError(f'"{count}" is not a valid number of restarts')
+    return policy, int(count or 0)
+
+
+def set_restart(definition: LrpDefinition, policy: str, restarts: int = 0) -> None:
+    """Docker's delay doubles from 100 ms to a minute, and is reset after a run of 10 s.
+
+    Docker never resets the count that `restarts` limits. Unlike in Docker, `no` restarts after a
+    crash.
+    """
+    is_always = policy in ("always", "unless-stopped")
+    definition.crash_policy.CopyFrom(
+        CrashPolicy(
+            on_success=CrashPolicy.RESTART if is_always else CrashPolicy.FINISH,
+            backoff_ms=400,  # the third delay; the first two restarts are immediate
+            max_backoff_ms=limits.MINUTE_MS,
+            max_restarts=restarts and min(restarts + 1, limits.RESTARTS_MAX),
+            reset_after_ms=limits.RESET_AFTER_MS_MAX if restarts else 10_000,
+        )
+    )
+    definition.update.max_crashes = _CRASHES_PER_UPDATE

@@ -1,0 +1,73 @@
+"""Converts `restart` and `deploy.restart_policy`. The latter takes precedence, as in Compose."""
+
+from diegod.models import limits
+from diegod.models.lifecycle.docker_restarts import parse_restart, set_restart
+from diegod.specs.compose import values
+from diegod.specs.compose.parts import ComposeError, ComposeMap, ComposePart, ComposeText, mapping
+from diegod.specs.compose.service import ComposeService, ServiceFieldReader
+from diegod.v1.definition_pb2 import LrpDefinition
+
+_CONDITIONS = {"none": "no", "no": "no", "any": "always", "on-failure": "on-failure"}
+_CONDITIONS |= {"always": "always", "unless-stopped": "unless-stopped"}
+_POLICY_KEYS = ("condition", "delay", "max_attempts", "window")
+_NEVER = ("no", "false")
+
+
+def set_default_restart(service: ComposeService) -> None:
+    """Call it before the fields are read."""
+    if isinstance(service.definition, LrpDefinition):
+        set_restart(service.definition, "no")
+
+
+def restart(service: ComposeService, part: ComposePart, path: str) -> None:
+    text = values.text(part)
+    try:
+        policy, restarts = parse_restart("no" if text in (*_NEVER, "") else text)
+    except ValueError as error:
+        raise ComposeError(str(error), part.place) from None
+    deploy = service.fields.get("deploy")
+    if not (isinstance(deploy, ComposeMap) and deploy.get("restart_policy")):
+        _apply(service, part, path, policy, restarts)
+
+
+def restart_policy(service: ComposeService, part: ComposePart, path: str) -> None:
+    given = mapping(part)
+    for name, value in given.members.items():
+        if name not in _POLICY_KEYS and not name.startswith("x-"):
+            raise ComposeError(f"{name} is not one of {', '.join(_POLICY_KEYS)}", value.place)
+    condition, delay, attempts, window = map(given.get, _POLICY_KEYS)
+    policy = _CONDITIONS.get(values.text(condition) if condition else "any")
+    if policy is None:
+        raise ComposeError("condition must be none, on-failure or any", part.place)
+    _apply(service, part, path, policy, values.count(attempts) if attempts else 0)
+    if not isinstance(service.definition, LrpDefinition):
+        return
+    crash_policy = service.definition.crash_policy
+    if delay:
+        crash_policy.immediate_restarts = 0
+        crash_policy.backoff_ms = crash_policy.max_backoff_ms = values.time_ms(delay)
+    if window:
+        crash_policy.reset_after_ms = min(values.time_ms(window), limits.RESET_AFTER_MS_MAX)
+
+
+def _apply(
+    service: ComposeService, part: ComposePart, path: str, policy: str, restarts: int
+) -> None:
+    if not isinstance(service.definition, LrpDefinition):
+        if policy != "no":
+            service.left_out(part, path, "a task runs once: `diegod task rerun` runs it again")
+        return
+    set_restart(service.definition, policy, restarts)
+    if policy == "no":
+        service.changed(part, path, "exit status 0 is final, but a crashed container is restarted")
+
+
+def was_task_in_earlier_releases(service: ComposeService) -> bool:
+    """Releases without finished instances ran such a service as a task."""
+    given = service.fields.get("restart")
+    is_never = isinstance(given, ComposeText) and given.text in _NEVER
+    has_ports_or_check = {"ports", "expose", "healthcheck"} & set(service.fields.members)
+    return is_never and not has_ports_or_check and isinstance(service.definition, LrpDefinition)
+
+
+RESTART_FIELDS: dict[str, ServiceFieldReader] = {"restart": restart}
