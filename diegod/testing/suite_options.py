@@ -3,11 +3,12 @@
 Each test is skipped unless the backend lists its options in `Capabilities.options`.
 """
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from diegod.contracts.backend import ContainerBackend, ContainerOptions, Exit
+from diegod.contracts.backend import ContainerBackend, ContainerOptions, Exit, LimitsTotalMemory
 from diegod.testing.backend_bench import Bench, output
 from diegod.testing.capability_skips import declared
 from diegod.testing.suite_fixtures import SuiteFixtures
@@ -102,3 +103,26 @@ class OptionsSuite(SuiteFixtures):
         beside = await backend.exec(spec.handle, ("/bin/sh", "-c", "id -u; cat /own"), {}, 10)
         assert (beside.status, beside.output) == (0, b"0\n0\n")
         assert await backend.read_file(spec.handle, "/own", 10) == b"0\n"
+
+    async def test_hard_ulimits_and_the_oom_score_are_set(
+        self, bench: Bench, backend: ContainerBackend
+    ) -> None:
+        self._needs(backend, "ulimits", "hard_ulimits", "oom_score_adj")
+        script = "ulimit -Sn; ulimit -Hn; cat /proc/self/oom_score_adj"
+        options = ContainerOptions(
+            ulimits={"nofile": 77}, hard_ulimits={"nofile": 99}, oom_score_adj=900
+        )
+        spec = bench.spec("/bin/sh", "-c", script, options=options)
+        await bench.run(backend, spec)
+        assert output(spec).splitlines() == [b"77", b"99", b"900"]
+
+    async def test_the_total_memory_limit_applies_below_a_containers_own(
+        self, bench: Bench, backend: ContainerBackend
+    ) -> None:
+        declared(isinstance(backend, LimitsTotalMemory), "limit_total_memory")
+        assert isinstance(backend, LimitsTotalMemory)
+        await backend.limit_total_memory(48)
+        spec = bench.spec("/bin/sh", "-c", "a=x; while [ ${#a} -lt 60000000 ]; do a=$a$a; done")
+        spec = replace(spec, limits=replace(spec.limits, memory_mb=1024))
+        await bench.start(backend, spec)
+        assert (await bench.in_time(backend.wait(spec.handle))).exit == Exit(137, oom_killed=True)
