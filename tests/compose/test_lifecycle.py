@@ -145,7 +145,7 @@ def test_memory_has_no_limit_unless_the_domain_has_a_quota(project: Project) -> 
         *("900", "100", "200")
     ]
 
-    project.dev.run("domain", "quota", project.name, "--memory", "2g").succeeded()
+    project.dev.run("domain", "quota", project.name, "--memory-mb", "2g").succeeded()
     rejected = project.lrp("scale", "app", "2")
     assert rejected.status != 0
     assert "has a memory quota" in rejected.err
@@ -162,7 +162,7 @@ def test_a_limit_from_an_earlier_release_is_kept_until_the_file_removes_it(
         f"kind: lrp\nname: app\ndomain: {project.name}\nrootfs: docker://box:1\nmemory_mb: 512\n"
         f"instances: 0\nmetric_tags: {{compose.project: {project.name}, compose.service: app}}\n"
     )
-    project.dev.run("apply", "-y", str(earlier)).succeeded()
+    project.dev.run("apply", str(earlier)).succeeded()
 
     def limits() -> tuple[int, object]:
         (lrp,) = project.lrp("show", "-o", "json", "app").succeeded().records

@@ -12,7 +12,8 @@ from dataclasses import dataclass, field
 from diegod.cli.record.views import instance_ref, instance_state, port_mappings
 from diegod.cli.terminal.errors import DONE, FAILED, NOT_PLACED
 from diegod.cli.terminal.verdict import WaitResult
-from diegod.models.lifecycle.restart import RestartAt, immediate_restarts, restart
+from diegod.models.lifecycle.instance_health import EXITED, has_crashed
+from diegod.models.lifecycle.restart import RestartAt, fails_update, restart
 from diegod.models.lifecycle.retirement import starts_first
 from diegod.models.lifecycle.standbys import are_all_standbys, is_ready_or_standby
 from diegod.v1.definition_pb2 import LrpDefinition
@@ -104,8 +105,8 @@ class RolloutProgress:
             return []
         if self._runs(row) and not row.routable:
             return self._not_ready_line(row, now)
-        is_crash = row.state == ActualLrp.CRASHED and self._is_ours(row) and self._is_rolling()
-        key = (row.instance_guid, row.crash_count if is_crash else 0)
+        is_crash = has_crashed(row) and self._is_ours(row) and self._is_rolling()
+        key = (row.instance_guid, row.crash_count if is_crash else -int(row.finished))
         if key in self.announced or not (is_crash or self._is_up(row)):
             return []
         self.announced.add(key)
@@ -131,14 +132,17 @@ class RolloutProgress:
         return row.definition_revision == self.desired.definition_revision
 
     def _is_up(self, row: ActualLrp) -> bool:
-        """Return whether it runs this definition, stays, and is ready or a standby."""
+        """Return whether it has this definition, stays, and is ready, a standby or finished."""
+        if row.finished:
+            return self._is_ours(row) and self._stays(row)
         return is_ready_or_standby(row, self.desired) and self._runs(row)
 
     def _runs(self, row: ActualLrp) -> bool:
+        return row.state == ActualLrp.RUNNING and self._is_ours(row) and self._stays(row)
+
+    def _stays(self, row: ActualLrp) -> bool:
         return (
-            row.state == ActualLrp.RUNNING
-            and row.presence == ActualLrp.ORDINARY
-            and self._is_ours(row)
+            row.presence == ActualLrp.ORDINARY
             and (self._is_global() or row.index < self.desired.instances)
             and not row.stopping
             and row.instance_guid not in self.must_go
@@ -227,7 +231,11 @@ class RolloutProgress:
         return are_all_standbys(filter(self._is_up, self.rows.values()))
 
     def _up_message(self, count: int, wanted: int) -> str:
-        message = f"{self.desired.process_guid} is running: {count} of {wanted}"
+        exited = sum(row.finished for row in self.rows.values() if self._is_up(row))
+        if exited and exited == count:
+            return f"{self.desired.process_guid} {EXITED}"
+        message = f"{self.desired.process_guid} is running: {count - exited} of {wanted}"
+        message += f", {exited} {EXITED}" if exited else ""
         if not self.desired.update.allow_standbys:
             return message
         ready = sum(row.routable for row in self.rows.values() if self._is_up(row))
@@ -258,9 +266,9 @@ class RolloutProgress:
         return self._placement_verdict(now)
 
     def _crashes_repeatedly(self, row: ActualLrp) -> bool:
-        """Whether it is now kept waiting, after the restarts that come at once."""
-        at_once = immediate_restarts(self.desired.crash_policy)
-        return self._is_ours(row) and row.state == ActualLrp.CRASHED and row.crash_count > at_once
+        """Return whether it has crashed as often as an update allows."""
+        is_crash = self._is_ours(row) and has_crashed(row)
+        return is_crash and fails_update(self.desired, row.crash_count)
 
     def _crash_line(self, row: ActualLrp) -> str:
         next_try = restart(self.desired.crash_policy, row.crash_count, crashed_at=0.0, now=-1.0)

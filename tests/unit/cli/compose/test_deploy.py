@@ -31,7 +31,7 @@ name: shop
 services:
   web: {image: app, volumes: ['data:/data'], secrets: [pw], dns: 192.0.2.1, depends_on: [db]}
   db: {image: redis, container_name: kv}
-  init: {image: app, restart: "no"}
+  init: {image: app, deploy: {mode: replicated-job}}
 volumes: {data: }
 secrets: {pw: {file: pw.txt}}
 """

@@ -13,7 +13,7 @@ from diegod.v1.definition_pb2 import HttpRoute, LrpDefinition, Routes, TaskDefin
 RELEASES = Path(__file__).parents[3] / "releases"
 #: Fields since format 3 on which no cell and no router acts.
 OF_THE_CONTROL_PLANE = {
-    "DomainQuota.max_priority",
+    *("DomainQuota.max_priority", "UpdatePolicy.max_crashes"),
     "UpdatePolicy.allow_standbys",
     # Cells enforce these, but a cell that cannot do that gets no workloads at all.
     *("DomainDefinition.isolated", "DomainDefinition.allow_rules"),
@@ -39,6 +39,18 @@ WITH_A_FEATURE |= dict.fromkeys(
     ("ContainerOptions.network_mode", "ContainerOptions.network_of"), features.NETWORK_MODES
 )
 WITH_A_FEATURE["VolumeMount.subpath"] = features.SUBPATHS
+WITH_A_FEATURE["CrashPolicy.on_success"] = features.EXIT_SUCCESS
+WITH_A_FEATURE |= dict.fromkeys(
+    (
+        "CheckDefinition.status_check",
+        *(f"StatusCheck.{field.name}" for field in definition_pb2.StatusCheck.DESCRIPTOR.fields),
+    ),
+    features.STATUS_CHECKS,
+)
+WITH_A_FEATURE |= dict.fromkeys(
+    (f"ContainerOptions.{name}" for name in ("memory_limit_mb", "hard_ulimits", "oom_score_adj")),
+    features.SEPARATE_LIMITS,
+)
 #: Fields since format 3 that an older cell may ignore, because the workload still works there.
 OPTIONAL_FOR_CELLS = {"LrpDefinition.resolve_to_self"}
 

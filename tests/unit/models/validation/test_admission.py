@@ -121,7 +121,7 @@ TASK_FAULTS: list[tuple[Callable[[TaskDefinition], object], str, str]] = [
     (lambda t: setattr(t, "memory_mb", 0), "memory_mb", "0 is not within 4–"),
     (lambda t: setattr(t, "cpu_weight", 0), "cpu_weight", "0 is not within 1–100"),
     (lambda t: setattr(t, "cpu_weight", 101), "cpu_weight", "101 is not within 1–100"),
-    (lambda t: setattr(t, "max_pids", 0), "max_pids", "0 is not within 1–"),
+    (lambda t: setattr(t, "max_pids", 2**23), "max_pids", "is not within 0–"),
     (
         lambda t: t.environment_variables.update(CF_INSTANCE_IP="1"),
         "environment_variables.CF_INSTANCE_IP",

@@ -100,7 +100,7 @@ services:
     image: app
     secrets: [pw, {source: key, target: /etc/key, mode: 0440, uid: '5'}, old]
     configs: [{source: motd, target: /etc/motd}, conf]
-  job: {image: app, restart: "no", secrets: [pw]}
+  job: {image: app, deploy: {mode: replicated-job}, secrets: [pw]}
 secrets: {pw: {environment: PW}, key: {file: key.pem}, old: {external: true}, unused: {file: no}}
 configs: {motd: {content: "hi ${WHO}"}, conf: {file: ./c.ini}}
 """

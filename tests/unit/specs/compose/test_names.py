@@ -22,7 +22,7 @@ networks:
   back: {internal: true}
   proxy: {external: true}
 """
-JOB = "services: {job: {image: app, restart: 'no', %s}}\nnetworks: {back: }"
+JOB = "services: {job: {image: app, deploy: {mode: replicated-job}, %s}}\nnetworks: {back: }"
 
 
 def paths(found, conversion) -> set[str]:

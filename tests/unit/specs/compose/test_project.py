@@ -34,8 +34,8 @@ def test_what_waits_for_what(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("fields", "is_task"),
     [
-        ("restart: 'no'", True),
-        ("restart: no", True),
+        ("restart: 'no'", False),
+        ("restart: no", False),
         ("restart: 'no', ports: [80]", False),
         ("restart: 'no', healthcheck: {test: x}", False),
         ("deploy: {mode: replicated-job}", True),
@@ -50,7 +50,9 @@ def test_which_service_is_a_task(tmp_path: Path, fields: str, is_task: bool) -> 
 
 def test_a_task_has_another_guid_once_it_is_another_one(tmp_path: Path) -> None:
     def guid(command: str) -> str:
-        compose = f"services: {{it: {{image: a, restart: 'no', command: {command}}}}}"
+        compose = (
+            f"services: {{it: {{image: a, deploy: {{mode: replicated-job}}, command: {command}}}}}"
+        )
         made = definitions(project(tmp_path, compose))["it"]
         assert isinstance(made, TaskDefinition)
         return made.task_guid

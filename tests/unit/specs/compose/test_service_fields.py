@@ -10,7 +10,7 @@ from diegod.specs.compose.project import PORTS_TAG
 from diegod.v1.definition_pb2 import LrpDefinition
 from tests.unit.specs.compose.projects import lrp, project, told
 
-BARE = "services: {web: {image: app, mem_limit: 512m}}"
+BARE = "services: {web: {image: app}}"
 
 
 def made(folder: Path, fields: str) -> LrpDefinition:
@@ -29,13 +29,9 @@ def made(folder: Path, fields: str) -> LrpDefinition:
         ("command:", "action{run{}}"),
         ("user: 1000:0", "action{run{user:'1000:0'}}"),
         ("working_dir: /srv", "action{run{dir:'/srv'}}"),
-        ("mem_limit: 1.5gb", "memory_mb: 1536"),
-        ("mem_limit: 67108864", "memory_mb: 64"),
-        ("mem_reservation: 64m", "memory_mb: 64"),
         ("cpus: 0.5", "container{cpu_percent: 50}"),
         ("cpu_shares: 2048", "cpu_weight: 100"),
         ("pids_limit: -1", "max_pids: 4194304"),
-        ("mem_limit: 1g\n    memswap_limit: 3g", "memory_mb: 1024 container{swap_mb: 2048}"),
         ("shm_size: 128mb", "container{shm_mb: 128}"),
         ("ulimits: {nofile: 5}", "container{ulimits{key:'nofile' value:5}}"),
         ("ulimits: {nofile: {soft: 5, hard: 5}}", "container{ulimits{key:'nofile' value:5}}"),
@@ -47,14 +43,19 @@ def made(folder: Path, fields: str) -> LrpDefinition:
         ("stop_signal: SIGINT", "stop_signal:'INT'"),
         ("stop_grace_period: 1m30s", "stop_timeout_ms: 90000"),
         ("labels: [a=b]", "metric_tags{key:'a' value:'b'}"),
-        ("restart: always", "crash_policy{max_restarts: 0}"),
-        ("restart: on-failure:3", "crash_policy{max_restarts: 3}"),
+        ("stop_grace_period: 0", "stop_timeout_ms: 0"),
+        ("cpus: 0\n    cpu_shares: 0\n    shm_size: 0\n    pids_limit: 0", "cpu_weight: 50"),
+        ("oom_score_adj: -500", "container{oom_score_adj: -500}"),
+        (
+            "ulimits: {nofile: {soft: 1, hard: 2}}",
+            "container{ulimits{key:'nofile' value:1} hard_ulimits{key:'nofile' value:2}}",
+        ),
         ("scale: 3", "instances: 3"),
         ("deploy: {replicas: 0}", "instances: 0"),
         ("deploy: {mode: global}", "mode: GLOBAL"),
         (
             "deploy: {resources: {reservations: {memory: 9m}, limits: {cpus: '.25', memory: 50M}}}",
-            "memory_mb: 50 container{cpu_percent: 25}",
+            "memory_mb: 9 container{cpu_percent: 25 memory_limit_mb: 50}",
         ),
         (
             "deploy: {update_config: {parallelism: 2, order: stop-first, delay: 10s, monitor: 1m}}",
@@ -63,8 +64,8 @@ def made(folder: Path, fields: str) -> LrpDefinition:
         ("deploy: {update_config: {failure_action: pause}}", "update{on_failure: PAUSE}"),
         (
             "deploy: {restart_policy: {delay: 5s, max_attempts: 3, window: 120s}}",
-            "crash_policy{backoff_ms: 5000 max_backoff_ms: 960000 max_restarts: 3"
-            " reset_after_ms: 120000}",
+            "crash_policy{immediate_restarts: 0 backoff_ms: 5000 max_backoff_ms: 5000"
+            " max_restarts: 4 reset_after_ms: 120000 on_success: RESTART}",
         ),
         (
             "deploy: {placement: {constraints: [node.labels.disk == ssd, node.hostname==c1]}}",
@@ -72,15 +73,17 @@ def made(folder: Path, fields: str) -> LrpDefinition:
         ),
         (
             "healthcheck: {test: curl -f x, interval: 5s, timeout: 2s, retries: 4}",
-            "check_definition{checks{command_check{path:'/bin/sh' args:'-c' args:'curl -f x'}"
-            " interval_ms: 5000 timeout_ms: 2000 failure_threshold: 4}} start_timeout_ms: 60000",
+            "check_definition{status_check{command:['/bin/sh', '-c', 'curl -f x']"
+            " interval_ms: 5000 timeout_ms: 2000 retries: 4}}",
         ),
         (
-            "healthcheck: {test: [CMD, ok], start_period: 5m}",
-            "check_definition{checks{command_check{path:'ok'} interval_ms: 30000 timeout_ms: 30000"
-            " failure_threshold: 3}} start_timeout_ms: 390000",
+            "healthcheck: {test: [CMD, ok], start_period: 20m, start_interval: 1s}",
+            "check_definition{status_check{command:'ok' start_period_ms: 1200000"
+            " start_interval_ms: 1000}} update{progress_deadline_ms: 1800000}",
         ),
-        ("healthcheck: {disable: true}", ""),
+        ("healthcheck: {retries: 9}", "check_definition{status_check{retries: 9}}"),
+        ("healthcheck: {disable: true}", "check_definition{status_check{disabled: true}}"),
+        ("healthcheck: {test: [NONE]}", "check_definition{status_check{disabled: true}}"),
         ("tmpfs: [/run, '/tmp:size=64m,mode=1777']", "volume_mounts{path:'/run' tmpfs{}}"
          " volume_mounts{path:'/tmp' tmpfs{size_mb:64}}"),
         ("x-mine: {any: thing}", ""),
@@ -91,7 +94,7 @@ def test_a_field_becomes(tmp_path: Path, fields: str, expected: str) -> None:
     wanted = lrp(project(tmp_path, BARE))
     said = text_format.Parse(expected, LrpDefinition())
     for known, _ in said.ListFields():
-        if known.name != "metric_tags":
+        if known.name not in ("metric_tags", "container", "update"):
             wanted.ClearField(known.name)  # type: ignore[arg-type]
     wanted.MergeFrom(said)
     assert made(tmp_path, fields) == wanted
@@ -218,11 +221,6 @@ def test_what_can_not_be_used_is_refused_at_its_line(
             "ports[0]: port 8080 is published on the cluster's routers",
         ),
         ("deploy: {resources: {limits: {devices: []}}}", Conversion.LEFT_OUT, "limits.devices: "),
-        (
-            "ulimits: {nofile: {soft: 1, hard: 2}}",
-            Conversion.CHANGED,
-            "ulimits.nofile: the soft limit is used",
-        ),
         ("labels: {traefik.enable: 'true'}", Conversion.CHANGED, "does not see them"),
         (
             "volumes: [/var/run/docker.sock:/d]",

@@ -1,0 +1,90 @@
+"""Restart policies and memory limits of a service, and their form for an earlier release."""
+
+from pathlib import Path
+
+import pytest
+
+from diegod.models.definitions import features
+from diegod.models.definitions.resource_limits import memory_limit_mb
+from diegod.models.lifecycle.restart import NeverAgain, backoff_s, restart
+from diegod.specs.compose.conversion_report import Conversion
+from diegod.specs.compose.earlier_lifecycle import remove_newer_fields
+from diegod.v1.definition_pb2 import CrashPolicy
+from tests.unit.specs.compose.projects import project, told
+from tests.unit.specs.compose.test_service_fields import made
+
+CELL_MB = 8000
+
+
+@pytest.mark.parametrize(
+    ("fields", "on_success", "restarts"),
+    [
+        ("user: me", CrashPolicy.FINISH, None),
+        ("restart: 'no'", CrashPolicy.FINISH, None),
+        ("restart: on-failure", CrashPolicy.FINISH, None),
+        ("restart: on-failure:3", CrashPolicy.FINISH, 3),
+        ("restart: always", CrashPolicy.RESTART, None),
+        ("restart: unless-stopped", CrashPolicy.RESTART, None),
+        ("deploy: {restart_policy: {condition: none}}", CrashPolicy.FINISH, None),
+        (
+            "deploy: {restart_policy: {condition: on-failure, max_attempts: 2}}\n"
+            "    restart: always",
+            CrashPolicy.FINISH,
+            2,
+        ),
+    ],
+)
+def test_restart_policies(
+    tmp_path: Path, fields: str, on_success: int, restarts: int | None
+) -> None:
+    policy = made(tmp_path, fields).crash_policy
+    assert policy.on_success == on_success
+    final = (n for n in range(1, 300) if restart(policy, n, 0, 0) == NeverAgain())
+    assert next(final, None) == (restarts and restarts + 1)
+    assert [backoff_s(policy, n) for n in (2, 3, 4, 250)] == [0, 0.4, 0.8, 60]
+
+
+@pytest.mark.parametrize(
+    ("fields", "reserved_mb", "limit_mb"),
+    [
+        ("user: me", 64, CELL_MB),
+        ("mem_limit: ${M:-0}", 64, CELL_MB),
+        ("deploy: {resources: {limits: {memory: 0}}}", 64, CELL_MB),
+        ("mem_reservation: 1g", 1024, CELL_MB),
+        ("mem_limit: 1.5gb", 1536, 1536),
+        ("mem_limit: 33554432", 32, 32),
+        ("mem_limit: 1g\n    mem_reservation: 100m", 100, 1024),
+    ],
+)
+def test_memory(tmp_path: Path, fields: str, reserved_mb: int, limit_mb: int) -> None:
+    lrp = made(tmp_path, fields)
+    assert (lrp.memory_mb, memory_limit_mb(lrp, CELL_MB)) == (reserved_mb, limit_mb)
+    assert memory_limit_mb(lrp, CELL_MB, quota_mb=2000) == min(limit_mb, 2000)
+
+
+def test_the_swap_limit_includes_the_memory_limit(tmp_path: Path) -> None:
+    assert made(tmp_path, "memswap_limit: 3g\n    mem_limit: 1g").container.swap_mb == 2048
+
+
+@pytest.mark.parametrize(
+    ("fields", "path"),
+    [
+        ("mem_limit: 10m, mem_reservation: 1g", "mem_limit"),
+        ("ulimits: {nofile: {soft: 2, hard: 1}}", "ulimits"),
+        ("oom_score_adj: 1001", "oom_score_adj"),
+        ("restart: 'on-failure:x'", "restart"),
+        ("deploy: {restart_policy: {condition: often}}", "deploy.restart_policy"),
+    ],
+)
+def test_invalid_values_are_rejected(tmp_path: Path, fields: str, path: str) -> None:
+    found = project(tmp_path, f"services: {{web: {{image: app, {fields}}}}}")
+    (line,) = told(found, Conversion.REFUSED)
+    assert f"services.web.{path}: " in line
+
+
+def test_the_form_for_an_earlier_release_needs_no_new_feature(tmp_path: Path) -> None:
+    lrp = made(tmp_path, "healthcheck: {test: [CMD, ok], start_period: 5m}\n    oom_score_adj: 5")
+    remove_newer_fields(lrp)
+    assert set(features.used_by(lrp)) <= {features.SCOPED_NAMES}
+    assert (lrp.memory_mb, lrp.start_timeout_ms) == (512, 390_000)
+    assert lrp.check_definition.checks[0].command_check.path == "ok"
