@@ -235,7 +235,9 @@ def test_task_run_has_every_container_flag_of_lrp_run() -> None:
         *("name", "-n", "-p", "--route", "--publish", "--alias"),
         *("--check", "--check-interval-ms", "--check-timeout-ms", "--check-failures"),
         *("--max-in-flight", "--max-unavailable", "--canaries", "--min-healthy-ms"),
-        *("--order", "--on-failure", "--allow-standbys"),
+        *("--order", "--on-failure", "--allow-standbys", "--restart", "--no-healthcheck"),
+        *("--health-cmd", "--health-interval", "--health-timeout", "--health-retries"),
+        *("--health-start-period", "--health-start-interval"),
     }
     assert declarations(lrp_app, "run").keys() - declarations(task_app, "run") == only_for_lrps
 
