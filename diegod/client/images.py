@@ -72,6 +72,20 @@ class ClusterImages:
 
         Raise DomainError with IMAGE_NOT_AVAILABLE if that cell cannot pull it.
         """
+        return list((await self._pull_on_one_cell(image, domain)).exposed_ports)
+
+    async def volumes(self, image: str, *, domain: str = "") -> Sequence[str]:
+        """Return the paths that an image declares with `VOLUME`. One cell pulls the image.
+
+        Raise DomainError with IMAGE_NOT_AVAILABLE if that cell cannot pull it or report them.
+        """
+        reply = await self._pull_on_one_cell(image, domain)
+        if not reply.HasField("volumes"):
+            why = f"cell {reply.cell_id} runs an earlier release, which does not report volumes"
+            raise DomainError(Reason.IMAGE_NOT_AVAILABLE, why)
+        return list(reply.volumes.paths)
+
+    async def _pull_on_one_cell(self, image: str, domain: str) -> image_pb2.PullImageReply:
         request = image_pb2.PullImageRequest(image=image, one_cell=True, domain=domain)
         replies = self._cluster.stream(f"{_SERVICE}/Pull", request)
         last = image_pb2.PullImageReply()
@@ -79,4 +93,4 @@ class ClusterImages:
             last = reply
         if last.error:
             raise DomainError(Reason.IMAGE_NOT_AVAILABLE, last.error)
-        return list(last.exposed_ports)
+        return last

@@ -307,6 +307,7 @@ class PullImageReply(_message.Message):
     ERROR_FIELD_NUMBER: _builtins.int
     DIGEST_FIELD_NUMBER: _builtins.int
     EXPOSED_PORTS_FIELD_NUMBER: _builtins.int
+    VOLUMES_FIELD_NUMBER: _builtins.int
     cell_id: _builtins.str
     bytes_done: _builtins.int
     bytes_total: _builtins.int
@@ -320,6 +321,10 @@ class PullImageReply(_message.Message):
     def exposed_ports(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
         """The TCP ports that the image exposes (EXPOSE), in ascending order"""
 
+    @_builtins.property
+    def volumes(self) -> Global___DeclaredVolumes:
+        """Not set by a cell of an earlier release"""
+
     def __init__(
         self,
         *,
@@ -330,11 +335,34 @@ class PullImageReply(_message.Message):
         error: _builtins.str = ...,
         digest: _builtins.str = ...,
         exposed_ports: _abc.Iterable[_builtins.int] | None = ...,
+        volumes: Global___DeclaredVolumes | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["volumes", b"volumes"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["bytes_done", b"bytes_done", "bytes_total", b"bytes_total", "cell_id", b"cell_id", "digest", b"digest", "ended", b"ended", "error", b"error", "exposed_ports", b"exposed_ports"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["bytes_done", b"bytes_done", "bytes_total", b"bytes_total", "cell_id", b"cell_id", "digest", b"digest", "ended", b"ended", "error", b"error", "exposed_ports", b"exposed_ports", "volumes", b"volumes"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___PullImageReply: _TypeAlias = PullImageReply  # noqa: Y015
+
+@_typing.final
+class DeclaredVolumes(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    PATHS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def paths(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The directories that the image declares with VOLUME"""
+
+    def __init__(
+        self,
+        *,
+        paths: _abc.Iterable[_builtins.str] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["paths", b"paths"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___DeclaredVolumes: _TypeAlias = DeclaredVolumes  # noqa: Y015

@@ -99,6 +99,7 @@ class ImageService:
             image = pulling.result()
             reply.digest = image.digest
             reply.exposed_ports.extend(image.config.exposed_ports)
+            reply.volumes.CopyFrom(api.DeclaredVolumes(paths=image.config.volumes))
         except BackendError as error:
             reply.error = str(error)
         return reply

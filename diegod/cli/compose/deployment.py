@@ -13,19 +13,21 @@ from diegod.cli.compose.differences import DifferencePrinter
 from diegod.cli.compose.exposed_ports import ask_images, keep_exposed, with_image_ports
 from diegod.cli.compose.former_tasks import adopt_former_tasks
 from diegod.cli.compose.image_versions import ImagePolicy, choose_images, earlier_builds
+from diegod.cli.compose.image_volumes import ImageVolumeReader
 from diegod.cli.compose.kept_routes import keep_routes, taken_routes
 from diegod.cli.compose.network_steps import complete_network
 from diegod.cli.compose.port_conflicts import port_conflicts
 from diegod.cli.compose.project_parts import (
     build_images,
-    create_volumes,
     import_images,
-    lacking_volumes,
     orphans,
     set_secrets,
 )
+from diegod.cli.compose.running_data import keep_running_data
+from diegod.cli.compose.service_mounts import complete_mounts
 from diegod.cli.compose.start_order import DeploymentOrder, plan_order
 from diegod.cli.compose.unchanged_services import start_unchanged
+from diegod.cli.compose.volume_steps import create_volumes, plan_volumes
 from diegod.cli.definition.name_support import names_obstacle
 from diegod.cli.definition.plans import plan_lines, print_plans
 from diegod.cli.documents.apply import stored
@@ -42,7 +44,7 @@ from diegod.models.validation.admission import Work
 from diegod.specs.apply_order import Document
 from diegod.specs.compose.assembly import assembled
 from diegod.specs.compose.project import ComposeProject
-from diegod.specs.compose.service import ComposeService, ImageBuild
+from diegod.specs.compose.service import ComposeService, ComposeVolume, ImageBuild
 from diegod.specs.plan import Action, Plan
 from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.v1.record_pb2 import DesiredLrp
@@ -73,7 +75,7 @@ class _Changes:
 
     documents: Sequence[Document]
     plans: Sequence[Plan]  # one for each document
-    volumes: Sequence[str]  # to create
+    volumes: Sequence[ComposeVolume]  # to create
     orphans: Sequence[DesiredLrp]
 
 
@@ -153,6 +155,10 @@ class _Deployment:
         await complete_network(client, project)
         await choose_images(self.session, client, project, self.options.newer_images)
         await adapt_to_cluster(client, project)
+        reader = ImageVolumeReader(
+            self.session, client, names, self.built, may_pull=not self.options.dry_run
+        )
+        await complete_mounts(client, project, reader, self.options.prefix)
         return names
 
     async def prepare(self) -> list[Document]:
@@ -165,6 +171,7 @@ class _Deployment:
         documents = ordered(assembled(project, names, prefix=prefix, scoped_names=scoped_names))
         await keep_exposed(client, with_image_ports(documents))
         await keep_routes(client, documents)
+        await keep_running_data(client, project, documents, prefix)
         return documents
 
     async def check(self, documents: Sequence[Document]) -> _Changes:
@@ -177,16 +184,18 @@ class _Deployment:
             await orphans(client, self.project, documents) if self.options.remove_orphans else ()
         )
         obstacles += await port_conflicts(client, documents, leaving)
+        volumes = await plan_volumes(client, self.project)
+        obstacles += volumes.obstacles
         if obstacles:
             raise CliError("nothing was stored", REFUSED, obstacles)
-        volumes = await lacking_volumes(client, self.project)
-        return _Changes(documents, plans, volumes, await orphans(client, self.project, documents))
+        gone = await orphans(client, self.project, documents)
+        return _Changes(documents, plans, volumes.missing, gone)
 
     def print_plan(self, changes: _Changes) -> None:
         """Only a dry run prints the plan to stdout, because otherwise the records follow."""
         session = self.session
-        for name in changes.volumes:
-            session.say(f"volume {name}: create")
+        for volume in changes.volumes:
+            session.say(f"volume {volume.name}: create")
         for name in self.project.secrets:
             session.say(f"secret {name}: store if its value has changed")
         hint = "not in the file; use --remove-orphans to remove it"

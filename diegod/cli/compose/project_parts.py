@@ -1,24 +1,23 @@
-"""Creates the images, volumes and secrets of a Compose project, and finds its orphaned LRPs.
+"""Creates the images and secrets of a Compose project, and finds its orphaned LRPs.
 
 Does not belong here: the order of these steps (`deployment.py`).
 """
 
 import tempfile
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from diegod.cli.image.builders import BuiltImage, build_image
 from diegod.cli.image.importing import import_archive
 from diegod.cli.lrp.group import present
-from diegod.cli.terminal.errors import REFUSED, CliError
 from diegod.cli.terminal.session import Session
 from diegod.models.definitions.image_owners import visible_names
 from diegod.models.definitions.image_reference import full_name
 from diegod.models.network.workload_names import name_of
 from diegod.specs.apply_order import Document, ref_of
 from diegod.specs.compose.configs import SECRET_KEY
-from diegod.specs.compose.project import PROJECT_TAG, SERVICE_TAG, VOLUME_MB, ComposeProject
+from diegod.specs.compose.project import PROJECT_TAG, SERVICE_TAG, ComposeProject
 from diegod.specs.compose.service import ImageBuild
 from diegod.v1.record_pb2 import DesiredLrp
 
@@ -61,31 +60,6 @@ async def import_images(
             archive = Path(scratch) / "image.tar"
             image.save(archive)
             await import_archive(session, str(archive), name, cause, domain=domain)
-
-
-async def lacking_volumes(client: "Client", project: ComposeProject) -> list[str]:
-    """Return the volumes to create. Raises CliError if another domain has one of their names."""
-    known = {status.volume.name: status.volume.domain for status in await client.volumes.list()}
-    names = [each.name for each in project.volumes if not each.is_external]
-    taken = [
-        f"volume {name} belongs to domain {known[name]}, and volume names are unique in the "
-        "cluster: give it another `name` in the Compose file"
-        for name in names
-        if known.get(name, project.name) != project.name
-    ]
-    if taken:
-        raise CliError("nothing was stored", REFUSED, taken)
-    return [name for name in names if name not in known]
-
-
-async def create_volumes(
-    client: "Client", project: ComposeProject, names: Sequence[str], cause: str
-) -> None:
-    origins = {each.name: each.origin for each in project.volumes}
-    for name in names:
-        await client.volumes.create(
-            name, VOLUME_MB, domain=project.name, origin=origins[name], cause=cause
-        )
 
 
 async def set_secrets(

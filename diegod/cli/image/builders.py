@@ -1,5 +1,6 @@
 """Builds an image from a Dockerfile on this machine, with buildah or else with Docker."""
 
+import json
 import shutil
 import subprocess
 import tempfile
@@ -26,6 +27,21 @@ class BuiltImage:
             _run([self.builder, "save", "--output", str(archive), self.digest])
         else:
             _run([self.builder, "push", "--quiet", self.digest, f"docker-archive:{archive}"])
+
+    def volumes(self) -> list[str]:
+        """Return the paths that the image declares with `VOLUME`."""
+        is_docker = Path(self.builder).name == _DOCKER
+        words = ["image", "inspect"] if is_docker else ["inspect", "--type", "image"]
+        ended = subprocess.run(
+            [self.builder, *words, self.digest], stdout=subprocess.PIPE, check=False
+        )
+        try:
+            found = json.loads(ended.stdout)
+            config = found[0]["Config"] if is_docker else found["Docker"]["config"]
+            return sorted(config.get("Volumes") or ())
+        except (ValueError, LookupError):
+            name = Path(self.builder).name
+            raise CliError(f"{name} cannot inspect the image {self.digest}", FAILED) from None
 
 
 def build_image(

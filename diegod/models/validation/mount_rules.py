@@ -81,6 +81,10 @@ def _subpath(path: str, mount: VolumeMount) -> Iterator[Problem]:
         yield from rules.absolute_path(here, f"/{value}")
 
 
+def can_mount_at(path: str) -> bool:
+    return not any(_place("", place_of(path)))
+
+
 def is_folder_name(value: str) -> bool:
     """What a cell's settings may call a folder of its host."""
     return _FOLDER_NAME.fullmatch(value) is not None

@@ -3,7 +3,7 @@
 import os
 
 from diegod.specs.compose import values
-from diegod.specs.compose.mounts import is_external
+from diegod.specs.compose.named_volumes import is_external
 from diegod.specs.compose.parts import (
     ComposeError,
     ComposeMap,

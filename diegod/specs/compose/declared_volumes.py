@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from diegod.specs.compose.model import ComposeModel
-from diegod.specs.compose.mounts import is_external, volume_name
+from diegod.specs.compose.named_volumes import is_external, volume_name
 from diegod.specs.compose.parts import ComposeList, ComposeMap, ComposePart, ComposeText
 from diegod.specs.compose.valid_names import valid_name
 

@@ -3,6 +3,7 @@
 Fields at their default are omitted, so the file stays as short as the one it came from. Pure.
 """
 
+import posixpath
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
@@ -97,6 +98,21 @@ def _escaped(value: Any) -> Any:
     if isinstance(value, dict):
         return {name: _escaped(member) for name, member in value.items()}
     return [_escaped(item) for item in value] if isinstance(value, list) else value
+
+
+def _needs_tmpfs_options(mount: VolumeMount) -> bool:
+    """The long syntax has no keys for these."""
+    tmpfs = mount.tmpfs
+    return bool(tmpfs.mode or tmpfs.uid or tmpfs.gid or tmpfs.executable)
+
+
+def _tmpfs_text(mount: VolumeMount) -> str:
+    tmpfs = mount.tmpfs
+    size = tmpfs.size_mb and f"{tmpfs.size_mb}m"
+    valued = {"size": size, "mode": tmpfs.mode, "uid": tmpfs.uid, "gid": tmpfs.gid}
+    flags = {"exec": tmpfs.executable, "ro": mount.read_only}
+    options = [f"{name}={value}" for name, value in valued.items() if value]
+    return f"{mount.path}:{','.join([*options, *(name for name in flags if flags[name])])}"
 
 
 class _Exported:
@@ -233,18 +249,28 @@ class _Exported:
         return found
 
     def mounts(self) -> list[dict[str, Any]]:
-        return [self._mount(each) for each in self._given.volume_mounts]
+        mounts = self._given.volume_mounts
+        return [self._mount(each) for each in mounts if not _needs_tmpfs_options(each)]
+
+    def tmpfs(self) -> list[str]:
+        mounts = self._given.volume_mounts
+        return [_tmpfs_text(each) for each in mounts if _needs_tmpfs_options(each)]
 
     def _mount(self, mount: VolumeMount) -> dict[str, Any]:
         read_only = {"read_only": True} if mount.read_only else {}
         if mount.HasField("tmpfs"):
             size = {"tmpfs": {"size": mount.tmpfs.size_mb * 2**20}} if mount.tmpfs.size_mb else {}
-            return {"type": "tmpfs", "target": mount.path, **size}
+            return {"type": "tmpfs", "target": mount.path, **read_only, **size}
         if mount.HasField("host_folder"):
-            source = mount.host_folder
+            source = posixpath.join(mount.host_folder, mount.subpath).rstrip("/") or "/"
             return {"type": "bind", "source": source, "target": mount.path, **read_only}
+        given = {"nocopy": mount.no_copy, "subpath": mount.subpath}
+        options = {name: value for name, value in given.items() if value}
+        rest = {"target": mount.path, **read_only, **({"volume": options} if options else {})}
+        if mount.ephemeral or (mount.per_instance and PROJECT_TAG in self._given.metric_tags):
+            return {"type": "volume", **rest}
         self.volumes[mount.volume] = {"name": mount.volume}
-        return {"type": "volume", "source": mount.volume, "target": mount.path, **read_only}
+        return {"type": "volume", "source": mount.volume, **rest}
 
     def secret_files(self) -> list[dict[str, Any]]:
         found = []
@@ -363,6 +389,7 @@ _FIELDS: dict[str, Callable[[_Exported], Any]] = {
     "healthcheck": _Exported.healthcheck,
     "depends_on": _Exported.depends_on,
     "volumes": _Exported.mounts,
+    "tmpfs": _Exported.tmpfs,
     "secrets": _Exported.secret_files,
     "configs": _Exported.config_files,
     "restart": _Exported.restart,

@@ -1,18 +1,25 @@
-"""Converts a service's volumes and tmpfs mounts."""
+"""Converts the entries of a service's `volumes`, in their short and long syntax.
 
+Each kind of source has a module: `named_volumes`, `anonymous_volumes`, `bind_mounts` and
+`tmpfs_mounts`.
+"""
+
+from diegod.models.hints.did_you_mean import unknown
+from diegod.models.validation.mount_rules import place_of
 from diegod.specs.compose import values
+from diegod.specs.compose.anonymous_volumes import add_anonymous
 from diegod.specs.compose.bind_mounts import bind_mount
-from diegod.specs.compose.parts import (
-    ComposeError,
-    ComposeMap,
-    ComposePart,
-    ComposeText,
-    listed,
-)
-from diegod.specs.compose.service import ComposeService, ComposeVolume, ServiceFieldReader
-from diegod.specs.compose.valid_names import valid_name
+from diegod.specs.compose.mount_entries import MountEntry
+from diegod.specs.compose.named_volumes import add_named
+from diegod.specs.compose.parts import ComposeError, ComposeMap, ComposePart, listed, mapping
+from diegod.specs.compose.service import ComposeService, ServiceFieldReader
+from diegod.specs.compose.tmpfs_mounts import add_tmpfs, read_tmpfs
+from diegod.specs.compose.volumes_from import read_volumes_from
 
-_ACCESS = ("rw", "z", "Z", "cached", "delegated", "consistent", "nocopy")
+_ACCESS = ("ro", "rw", "z", "Z", "cached", "delegated", "consistent", "nocopy", "rprivate")
+_KEYS = ("type", "source", "target", "read_only", "consistency", "bind", "volume", "tmpfs", "image")
+_VOLUME_KEYS = ("nocopy", "subpath", "labels")
+_TMPFS_KEYS = ("size", "mode")
 
 
 def volumes(service: ComposeService, part: ComposePart, path: str) -> None:
@@ -27,16 +34,17 @@ def volumes(service: ComposeService, part: ComposePart, path: str) -> None:
 
 def _short(service: ComposeService, part: ComposePart, path: str) -> None:
     source, target, options = _split(values.text(part), part)
-    read_only = "ro" in options
+    service.mounts.targets.add(place_of(target))
+    entry = MountEntry(part, path, target, read_only="ro" in options, no_copy="nocopy" in options)
     for option in options:
-        if option not in ("ro", *_ACCESS):
+        if option not in _ACCESS:
             service.left_out(part, path, f'the option "{option}" is not supported')
     if not source:
-        _anonymous(service, part, path, target)
+        add_anonymous(service, entry)
     elif source.startswith((".", "/", "~")):
-        bind_mount(service, part, path, source, target, read_only)
+        bind_mount(service, part, path, source, target, entry.read_only)
     else:
-        _named(service, part, path, source, target, read_only)
+        add_named(service, entry, source)
 
 
 def _split(text: str, part: ComposePart) -> tuple[str, str, list[str]]:
@@ -50,77 +58,59 @@ def _split(text: str, part: ComposePart) -> tuple[str, str, list[str]]:
 
 
 def _long(service: ComposeService, part: ComposeMap, path: str) -> None:
-    kind, source, target = (part.get(key) for key in ("type", "source", "target"))
-    said, where = values.text(kind) if kind else "volume", values.text(target) if target else ""
-    if not where:
+    _check_keys(part, _KEYS)
+    kind, source, target = (_text(part, key) for key in ("type", "source", "target"))
+    if not target:
         raise ComposeError("`target` is required", part.place)
-    only_read = part.get("read_only")
-    read_only = values.truth(only_read) if only_read else False
-    if said == "tmpfs":
-        settings = part.get("tmpfs")
-        size = settings.get("size") if isinstance(settings, ComposeMap) else None
-        _memory(service, where, values.size_mb(size) if size else 0)
-    elif said == "volume" and source is None:
-        _anonymous(service, part, path, where)
-    elif said not in ("volume", "bind"):
-        raise ComposeError(f'"{said}" is not one of volume, bind, tmpfs', part.place)
-    elif source is None:
-        raise ComposeError("`source` is required", part.place)
-    elif said == "bind":
-        bind_mount(service, part, path, values.text(source), where, read_only)
-    else:
-        _named(service, part, path, values.text(source), where, read_only)
-
-
-def _anonymous(service: ComposeService, part: ComposePart, path: str, target: str) -> None:
-    service.changed(
-        part, path, f"{target} is deleted with its container: use a named volume to keep the data"
+    service.mounts.targets.add(place_of(target))
+    options = _section(part, "volume", _VOLUME_KEYS)
+    entry = MountEntry(
+        part,
+        path,
+        target,
+        read_only=_is_true(part, "read_only"),
+        no_copy=_is_true(options, "nocopy"),
+        subpath=_text(options, "subpath"),
     )
+    if kind == "tmpfs":
+        add_tmpfs(service, entry, _section(part, "tmpfs", _TMPFS_KEYS))
+    elif kind not in ("", "volume", "bind"):
+        raise ComposeError(f'"{kind[:60]}" is not one of volume, bind, tmpfs', part.place)
+    elif kind == "bind" and not source:
+        raise ComposeError("`source` is required", part.place)
+    elif kind == "bind":
+        bind_mount(service, part, path, source, target, entry.read_only)
+    elif source:
+        add_named(service, entry, source)
+    else:
+        add_anonymous(service, entry)
 
 
-def _memory(service: ComposeService, target: str, size_mb: int) -> None:
-    mount = service.definition.volume_mounts.add(path=target)
-    mount.tmpfs.size_mb = size_mb
+def _section(part: ComposeMap, name: str, known: tuple[str, ...]) -> ComposeMap:
+    found = part.get(name)
+    section = mapping(found) if found else ComposeMap({}, part.place, {})
+    _check_keys(section, known)
+    return section
 
 
-def _named(
-    service: ComposeService, part: ComposePart, path: str, name: str, target: str, read_only: bool
-) -> None:
-    around = service.around
-    if name not in around.volumes.members:
-        raise ComposeError(f"{name} is not declared in the top-level `volumes`", part.place)
-    called = volume_name(around.project, around.volumes, name)
-    service.definition.volume_mounts.add(path=target, volume=called, read_only=read_only)
-    external = is_external(around.volumes.members[name])
-    service.use_volume(ComposeVolume(called, part.place, is_external=external))
+def _check_keys(part: ComposeMap, known: tuple[str, ...]) -> None:
+    for key, place in part.keys.items():
+        if key not in known and not key.startswith("x-"):
+            raise ComposeError(f"{key[:60]}: {unknown(key, known)}", place)
 
 
-def volume_name(project: str, volumes: ComposeMap, name: str) -> str:
-    """Its own `name`; else that of the project and this one, as in Compose."""
-    settings = volumes.members[name]
-    given = settings.get("name") if isinstance(settings, ComposeMap) else None
-    if given is None and is_external(settings):
-        return name
-    return valid_name(values.text(given) if given else f"{project}_{name}")
+def _text(part: ComposeMap, key: str) -> str:
+    found = part.get(key)
+    return values.text(found) if found else ""
 
 
-def is_external(settings: ComposePart) -> bool:
-    found = settings.get("external") if isinstance(settings, ComposeMap) else None
-    return found is not None and (isinstance(found, ComposeMap) or values.truth(found))
-
-
-def tmpfs(service: ComposeService, part: ComposePart, path: str) -> None:
-    for each in listed(part):
-        target, _, options = values.text(each).partition(":")
-        size = 0
-        for option in filter(None, options.split(",")):
-            name, _, value = option.partition("=")
-            if name == "size":
-                size = values.size_mb(ComposeText(value, each.place))
-        _memory(service, target, size)
+def _is_true(part: ComposeMap, key: str) -> bool:
+    found = part.get(key)
+    return found is not None and values.truth(found)
 
 
 MOUNT_FIELDS: dict[str, ServiceFieldReader] = {
     "volumes": volumes,
-    "tmpfs": tmpfs,
+    "volumes_from": read_volumes_from,
+    "tmpfs": read_tmpfs,
 }

@@ -10,7 +10,7 @@ from diegod.models.network.workload_names import aliases_of, guid_of
 from diegod.models.validation import name_rules
 from diegod.specs.compose import values
 from diegod.specs.compose.conversion_report import Conversion, ConversionReport
-from diegod.specs.compose.mounts import is_external
+from diegod.specs.compose.named_volumes import is_external
 from diegod.specs.compose.parts import ComposeError, ComposeMap, ComposePart, listed, mapping
 from diegod.specs.compose.service import ComposeService, ServiceFieldReader
 from diegod.specs.extra_hosts import extra_host_entry

@@ -4,6 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from diegod.specs.compose import values
+from diegod.specs.compose.anonymous_volumes import make_ephemeral
 from diegod.specs.compose.parts import ComposeMap, ComposeText
 from diegod.specs.compose.service import ComposeService
 from diegod.specs.compose.valid_names import valid_name
@@ -27,6 +28,7 @@ class RunOverrides:
 
 def one_off_task(service: ComposeService, overrides: RunOverrides) -> TaskDefinition:
     task = _inherited(service.definition)
+    make_ephemeral(task)
     task.task_guid = valid_name(overrides.guid)
     task.metric_tags[ONE_OFF_TAG] = "true"
     task.environment_variables.update(overrides.environment)

@@ -16,6 +16,7 @@ from diegod.specs.compose.conversion_report import Conversion, ConversionReport
 from diegod.specs.compose.memory import MEMORY_FIELDS, complete_memory
 from diegod.specs.compose.model import ComposeModel, load_model
 from diegod.specs.compose.mounts import MOUNT_FIELDS
+from diegod.specs.compose.named_volumes import check_volume_names, convert_tmpfs_volumes
 from diegod.specs.compose.names import NAME_FIELDS, add_alias, add_links, report_networks
 from diegod.specs.compose.network import NETWORK_FIELDS, add_exposed_ports
 from diegod.specs.compose.network_modes import NETWORK_MODE_FIELDS, share_networks
@@ -40,6 +41,7 @@ from diegod.specs.compose.service import (
 from diegod.specs.compose.start_order import StartOrder
 from diegod.specs.compose.unsupported import LEFT_OUT, READ_ELSEWHERE
 from diegod.specs.compose.valid_names import valid_name
+from diegod.specs.compose.volumes_from import mark_shared
 from diegod.specs.expansion import ExpansionError
 from diegod.v1.definition_pb2 import Dependency, LrpDefinition, TaskDefinition
 from diegod.world.text_files import is_blank
@@ -143,6 +145,8 @@ class _Project:
         }
         add_links(services)
         share_networks(services)
+        mark_shared(services)
+        convert_tmpfs_volumes(services.values())
         self._check_unique_names(services.values())
         dependencies = order.dependencies(services)
         for each in services.values():
@@ -167,16 +171,7 @@ class _Project:
                 self._log.add(place, name, Conversion.LEFT_OUT, "diegod runs only containers")
             elif name not in _TOP and not name.startswith("x-"):
                 self._log.add(place, name, Conversion.REFUSED, unknown(name, _TOP))
-        for name, settings in self._around.volumes.members.items():
-            for key in ("driver", "driver_opts"):
-                said = settings.get(key) if isinstance(settings, ComposeMap) else None
-                if said is None or (isinstance(said, ComposeText) and said.text == "local"):
-                    continue
-                cure = (
-                    "the volume is a directory on its cell: for another driver, use `diegod volume "
-                    "create --driver`"
-                )
-                self._log.add(said.place, f"volumes.{name}.{key}", Conversion.LEFT_OUT, cure)
+        check_volume_names(self._name, self._around.volumes, self._log)
 
     def _service(self, name: str, fields: ComposeMap, rule: str) -> ComposeService:
         guid = valid_name(name)

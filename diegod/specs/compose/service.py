@@ -9,6 +9,7 @@ from pathlib import Path
 
 from diegod.specs.compose.conversion_report import Conversion, ConversionReport
 from diegod.specs.compose.machine_files import MachineFiles
+from diegod.specs.compose.mount_entries import ServiceMounts
 from diegod.specs.compose.parts import ComposeMap, ComposePart, ComposePlace
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
 from diegod.v1.record_pb2 import Volume
@@ -62,6 +63,7 @@ class ComposeService:
     earlier_definition: TaskDefinition | None = None
     volumes: dict[str, ComposeVolume] = field(default_factory=dict)  # that it mounts, by name
     labels: dict[str, str] = field(default_factory=dict)  # of `labels` and `label_file`
+    mounts: ServiceMounts = field(default_factory=ServiceMounts)
     secrets: set[str] = field(default_factory=set)  # of the file, that it uses
 
     @property

@@ -55,7 +55,6 @@ LEFT_OUT: dict[str, str] = {
     "use_api_socket": "the Docker socket is not available to containers",
     "userns_mode": "use `user_namespace` in a spec to give the container its own user namespace",
     "uts": _HOST,
-    "volumes_from": "list the volumes in both services instead",
 }
 #: Read elsewhere: when files are put together, or services are told apart.
 READ_ELSEWHERE = ("depends_on", "extends", "links", "profiles")

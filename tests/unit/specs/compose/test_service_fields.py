@@ -227,7 +227,6 @@ def test_what_can_not_be_used_is_refused_at_its_line(
             Conversion.LEFT_OUT,
             "Docker socket is not available",
         ),
-        ("volumes: [/x]", Conversion.CHANGED, "/x is deleted with its container"),
         ("image: other\n    user: me", Conversion.TAKEN, "services.web.user"),
     ],
 )

@@ -1,0 +1,103 @@
+"""Checks the volumes of a Compose project against the cluster, and creates the missing ones."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
+
+from diegod.specs.compose.conversion_report import Conversion
+from diegod.specs.compose.project import VOLUME_MB, ComposeProject
+from diegod.specs.compose.service import ComposeVolume
+from diegod.v1.record_pb2 import Volume
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+
+@dataclass(frozen=True)
+class VolumePlan:
+    missing: Sequence[ComposeVolume]  # to create
+    obstacles: Sequence[str]  # why the project cannot be deployed
+
+
+async def plan_volumes(client: "Client", project: ComposeProject) -> VolumePlan:
+    """Also reports each volume whose driver the cluster does not have."""
+    known = {status.volume.name: status.volume for status in await client.volumes.list()}
+    drivers: dict[str, set[str]] = {}
+    if any(each.driver for each in project.volumes):
+        for status in await client.cells.list():
+            for driver in status.cell.volume_drivers:
+                drivers.setdefault(driver.name, set()).update(driver.options)
+    own = [
+        _with_available_driver(project, each, known.get(each.name), drivers)
+        for each in project.volumes
+        if not each.is_external
+    ]
+    missing = [each for each in own if each.name not in known]
+    return VolumePlan(missing, list(_obstacles(project, known)))
+
+
+async def create_volumes(
+    client: "Client", project: ComposeProject, volumes: Sequence[ComposeVolume], cause: str
+) -> None:
+    for each in volumes:
+        await client.volumes.create(
+            each.name,
+            VOLUME_MB,
+            domain=project.name,
+            driver=each.driver,
+            driver_options=each.driver_options,
+            origin=each.origin,
+            cause=cause,
+        )
+
+
+def _obstacles(project: ComposeProject, known: Mapping[str, Volume]) -> Iterator[str]:
+    for each in project.volumes:
+        name, stored = each.name, known.get(each.name)
+        if stored is None:
+            if each.is_external:
+                yield (
+                    f"{each.place} the external volume {name} does not exist. Create it: "
+                    f"diegod volume create {name} --size-mb {VOLUME_MB} -d {project.name}"
+                )
+        elif stored.domain != project.name:
+            yield (
+                f"volume {name} belongs to domain {stored.domain}, and volume names are unique in "
+                "the cluster: give it another `name` in the Compose file"
+            )
+        elif stored.removing:
+            yield f"volume {name} is being removed: deploy again when `diegod volume ls` omits it"
+
+
+def _with_available_driver(
+    project: ComposeProject,
+    volume: ComposeVolume,
+    stored: Volume | None,
+    drivers: Mapping[str, set[str]],
+) -> ComposeVolume:
+    """Return the volume without a driver if no cell has that driver with these options.
+
+    A user can create the volume in advance with a driver of the cluster; that volume is used.
+    """
+    if not (volume.driver or volume.driver_options) or (stored is not None and stored.driver):
+        return volume
+    is_available = volume.driver in drivers and drivers[volume.driver] >= {*volume.driver_options}
+    if is_available and stored is None:
+        return volume
+    if stored is not None and is_available:
+        why = "it already exists without a driver"
+        fix = "Give it another `name` to use the driver"
+    elif volume.driver:
+        why = f"no cell has the volume driver {volume.driver} with these options"
+        fix = "Add the driver under [cell.volumes.drivers] in the cells' settings"
+    else:
+        kind = volume.driver_options.get("type", "")
+        why = f"cells do not mount {kind + ' ' if kind else ''}file systems from `driver_opts`"
+        fix = (
+            "Mount the file system on the cells, and use its path in a bind mount, or create the "
+            "volume with `diegod volume create --driver shared_folder`"
+        )
+    explanation = f"the volume is a directory on one cell, because {why}. {fix}"
+    path = f"volumes.{volume.name}"
+    project.log.add(volume.place, path, Conversion.LEFT_OUT, explanation, breaking=True)
+    return replace(volume, driver="", driver_options={})

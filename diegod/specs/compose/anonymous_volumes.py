@@ -1,0 +1,130 @@
+"""Gives a service's anonymous volumes, and those of its image, volumes that keep their data. Pure.
+
+The conversion adds each anonymous volume as an ephemeral mount. `deploy` calls `attach_volumes`
+when it knows the image's `VOLUME`s. A volume's name depends only on the project, the service and
+the path, so every deployment finds the same one.
+"""
+
+import hashlib
+from collections.abc import Iterable
+from pathlib import PurePosixPath
+
+from diegod.models import limits
+from diegod.models.network.workload_names import guid_of
+from diegod.models.validation.admission import Work
+from diegod.models.validation.mount_rules import can_mount_at, place_of
+from diegod.specs.compose.mount_entries import MountEntry
+from diegod.specs.compose.parts import ComposeError
+from diegod.specs.compose.service import ComposeService, ComposeVolume
+from diegod.specs.compose.valid_names import valid_name
+from diegod.v1.definition_pb2 import LrpDefinition, VolumeMount
+from diegod.v1.record_pb2 import Volume
+
+_DIGEST_BYTES = 4
+#: Directories that a build fills. Their anonymous volume exists to show the image's files below a
+#: bind mount of the source code, and a persistent one would hide those of every later build.
+_BUILD_OUTPUTS = frozenset(
+    {"node_modules", "bower_components", ".next", ".nuxt", "vendor", ".venv", "venv", "__pycache__"}
+)
+
+
+def add_anonymous(service: ComposeService, entry: MountEntry) -> None:
+    if entry.subpath:
+        raise ComposeError("`subpath` requires a volume with a `source`", entry.part.place)
+    if place_of(entry.target) == "/dev/shm":  # noqa: S108 - every container has it
+        service.left_out(entry.part, entry.path, "set the size of /dev/shm with `shm_size`")
+        return
+    service.definition.volume_mounts.add(path=entry.target, ephemeral=True)
+    service.mounts.anonymous[place_of(entry.target)] = entry
+
+
+def keeps_anonymous_volumes(service: ComposeService) -> bool:
+    """A job runs in a new container each time, so it needs a volume only to share it."""
+    return isinstance(service.definition, LrpDefinition) or service.mounts.is_shared
+
+
+def attach_volumes(service: ComposeService, image_paths: Iterable[str], prefix: str) -> None:
+    """Replace the ephemeral mounts with volumes, and add one for each of the image's `VOLUME`s."""
+    definition = service.definition
+    taken = service.mounts.targets | {place_of(each.path) for each in definition.volume_mounts}
+    of_image = sorted({place_of(each) for each in image_paths if can_mount_at(each)} - taken)
+    entries = [
+        *service.mounts.anonymous.values(),
+        *(MountEntry(service.fields, "image", each) for each in of_image),
+    ]
+    for entry in entries if keeps_anonymous_volumes(service) else ():
+        if not _stays_ephemeral(service, entry):
+            _attach(service, entry, prefix)
+    _drop_needless(definition)
+
+
+def anonymous_name(definition: Work, path: str, prefix: str = "") -> str:
+    """The digest keeps paths apart that differ only in characters that a name cannot have."""
+    parts = (definition.domain, prefix + guid_of(definition), place_of(path))
+    digest = hashlib.blake2b("\0".join(parts).encode(), digest_size=_DIGEST_BYTES).hexdigest()
+    readable = "_".join(map(valid_name, parts))
+    return f"{readable[: limits.NAME_BYTES_MAX // 2].rstrip('_-')}-{digest}"
+
+
+def anonymous_paths(stored: LrpDefinition, definition: Work, prefix: str) -> list[str]:
+    """Return the paths at which `stored` mounts anonymous volumes of the service `definition`."""
+    return [
+        place_of(mount.path)
+        for mount in stored.volume_mounts
+        if mount.volume == anonymous_name(definition, mount.path, prefix)
+    ]
+
+
+def make_ephemeral(definition: Work) -> None:
+    """Give a one-off container its own anonymous volumes, instead of those of the first replica."""
+    for mount in definition.volume_mounts:
+        if mount.per_instance:
+            mount.CopyFrom(VolumeMount(path=mount.path, ephemeral=True))
+    _drop_needless(definition)
+
+
+def _stays_ephemeral(service: ComposeService, entry: MountEntry) -> bool:
+    definition, target = service.definition, place_of(entry.target)
+    is_build_output = service.build is not None and PurePosixPath(target).name in _BUILD_OUTPUTS
+    if is_build_output and not service.mounts.is_shared:
+        why = f"each container gets {target} from the image, so that a new build takes effect"
+        service.changed(entry.part, entry.path, why)
+        return True
+    if isinstance(definition, LrpDefinition) and definition.mode == LrpDefinition.GLOBAL:
+        why = (
+            f"{target} is deleted with its container, because a global service cannot have "
+            "volumes: mount a directory of the host there"
+        )
+        service.changed(entry.part, entry.path, why, breaking=True)
+        return True
+    return False
+
+
+def _attach(service: ComposeService, entry: MountEntry, prefix: str) -> None:
+    definition, target = service.definition, place_of(entry.target)
+    mounts = definition.volume_mounts
+    name = anonymous_name(definition, target, prefix)
+    mount = next((each for each in mounts if place_of(each.path) == target), None) or mounts.add()
+    mount.CopyFrom(
+        VolumeMount(
+            path=target,
+            volume=name,
+            per_instance=isinstance(definition, LrpDefinition),
+            read_only=entry.read_only,
+            no_copy=entry.no_copy,
+        )
+    )
+    service.use_volume(ComposeVolume(name, entry.part.place, Volume.ANONYMOUS))
+
+
+def _drop_needless(definition: Work) -> None:
+    """An ephemeral mount only copies files, unless another mount hides them or they are
+    read-only."""
+    if definition.container.read_only_root:
+        return
+    mounts = definition.volume_mounts
+    outer = {PurePosixPath(place_of(each.path)) for each in mounts if not each.ephemeral}
+    for number in reversed(range(len(mounts))):
+        parents = PurePosixPath(place_of(mounts[number].path)).parents
+        if mounts[number].ephemeral and outer.isdisjoint(parents):
+            del mounts[number]

@@ -1,0 +1,138 @@
+"""Anonymous volumes, image volumes and `volumes_from` keep their data on a real cluster."""
+
+import json
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.cluster.dev import Dev, dev_cluster
+from tests.cluster.terminal import Done, Terminal
+from tests.images.packing import pack, run
+
+pytestmark = [pytest.mark.root, pytest.mark.cluster]
+
+SLEEP = "command: [sleep, '1000'], mem_limit: 16m, stop_grace_period: 1s"
+
+
+def root_file_system(root: Path) -> Path:
+    (root / "bin").mkdir(parents=True)
+    shutil.copy(str(shutil.which("busybox")), root / "bin/busybox")
+    for name in ("sh", "sleep", "cat", "ls", "true"):
+        (root / "bin" / name).symlink_to("busybox")
+    return root
+
+
+@pytest.fixture(scope="module")
+def dev(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Dev]:
+    """Two cells. The image `db:1` has `VOLUME /db`, and `plain:1` has no volume."""
+    home = tmp_path_factory.mktemp("volumes")
+    root = root_file_system(home / "root")
+    with dev_cluster(Terminal(home), "runc", "--cells", "2") as cluster:
+        for name, config in (("db", ["--config.volume=/db"]), ("plain", [])):
+            pack(home / name, "1", root, "--config.cmd=sh", *config)
+            archive = str(home / f"{name}.tar")
+            run("tar", "--create", "--file", archive, "--directory", str(home / name), ".")
+            cluster.run("image", "import", archive, "--name", f"{name}:1").succeeded()
+        yield cluster
+
+
+class Project:
+    def __init__(self, dev: Dev, directory: Path, name: str) -> None:
+        self.dev, self.file, self.name = dev, directory / "compose.yaml", name
+
+    def deploy(self, text: str, *flags: str) -> Done:
+        self.file.write_text(text)
+        return self.dev.run("deploy", str(self.file), "-p", self.name, *flags, timeout_s=120)
+
+    def run(self, *words: str) -> Done:
+        return self.dev.run(*words[:2], "-d", self.name, *words[2:], timeout_s=120).succeeded()
+
+    def sh(self, instance: str, script: str) -> str:
+        return (
+            self.dev.run("exec", "-d", self.name, instance, "--", "sh", "-c", script)
+            .succeeded()
+            .out
+        )
+
+    def volumes(self) -> list[dict]:
+        found = map(
+            json.loads, self.dev.run("volume", "ls", "-o", "json").succeeded().out.splitlines()
+        )
+        return [each["volume"] for each in found if each["volume"]["domain"] == self.name]
+
+
+def test_each_replica_keeps_the_data_of_its_image_volume(dev: Dev, tmp_path: Path) -> None:
+    project = Project(dev, tmp_path, "replicas")
+    text = f"services: {{db: {{image: 'db:1', scale: 2, environment: [V=1], {SLEEP}}}}}"
+    assert "VOLUME" in project.deploy(text, "--dry-run").succeeded().err
+    project.deploy(text).succeeded()
+    for index in (0, 1):
+        project.sh(f"db/{index}", f"echo {index} >/db/data")
+    assert "db: no change" in project.deploy(text, "--dry-run").succeeded().out
+    project.deploy(text.replace("V=1", "V=2")).succeeded()
+    assert [project.sh(f"db/{index}", "cat /db/data") for index in (0, 1)] == ["0\n", "1\n"]
+    (volume,) = project.volumes()
+    assert volume["origin"] == "ANONYMOUS"
+
+    one_off = dev.run(
+        "compose", "-f", str(project.file), "-p", "replicas", "run", "db", "ls", "/db"
+    )
+    assert one_off.succeeded().out == ""
+    missing = project.deploy(text.replace("db:1", "127.0.0.1:1/missing"), "--strict")
+    assert (missing.status, "cannot be read" in missing.err) == (2, True)
+    assert "no longer mounted" in project.deploy(text.replace("db:1", "plain:1")).succeeded().err
+    project.deploy(text).succeeded()
+    assert project.sh("db/1", "cat /db/data") == "1\n"
+
+
+@pytest.mark.skipif(not shutil.which("buildah"), reason="needs buildah")
+def test_a_new_build_replaces_node_modules_and_keeps_its_volume(dev: Dev, tmp_path: Path) -> None:
+    project = Project(dev, tmp_path, "built")
+    root = root_file_system(tmp_path / "web/root")
+    (root / "app/node_modules").mkdir(parents=True)
+    (tmp_path / "web/Dockerfile").write_text("FROM scratch\nCOPY root /\nVOLUME /app/db\n")
+    volumes = "volumes: ['app:/app:nocopy', /app/node_modules]"
+    text = f"services: {{web: {{build: web, {volumes}, {SLEEP}}}}}\nvolumes: {{app: }}"
+    for version in ("1", "2"):
+        (root / "app/node_modules/version").write_text(version)
+        project.deploy(text).succeeded()
+        project.sh("web/0", "cat /app/node_modules/version >>/app/db/seen")
+    assert project.sh("web/0", "cat /app/db/seen") == "12"
+
+
+def test_volumes_from_shares_what_a_job_wrote(dev: Dev, tmp_path: Path) -> None:
+    project = Project(dev, tmp_path, "shared")
+    project.deploy(f"""
+        services:
+          fill: {{image: 'db:1', command: [sh, -c, echo filled >/db/data], mem_limit: 16m}}
+          reader:
+            {{image: 'plain:1', volumes_from: ['fill:ro'], {SLEEP},
+              depends_on: {{fill: {{condition: service_completed_successfully}}}}}}
+    """).succeeded()
+    assert project.sh("reader/0", "cat /db/data; echo 2>&- >/db/no || echo ro") == "filled\nro\n"
+
+
+def test_data_in_a_container_of_an_earlier_release_is_not_deleted(dev: Dev, tmp_path: Path) -> None:
+    project = Project(dev, tmp_path, "earlier")
+    project.run("lrp", "run", "db", "--image", "db:1", "--memory-mb", "16", "--", "sleep", "1000")
+    project.sh("db/0", "echo old >/db/data")
+    text = f"services: {{db: {{image: 'db:1', {SLEEP}}}}}"
+    assert project.deploy(text, "--strict").status == 2
+    assert "lrp stop" in project.deploy(text).succeeded().err
+    assert project.sh("db/0", "cat /db/data") == "old\n"
+    assert project.volumes() == []
+    project.run("lrp", "stop", "db")
+    project.deploy(text, "--strict").succeeded()
+    assert len(project.volumes()) == 1
+
+
+def test_a_missing_external_volume_and_an_nfs_volume_are_reported(dev: Dev, tmp_path: Path) -> None:
+    project = Project(dev, tmp_path, "outside")
+    text = f"services: {{web: {{image: 'plain:1', volumes: ['v:/v'], {SLEEP}}}}}\nvolumes:\n  v: "
+    external = project.deploy(text + "{external: true}")
+    assert (external.status, "diegod volume create v" in external.err) == (4, True)
+    nfs = project.deploy(text + "{driver_opts: {type: nfs, device: ':/export'}}", "--strict")
+    assert (nfs.status, "nfs" in nfs.err) == (2, True)
+    assert project.volumes() == []
