@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.cluster import ready_program
 from tests.cluster.dev import Dev, dev_cluster
 from tests.cluster.terminal import Done, Terminal
 from tests.images.packing import pack, run
@@ -36,6 +37,7 @@ def dev(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Dev]:
             run("tar", "--create", "--file", archive, "--directory", str(home / name), ".")
             cluster.run("image", "import", archive, "--name", f"{name}:1").succeeded()
         yield cluster
+    ready_program.close()
 
 
 class Project:

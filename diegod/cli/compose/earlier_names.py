@@ -11,7 +11,7 @@ from diegod.cli.record.workloads import or_none
 from diegod.cli.terminal.session import Session
 from diegod.specs.compose.conversion_report import Conversion
 from diegod.specs.compose.model import ComposeModel, with_earlier_names
-from diegod.specs.compose.mounts import volume_name
+from diegod.specs.compose.named_volumes import volume_name
 from diegod.specs.compose.options import ComposeOptions
 from diegod.specs.compose.parts import ComposeError
 from diegod.specs.compose.project import SERVICE_TAG
