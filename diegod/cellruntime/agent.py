@@ -40,6 +40,7 @@ from diegod.cellruntime.counters import ContainerCounters
 from diegod.cellruntime.disk.disk_watch import DiskWatch
 from diegod.cellruntime.executor import Executor
 from diegod.cellruntime.interfaces import CellBbs, ContainerRecords, Directories, Images
+from diegod.cellruntime.layers.store import LayerStore
 from diegod.cellruntime.logs.rotation import LogRotation
 from diegod.cellruntime.logs.story import Story
 from diegod.cellruntime.memory_ceiling import limit_total_memory
@@ -107,6 +108,7 @@ class Agent:
         actions: ContainerActions | None = None,
         services: CellServices | None = None,
         host_guard: HostGuard | None = None,
+        layers: LayerStore | None = None,
     ) -> None:
         """`backend`: the one, or several by name, in order of preference.
 
@@ -161,7 +163,10 @@ class Agent:
             volume_users=self.volumes_in_use,
             check_host_access=partial((host_guard or HostGuard()).check, self._cell),
             emit=self._emit,
+            layers=layers,
+            note=lambda note: self._story.put(note, clock.wall()),
         )
+        self._layers = layers
         self._services = services
         self._volumes = volumes
         self._upkeep = (
@@ -346,6 +351,8 @@ class Agent:
         handles = tuple(await self._backends.handles())
         if self._images is not None:
             self._images.release_others({*handles, *(record.handle for record in records)})
+        if self._layers is not None:
+            await self._layers.open({*handles, *(record.handle for record in records)})
         self._emit(e.Recovered(records, handles, self._clock.boottime()))
 
     def _local_containers(self) -> dict[str, LocalContainer | None] | None:
@@ -384,6 +391,8 @@ class Agent:
         yield "watch", self._keep_watching()
         yield "tidy", self._keep_cleaning()
         yield "story", self._story.keep_writing()
+        if self._layers is not None:
+            yield "layers", self._layers.keep_trimming()
         yield "room", CapacityReport(machine, self._bbs, registration).keep_reporting()
         yield "secrets", self._secret_renewal.keep_renewing()
         yield "stop", self._until_stopped()

@@ -26,10 +26,12 @@ from diegod.cellruntime.containers.secrets import ContainerSecrets
 from diegod.cellruntime.core import events as e
 from diegod.cellruntime.core import instructions as i
 from diegod.cellruntime.core.states import CellFacts
+from diegod.cellruntime.core.story import Note
 from diegod.cellruntime.core.work import ContainerWork
 from diegod.cellruntime.failures import one_line, step_failed
 from diegod.cellruntime.images.image import Image, Pull
 from diegod.cellruntime.interfaces import CellLease, Directories, Images
+from diegod.cellruntime.layers.store import LayerStore
 from diegod.cellruntime.services.service import CellServices
 from diegod.cellruntime.volumes import backup_tasks
 from diegod.cellruntime.volumes.folders import VolumeDirectory
@@ -43,6 +45,7 @@ from diegod.contracts.backend import (
     ProgramNotFound,
 )
 from diegod.contracts.check import Target
+from diegod.models.definitions.file_layers import layer_references
 from diegod.plugins.registry import name_of_check
 from diegod.plugins.types import CheckFactory
 from diegod.world import Clock
@@ -77,7 +80,11 @@ class Executor:
         volume_users: backup_tasks.VolumeUsers = lambda: None,
         check_host_access: Callable[[ContainerWork], None] = lambda work: None,
         emit: Callable[[e.Event], None] = lambda event: None,
+        layers: LayerStore | None = None,
+        note: Callable[[Note], None] = lambda note: None,
     ) -> None:
+        self._layers = layers
+        self._note = note
         self._emit = emit
         self._volume_users = volume_users
         self._check_host_access = check_host_access
@@ -194,7 +201,10 @@ class Executor:
         return await self._fetch(work.handle, self._images.provide(rootfs, work.handle), rootfs)
 
     async def _download(self, work: ContainerWork) -> None:
-        """Fetches the files of its download actions before the container is created."""
+        """Fetches the files of its download actions and layers before the container is created."""
+        if self._layers is not None and any(layer_references(work.definition)):
+            with self._track_preparation(work):
+                await self._fetch(work.handle, self._layers.fetch(work), "uploaded files")
         if self._actions is not None and not is_plain(work.definition):
             directory = await self._directory(work.handle)
             await self._fetch(work.handle, self._actions.fetch(work, directory), "a file")
@@ -304,6 +314,8 @@ class Executor:
         await self._directories.discard(handle)
         if self._images is not None:
             self._images.release(handle)
+        if self._layers is not None:
+            self._layers.release(handle)
         self._given.pop(handle, None)
         self._backends.forget(handle)
         self._secrets.forget(handle)
@@ -343,6 +355,8 @@ class Executor:
         if self._volumes is not None and work.handle not in self._given:
             self._given[work.handle] = await self._volumes.provide(work)
         given = self._given.get(work.handle)
+        if self._layers is not None and any(layer_references(work.definition)):
+            given = await self._layers.provide(work, given or {}, self._note)
         facts = self._facts_of(work.handle)
         if work.definition.volume_mounts:
             await create_domain_directories(work.definition, facts.host_folders)

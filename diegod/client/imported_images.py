@@ -10,6 +10,7 @@ from diegod.v1 import imported_image_pb2 as api
 from diegod.world import Ids
 
 if TYPE_CHECKING:
+    from diegod.client.file_layers import FileLayer
     from diegod.client.image_archives import ArchivedImage
 
 _SERVICE = "diegod.v1.ImportedImageService"
@@ -66,14 +67,43 @@ class ImportedImages:
         reply: api.KeepImageReply = await self._call("Keep", request)
         return reply.image
 
+    async def add_layer(
+        self, layer: "FileLayer", cause: str = "", tell: Tell = _ignore_progress
+    ) -> api.ImportedImage:
+        """Upload a layer from `diegod.client.file_layers`, unless a connected cell has it.
+
+        Workloads of the layer's domain can then mount it by its digest. The cluster removes it
+        when no definition uses it, but not within an hour of this call.
+        """
+        known = await self.overview(with_layers=True)
+        present = {cell.cell_id for cell in known.cells}
+        holders = [
+            cell_id
+            for each in known.images
+            if each.digest == layer.digest
+            for cell_id in each.cell_ids
+            if cell_id in present
+        ]
+        request = api.KeepImageRequest(
+            request_id=self._ids.new_id(),
+            digest=layer.digest,
+            size=layer.image.size,
+            cell_id=holders[0] if holders else await self._send_with_retries(layer.image, tell),
+            cause=cause,
+            domain=layer.domain,
+            is_layer=True,
+        )
+        reply: api.KeepImageReply = await self._call("Keep", request)
+        return reply.image
+
     async def list(self) -> Sequence[api.ImportedImage]:
         """Return all imported images."""
         return (await self.overview()).images
 
-    async def overview(self) -> api.ListImportedImagesReply:
+    async def overview(self, *, with_layers: bool = False) -> api.ListImportedImagesReply:
         """Return all imported images and the cells that can store them."""
         reply: api.ListImportedImagesReply = await self._call(
-            "List", api.ListImportedImagesRequest()
+            "List", api.ListImportedImagesRequest(with_layers=with_layers)
         )
         return reply
 

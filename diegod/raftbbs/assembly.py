@@ -185,7 +185,7 @@ def assemble(
 
     api = permissions.guarded(
         {
-            **handlers(member, dialer, links.up, leases.ttl_s),
+            **handlers(member, dialer, links.up, leases.ttl_s, clock.wall),
             **MachineService(MemberHandle(member), clock.wall, links.up).handlers(),
             **NetworkNodeService(MemberHandle(member), container_ranges).handlers(),
             **TrafficService(MemberHandle(member), clock.monotonic).handlers(),
@@ -196,7 +196,11 @@ def assemble(
 
 
 def handlers(
-    member: Member, dialer: Dialer, connected: Callable[[str], bool], ttl_s: float
+    member: Member,
+    dialer: Dialer,
+    connected: Callable[[str], bool],
+    ttl_s: float,
+    wall: Callable[[], float],
 ) -> Handlers:
     """Every method of a member's API."""
     handle = MemberHandle(member)
@@ -205,7 +209,7 @@ def handlers(
         **images.handlers(),
         **CachedImages(handle, images, dialer).handlers(),
         **RegistryService(handle, images).handlers(),
-        **ImportedImageService(handle, dialer).handlers(),
+        **ImportedImageService(handle, dialer, wall).handlers(),
         **SecretService(handle).handlers(),
         **UserService(handle).handlers(),
         **AuditService(handle).handlers(),

@@ -23,7 +23,7 @@ services:
     image: bakery:1
     command: [/bin/busybox, httpd, -f, -p, "8080", -h, /www]
     ports: ["80:8080"]
-    volumes: ["bread:/bread", "./index.html:/www/index.html"]
+    volumes: ["bread:/bread", "./index.html:/www/index.html:ro"]
     secrets: [recipe]
     mem_limit: 32m
     depends_on: {dough: {condition: service_completed_successfully}}

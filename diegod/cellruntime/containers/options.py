@@ -93,7 +93,7 @@ def _mounts(
 
 def _of_volume(mount: VolumeMount, directory: VolumeDirectory) -> Mount:
     """Cells cannot coordinate the filling of a shared volume after its first use."""
-    has_own_content = mount.no_copy or mount.subpath or mount.seed_layer
+    has_own_content = mount.no_copy or mount.subpath or mount.seed_layer or mount.layer
     return Mount(
         mount.path,
         directory.path,

@@ -21,6 +21,7 @@ from diegod.cellruntime.images.registry_client import ARRIVING
 from diegod.cellruntime.images.skopeo import Skopeo
 from diegod.cellruntime.images.sources import DirectSource, ImageSource, SkopeoSource
 from diegod.cellruntime.interfaces import RunBlocking
+from diegod.models.definitions import file_layers
 from diegod.models.definitions.image_reference import RegistryImage, registry_image, scheme_of
 
 _GIB = 1 << 30
@@ -192,6 +193,8 @@ class ActivePull:
                 raise
 
     async def _from_cluster(self, copies: ImageCopies, found: FoundImage) -> Image:
+        if any(blob.media_type == file_layers.MEDIA_TYPE for blob in found.manifest.layers):
+            raise refusals.damaged("it is a file layer, not an image")
         cache, self._manifest = self._context.cache, found.manifest
         async with self._context.turns:
             await self._free_space(found.manifest)

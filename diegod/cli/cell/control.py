@@ -146,7 +146,7 @@ async def _look(client: "Client", cell_id: str) -> Look:
 
 async def _imported_images(client: "Client") -> ListImportedImagesReply:
     try:
-        return await client.imported_images.overview()
+        return await client.imported_images.overview(with_layers=True)
     except DomainError as error:
         if error.reason is not Reason.UNIMPLEMENTED:  # members of the first release have none
             raise

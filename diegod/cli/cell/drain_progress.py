@@ -37,7 +37,9 @@ class Look:
         """The imported images that this cell has, and none of those."""
         cell_id, takers = self.status.cell.cell_id, self.takers
         return [
-            f"image {image.names[0] if image.names else image.digest}"
+            f"uploaded files of domain {image.layer_domain}"
+            if image.layer_domain
+            else f"image {image.names[0] if image.names else image.digest}"
             for image in self.imported.images
             if cell_id in image.cell_ids and takers.isdisjoint(image.cell_ids)
         ]

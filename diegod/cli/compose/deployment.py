@@ -5,7 +5,7 @@ single step, which gets a module next to this one.
 """
 
 from collections.abc import Callable, Collection, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from diegod.cli.compose.cluster_limits import adapt_to_cluster
@@ -15,6 +15,7 @@ from diegod.cli.compose.former_tasks import adopt_former_tasks
 from diegod.cli.compose.image_versions import ImagePolicy, choose_images, earlier_builds
 from diegod.cli.compose.image_volumes import ImageVolumeReader
 from diegod.cli.compose.kept_routes import keep_routes, taken_routes
+from diegod.cli.compose.local_files import PackedLayers, prepare_local_files, upload_layers
 from diegod.cli.compose.network_steps import complete_network
 from diegod.cli.compose.port_conflicts import port_conflicts
 from diegod.cli.compose.project_parts import (
@@ -144,6 +145,7 @@ class _Deployment:
     project: ComposeProject
     options: DeployOptions
     built: dict[ImageBuild, tuple[str, BuiltImage]]
+    layers: PackedLayers = field(default_factory=dict)
 
     async def complete_services(self) -> dict[ImageBuild, str]:
         """Complete each `service.definition` with what only the cluster knows. Return the name of
@@ -153,6 +155,7 @@ class _Deployment:
         if not self.options.build:
             names = await earlier_builds(client, project) | names
         await complete_network(client, project)
+        self.layers.update(await prepare_local_files(client, project))
         await choose_images(self.session, client, project, self.options.newer_images)
         await adapt_to_cluster(client, project)
         reader = ImageVolumeReader(
@@ -223,6 +226,7 @@ class _Deployment:
         await create_volumes(client, project, changes.volumes, cause)
         await set_secrets(session, client, project, cause)
         await import_images(session, client, self.built.values(), project.name, cause)
+        await upload_layers(session, client, self.layers, changes.documents, cause)
 
     async def store(self, changes: _Changes, order: DeploymentOrder) -> list[DesiredLrp]:
         """Store what the workloads need, and then the workloads. Return the LRPs."""

@@ -40,6 +40,7 @@ def selected_project(model: ComposeModel, names: Collection[str] | None = None) 
         project,
         log=log,
         services=services,
+        unselected=tuple(each for each in project.services if each.name not in wanted),
         dependencies=dependencies,
         secrets={name: value for name, value in project.secrets.items() if name in secrets},
     )

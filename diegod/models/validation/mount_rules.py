@@ -7,6 +7,7 @@ import re
 from collections.abc import Iterator, Sequence
 
 from diegod.models import limits
+from diegod.models.definitions.image_reference import is_digest
 from diegod.models.errors import Problem
 from diegod.models.validation import field_rules as rules
 from diegod.v1.definition_pb2 import Tmpfs, VolumeMount
@@ -47,8 +48,16 @@ def _mount(path: str, mount: VolumeMount) -> Iterator[Problem]:
         yield from _ephemeral(path, mount)
     elif source == "host_folder":
         yield from _host_folder(f"{path}.host_folder", mount.host_folder)
+    elif source == "layer":
+        yield from _layer(f"{path}.layer", mount.layer)
+        if not mount.read_only or mount.create_subpath:
+            yield Problem(f"{path}.layer", "requires read_only, and excludes create_subpath")
     else:
         yield from rules.guid(f"{path}.volume", mount.volume)
+    if mount.seed_layer:
+        yield from _layer(f"{path}.seed_layer", mount.seed_layer)
+        if source != "volume":
+            yield Problem(f"{path}.seed_layer", "can only be used with a volume")
     yield from _subpath(path, mount)
     if mount.no_copy and source != "volume":
         yield Problem(f"{path}.no_copy", "can only be used with a volume")
@@ -58,6 +67,11 @@ def _mount(path: str, mount: VolumeMount) -> Iterator[Problem]:
         yield Problem(
             f"{path}.index", "requires per_instance: without it, the volume has only one directory"
         )
+
+
+def _layer(path: str, digest: str) -> Iterator[Problem]:
+    if not is_digest(digest):
+        yield Problem(path, "must be sha256: followed by 64 lower-case hex digits")
 
 
 def _ephemeral(path: str, mount: VolumeMount) -> Iterator[Problem]:

@@ -23,6 +23,7 @@ from diegod.cellruntime.images.peers import PeerCells
 from diegod.cellruntime.images.service import ImageService
 from diegod.cellruntime.images.store import ImageStore
 from diegod.cellruntime.images.tools import free_bytes
+from diegod.cellruntime.layers.store import LayerStore
 from diegod.cellruntime.logs.service import LogService
 from diegod.cellruntime.process_backend.processes import boot_id
 from diegod.cellruntime.records.store import FileRecords
@@ -120,6 +121,7 @@ async def _serve(
     images: ImageStore = make_images(
         settings, data, clock, _in_thread, logins_of(bbs), copies, peers
     )
+    layers = LayerStore(data / "layers", copies, clock, _in_thread, boot_id())
     drivers = make_volume_drivers(settings.cell.volumes.drivers, data)
     volumes = CellVolumes(data / "volumes", volumes_of_bbs, ids, _in_thread, drivers, cell_id)
     volume_copies = VolumeCopies(
@@ -147,6 +149,7 @@ async def _serve(
         actions,
         services_here,
         HostGuard(_own_directories(settings), lambda: listened_to(_ALL_PORTS)),
+        layers=layers,
     )
     caller_rules = CallerRules()
     server = Server(
@@ -180,7 +183,7 @@ async def _serve(
         room = DiskCleaner(
             lambda: free_bytes(data),
             settings.cell.min_free_disk_mb,
-            (images.free_space, actions.free_space, directories.free_space),
+            (images.free_space, layers.free_space, actions.free_space, directories.free_space),
             agent.row.report_disk_problem,
         )
         uploads = make_uploads(settings, data, agent, bbs)

@@ -10,9 +10,11 @@ from typing import Any, Generic, TypeVar
 from google.protobuf.message import Message
 
 from diegod.internal.v1.command_pb2 import Command, Outcome
+from diegod.models.definitions.file_layers import layer_references
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.validation import admission
 from diegod.models.validation.constraint_rules import asks_of_cells
+from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.models.validation.network_rules import needs_network_format
 from diegod.raftbbs.api.resources.secret_references import has_secrets, unresolved
 from diegod.raftbbs.api.workloads.quota_admission import QuotaAdmission
@@ -108,6 +110,9 @@ class MemberHandle:
         if has_secrets(definition) and [*self._unresolved(definition)]:
             await self.read(stale=False)  # one of them may have been set a moment ago
             found += self._unresolved(definition)
+        if not found and self._missing_layers(definition):
+            await self.read(stale=False)  # it may have been uploaded a moment ago
+            found += self._missing_layers(definition)
         if found:
             raise invalid(found)
 
@@ -121,6 +126,17 @@ class MemberHandle:
                 "constraints and host ports need cluster format 3: upgrade every BBS member first",
             )
         ]
+
+    def _missing_layers(self, definition: admission.Definition) -> list[Problem]:
+        if not isinstance(definition, admission.Work) or not definition.volume_mounts:
+            return []
+        domain = definition.domain or DEFAULT_DOMAIN
+        with self.state() as state:
+            return [
+                Problem(path, f"domain {domain} has no file layer {digest}: upload the files again")
+                for path, digest in layer_references(definition)
+                if (layer := state.imported_image(digest)) is None or layer.layer_domain != domain
+            ]
 
     def _unresolved(self, definition: admission.Definition) -> list[Problem]:
         with self.state() as state:

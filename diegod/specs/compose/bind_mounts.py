@@ -1,89 +1,83 @@
-"""Converts a service's bind mounts.
+"""Reads a service's bind mounts.
 
-A relative path is on the machine that has the Compose file, but the service runs on a cell.
+A relative path is on the machine that has the Compose file, but the service runs on a cell. This
+module only records such a mount. `mount_plan.py` decides how its files reach the container.
 """
 
-import re
+import os
 from pathlib import Path
 
+from diegod.models.validation.mount_rules import place_of, volume_mounts
 from diegod.specs.compose.host_paths import mount_host_path
+from diegod.specs.compose.local_mounts import LocalMount
 from diegod.specs.compose.machine_files import SourceKind
-from diegod.specs.compose.parts import (
-    ComposeError,
-    ComposePart,
-)
-from diegod.specs.compose.service import ComposeService, ComposeVolume
-from diegod.specs.compose.valid_names import valid_name
-from diegod.v1.record_pb2 import Volume
+from diegod.specs.compose.parts import ComposeError, ComposePart
+from diegod.specs.compose.service import ComposeService
+from diegod.v1.definition_pb2 import MountedFile, VolumeMount
 
-_FILE_MODE = "0444"
-_NOT_COPIED = "is too large or is not a text file: add it to the image"
-#: Settings, also where nobody says that they are only read.
-_SETTINGS = re.compile(r"/etc/.*|.*\.d/?|.*/conf(ig)?/?")
+_UPLOADED = "the files are uploaded: deploy again after changing them"
+_SEEDED = (
+    "the files are copied into a volume on one cell. What containers write stays there, and later "
+    "deployments do not overwrite it. Add :ro if the service only reads them"
+)
 
 
 def bind_mount(
     service: ComposeService, part: ComposePart, path: str, source: str, target: str, read_only: bool
 ) -> None:
-    """A path of this machine: what it is decides what becomes of it."""
-    files = service.around.files
-    if mount_host_path(service, part, path, source, target, read_only):
-        return
+    files, directory = service.around.files, service.around.directory
     found = files.path(part.place.folder, source)
-    kind = files.kind(found)
-    if kind is SourceKind.FILE:
-        _file(service, part, path, found, target, read_only)
-    elif kind is SourceKind.OTHER:
-        service.left_out(part, path, "a local socket or device cannot be mounted on a cell")
-    elif kind is SourceKind.MISSING and (found.suffix and Path(target).suffix):
-        raise ComposeError(f"{found}: no such file", part.place)
-    else:
-        _folder(service, part, path, found, target, read_only)
-
-
-def _file(
-    service: ComposeService, part: ComposePart, path: str, file: Path, target: str, read_only: bool
-) -> None:
-    text = service.around.files.small_text(file)
-    if text is None:
-        service.left_out(part, path, f"{file} {_NOT_COPIED}")
+    is_in_project = directory != directory.parent and found.is_relative_to(directory)
+    if not is_in_project and mount_host_path(service, part, path, source, target, read_only):
         return
-    mode = "0555" if text.startswith("#!") else _FILE_MODE
-    service.definition.volume_mounted_files.add(path=target, content=text, mode=mode)
-    only = "" if read_only else " and mounted read-only"
-    why = f"the file is copied into the definition{only}: deploy again after changing it"
-    service.changed(part, path, why)
+    kind = files.kind(found)
+    if kind is SourceKind.OTHER:
+        why = "a local socket or device cannot be mounted on a cell"
+        service.left_out(part, path, why, breaking=True)
+        return
+    if kind is SourceKind.MISSING and _is_file_name(found) and _is_file_name(Path(target)):
+        raise ComposeError(f"{found}: no such file", part.place)
+    add_local_mount(service, part, path, source, target, read_only=read_only)
+    service.changed(part, path, _UPLOADED if read_only else _SEEDED)
 
 
-def _folder(
+def add_local_mount(
     service: ComposeService,
     part: ComposePart,
     path: str,
-    folder: Path,
+    source: str,
     target: str,
+    *,
     read_only: bool,
+    config: MountedFile | None = None,
 ) -> None:
-    """Beside the Compose file. What it becomes does not depend on whether there is data in it."""
-    build = service.build
-    if build is not None and build.context.is_relative_to(folder):
-        service.left_out(part, path, "these files are the build context of the image")
-        return
-    files = service.around.files
-    is_there = files.kind(folder) is SourceKind.FOLDER and not files.is_empty(folder)
-    if read_only or _SETTINGS.fullmatch(target):
-        texts = files.small_texts(folder) if is_there else {}
-        if texts:
-            for name, text in texts.items():
-                mode = "0555" if text.startswith("#!") else _FILE_MODE
-                place = f"{target.rstrip('/')}/{name}"
-                service.definition.volume_mounted_files.add(path=place, content=text, mode=mode)
-            why = f"its files ({len(texts)}) are copied into the definition and mounted read-only"
-            service.changed(part, path, why)
-            return
-    beside = files.path(part.place.folder, ".")  # two services that share a folder share a volume
-    called = folder.relative_to(beside) if folder.is_relative_to(beside) else folder
-    name = valid_name(f"{service.around.project}_{called}")
-    service.definition.volume_mounts.add(path=target, volume=name, read_only=read_only)
-    service.use_volume(ComposeVolume(name, part.place, Volume.BIND_MOUNT))
-    cure = f"; copy the contents of {folder} into it with `diegod cp`" if is_there else ""
-    service.changed(part, path, f"the directory is replaced by the volume {name}{cure}")
+    """`source` is relative to the file of `part`. A mount replaces an earlier one at its target."""
+    for problem in volume_mounts("", [VolumeMount(path=target, volume="any")]):
+        raise ComposeError(f"the target {problem.message}", part.place)
+    around, definition = service.around, service.definition
+    found = around.files.path(part.place.folder, source)
+    mount = LocalMount(
+        part=part,
+        field=path,
+        written=source,
+        source=_without_inner_links(found, around.directory),
+        target=target,
+        read_only=read_only,
+        is_file=around.files.kind(found) is SourceKind.FILE,
+        position=(len(definition.volume_mounts), len(definition.volume_mounted_files)),
+        config=config,
+    )
+    others = [each for each in service.local_mounts if place_of(each.target) != place_of(target)]
+    service.local_mounts[:] = [*others, mount]
+
+
+def _is_file_name(path: Path) -> bool:
+    """Docker would create a directory for a missing file, which few applications survive."""
+    return path.suffix not in ("", ".d")
+
+
+def _without_inner_links(path: Path, directory: Path) -> Path:
+    """Two paths to one directory of the project must become one volume."""
+    real, real_directory = Path(os.path.realpath(path)), os.path.realpath(directory)
+    is_inside = real.is_relative_to(real_directory)
+    return directory / real.relative_to(real_directory) if is_inside else path

@@ -1,8 +1,14 @@
 """Converts a service's configs and secrets."""
 
 import os
+import re
+import stat
 
+from diegod.models import limits
 from diegod.specs.compose import values
+from diegod.specs.compose.bind_mounts import add_local_mount
+from diegod.specs.compose.earlier_mounts import small_text
+from diegod.specs.compose.machine_files import SourceKind
 from diegod.specs.compose.named_volumes import is_external
 from diegod.specs.compose.parts import (
     ComposeError,
@@ -12,13 +18,16 @@ from diegod.specs.compose.parts import (
 )
 from diegod.specs.compose.service import ComposeService, ServiceFieldReader
 from diegod.specs.expansion import size_of
-from diegod.v1.definition_pb2 import LrpDefinition, SecretReference
+from diegod.v1.definition_pb2 import LrpDefinition, MountedFile, SecretReference
 
 #: `docker secret` and Compose keep one value; it has this name in a secret of ours.
 SECRET_KEY = "value"  # noqa: S105 - a name
 _SECRETS_FOLDER = "/run/secrets"
 _FILE_MODE = "0444"
-_NOT_COPIED = "is too large or is not a text file: add it to the image"
+#: Configs that would make a definition larger than this are uploaded instead.
+_INLINE_BYTES_MAX = limits.DEFINITION_BYTES_MAX * 7 // 8
+#: These lack only their leading zero. As decimal numbers they would be modes that nobody uses.
+_USUAL_OCTAL_MODE = re.compile("[4-7][04-7][04-7]")
 
 
 def configs(service: ComposeService, part: ComposePart, path: str) -> None:
@@ -27,14 +36,18 @@ def configs(service: ComposeService, part: ComposePart, path: str) -> None:
         with service.log.refusing(each.place, f"{service.path}.{here}"):
             name, target, mode, owner = _reference(each, "/")
             declared = _declared(service.around.configs, "configs", name, each)
-            text = _config_text(service, declared, name)
-            service.around.files.budget.spend(size_of(text))
-            service.definition.volume_mounted_files.add(
-                path=target, content=text, mode=mode, owner=owner
-            )
+            config = MountedFile(path=target, mode=mode, owner=owner)
+            text = _config_text(service, declared, name, config, here)
+            if text is not None:
+                service.around.files.budget.spend(size_of(text))
+                config.content, config.mode = text, mode or _FILE_MODE
+                service.definition.volume_mounted_files.append(config)
 
 
-def _config_text(service: ComposeService, declared: ComposeMap, name: str) -> str:
+def _config_text(
+    service: ComposeService, declared: ComposeMap, name: str, config: MountedFile, field: str
+) -> str | None:
+    """Return the text for the definition, or record an upload and return None."""
     file, content, variable = (declared.get(key) for key in ("file", "content", "environment"))
     if content:
         return values.text(content)
@@ -42,11 +55,24 @@ def _config_text(service: ComposeService, declared: ComposeMap, name: str) -> st
         return variable.place.variables.get(values.text(variable), "")
     if file is None:
         raise ComposeError(f"{name} must set `file`, `content` or `environment`", declared.place)
-    path = service.around.files.path(file.place.folder, values.text(file))
-    text = service.around.files.small_text(path)
-    if text is None:
-        raise ComposeError(f"{path} {_NOT_COPIED}", file.place)
-    return text
+    source = values.text(file)
+    path = service.around.files.path(file.place.folder, source)
+    if service.around.files.kind(path) not in (SourceKind.FILE, SourceKind.FOLDER):
+        raise ComposeError(f"{path}: no such file or directory", file.place)
+    text = small_text(path)
+    is_script = text is not None and not config.mode and path.stat().st_mode & stat.S_IXUSR
+    if text is not None and not is_script and _fits(service, text):
+        return text
+    if not re.fullmatch(r"([0-9]{1,9}(:[0-9]{1,9})?)?", config.owner):
+        raise ComposeError(f"`uid` and `gid` of the config {name} must be numbers")
+    add_local_mount(service, file, field, source, config.path, read_only=True, config=config)
+    return None
+
+
+def _fits(service: ComposeService, text: str) -> bool:
+    definition = service.definition
+    has_slot = len(definition.volume_mounted_files) < limits.MOUNTED_FILES_MAX
+    return has_slot and definition.ByteSize() + size_of(text) <= _INLINE_BYTES_MAX
 
 
 def secrets(service: ComposeService, part: ComposePart, path: str) -> None:
@@ -57,7 +83,7 @@ def secrets(service: ComposeService, part: ComposePart, path: str) -> None:
             declared = _declared(service.around.secrets, "secrets", name, each)
             called = secret_name(declared, name)
             service.definition.secrets.add(
-                name=called, key=SECRET_KEY, path=target, mode=mode, owner=owner
+                name=called, key=SECRET_KEY, path=target, mode=mode or _FILE_MODE, owner=owner
             )
             if isinstance(service.definition, LrpDefinition):  # another value is another version
                 service.definition.secrets[-1].on_change = SecretReference.RESTART
@@ -97,18 +123,26 @@ def _declared(known: ComposeMap, kind: str, name: str, part: ComposePart) -> Com
 
 
 def _reference(part: ComposePart, folder: str) -> tuple[str, str, str, str]:
-    """Name, path in the container, mode and owner."""
+    """Name, path in the container, mode and owner. The last two are empty if they are not set."""
     if not isinstance(part, ComposeMap):
         name = values.text(part)
-        return name, folder + name, _FILE_MODE, ""
+        return name, folder + name, "", ""
     source, target, mode = (part.get(key) for key in ("source", "target", "mode"))
     if source is None:
         raise ComposeError("`source` is required", part.place)
     name = values.text(source)
     where = values.text(target) if target else name
-    ids = [values.text(each) for key in ("uid", "gid") if (each := part.get(key))]
-    said = f"{values.file_mode(mode):04o}" if mode else _FILE_MODE
-    return name, where if where.startswith("/") else folder + where, said, ":".join(ids)
+    uid, gid = (values.text(each) if (each := part.get(key)) else "" for key in ("uid", "gid"))
+    owner = f"{uid or 0}:{gid}" if gid else uid
+    return name, where if where.startswith("/") else folder + where, _mode(mode), owner
+
+
+def _mode(part: ComposePart | None) -> str:
+    """Return the mode in octal. As in Compose, 288 is decimal, and 0440 is octal."""
+    if part is None:
+        return ""
+    text = values.text(part)
+    return f"0{text}" if _USUAL_OCTAL_MODE.fullmatch(text) else f"{values.file_mode(part):04o}"
 
 
 CONFIG_FIELDS: dict[str, ServiceFieldReader] = {"configs": configs, "secrets": secrets}

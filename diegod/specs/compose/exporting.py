@@ -249,7 +249,10 @@ class _Exported:
         return found
 
     def mounts(self) -> list[dict[str, Any]]:
-        mounts = self._given.volume_mounts
+        for each in self._given.volume_mounts:
+            if each.layer or each.seed_layer:
+                self.notes.append(f"the uploaded files at {each.path} are not exported")
+        mounts = [each for each in self._given.volume_mounts if not each.layer]
         return [self._mount(each) for each in mounts if not _needs_tmpfs_options(each)]
 
     def tmpfs(self) -> list[str]:

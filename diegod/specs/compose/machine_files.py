@@ -15,10 +15,6 @@ from diegod.specs.expansion import ExpansionBudget
 from diegod.specs.files import STDIN
 from diegod.world.text_files import TextError, bounded, decoded, read_bytes
 
-#: A folder that is sent along as files holds settings, no data.
-_FILES_MAX = 16
-_FILES_BYTES_MAX = 128 * limits.KIB
-
 
 class SourceKind(StrEnum):
     """What a path on this machine is."""
@@ -84,50 +80,6 @@ class MachineFiles:
             return decoded(bounded(sys.stdin.buffer.read(allowed + 1), allowed))
         except TextError as error:
             raise ComposeError(f"line {error.line}: {error.message}") from None
-
-    def small_text(self, path: Path) -> str | None:
-        """Byte for byte; None: it is no text, or too large to stand in a definition."""
-        try:
-            if path.stat().st_size > _FILES_BYTES_MAX:
-                return None
-            found = self.content(path).decode()
-            return None if "\0" in found else found
-        except UnicodeDecodeError:
-            return None
-        except OSError as error:
-            raise ComposeError(_why(path, error)) from None
-
-    def small_texts(self, folder: Path) -> dict[str, str] | None:
-        """Each file of a folder by its path in there; None: there is more than a few settings."""
-        found: dict[str, str] = {}
-        size = 0
-        for path in sorted(_first_files(folder)):
-            text = self.small_text(path) if len(found) < _FILES_MAX else None
-            if text is None:
-                return None
-            size += len(text)
-            found[path.relative_to(folder).as_posix()] = text
-        return found if size <= _FILES_BYTES_MAX else None
-
-    def is_empty(self, folder: Path) -> bool:
-        try:
-            return next(folder.iterdir(), None) is None
-        except OSError as error:
-            raise ComposeError(_why(folder, error)) from None
-
-
-def _first_files(folder: Path) -> list[Path]:
-    """A few more than may be sent along: whoever mounts a home folder does not wait for its end."""
-    found: list[Path] = []
-    try:
-        for seen, path in enumerate(folder.rglob("*")):
-            if not path.is_dir():
-                found.append(path)
-            if len(found) > _FILES_MAX or seen > 10 * _FILES_MAX:
-                break
-    except OSError as error:
-        raise ComposeError(_why(folder, error)) from None
-    return found
 
 
 def _why(path: Path, error: OSError) -> str:

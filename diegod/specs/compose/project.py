@@ -83,6 +83,7 @@ class ComposeProject:
     all_services: tuple[str, ...] = ()  # of profiles that are not asked for, too
     #: For each service, the services whose update or restart also restarts it.
     restarts_with: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    unselected: tuple[ComposeService, ...] = ()  # active, but not deployed by this command
 
     @property
     def volumes(self) -> tuple[ComposeVolume, ...]:
@@ -127,7 +128,9 @@ class _Project:
         parts = {
             kind: model.section(kind) for kind in ("volumes", "configs", "secrets", "networks")
         }
-        self._around = ComposeSurroundings(model.name, model.files, model.variables, **parts)
+        self._around = ComposeSurroundings(
+            model.name, model.files, model.variables, directory=model.directory, **parts
+        )
 
     def read(self, kept: Mapping[str, ComposePart]) -> ComposeProject:
         self._top()

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from diegod.specs.compose.conversion_report import Conversion, ConversionReport
+from diegod.specs.compose.local_mounts import LocalMount
 from diegod.specs.compose.machine_files import MachineFiles
 from diegod.specs.compose.mount_entries import ServiceMounts
 from diegod.specs.compose.parts import ComposeMap, ComposePart, ComposePlace
@@ -49,6 +50,7 @@ class ComposeSurroundings:
     configs: ComposeMap
     secrets: ComposeMap
     networks: ComposeMap
+    directory: Path  # the project directory
 
 
 @dataclass
@@ -65,6 +67,7 @@ class ComposeService:
     labels: dict[str, str] = field(default_factory=dict)  # of `labels` and `label_file`
     mounts: ServiceMounts = field(default_factory=ServiceMounts)
     secrets: set[str] = field(default_factory=set)  # of the file, that it uses
+    local_mounts: list[LocalMount] = field(default_factory=list)  # not in the definition yet
 
     @property
     def path(self) -> str:

@@ -191,7 +191,7 @@ def _keep_own_names(image: imported_image_pb2.ImportedImage, domains: Collection
     """Whether any is left. An image without one is left out: its digest is enough to run it."""
     image.names[:] = visible_names(image, domains)
     _keep(image.owners, [each for each in image.owners if each.name in image.names])
-    return bool(image.names)
+    return bool(image.names) or image.layer_domain in domains
 
 
 def _hide_cached(images: Any, domains: Collection[str], state: StateView) -> None:

@@ -1,11 +1,12 @@
 """ImportedImageService on a member: forwards an image to a cell, and tracks the imported images.
 
 The BBS never stores blobs. An image that has lost its last name is removed if no definition uses
-it. That is checked whenever a name is assigned or removed, because nothing else can leave an image
-without a name.
+it, and so is a file layer that is not recent. The retained versions of an LRP count as definitions.
+That is checked whenever a layer is stored, or a name is assigned or removed.
 """
 
-from collections.abc import AsyncIterator, Collection, Iterator, Sequence
+import re
+from collections.abc import AsyncIterator, Callable, Collection, Iterator, Sequence
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.definitions.image_owners import digest_of, owners_of
@@ -15,11 +16,12 @@ from diegod.models.validation import field_rules as rules
 from diegod.raftbbs.api.auth.permissions import require_domains
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid, unhurried
 from diegod.raftbbs.core.formats import FORMAT_4
+from diegod.raftbbs.core.resources.imported_images import is_recent_layer
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
 from diegod.rpc.methods import method
-from diegod.security.identity import Principal
+from diegod.security.identity import Principal, Role
 from diegod.v1 import imported_image_pb2 as api
 from diegod.v1.record_pb2 import Cell
 
@@ -27,10 +29,12 @@ _SERVICE = "diegod.v1.ImportedImageService"
 SEND = f"{_SERVICE}/Send"
 #: What cells that take images can run.
 _DOCKER = "docker"
+_DIGEST = re.compile(rb"sha256:[0-9a-f]{64}")
 
 
 class ImportedImageService:
-    def __init__(self, handle: MemberHandle, dialer: Dialer) -> None:
+    def __init__(self, handle: MemberHandle, dialer: Dialer, wall: Callable[[], float]) -> None:
+        self._wall = wall
         self._handle = handle
         self._dialer = dialer
 
@@ -55,16 +59,20 @@ class ImportedImageService:
         if problems := list(_problems(request)):
             raise invalid(problems)
         image = api.ImportedImage(
-            digest=request.digest,
-            names=[full_name(request.name)],
-            size=request.size,
-            cell_ids=[request.cell_id],
+            digest=request.digest, size=request.size, cell_ids=[request.cell_id]
         )
-        if request.domain and self._has_owners(caller, request.domain):
-            image.owners.add(name=image.names[0], domains=[request.domain])
+        if request.is_layer:
+            self._require_layers(caller, request.domain)
+            image.layer_domain = request.domain
+            await self._remove_unused(caller, request)  # first, in case the domain is at its limit
+        else:
+            image.names.append(full_name(request.name))
+            if request.domain and self._has_owners(caller, request.domain):
+                image.owners.add(name=image.names[0], domains=[request.domain])
         command = c.Command(keep_image=c.KeepImage(image=image))
         await self._handle.write(caller, request, command)
-        await self._remove_unused(caller, request)
+        if not request.is_layer:
+            await self._remove_unused(caller, request)
         with self._handle.state() as state:
             kept = state.imported_image(request.digest)
         return api.KeepImageReply(image=kept)
@@ -75,6 +83,8 @@ class ImportedImageService:
         await self._handle.read(request.stale)
         with self._handle.state() as state:
             images, cells = state.imported_images(), _takers(state)
+        if not request.with_layers and caller.role is not Role.CELL:  # cells replicate both kinds
+            images = [each for each in images if not each.layer_domain]
         holders = [
             api.ImageHolder(
                 cell_id=cell.cell_id, address=cell.address, leaving=cell.HasField("drain")
@@ -100,6 +110,13 @@ class ImportedImageService:
             has_users = state.has_users()
         return has_users and self._handle.has_format(FORMAT_4)
 
+    def _require_layers(self, caller: Principal, domain: str) -> None:
+        with self._handle.state() as state:
+            require_domains(state.user(caller.id), [domain])
+        if not self._handle.has_format(FORMAT_4):
+            why = "file layers need cluster format 4: upgrade every BBS member first"
+            raise invalid([Problem("is_layer", why)])
+
     def _taker(self) -> Cell:
         """All new images go to one cell while it is here: it has the layers that they share."""
         with self._handle.state() as state:
@@ -116,8 +133,9 @@ class ImportedImageService:
         self, caller: Principal, request: api.KeepImageRequest | api.RemoveImageRequest
     ) -> None:
         async with self._handle.snapshot() as state:
-            unused = await _unused(state)
-        for digest in unused:
+            unused = await _unused(state, self._wall())
+        stored = request.digest if isinstance(request, api.KeepImageRequest) else ""
+        for digest in (each for each in unused if each != stored):
             command = c.Command(remove_image=c.RemoveImage(digest=digest))
             try:
                 await self._handle.write(caller, request, command)
@@ -147,9 +165,13 @@ def _takers(state: StateView) -> Sequence[Cell]:
     ]
 
 
-async def _unused(state: StateView) -> Collection[str]:
+async def _unused(state: StateView, now: float) -> Collection[str]:
     """Digests of images without a name that no definition has in its bytes."""
-    left = {image.digest.encode() for image in state.imported_images() if not image.names}
+    left = {
+        image.digest.encode()
+        for image in state.imported_images()
+        if not image.names and not is_recent_layer(image, now)
+    }
     tables = state.tables
     for table in (
         *(tables.task_definitions, tables.lrp_definitions),
@@ -157,7 +179,7 @@ async def _unused(state: StateView) -> Collection[str]:
     ):
         if left:
             async for _, stored in unhurried(state.transaction.scan(table)):
-                left = {digest for digest in left if digest not in stored} if left else left
+                left.difference_update(_DIGEST.findall(stored))
     return sorted(digest.decode() for digest in left)
 
 
@@ -167,7 +189,12 @@ def _name_problems(name: str) -> Iterator[Problem]:
 
 
 def _problems(request: api.KeepImageRequest) -> Iterator[Problem]:
-    yield from _name_problems(request.name)
+    if not request.is_layer:
+        yield from _name_problems(request.name)
+    elif request.name:
+        yield Problem("name", "must be empty for a file layer")
+    else:
+        yield from rules.required("domain", request.domain)
     if not is_digest(request.digest):
         yield Problem("digest", "must be sha256: followed by 64 lower-case hex digits")
     yield from rules.required("cell_id", request.cell_id)

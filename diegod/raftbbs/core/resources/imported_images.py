@@ -2,16 +2,18 @@
 
 A name refers to one image at a time. An image without names is retained until nothing uses it
 (`api.resources.imported_images`). Imported images are not watched. From cluster format 4, each name
-has owners (`models.definitions.image_owners`).
+has owners (`models.definitions.image_owners`), and a record can be a file layer, which has a domain
+instead of names (`models.definitions.file_layers`).
 """
 
 from collections.abc import Collection
 
 from diegod.internal.v1 import command_pb2 as c
+from diegod.models.definitions.file_layers import UNUSED_RETAINED_S
 from diegod.models.definitions.image_owners import owners_of
 from diegod.models.errors import Reason
-from diegod.models.limits import IMPORTED_IMAGES_MAX
-from diegod.models.timestamps import set_stamp
+from diegod.models.limits import DOMAIN_LAYERS_MAX, IMPORTED_IMAGES_MAX
+from diegod.models.timestamps import NS_PER_S, seconds, set_stamp
 from diegod.raftbbs.core.decision import Decision, RecordRemoved, RecordsKept, Refused
 from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4
 from diegod.raftbbs.core.guards import not_found
@@ -37,14 +39,18 @@ def keep(view: View, command: c.KeepImage, context: CommandContext) -> Decision:
             return refusal
     owners = [_owner(view, given, name, context) for name in given.names]
     kept = view.imported_image(given.digest)
+    layer_domain = given.layer_domain if view.cluster_format() >= FORMAT_4 else ""
     if kept is None:
-        if len(view.imported_images()) >= IMPORTED_IMAGES_MAX:
-            return Refused(
-                Reason.RESOURCE_EXHAUSTED,
-                f"the cluster already has the maximum of {IMPORTED_IMAGES_MAX} imported images: "
-                "remove an unused one",
-            )
-        kept = ImportedImage(digest=given.digest, size=given.size, by=context.by)
+        if refusal := _over_limit(view, layer_domain):
+            return refusal
+        kept = ImportedImage(
+            digest=given.digest, size=given.size, by=context.by, layer_domain=layer_domain
+        )
+    elif kept.layer_domain != layer_domain:
+        return Refused(
+            Reason.RESOURCE_CONFLICT,
+            f"{given.digest} is already stored as another kind of record, or for another domain",
+        )
     set_stamp(kept.since, context.at_ns)
     kept.names.extend(name for name in given.names if name not in kept.names)
     kept.cell_ids.extend(each for each in given.cell_ids if each not in kept.cell_ids)
@@ -90,7 +96,31 @@ def remove(view: View, command: c.RemoveImage, context: CommandContext) -> Decis
             Reason.RESOURCE_CONFLICT,
             f"the image cannot be removed: it is still named {image.names[0]}",
         )
+    if is_recent_layer(image, context.at_ns / NS_PER_S):
+        return Refused(Reason.RESOURCE_CONFLICT, "the file layer was uploaded recently")
     return RecordRemoved(image, context.revision)
+
+
+def is_recent_layer(image: ImportedImage, now: float) -> bool:
+    """Whether it is a layer whose definition may still be on its way."""
+    return bool(image.layer_domain) and now < seconds(image.since) + UNUSED_RETAINED_S
+
+
+def _over_limit(view: View, layer_domain: str) -> Refused | None:
+    count = sum(image.layer_domain == layer_domain for image in view.imported_images())
+    if layer_domain and count >= DOMAIN_LAYERS_MAX:
+        return Refused(
+            Reason.RESOURCE_EXHAUSTED,
+            f"domain {layer_domain} already has the maximum of {DOMAIN_LAYERS_MAX} file layers: "
+            "remove workloads that are no longer needed, or try again in an hour",
+        )
+    if not layer_domain and count >= IMPORTED_IMAGES_MAX:
+        return Refused(
+            Reason.RESOURCE_EXHAUSTED,
+            f"the cluster already has the maximum of {IMPORTED_IMAGES_MAX} imported images: "
+            "remove an unused one",
+        )
+    return None
 
 
 def _without(view: View, name: str) -> list[ImportedImage]:

@@ -13,6 +13,7 @@ from diegod.security.identity import Principal, Role
 from diegod.v1.definition_pb2 import LrpDefinition, PortMapping
 from diegod.v1.record_pb2 import Cell
 from diegod.v1.user_pb2 import User
+from diegod.world import SystemClock
 from tests.unit.raftbbs.bbs import ANN, C1, CLUSTER, Bbs, an_lrp, running
 
 ADMIN = ANN
@@ -27,8 +28,17 @@ _DOMAINS = {SHOP: ["shop"], BLOG: ["blog"], BOTH: ["shop", "blog"], EVERY: []}
 class Teams:
     def __init__(self, bbs: Bbs, dialer=None) -> None:
         self.bbs = bbs
+        self.later_s = 0.0  # how far the API's clock is ahead
         self.permissions = Permissions(bbs.handle)
-        self.handlers = self.permissions.guarded(handlers(bbs.member, dialer, lambda _: True, 10.0))
+        self.handlers = self.permissions.guarded(
+            handlers(
+                bbs.member,
+                dialer,
+                lambda _: True,
+                10.0,
+                lambda: SystemClock().wall() + self.later_s,
+            )
+        )
 
     async def call(self, caller: Principal, name: str, /, **fields):
         """The reply; of a stream, all of its replies."""

@@ -26,45 +26,9 @@ def test_a_named_volume_is_called_as_compose_does(tmp_path: Path) -> None:
     assert [each.name for each in found.volumes if not each.is_external] == ["shop_data", "mine"]
 
 
-def test_a_folder_beside_the_file_is_a_volume_whatever_is_in_it(tmp_path: Path) -> None:
-    compose = web("['./data/db:/data']")
-    expected = [VolumeMount(path="/data", volume="shop_data-db")]
-    assert mounts(tmp_path, compose) == expected
-    (tmp_path / "data/db").mkdir(parents=True)
-    assert mounts(tmp_path, compose) == expected
-    (tmp_path / "data/db/table").write_text("rows")
-    found = project(tmp_path, compose)
-    assert list(lrp(found).volume_mounts) == expected
-    assert any("into it with `diegod cp`" in line for line in told(found, Conversion.CHANGED))
-
-
-def test_services_that_share_a_folder_share_a_volume(tmp_path: Path) -> None:
-    compose = web("['./up:/a']", "  worker: {image: app, volumes: ['./up/:/b']}\n")
-    made = definitions(project(tmp_path, compose))
-    assert [each.volume_mounts[0].volume for each in made.values()] == ["shop_up", "shop_up"]
-
-
 def test_a_folder_of_the_host_stays_one(tmp_path: Path) -> None:
     expected = [VolumeMount(path="/m", host_folder="/srv/nowhere", read_only=True)]
     assert mounts(tmp_path, web("['/srv/nowhere/../nowhere:/m:ro']")) == expected
-
-
-def test_settings_are_sent_along(tmp_path: Path) -> None:
-    compose = web("['./app.conf:/etc/app.conf', './init:/docker-entrypoint-initdb.d']")
-    files = {"app.conf": "a\r\n", "init/1.sh": "#!/bin/sh\n", "init/sub/2.sql": "select 1"}
-    found = lrp(project(tmp_path, compose, files)).volume_mounted_files
-    assert [(each.path, each.content, each.mode) for each in found] == [
-        ("/etc/app.conf", "a\r\n", "0444"),
-        ("/docker-entrypoint-initdb.d/1.sh", "#!/bin/sh\n", "0555"),
-        ("/docker-entrypoint-initdb.d/sub/2.sql", "select 1", "0444"),
-    ]
-
-
-def test_what_is_no_text_belongs_into_the_image(tmp_path: Path) -> None:
-    found = project(tmp_path, web("['./logo.png:/logo.png']"), {"logo.png": b"\x89PNG\0"})
-    assert any(
-        "is too large or is not a text file" in line for line in told(found, Conversion.LEFT_OUT)
-    )
 
 
 def test_a_file_that_is_missing_is_told(tmp_path: Path) -> None:
@@ -72,16 +36,6 @@ def test_a_file_that_is_missing_is_told(tmp_path: Path) -> None:
     assert [
         line.endswith("app.conf: no such file") for line in told(found, Conversion.REFUSED)
     ] == [True]
-
-
-def test_source_code_is_in_the_image_that_is_built(tmp_path: Path) -> None:
-    compose = "services: {web: {volumes: ['./app:/app', './app/up:/up'], build: app}}"
-    found = project(tmp_path, compose, {"app/Dockerfile": "FROM x"})
-    assert [each.path for each in lrp(found).volume_mounts] == ["/up"]
-    assert any(
-        "volumes[0]: these files are the build context" in line
-        for line in told(found, Conversion.LEFT_OUT)
-    )
 
 
 def test_long_mounts(tmp_path: Path) -> None:

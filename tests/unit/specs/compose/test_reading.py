@@ -119,7 +119,8 @@ def test_a_second_file_is_put_over_the_first(tmp_path: Path) -> None:
     assert [each.container_port for each in made.ports] == [1, 2]
     assert made.environment_variables == {"A": "1", "B": "2"}
     assert list(made.action.run.args) == ["z"]
-    assert [(m.path, m.volume) for m in made.volume_mounts] == [("/a", "shop_a"), ("/b", "shop_c")]
+    mounts = found.services[0].local_mounts
+    assert [(each.target, each.written) for each in mounts] == [("/a", "./a"), ("/b", "./c")]
     assert [each.name for each in found.services] == ["web", "db"]
 
 

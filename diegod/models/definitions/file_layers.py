@@ -1,0 +1,56 @@
+"""The format of a file layer: uploaded files that the workloads of one domain can mount. Pure.
+
+A layer is stored and replicated like an imported image, and is named by the digest of its manifest.
+Its only blob is a header line with the domain, followed by an uncompressed tar archive. The digest
+therefore covers the domain, and no tool can unpack the blob as a layer of an image.
+"""
+
+import json
+from collections.abc import Iterator
+from hashlib import sha256
+
+from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
+
+MEDIA_TYPE = "application/vnd.diegod.files.v1"
+CONFIG = b"{}"
+#: The name of the top directory in the archive.
+ROOT = "."
+#: An unused layer is retained for this long, because the definition that uses it is stored later.
+UNUSED_RETAINED_S = 3600
+#: Files that mark their directory as a database: PostgreSQL, MySQL, MariaDB, MongoDB, LevelDB and
+#: RocksDB, Elasticsearch, and Redis. A mix of files from two copies would corrupt it.
+DATABASE_MARKERS = frozenset(
+    {
+        *("PG_VERSION", "ibdata1", "aria_log_control", "WiredTiger", "CURRENT", "node.lock"),
+        "appendonly.aof.manifest",
+    }
+)
+
+
+def header(domain: str) -> bytes:
+    return f"{MEDIA_TYPE} {json.dumps(domain)}\n".encode()
+
+
+def manifest(blob_digest: str, blob_bytes: int) -> bytes:
+    config = {
+        "mediaType": "application/vnd.oci.empty.v1+json",
+        "digest": f"sha256:{sha256(CONFIG).hexdigest()}",
+        "size": len(CONFIG),
+    }
+    fields = {
+        "schemaVersion": 2,
+        "mediaType": "application/vnd.oci.image.manifest.v1+json",
+        "artifactType": MEDIA_TYPE,
+        "config": config,
+        "layers": [{"mediaType": MEDIA_TYPE, "digest": blob_digest, "size": blob_bytes}],
+    }
+    return json.dumps(fields, separators=(",", ":")).encode()
+
+
+def layer_references(definition: TaskDefinition | LrpDefinition) -> Iterator[tuple[str, str]]:
+    """Yield the field path and the digest of each layer that a definition uses."""
+    for number, mount in enumerate(definition.volume_mounts):
+        if mount.layer:
+            yield f"volume_mounts[{number}].layer", mount.layer
+        if mount.seed_layer:
+            yield f"volume_mounts[{number}].seed_layer", mount.seed_layer
