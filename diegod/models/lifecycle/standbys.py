@@ -23,5 +23,5 @@ def is_ready_or_standby(row: ActualLrp, desired: DesiredLrp) -> bool:
 
 
 def are_all_standbys(rows: Iterable[ActualLrp]) -> bool:
-    """Return whether `rows`, each ready or a standby, has instances but no ready one."""
-    return {row.routable for row in rows} == {False}
+    """Return whether `rows`, each ready, a standby or finished, has standbys but no ready one."""
+    return {row.routable for row in rows if not row.finished} == {False}
