@@ -4,8 +4,9 @@ import json
 import os
 import shutil
 import tempfile
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack
+from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
@@ -14,7 +15,7 @@ from diegod.cellruntime.images import tools
 from plugins.docker.tests.dockerd import Dockerd
 from tests.cluster import ready_program
 from tests.cluster.dev import Dev, dev_cluster
-from tests.cluster.terminal import Done, new_terminal
+from tests.cluster.terminal import Done, Terminal, new_terminal
 from tests.images.packing import run
 from tests.unit.specs.compose.projects import written
 
@@ -25,16 +26,14 @@ pytestmark = [
 _SERVICE = "image: 'box:1', command: [sleep, '1000'], init: true, mem_limit: 32m"
 
 
-@contextmanager
-def _engine(directory: Path) -> Iterator[list[str]]:
-    """Start a private dockerd, enter its network, and yield the prefix that runs a cell there."""
-    engine = Dockerd(Path(tempfile.mkdtemp(prefix="diegod-docker-")))
-    try:
-        engine.start()
-        with engine.inside():
-            yield engine.entered(directory)
-    finally:
-        engine.remove()
+@dataclass(frozen=True)
+class _EngineTerminal(Terminal):
+    """Runs every command in the namespaces of a private dockerd."""
+
+    under: Sequence[str] = ()
+
+    def _done(self, command: Sequence[str], given: bytes, timeout_s: float) -> Done:
+        return super()._done([*self.under, *command], given, timeout_s)
 
 
 @pytest.fixture(scope="module", params=["runc", "docker"])
@@ -51,7 +50,13 @@ def dev(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
     with ExitStack() as stack:
         stack.callback(ready_program.close)
         terminal = new_terminal(directory / "home")
-        under = stack.enter_context(_engine(terminal.home)) if request.param == "docker" else ()
+        under: Sequence[str] = ()
+        if request.param == "docker":
+            engine = Dockerd(Path(tempfile.mkdtemp(prefix="diegod-docker-")))
+            stack.callback(engine.remove)
+            engine.start()
+            under = engine.entered(terminal.home)
+            terminal = _EngineTerminal(terminal.home, under=under)
         cluster = stack.enter_context(dev_cluster(terminal, request.param, under=under))
         named = ("--name", "box:1", "--cmd", "/bin/sh")
         cluster.run("image", "import", str(directory / "i.tar"), *named).succeeded()
