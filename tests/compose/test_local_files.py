@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import tempfile
 from collections.abc import Iterator, Sequence
@@ -109,8 +110,8 @@ def test_another_domain_cannot_use_a_layer(dev: Dev, tmp_path: Path) -> None:
     own = tmp_path / "own"
     written(own, {"keys/key": "private"})
     deploy(dev, own, web="volumes: ['./keys:/keys:ro']").succeeded()
-    (lrp,) = dev.run("lrp", "show", "-d", "own", "web", "-o", "json").succeeded().records
-    digest = lrp["definition"]["volume_mounts"][0]["layer"]
+    shown = dev.run("lrp", "show", "-d", "own", "web", "-o", "json").succeeded().out
+    (digest,) = set(re.findall('"layer": "(.*?)"', shown))
     mount = {"path": "/k", "layer": digest, "read_only": True}
     spec = {"kind": "task", "task_guid": "t", "domain": "other", "rootfs": "docker://box:1"}
     written(tmp_path, {"t.json": json.dumps({**spec, "volume_mounts": [mount]})})
@@ -139,8 +140,7 @@ def test_writable_paths_are_seeded_shared_and_updated(dev: Dev, tmp_path: Path) 
     assert shell(dev, shop, "reader", "touch /own/file /own/new; ls /public") == "x\n"
 
     written(shop, {"app/code": "2", "app/state": "edited", "data/settings": "3"})
-    deploy(dev, shop, **services).succeeded()
+    said = deploy(dev, shop, **services).succeeded().err
+    assert re.findall("WARNING +local changes were not applied .*: (.*)", said) == ["'state'"]
     script = "cat /app/code /app/state /acme.json /data/settings"
     assert shell(dev, shop, "app", script) == "2live\nkey\n3"
-    logs = [dev.run("logs", "-d", "shop", name).succeeded() for name in services]
-    assert "local changes were not applied" in "".join(each.out + each.err for each in logs)

@@ -14,7 +14,7 @@ import stat
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from functools import cache
+from functools import cache, cached_property
 from pathlib import Path
 
 from diegod.cellruntime.layers.unpacking import (
@@ -125,8 +125,9 @@ class _Update:
         changed = [name for name, state in new.items() if old.get(name) != state]
         # A checkout that lacks the directory gives an empty layer, which must not empty the volume.
         removed = [name for name in old if name not in new] if len(new) > 1 else []
-        self.skipped.update(name for name in (*changed, *removed) if self._in_database(name))
-        if removed and self._has_own_files():
+        in_database = {name for name in (*changed, *removed) if self._in_database(name)}
+        self.skipped.update(name for name in in_database if self._is_edited(name))
+        if removed and self._has_own_files:
             # It holds data, such as uploads, of which the volume may have the only copy.
             self.skipped.update(name for name in removed if self._volume.state(name))
         for name in sorted(set(removed) - self.skipped, reverse=True):
@@ -135,13 +136,18 @@ class _Update:
         # Markers come last, so that an interrupted copy of a database is resumed.
         changed.sort(key=lambda name: name.rpartition("/")[2] in DATABASE_MARKERS)
         for name in changed:
-            if name not in self.skipped:
+            if name not in in_database:
                 with self._unless_in_the_way(name):
                     self._change(name)
 
+    @cached_property
     def _has_own_files(self) -> bool:
         known = self._old.keys() | self._new.keys()
         return any(name not in known for name in self._volume.file_names())
+
+    def _is_edited(self, name: str) -> bool:
+        """Whether the local change is more than a new owner or mode."""
+        return name not in self._new or not _has_same_content(self._new[name], self._old.get(name))
 
     def _in_database(self, name: str) -> bool:
         for suffix in _SQLITE_SUFFIXES:
@@ -165,11 +171,13 @@ class _Update:
     def _change(self, name: str) -> None:
         old, new, current = self._old.get(name), self._new[name], self._volume.state(name)
         if current is None:
-            self._volume.put(name, new, self._files / name)
+            if self._is_edited(name):
+                self._volume.put(name, new, self._files / name)
         elif not (_has_same_content(current, new) or _has_same_content(current, old)):
-            self.skipped.add(name)
-            return
-        elif (merged := _merged(current, old, new)) != current:
+            if self._is_edited(name):
+                self.skipped.add(name)
+                return
+        elif (merged := self._merged(current, old, new)) != current:
             if stat.S_ISDIR(current.mode) and stat.S_ISDIR(new.mode):
                 self._volume.set_attributes(name, merged)
             else:
@@ -177,6 +185,22 @@ class _Update:
                     self._volume.remove(name, current)
                 self._volume.put(name, merged, self._files / name)
         self.applied[name] = new
+
+    def _merged(self, current: FileState, old: FileState | None, new: FileState) -> FileState:
+        """Retain an owner or a mode that a container has set, as entry points often do.
+
+        Owners also stay once containers have written files: a deployment by another user must not
+        take their access away.
+        """
+        if stat.S_IFMT(current.mode) != stat.S_IFMT(new.mode):
+            return new
+        owner = (current.uid, current.gid)
+        if owner != (new.uid, new.gid) and (
+            old is None or owner != (old.uid, old.gid) or self._has_own_files
+        ):
+            new = new._replace(uid=current.uid, gid=current.gid)
+        is_mode_unchanged = old is not None and current.mode == old.mode
+        return new if is_mode_unchanged else new._replace(mode=current.mode)
 
     @contextmanager
     def _unless_in_the_way(self, name: str) -> Iterator[None]:
@@ -192,12 +216,3 @@ def _has_same_content(current: FileState, other: FileState | None) -> bool:
     if other is None:
         return False
     return (stat.S_IFMT(current.mode), current.content) == (stat.S_IFMT(other.mode), other.content)
-
-
-def _merged(current: FileState, old: FileState | None, new: FileState) -> FileState:
-    """Retain an owner or a mode that a container has set, as entry points often do."""
-    if stat.S_IFMT(current.mode) != stat.S_IFMT(new.mode):
-        return new
-    if old is None or (current.uid, current.gid) != (old.uid, old.gid):
-        new = new._replace(uid=current.uid, gid=current.gid)
-    return new if old is not None and current.mode == old.mode else new._replace(mode=current.mode)

@@ -198,7 +198,7 @@ def _seed(data: Path, digest: str, files: Path) -> list[str]:
 def _not_applied(volume: str, names: list[str]) -> str:
     more = f" and {len(names) - _NAMES_SHOWN} more" if len(names) > _NAMES_SHOWN else ""
     return (
-        f"volume {volume}: local changes were not applied, to protect data that containers wrote "
-        f"(use diegod cp or diegod exec to apply them): "
+        f"{file_layers.NOT_APPLIED} to volume {volume}, to protect what containers wrote. Apply "
+        "them with `diegod cp` or `diegod exec` if you need them: "
         f"{', '.join(map(repr, names[:_NAMES_SHOWN]))}{more}"
     )

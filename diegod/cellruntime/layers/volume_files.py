@@ -15,7 +15,6 @@ from pathlib import Path
 from diegod.cellruntime.layers.unpacking import FileState, parent_of
 from diegod.models.definitions.file_layers import DATABASE_MARKERS
 
-_DIRECTORY = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 _TEMPORARY = ".diegod-seed.tmp"
 _SQLITE = b"SQLite format 3\0"
 #: The path does not lead through directories only.
@@ -107,10 +106,11 @@ class VolumeFiles:
 
     @contextmanager
     def _directory(self, name: str) -> Iterator[int]:
-        descriptor = os.open(self._root, _DIRECTORY)
+        flags = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
+        descriptor = os.open(self._root, flags)
         try:
             for part in name.split("/"):
-                outer, descriptor = descriptor, os.open(part, _DIRECTORY, dir_fd=descriptor)
+                outer, descriptor = descriptor, os.open(part, flags, dir_fd=descriptor)
                 os.close(outer)
             yield descriptor
         finally:

@@ -27,6 +27,7 @@ from diegod.cli.compose.project_parts import (
 from diegod.cli.compose.running_data import keep_running_data
 from diegod.cli.compose.service_mounts import complete_mounts
 from diegod.cli.compose.start_order import DeploymentOrder, plan_order
+from diegod.cli.compose.unapplied_files import print_unapplied
 from diegod.cli.compose.unchanged_services import start_unchanged
 from diegod.cli.compose.volume_steps import create_volumes, plan_volumes
 from diegod.cli.definition.name_support import names_obstacle
@@ -79,6 +80,11 @@ class _Changes:
     volumes: Sequence[ComposeVolume]  # to create
     orphans: Sequence[DesiredLrp]
 
+    @property
+    def changed(self) -> list[Document]:
+        pairs = zip(self.documents, self.plans, strict=True)
+        return [document for document, plan in pairs if plan.changes_something]
+
 
 async def deploy_project(session: Session, project: ComposeProject, options: DeployOptions) -> int:
     """Deploy the project, and return the exit status."""
@@ -103,6 +109,8 @@ async def deploy_project(session: Session, project: ComposeProject, options: Dep
                 client, lrps, changes.plans, options.force_recreate, options.command
             )
         await watched(session, client, lrps, detach=options.detach, jobs=jobs_of(order.documents))
+        if not options.detach:
+            await print_unapplied(session, client, changes.changed)
     return 0
 
 
@@ -232,12 +240,7 @@ class _Deployment:
         """Store what the workloads need, and then the workloads. Return the LRPs."""
         session, client, cause = self.session, self.client, self.options.command
         await self.store_resources(changes)
-        changed = [
-            each
-            for each, plan in zip(changes.documents, changes.plans, strict=True)
-            if plan.changes_something
-        ]
-        await ask_images(session, client, with_image_ports(changed))
+        await ask_images(session, client, with_image_ports(changes.changed))
         await order.store_jobs(client, cause)
         lrps = await stored(session, client, order.without_existing_tasks(), cause)
         lrps = await order.restart_dependants(session, client, lrps, changes.plans, cause)

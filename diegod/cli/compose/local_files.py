@@ -111,7 +111,7 @@ async def upload_layers(
                 why = f"cannot upload {name}: {error}. Stop what writes to it, and deploy again"
                 raise CliError(why, FAILED) from None
         if sent:
-            session.say(f"{name} uploaded ({sent[0] / _MB:.1f} MB)")
+            session.say(f"{name} uploaded ({-(-sent[0] // 1000):,} kB)")
 
 
 def _show_progress(meter: Meter, name: str, latest: list[int], sent: int, total: int) -> None:

@@ -17,8 +17,8 @@ from diegod.v1.definition_pb2 import MountedFile, VolumeMount
 
 _UPLOADED = "the files are uploaded: deploy again after changing them"
 _SEEDED = (
-    "the files are copied into a volume on one cell. What containers write stays there, and later "
-    "deployments do not overwrite it. Add :ro if the service only reads them"
+    "the files are copied into a volume on one cell. A later deployment copies local edits too, "
+    "but never overwrites what containers wrote. Add :ro if the service only reads them"
 )
 
 

@@ -21,8 +21,6 @@ def report_mount_differences(
 ) -> None:
     writable = {mount.source for _, mount in mounts if not mount.read_only}
     for service, mount in mounts:
-        if mount.config is not None:
-            continue
         volume = volumes.get(mount.source)
         notes = list(_changes(service, mount, volume, deployed))
         if volume is not None:

@@ -19,7 +19,7 @@ from diegod.specs.compose.bind_volumes import (
 from diegod.specs.compose.local_mounts import LocalMount
 from diegod.specs.compose.mount_differences import report_mount_differences
 from diegod.specs.compose.service import ComposeService
-from diegod.v1.definition_pb2 import MountedFile, VolumeMount
+from diegod.v1.definition_pb2 import LrpDefinition, MountedFile, VolumeMount
 
 #: The name of the file in a layer or a volume that has only one.
 FILE_NAME = "file"
@@ -51,11 +51,19 @@ class Upload:
 
 def plan_mounts(mounts: Sequence[ServiceMount], deployed: DeployedMounts) -> list[Upload]:
     """Return the uploads with their mounts, and report what differs from Docker."""
-    volumes = choose_volumes([(s, m) for s, m in mounts if m.config is None], deployed)
-    report_mount_differences(mounts, volumes, deployed)
+    shareable = [(s, m) for s, m in mounts if m.config is None and not _is_global(s)]
+    volumes = choose_volumes(shareable, deployed)
+    report_mount_differences(shareable, volumes, deployed)
     uploads: dict[object, Upload] = {}
     for service, local in mounts:
-        for volume, mount in _mounts_of(service, local, volumes):
+        if _is_global(service) and (not local.read_only or local.source in volumes):
+            why = (
+                "each instance gets a read-only copy, because a global service cannot have "
+                "volumes: mount a directory of the host for data"
+            )
+            service.changed(local.part, local.field, why, breaking=not local.is_file)
+        can_share = local.config is None and not _is_global(service)
+        for volume, mount in _mounts_of(service, local, volumes if can_share else {}):
             if volume is not None:
                 key: object = volume
                 upload = Upload(volume.root, volume.is_file, volume.name)
@@ -70,12 +78,17 @@ def plan_mounts(mounts: Sequence[ServiceMount], deployed: DeployedMounts) -> lis
     return list(uploads.values())
 
 
+def _is_global(service: ComposeService) -> bool:
+    definition = service.definition
+    return isinstance(definition, LrpDefinition) and definition.mode == LrpDefinition.GLOBAL
+
+
 def _mounts_of(
     service: ComposeService, local: LocalMount, volumes: Mapping[Path, BindVolume]
 ) -> Iterator[tuple[BindVolume | None, VolumeMount]]:
     """Yield the mount itself, and one for each separate volume inside its source."""
-    mount = VolumeMount(path=local.target, read_only=local.read_only)
-    volume = volumes.get(local.source) if local.config is None else None
+    volume = volumes.get(local.source)
+    mount = VolumeMount(path=local.target, read_only=local.read_only or volume is None)
     if volume is not None:
         mount.volume = volume.name
     if local.is_file and (volume is None or volume.is_file):

@@ -5,6 +5,7 @@ import os
 import shutil
 import stat
 from collections.abc import Mapping
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -21,13 +22,13 @@ class SeededVolume:
         self._numbers = itertools.count()
         self.data = directory / "volume/data"
 
-    def deploy(self, files: Mapping[str, str] | None) -> list[str]:
+    def deploy(self, files: Mapping[str, str] | None, uid: int = 0) -> list[str]:
         """None: the local directory does not exist. Returns the names that were not applied."""
         scratch = self._directory / str(next(self._numbers))
         (scratch / "local").mkdir(parents=True)
         written(scratch / "local", files or {})
         entries = () if files is None else scan_directory(scratch / "local").entries
-        layer = pack_layer(entries, "shop")
+        layer = pack_layer([replace(each, uid=uid) for each in entries], "shop")
         (scratch / "blob").write_bytes(b"".join(list(layer.image.parts.values())[-1]()))
         index = unpack_layer(scratch / "blob", "shop", scratch / "files")
         return seeding.seed_volume(self.data, layer.digest, scratch / "files", index)
@@ -90,6 +91,17 @@ def test_a_database_that_appears_later_is_copied_completely(volume: SeededVolume
     volume.deploy(None)
     database = {"PG_VERSION": "15", "base/1/PG_VERSION": "15", "base/1/rows": "1"}
     assert (volume.deploy(database), volume.files) == ([], database)
+
+
+@pytest.mark.root
+def test_a_new_owner_applies_only_until_containers_write(volume: SeededVolume) -> None:
+    volume.deploy(None)
+    files = {"state": "1", "consumed": "1"}
+    volume.deploy(files, uid=472)
+    written(volume.data, {"state": "live", "own": "live"})
+    (volume.data / "consumed").unlink()
+    assert volume.deploy(files, uid=1001) == []
+    assert (volume.data.stat().st_uid, set(volume.files)) == (472, {"state", "own"})
 
 
 def test_an_existing_volume_only_gains_files(volume: SeededVolume) -> None:

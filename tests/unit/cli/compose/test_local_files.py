@@ -132,6 +132,14 @@ def test_only_what_a_container_can_see_is_sent(shop: Path) -> None:
     assert not {".git", "a/x"} & names
 
 
+def test_a_global_service_gets_read_only_copies(shop: Path) -> None:
+    written(shop, {"a.conf": ""})
+    text = "services: {web: {image: a, deploy: {mode: global}, volumes: ['./a.conf:/a', './d:/d']}}"
+    found = Planned(shop, text)
+    assert [bool(each.layer and each.read_only) for each in found.mounts.values()] == [True, True]
+    assert (found.errors, len(found.breaking)) == ("", 1)
+
+
 def test_a_change_of_kind_is_reported(shop: Path) -> None:
     layer = Planned(shop, compose(web="'./x:/x:ro'"))
     volume = Planned(shop, compose(web="'./x:/x'"), layer.deployed)
