@@ -120,7 +120,7 @@ class AvailabilityCheck:
         others = [other for other in instances if other.instance_guid != row.instance_guid]
         is_suspect = row.presence == ActualLrp.SUSPECT  # Diego's table: until another one runs
         if any(
-            o.index == row.index and (_is_needed(o, lrp) or (is_suspect and _runs(o)))
+            o.index == row.index and (_is_needed(o, lrp) or o.finished or (is_suspect and _runs(o)))
             for o in others
         ):
             return ""
@@ -129,6 +129,7 @@ class AvailabilityCheck:
             return ""
         places = _open_cells(cells) if is_global else [*range(lrp.instances)]
         upload = {o.cell_id if is_global else o.index: None for o in others if _is_needed(o, lrp)}
+        upload |= {o.last_cell_id if is_global else o.index: None for o in others if o.finished}
         count = sum(place in upload for place in places)
         if count >= len(places) - max_unavailable(lrp):
             return ""

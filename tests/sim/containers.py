@@ -118,6 +118,8 @@ class CellHost(FakeHost):
 
     def _answer(self, spec: ContainerSpec, argv: Sequence[str]) -> ExecResult:
         """Every command succeeds, but `/bin/is-primary GROUP` only in the group's primary."""
+        if argv[0] == "/bin/status":
+            return ExecResult(int(argv[1] == "fail"), b"")
         passes = argv[0] != "/bin/is-primary" or self._elections.is_primary(
             argv[1], spec.handle, lambda: not self.is_lost and spec in self.live()
         )

@@ -68,7 +68,11 @@ def _is_just_made(rows: Rows, task: Task) -> bool:
 
 
 def _running(ring: "Ring") -> dict[str, Running]:
+    """A finished instance fills its place too."""
     found: dict[str, Running] = {}
+    for row in ring.history.rows.instances.values():
+        if row.finished:
+            found.setdefault(row.process_guid, []).append((row.index, row.last_cell_id))
     for cell in ring.living_cells():
         for spec in cell.host.live():
             if is_instance(spec):

@@ -1,6 +1,7 @@
 """People who run LRPs: new versions, good and bad, restarts, rollbacks, canaries, scaling, removal.
 
 One in two seeds has an LRP that runs on every cell, and the others have a primary with standbys.
+Some versions finish when they exit, and one LRP has a status check that fails in some versions.
 One LRP waits for another; one is in a domain that is fresh only now and then.
 """
 
@@ -126,6 +127,8 @@ class PeopleOfLrps:
         definition = _lrp(guid, process.versions, self._chance, at_a_time, is_good=is_good)
         if is_last:
             definition.update.progress_deadline_ms = PATIENCE_MS
+            if definition.check_definition.HasField("status_check"):
+                definition.check_definition.status_check.command[1] = "pass"
         request = lrp_pb2.DesireLrpRequest(definition=definition)
         await self._write(process, "Desire", request, definition.instances)
 
@@ -180,6 +183,12 @@ def _lrp(
         check = definition.check_definition.readiness_checks.add(interval_ms=1000)
         check.command_check.path = "/bin/is-primary"
         check.command_check.args.append(guid)
+    if guid.startswith(("shop", "agent")) and version % 2:
+        policy.on_success = policy.FINISH  # its "crashes" are exits with status 0
+    if guid == "web-1":
+        status = definition.check_definition.status_check
+        status.command.extend(["/bin/status", "fail" if version % 3 == 2 else "pass"])
+        status.interval_ms, status.retries = 2000, 2
     if guid.startswith("shop"):
         definition.domain = DOMAIN
     if guid.startswith("app"):

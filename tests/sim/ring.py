@@ -16,7 +16,7 @@ from diegod.internal.v1.command_pb2 import Command
 from diegod.raftbbs.raft.api import Timing
 from diegod.v1.lrp_pb2 import ControlLrpRequest
 from diegod.v1.record_pb2 import Change
-from tests.sim import checkers
+from tests.sim import checkers, lifecycle_check
 from tests.sim.availability_check import AvailabilityCheck
 from tests.sim.callback_receiver import CallbackReceiver
 from tests.sim.checkers import Auditor, StartChecks
@@ -75,6 +75,7 @@ COUNTS = (
     "instances suspected",
     "instances retired",
     "primaries replaced",
+    *lifecycle_check.COUNTS,
     "cells drained",
     "cells removed",
     "short of room",
@@ -108,6 +109,7 @@ class Ring(SimulatedSystem):
         self.history = History(self.complain, stamped=self.time.stamped)
         self.starts = StartChecks(self)
         self.availability = AvailabilityCheck(self)
+        self.lifecycle = lifecycle_check.LifecycleCheck(self)
         self.elections = Elections()
         self.slots = SlotBook(self.complain, self.history.rows)
         self.retries = RetryBook(self.complain, self.history.rows)
@@ -130,6 +132,7 @@ class Ring(SimulatedSystem):
 
     def _judge(self, command: Command, before: Row | None, change: Change) -> None:
         self.availability.judge(command, before, change)
+        self.lifecycle.judge(command, before, change)
         self.slots.judge(command, before, change)
         self.retries.judge(command, before, change)
         self.starts.judge(command, before, change)

@@ -1,0 +1,71 @@
+"""Checks the promises about finished instances and status checks, at each change of a row.
+
+A finished instance is never run again unless a user asks for it or its version is replaced. An
+instance that passes its status check is not stopped in favour of a replacement that does not.
+"""
+
+from typing import TYPE_CHECKING
+
+from diegod.internal.v1.command_pb2 import Command
+from diegod.v1.definition_pb2 import LrpDefinition, UpdatePolicy
+from diegod.v1.record_pb2 import ActualLrp, Cell, Change
+from tests.sim.rows import Row
+
+if TYPE_CHECKING:
+    from tests.sim.ring import Ring
+
+COUNTS = ("instances finished", "instances unhealthy", "healthy instances replaced")
+
+
+class LifecycleCheck:
+    def __init__(self, ring: "Ring") -> None:
+        self._ring = ring
+        self._rows = ring.history.rows
+
+    def judge(self, command: Command, before: Row | None, change: Change) -> None:
+        if not isinstance(before, ActualLrp):
+            return
+        after, counts = change.actual_lrp, self._ring.counts
+        counts["instances finished"] += after.finished and not before.finished
+        counts["instances unhealthy"] += after.health == ActualLrp.UNHEALTHY != before.health
+        if before.finished:
+            self._judge_finished(command, before)
+        elif command.HasField("retire_instance") and before.health == ActualLrp.HEALTHY:
+            self._judge_replaced(before)
+
+    def _judge_finished(self, command: Command, row: ActualLrp) -> None:
+        """The brain may act on a definition that a user has changed back since."""
+        kind = command.WhichOneof("command")
+        if kind in ("control_lrp", "retire_index"):
+            return
+        known = self._ring.availability.sent.get(command.request_id)
+        for rows in (self._rows, known) if known else (self._rows,):
+            lrp = rows.lrps.get(row.process_guid)
+            if lrp is None or lrp.stopped or lrp.removing:
+                return
+            is_global = lrp.mode == LrpDefinition.GLOBAL
+            has_place = row.needs.cell_id in rows.cells if is_global else row.index < lrp.instances
+            if not has_place or row.definition_revision != lrp.definition_revision:
+                return
+        name = f"{row.process_guid}/{row.index}"
+        self._ring.complain(f"{name} had finished, but {kind} changed it: {command.cause}")
+
+    def _judge_replaced(self, row: ActualLrp) -> None:
+        lrp, cell = self._rows.lrps.get(row.process_guid), self._rows.cells.get(row.cell_id)
+        if lrp is None or lrp.stopped or lrp.removing or row.index >= lrp.instances:
+            return
+        if row.presence != ActualLrp.EVACUATING or row.stopping:
+            return
+        if cell is None or cell.state != Cell.PRESENT or cell.HasField("drain"):
+            return
+        update = lrp.update
+        if (update.strategy, update.order) != (UpdatePolicy.ROLLING, UpdatePolicy.START_FIRST):
+            return
+        self._ring.counts["healthy instances replaced"] += 1
+        others = (
+            other
+            for other in self._rows.instances_of(row.process_guid)
+            if other.index == row.index and other.presence == ActualLrp.ORDINARY
+        )
+        if not any(other.health == ActualLrp.HEALTHY for other in others):
+            self._ring.complain(f"{row.process_guid}/{row.index} has no healthy replacement")
