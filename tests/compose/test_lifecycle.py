@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from diegod.cellruntime.images import tools
+from tests.cluster import ready_program
 from tests.cluster.dev import Dev, dev_cluster
 from tests.cluster.terminal import Done, new_terminal
 from tests.cluster.waiting import until
@@ -36,6 +37,7 @@ def dev(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Dev]:
     with dev_cluster(new_terminal(directory / "home"), "runc", "--cells", "1") as cluster:
         cluster.run("image", "import", archive, "--name", "box:1", "--cmd", "/bin/sh").succeeded()
         yield cluster
+    ready_program.close()
 
 
 @dataclass(frozen=True)
@@ -166,8 +168,8 @@ def test_a_limit_from_an_earlier_release_is_kept_until_the_file_removes_it(
 
     def limits() -> tuple[int, object]:
         (lrp,) = project.lrp("show", "-o", "json", "app").succeeded().records
-        definition = lrp.get("definition", lrp)
-        return definition["memory_mb"], definition.get("container", {}).get("memory_limit_mb")
+        definition = lrp["desired_lrp"]["definition"]
+        return definition["memory_mb"], (definition["container"] or {}).get("memory_limit_mb")
 
     for _ in range(2):
         project.deploy(app="scale: 0").succeeded()

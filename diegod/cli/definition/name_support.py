@@ -19,6 +19,15 @@ if TYPE_CHECKING:
     from diegod.client import Client
 
 
+#: Feature -> the fields that need it, for the error.
+_OF_FORMAT_4 = {
+    features.SCOPED_NAMES: "name, aliases, hostname, extra_hosts and networks",
+    features.EXIT_SUCCESS: "--restart and crash_policy.on_success",
+    features.STATUS_CHECKS: "status checks",
+    features.SEPARATE_LIMITS: "memory_limit_mb, hard_ulimits, oom_score_adj and max_pids: 0",
+}
+
+
 async def names_obstacle(client: "Client") -> str:
     """Return why the cluster does not support names per domain yet, or "" if it does."""
     why = format_obstacle((await client.bbs_status()).cluster_format)
@@ -27,10 +36,9 @@ async def names_obstacle(client: "Client") -> str:
 
 async def check_format(client: "Client", definitions: Iterable[Work]) -> None:
     """Raise CliError if the BBS would ignore a field of these definitions."""
-    if not any(features.SCOPED_NAMES in features.used_by(each) for each in definitions):
-        return
-    if why := format_obstacle((await client.bbs_status()).cluster_format):
-        fields = "name, aliases, hostname, extra_hosts and networks"
+    used = {feature for each in definitions for feature in features.used_by(each)}
+    fields = next((fields for feature, fields in _OF_FORMAT_4.items() if feature in used), "")
+    if fields and (why := format_obstacle((await client.bbs_status()).cluster_format)):
         raise CliError(f"{fields} are not available yet, because {why}", REFUSED)
 
 
