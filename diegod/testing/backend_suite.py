@@ -24,6 +24,7 @@ from diegod.testing.suite_fixtures import BackendFactory
 from diegod.testing.suite_isolation import IsolationSuite
 from diegod.testing.suite_lifecycle import LifecycleSuite
 from diegod.testing.suite_mounts import MountsSuite
+from diegod.testing.suite_network import NetworkSuite
 from diegod.testing.suite_options import OptionsSuite
 from diegod.testing.suite_output import OutputSuite
 from diegod.testing.suite_ownership import OwnershipSuite
@@ -45,5 +46,7 @@ class PlainBackendSuite(
     """The tests for a backend without isolation: no resource limits or container networks."""
 
 
-class BackendSuite(PlainBackendSuite, IsolationSuite, OptionsSuite, MountsSuite, SecretFilesSuite):
+class BackendSuite(
+    PlainBackendSuite, IsolationSuite, OptionsSuite, NetworkSuite, MountsSuite, SecretFilesSuite
+):
     """The tests for a container backend. Add `backend_factory`, and override settings as needed."""

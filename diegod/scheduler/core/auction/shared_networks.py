@@ -44,7 +44,7 @@ def near_guests(
         for lrp in (snapshot.desired[process_guid], *guests):
             for cell_id in _volume_cells(snapshot, lrp, each.work.index):
                 cell_ids &= {cell_id}
-        is_narrower = 0 < len(cell_ids) < snapshot.present_count()
+        is_narrower = 0 < len(cell_ids) < snapshot.present_count
         found.append(_restricted(each, sorted(cell_ids)) if is_narrower else each)
     return found
 

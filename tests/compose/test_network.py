@@ -1,0 +1,242 @@
+"""Published ports and network modes of a Compose project, on runc and on docker.
+
+Each cluster has a network namespace of its own, and a second namespace plays the outside.
+"""
+
+import json
+import shutil
+import socket
+import struct
+import tempfile
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+from plugins.docker.tests.dockerd import Dockerd
+from tests.cluster.dev import dev_cluster
+from tests.cluster.terminal import Done, Terminal
+from tests.cluster.waiting import until
+from tests.images.packing import run
+from tests.namespaces import Namespace, new_namespace
+
+pytestmark = pytest.mark.root
+
+HOST = "192.0.2.1"  # the cluster's machine, as the outside sees it
+WAIT_S = 60.0
+#: A DNS query for the address of "a", which `dnsd` answers.
+QUERY = struct.pack(">6H", 7, 0, 1, 0, 0, 0) + b"\x01a\x00\x00\x01\x00\x01"
+
+
+@dataclass(frozen=True)
+class EnteredTerminal(Terminal):
+    under: Sequence[str] = ()
+
+    def _done(self, command: Sequence[str], given: bytes, timeout_s: float) -> Done:
+        return super()._done([*self.under, *command], given, timeout_s)
+
+
+@dataclass(frozen=True)
+class Site:
+    terminal: Terminal
+    host: Namespace
+    outside: Namespace
+    backend: str
+
+    def deploy(self, project: str, services: dict[str, object], **top: object) -> Done:
+        file = self.terminal.home / f"{project}.json"
+        file.write_text(json.dumps({"name": project, "services": services, **top}))
+        return self.terminal.run("deploy", str(file), "-y", timeout_s=120)
+
+    def shell(self, project: str, service: str, script: str) -> Done:
+        return self.terminal.run("exec", "-d", project, f"{service}/0", "--", "sh", "-c", script)
+
+    def instances(self, project: str, service: str) -> list[dict[str, str]]:
+        return self.terminal.run("lrp", "ps", "-d", project, service, "-o", "json").records
+
+
+@pytest.fixture(scope="module", params=["runc", "docker"])
+def site(request: pytest.FixtureRequest) -> Iterator[Site]:
+    with ExitStack() as stack:
+        home = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="net-")))
+        if request.param == "docker":
+            engine = Dockerd(Path(tempfile.mkdtemp(prefix="diegod-docker-")))
+            stack.callback(engine.remove)
+            engine.start()
+            host, under = Namespace(engine.pid), engine.entered(home)
+        else:
+            host = stack.enter_context(new_namespace())
+            under = ["nsenter", f"--target={host.pid}", "--net"]
+        outside = stack.enter_context(new_namespace())
+        host.connect("uplink", outside, HOST.removesuffix(".1"))
+        terminal = EnteredTerminal(home, under=under)
+        stack.enter_context(dev_cluster(terminal, request.param, "--cells", "2", under=under))
+        _import_image(terminal)
+        yield Site(terminal, host, outside, request.param)
+
+
+def _import_image(terminal: Terminal) -> None:
+    root, archive = terminal.home / "root", str(terminal.home / "image.tar")
+    for directory in ("bin", "etc", "tmp"):
+        (root / directory).mkdir(parents=True)
+    shutil.copy(str(shutil.which("busybox")), root / "bin/busybox")
+    for name in ("sh", "httpd", "dnsd", "wget", "sleep", "cat", "ip", "hostname", "nc"):
+        (root / "bin" / name).symlink_to("busybox")
+    (root / "etc/dnsd.conf").write_text("a 198.51.100.7\n")
+    run("tar", "--create", "--file", archive, "--directory", str(root), ".")
+    terminal.run("image", "import", archive, "--name", "box:1", "--cmd", "/bin/sh").succeeded()
+
+
+def service(
+    *, http: Sequence[int] = (), dns: Sequence[int] = (), text: str = "hello", **keys: object
+) -> dict[str, object]:
+    """A service that serves `text` on the `http` ports, and answers QUERY on the `dns` ports."""
+    servers = [f"httpd -p {port} -h /tmp" for port in http]
+    servers += [f"dnsd -d -p {port}" for port in dns]
+    script = "; ".join([f"echo {text} > /tmp/index.html", *servers, "exec sleep 1000"])
+    return {"image": "box:1", "command": ["sh", "-c", script], "mem_limit": "32m", **keys}
+
+
+def get(client: Namespace, address: str, port: int) -> str:
+    """Return the page, or "" if there is none."""
+    with client.entered(), suppress(OSError), socket.create_connection((address, port), 2) as http:
+        http.sendall(b"GET / HTTP/1.0\r\n\r\n")
+        return http.makefile().read().rpartition("\n\n")[2].strip()
+    return ""
+
+
+def answers(sender: socket.socket, address: str, port: int) -> bool:
+    with suppress(OSError):
+        sender.sendto(QUERY, (address, port))
+        reply, source = sender.recvfrom(512)
+        return source == (address, port) and reply.endswith(socket.inet_aton("198.51.100.7"))
+    return False
+
+
+def wait_for_page(client: Namespace, address: str, port: int, text: str = "hello") -> None:
+    until(f"{text} at {address}:{port}", lambda: get(client, address, port) == text, WAIT_S)
+
+
+def test_each_port_is_where_the_file_puts_it_and_survives_an_update(site: Site) -> None:
+    last = 15999 if site.backend == "runc" else 15039  # Docker starts a process for each port
+    ports = [
+        *("8080:80", "127.0.0.1:13000:81", "[::1]:13001:81", f"{HOST}:13002:81"),
+        *("5353:53/udp", "5353:80", f"15000-{last}:15000-{last}/udp", "17000-17039:18000-18039"),
+    ]
+
+    def deploy(text: str) -> None:
+        web = service(http=[80, 81, 18039], dns=[53, last], text=text, ports=ports)
+        site.deploy("ports", {"web": web}).succeeded()
+
+    with site.outside.socket() as sender:
+        assert not answers(sender, HOST, 5353)  # the kernel now tracks this sender
+        deploy("hello")
+        wait_for_page(site.host, "localhost", 8080)
+        for address, port in (("127.0.0.1", 13000), ("::1", 13001), (HOST, 13002)):
+            wait_for_page(site.host, address, port)
+        for port in (13002, 5353, 17039):
+            wait_for_page(site.outside, HOST, port)
+        for port in (5353, last):
+            until(f"UDP port {port}", lambda port=port: answers(sender, HOST, port))
+        assert not any(get(each, HOST, 13000) for each in (site.host, site.outside))
+        assert not any(get(site.host, "127.0.0.1", port) for port in (13001, 13002))
+        (row,) = site.instances("ports", "web")
+        assert 81 not in [each["container_port"] for each in row["net_info"]["ports"]]
+
+        deploy("again")
+        wait_for_page(site.host, "127.0.0.1", 13000, "again")
+        until("the same sender reaches the new instance", lambda: answers(sender, HOST, 5353))
+
+    for taken in ("127.0.0.1:13000:80", "15010:53/udp", "127.0.0.1:8080:80", "17001:80"):
+        rival = site.deploy("rival", {"app": service(ports=[taken])})
+        assert rival.status == 4, rival.shown
+        assert "published by web in domain ports" in rival.err
+    site.deploy("rival", {"app": service(http=[80], ports=["127.0.0.2:13000:80"])}).succeeded()
+    wait_for_page(site.host, "127.0.0.2", 13000)
+
+
+@pytest.mark.parametrize("port", ["19000:80", "127.0.0.1:19000:80"])
+def test_a_port_of_a_host_process_is_reported_before_anything_is_stored(
+    site: Site, port: str
+) -> None:
+    with site.host.socket(socket.SOCK_STREAM) as process:
+        process.bind(("127.0.0.1", 19000))
+        process.listen()
+        done = site.deploy("busy", {"app": service(ports=[port])})
+    assert done.status == 4, done.shown
+    assert "19000 is already used by a process" in done.err
+
+
+def test_a_guest_follows_its_owner_and_keeps_its_isolation(site: Site) -> None:
+    def deploy(version: str) -> None:
+        services = {
+            "app": service(http=[80], network_mode="service:vpn"),
+            "vpn": service(text=version, ports=["127.0.0.1:14000:80"], networks=["back"]),
+            "db": service(http=[80], text="data", networks=["back"]),
+            "other": service(http=[80]),
+            "offline": service(http=[80], text="alone", network_mode="none"),
+            "visitor": service(network_mode="container:shared-offline-1"),
+        }
+        site.deploy("shared", services, networks={"back": None}).succeeded()
+
+    def page(client: str, url: str) -> str:
+        return site.shell("shared", client, f"wget -qO- {url}").out.strip()
+
+    deploy("one")
+    wait_for_page(site.host, "127.0.0.1", 14000)
+    assert (page("db", "vpn"), page("app", "db"), page("vpn", "127.0.0.1")) == (
+        "hello",
+        "data",
+        "hello",
+    )
+    (vpn,), (other,) = site.instances("shared", "vpn"), site.instances("shared", "other")
+    assert not page("other", vpn["net_info"]["instance_address"])
+    assert not page("app", other["net_info"]["instance_address"])
+    assert page("visitor", "127.0.0.1") == "alone"
+    assert "eth0" not in site.shell("shared", "visitor", "ip link").succeeded().out
+    attached = ("task", "run", "-d", "shared", "--network", "container:vpn")
+    assert site.terminal.run(*attached, "--", "wget", "-qO-", "127.0.0.1").out == "hello\n"
+
+    deploy("two")
+    wait_for_page(site.host, "127.0.0.1", 14000)
+    site.terminal.run("cell", "drain", site.instances("shared", "vpn")[0]["cell_id"], "-y")
+    try:
+        wait_for_page(site.host, "127.0.0.1", 14000)
+        (vpn,), (app,) = site.instances("shared", "vpn"), site.instances("shared", "app")
+        assert (app["cell_id"], app["crash_count"]) == (vpn["cell_id"], 0)
+    finally:
+        for cell in ("cell-1", "cell-2"):
+            site.terminal.run("cell", "uncordon", cell).succeeded()
+
+
+def test_the_host_network_has_routes_names_and_checks(site: Site) -> None:
+    cells = ("--cell", "cell-1", "--cell", "cell-2")
+    site.terminal.run("config", "set", "grants", "--domain", "home", *cells, "host-network")
+    check = {"test": ["CMD", "wget", "-qO-", "127.0.0.1:8123"], "interval": "1s"}
+    services = {
+        "hub": service(http=[8123], network_mode="host", expose=[8123], healthcheck=check),
+        "db": service(http=[80], text="data", ports=["127.0.0.1:15432:80"]),
+    }
+    site.deploy("home", services).succeeded()
+    wait_for_page(site.outside, HOST, 8123)
+    assert site.shell("home", "hub", "wget -qO- localhost:15432").out == "data\n"
+    assert site.shell("home", "db", "wget -qO- hub:8123").out == "hello\n"
+    assert site.shell("home", "hub", "hostname").out.strip() == socket.gethostname()
+    route = ("lrp", "update", "-d", "home", "hub", "--publish", "18123")
+    site.terminal.run(*route).succeeded()
+    wait_for_page(site.host, "127.0.0.1", 18123)
+
+
+def test_other_domains_do_not_reach_the_published_port_of_an_isolated_domain(site: Site) -> None:
+    long_syntax = {"target": 80, "published": 16000, "mode": "host"}
+    services = {"web": service(http=[80], ports=[long_syntax]), "peer": service()}
+    site.deploy("closed", services).succeeded()
+    site.deploy("open", {"client": service()}).succeeded()
+    request = f"wget -qO- {HOST}:16000"
+    until("the port is open", lambda: site.shell("open", "client", request).out == "hello\n")
+    site.terminal.run("domain", "isolate", "closed").succeeded()
+    until("the port is closed", lambda: site.shell("open", "client", request).status)
+    until("its own domain connects", lambda: site.shell("closed", "peer", request).out == "hello\n")
+    assert get(site.outside, HOST, 16000) == "hello"
