@@ -10,6 +10,7 @@ from diegod.cli.compose import control
 from diegod.cli.compose import run
 from diegod.cli.compose import execute
 from diegod.cli.compose import pull
+from diegod.cli.compose import config
 from diegod.cli.compose.group import app
 
-__all__ = ["app", "control", "down", "execute", "logs", "ps", "pull", "run", "up"]
+__all__ = ["app", "config", "control", "down", "execute", "logs", "ps", "pull", "run", "up"]

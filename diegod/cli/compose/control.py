@@ -2,7 +2,9 @@
 
 import asyncio
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Annotated
+
+import typer
 
 from diegod.cli.compose.deployed import (
     DeployedProject,
@@ -20,6 +22,8 @@ from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.workload_names import name_of
+from diegod.specs.compose.model import ComposeModel
+from diegod.specs.compose.project import convert_project
 from diegod.v1.lrp_pb2 import ControlLrpRequest
 from diegod.v1.record_pb2 import DesiredLrp, Task
 
@@ -53,13 +57,19 @@ async def start(session: Session, project: ProjectFlags, services: ServicesArgum
 
 @verb(app, "restart")
 async def restart(
-    session: Session, project: ProjectFlags, services: ServicesArgument = None
+    session: Session,
+    project: ProjectFlags,
+    services: ServicesArgument = None,
+    no_deps: Annotated[
+        bool,
+        typer.Option("--no-deps", help="Do not restart the dependants that set `restart: true`."),
+    ] = False,
 ) -> None:
     """Replace the containers of services with new ones.
 
     Changes to the Compose file do not take effect: use `up` for that. Jobs do not run again.
     """
-    await _start(session, project, services, restart=True)
+    await _start(session, project, services, restart=True, with_dependants=not no_deps)
 
 
 async def stop_services(
@@ -91,17 +101,37 @@ async def cancel_tasks(
 
 
 async def _start(
-    session: Session, project: ProjectFlags, services: Sequence[str] | None, *, restart: bool
+    session: Session,
+    project: ProjectFlags,
+    services: Sequence[str] | None,
+    *,
+    restart: bool,
+    with_dependants: bool = False,
 ) -> None:
     model = await model_of(session, project)
     cause = f"diegod compose {'restart' if restart else 'start'}"
     async with session.client() as client:
         deployed = await find_project(session, client, model, services)
         _check_deployed(deployed, services or ())
+        if restart and services and with_dependants:
+            everything = await find_project(session, client, model, None)
+            deployed = everything.only(_with_dependants(model, services, everything))
         client = session.patient(client)
         for group in deployed.in_start_order():
             started = [await _started(client, lrp, cause, restart=restart) for lrp in group]
             await all_up(session, client, started)
+
+
+def _with_dependants(
+    model: ComposeModel, services: Sequence[str], deployed: DeployedProject
+) -> list[str]:
+    """Add the running services that depend on one of these with `restart: true`."""
+    restarts_with = convert_project(model).restarts_with
+    running = [service_of(e.desired_lrp) for e in deployed.lrps if not e.desired_lrp.stopped]
+    names = [*services]
+    for name in names:  # it grows
+        names += [e for e in running if e not in names and name in restarts_with.get(e, ())]
+    return names
 
 
 async def _started(client: "Client", lrp: DesiredLrp, cause: str, *, restart: bool) -> DesiredLrp:

@@ -9,8 +9,10 @@ import typer
 from diegod.cli.compose.control import cancel_tasks
 from diegod.cli.compose.deployed import DeployedProject, find_project, model_of, service_of
 from diegod.cli.compose.group import ProjectFlags, ServicesArgument, app
+from diegod.cli.compose.jobs import forget_jobs
 from diegod.cli.compose.volume_removal import VolumeRemoval, remove_volumes, volume_removal
 from diegod.cli.lrp.watch import wait_until_gone
+from diegod.cli.record.workloads import or_none
 from diegod.cli.terminal.asking import YesOption, is_agreed
 from diegod.cli.terminal.errors import FAILED
 from diegod.cli.terminal.session import Session
@@ -112,6 +114,7 @@ async def _remove(
         await asyncio.gather(
             *(wait_until_gone(session, client, lrp, removed=True) for lrp in group)
         )
+    await forget_jobs(client, deployed.name, services, _CAUSE)
     for task in deployed.tasks:
-        await client.tasks.delete(task.task_guid, _CAUSE)
+        await or_none(client.tasks.delete(task.task_guid, _CAUSE))
         session.say(f"task {name_of(task)} of service {service_of(task)} is removed")

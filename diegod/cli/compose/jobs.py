@@ -5,7 +5,7 @@ a task with a new name, because a task runs at most once.
 """
 
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from copy import deepcopy
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -18,7 +18,8 @@ from diegod.models.network.workload_names import name_of
 from diegod.models.validation.admission import fill_defaults
 from diegod.specs.apply_order import Document
 from diegod.specs.compose.earlier_jobs import earlier_names, is_same_job
-from diegod.specs.compose.project import PROJECT_TAG, SERVICE_TAG, ComposeProject
+from diegod.specs.compose.project import SERVICE_TAG, ComposeProject
+from diegod.specs.compose.valid_names import valid_name
 from diegod.v1.definition_pb2 import Dependency, LrpDefinition, TaskDefinition
 from diegod.v1.record_pb2 import Domain, Job, Task
 
@@ -69,18 +70,19 @@ async def cancel_replaced_runs(client: "Client", runs: Sequence[JobRun], cause: 
             await or_none(client.tasks.cancel(task.task_guid, cause=cause))
 
 
-async def forget_jobs(client: "Client", project_name: str, cause: str) -> None:
-    """Cancel and delete the project's jobs, so that the next deployment runs them again."""
+async def forget_jobs(
+    client: "Client", project_name: str, services: Collection[str], cause: str
+) -> None:
+    """Forget the results of these services' jobs, or of all jobs if none is named.
+
+    Once their tasks are deleted too, the next deployment runs them again.
+    """
     domain = await _domain(client, project_name)
-    if domain is not None and domain.jobs:
-        forgotten = [Job(name=job.name, task=job.task) for job in domain.jobs]
+    names = set(map(valid_name, services))
+    jobs = [job for job in domain.jobs if not names or job.name in names] if domain else []
+    if jobs:
+        forgotten = [Job(name=job.name, task=job.task) for job in jobs]
         await client.domains.set_jobs(project_name, forgotten, cause)
-    for row in await client.tasks.list(domain=project_name):
-        is_run = _RUN_NAME.fullmatch(name_of(row))
-        task = await or_none(client.tasks.get(row.task_guid)) if is_run else None
-        if task is not None and task.definition.metric_tags.get(PROJECT_TAG) == project_name:
-            await or_none(client.tasks.cancel(task.task_guid, cause=cause))
-            await or_none(client.tasks.delete(task.task_guid, cause=cause))
 
 
 async def _domain(client: "Client", name: str) -> Domain | None:

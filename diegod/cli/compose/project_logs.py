@@ -43,7 +43,7 @@ class ProjectLogs:
                 await self._copy(service_of(reply.desired_lrp), row, follow=False, is_new=False)
 
     async def follow(self, deployed: DeployedProject) -> None:
-        """Return when every service is stopped or removed, and every job has finished."""
+        """Return when every service has exited, or is stopped or removed."""
         async with asyncio.TaskGroup() as group:
             for task in deployed.jobs:
                 group.create_task(self._follow_task(task))
@@ -57,17 +57,22 @@ class ProjectLogs:
                 return
 
     async def _follow_lrp(self, lrp: DesiredLrp, group: asyncio.TaskGroup) -> None:
-        service, followed, is_new, exists = service_of(lrp), set(), False, False
+        service, followed, is_new, wanted = service_of(lrp), set(), False, 0
+        finished: dict[int, bool] = {}  # by index
         async for reply in self.client.lrps.watch(lrp.process_guid):
             for change in [*reply.rows, *reply.changes]:
                 row = change.actual_lrp
                 if change.HasField("desired_lrp"):
-                    exists = change.verb != Change.REMOVED and not change.desired_lrp.stopped
-                elif self._is_wanted(row) and row.instance_guid not in followed:
+                    desired = change.desired_lrp
+                    is_gone = change.verb == Change.REMOVED or desired.stopped
+                    wanted = 0 if is_gone else max(desired.instances, 1)
+                    continue
+                finished[row.index] = row.finished and change.verb != Change.REMOVED
+                if self._is_wanted(row) and row.instance_guid not in followed:
                     followed.add(row.instance_guid)
                     group.create_task(self._copy(service, row, follow=True, is_new=is_new))
             is_new = is_new or reply.rows_end
-            if is_new and not exists:
+            if is_new and all(finished.get(index) for index in range(wanted)):
                 return
 
     def _is_wanted(self, row: ActualLrp) -> bool:

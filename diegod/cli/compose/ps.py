@@ -36,7 +36,7 @@ async def ps(
     project: ProjectFlags,
     services: ServicesArgument = None,
     all_: Annotated[
-        bool, typer.Option("-a", "--all", help="Also list stopped services and finished jobs.")
+        bool, typer.Option("-a", "--all", help="Also list what is stopped or has exited.")
     ] = False,
     only_services: Annotated[
         bool, typer.Option("--services", help="Print only the names of the services.")
@@ -68,7 +68,8 @@ def _rows(deployed: DeployedProject, now: float, *, finished_too: bool) -> list[
     rows = []
     for reply in deployed.lrps:
         lrp, instances = reply.desired_lrp, views.instances_in_order([*reply.instances])
-        rows += [(service_of(lrp), _instance_row(each, lrp, now)) for each in instances]
+        shown = [each for each in instances if finished_too or not each.finished]
+        rows += [(service_of(lrp), _instance_row(each, lrp, now)) for each in shown]
         if finished_too and lrp.stopped and not instances:
             rows.append((service_of(lrp), _stopped_row(lrp, now)))
     tasks = [each for each in deployed.tasks if finished_too or is_active(each)]
@@ -79,8 +80,8 @@ def _rows(deployed: DeployedProject, now: float, *, finished_too: bool) -> list[
 def _instance_row(instance: ActualLrp, lrp: DesiredLrp, now: float) -> ContainerRow:
     """Users look for the published ports here, which are open on the routers."""
     row = instance_row(instance, lrp, now)
-    published = [f"router:{each.external_port}->{each.port}" for each in lrp.routes.tcp]
-    return replace(row, ports=", ".join(filter(None, [*published, row.ports])))
+    published = [f"router:{each.external_port}→{each.port}" for each in lrp.routes.tcp]
+    return replace(row, ports=" ".join(filter(None, [*published, row.ports])))
 
 
 def _stopped_row(lrp: DesiredLrp, now: float) -> ContainerRow:

@@ -1,0 +1,145 @@
+"""What `diegod compose` requests from a cluster. `tests/cluster` runs it on real containers."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from diegod.specs.compose.project import PROJECT_TAG, SERVICE_TAG
+from diegod.v1.lrp_pb2 import GetLrpReply, ListLrpsReply
+from diegod.v1.record_pb2 import DesiredLrp, Volume
+from diegod.v1.volume_pb2 import ListVolumesReply
+from tests.unit.cli.compose.test_deploy import shop  # noqa: F401 - a fixture
+
+pytestmark = pytest.mark.usefixtures("shop")
+
+PROXY = """\
+name: shop
+services:
+  web: {image: app}
+  proxy: {image: traefik, volumes: ["/var/run/docker.sock:/var/run/docker.sock"]}
+"""
+VOLUMES = """\
+name: shop
+services:
+  web: {image: app, volumes: ["./old:/old"]}
+  tools: {image: app, profiles: [debug]}
+volumes:
+  data:
+  old:
+  used:
+  renamed: {name: archive}
+  outside: {external: true}
+"""
+
+
+def writes(cluster):
+    names = ("LrpService/Desire", "LrpService/Remove", "VolumeService/Create", "SecretService/Set")
+    return [request for name in names for request in cluster.asked(name)]
+
+
+def deployed(cluster, *services):
+    def lrp(name):
+        tags = {PROJECT_TAG: "shop", SERVICE_TAG: name} if name != "by-hand" else {}
+        return DesiredLrp(process_guid=name, domain="shop", definition={"metric_tags": tags})
+
+    cluster.streams["LrpService/List"] = [ListLrpsReply(desired_lrps=map(lrp, services))]
+    cluster.calls["LrpService/Get"] = lambda r: GetLrpReply(desired_lrp=lrp(r.process_guid))
+
+
+@pytest.mark.parametrize("words", [("compose", "up", "-d"), ("deploy", "--strict")])
+def test_a_breaking_difference_is_rejected_before_anything_is_stored(cluster, run, words):
+    Path("compose.yaml").write_text(PROXY)
+    result = run(*words)
+    assert result.status == 2
+    assert result.err.startswith("WARNING   compose.yaml:4 services.proxy.volumes[0]: ")
+    assert "--no-strict" in result.err
+    assert writes(cluster) == []
+
+
+@pytest.mark.parametrize("words", [("compose", "up", "--no-strict"), ("deploy",)])
+def test_without_strict_a_breaking_difference_is_printed_first(run, words):
+    Path("compose.yaml").write_text(PROXY)
+    result = run(*words, "--dry-run")
+    assert result.status == 0, result.err
+    assert result.err.startswith("WARNING ")
+
+
+def test_only_the_selected_services_are_planned_and_judged(run):
+    Path("compose.yaml").write_text(PROXY)
+    result = run("compose", "--dry-run", "up", "web", "-o", "json")
+    assert result.status == 0, result.err
+    assert '"name": "web"' in result.text
+    assert "proxy" not in result.text + result.err
+
+
+def test_f_is_the_file_before_logs_and_follow_after_it(run):
+    Path("other.yaml").write_text("name: other\nservices: {web: {image: app}}\n")
+    result = run("compose", "-f", "other.yaml", "logs", "-f")
+    assert (result.status, result.err) == (0, "project other has no containers\n")
+
+
+def test_down_v_deletes_only_what_docker_would_delete(cluster, run):
+    Path("compose.yaml").write_text(VOLUMES)
+    deployed(cluster, "web", "tools", "orphan", "by-hand")
+    named = ("shop_data", "shop_old", "archive", "outside", "shop_manual")
+    volumes = [{"volume": {"name": name, "domain": "shop"}} for name in named]
+    volumes += [
+        {"volume": {"name": "shop_used", "domain": "shop"}, "lrps": ["web", "tools"]},
+        {"volume": {"name": "anonymous", "domain": "shop", "origin": Volume.ANONYMOUS}},
+        {"volume": {"name": "bind", "domain": "shop", "origin": Volume.BIND_MOUNT}},
+        {"volume": {"name": "foreign", "domain": "blog", "origin": Volume.ANONYMOUS}},
+    ]
+    cluster.calls["VolumeService/List"] = ListVolumesReply(volumes=volumes)
+    assert run("compose", "down", "-v", "--dry-run").text.splitlines() == [
+        "service web: remove",
+        *(f"volume {name}: delete" for name in ("shop_data", "archive", "anonymous")),
+    ]
+    with_orphans = run("compose", "--profile", "debug", "down", "--remove-orphans", "--dry-run")
+    assert with_orphans.text.split()[1::3] == ["orphan:", "tools:", "web:"]
+
+    Path("compose.yaml").unlink()
+    result = run("compose", "-p", "shop", "down", "-v", "--dry-run")
+    assert [line for line in result.text.splitlines() if "volume" in line] == [
+        "volume anonymous: delete"
+    ]
+    assert writes(cluster) == []
+
+
+@pytest.mark.parametrize(
+    ("line", "status", "hint"),
+    [
+        ("ps wbe", 3, "did you mean web"),
+        ("start", 3, "diegod compose up"),
+        ("up wbe", 2, "did you mean web"),
+        ("up --scale web=many", 2, "SERVICE=NUMBER"),
+        ("up --scale nope=2", 2, "nope"),
+        ("logs --tail few", 2, "--tail"),
+        ("logs --since yesterday", 2, "--since"),
+        ("exec web sh", 125, "not running"),
+        ("exec web -it sh", 125, "options before"),
+        ("run -p 80:80 web", 125, "cannot publish ports"),
+        ("run --entrypoint 'sh web", 125, "--entrypoint"),
+        ("-f missing.yaml -p shop down", 2, "missing.yaml"),
+    ],
+)
+def test_wrong_input_gets_a_hint(cluster, run, line, status, hint):
+    result = run("compose", *line.split())
+    assert (result.status, hint in result.err) == (status, True), result.err
+    assert writes(cluster) == []
+
+
+def test_config_prints_a_project_that_reads_the_same(cluster, run):
+    cluster.calls.clear()
+    Path("compose.yaml").write_text(VOLUMES + "x-price: $$5 ${UNIT:-each}\n")
+    first = run("compose", "config").text
+    assert "$$5 each" in first
+    Path("printed.yaml").write_text(first)
+    assert run("compose", "-f", "printed.yaml", "config").text == first
+    assert json.loads(run("compose", "config", "--format", "json").text)["name"] == "shop"
+    assert run("compose", "config", "--services").text == "web\n"
+    assert run("compose", "config", "--profiles").text == "debug\n"
+    assert run("compose", "--profile", "debug", "config", "--images").text == "app\napp\n"
+    assert run("compose", "config", "-q").text == ""
+    Path("compose.yaml").write_text("services: {web: {imag: app}}\n")
+    assert run("compose", "config", "-q").status == 2
