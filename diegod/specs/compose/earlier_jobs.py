@@ -38,4 +38,4 @@ def earlier_names(job_name: str, wanted: TaskDefinition, image: str) -> set[str]
 
 
 def _sources(task: TaskDefinition) -> set[tuple[str, str, str]]:
-    return {(each.container_dir, each.volume, each.host_folder) for each in task.volume_mounts}
+    return {(each.path, each.volume, each.host_folder) for each in task.volume_mounts}
