@@ -624,6 +624,8 @@ class ContainerOptions(_message.Message):
     MEMORY_LIMIT_MB_FIELD_NUMBER: _builtins.int
     HARD_ULIMITS_FIELD_NUMBER: _builtins.int
     OOM_SCORE_ADJ_FIELD_NUMBER: _builtins.int
+    TTY_FIELD_NUMBER: _builtins.int
+    KEEP_STDIN_OPEN_FIELD_NUMBER: _builtins.int
     init: _builtins.bool
     """Run a small init process as PID 1, which forwards signals and reaps orphaned processes; default true"""
     read_only_root: _builtins.bool
@@ -648,6 +650,10 @@ class ContainerOptions(_message.Message):
     """A memory limit above `memory_mb`, which is then only the reservation. 0: no limit. Omitted: `memory_mb`. A domain with a memory quota rejects it"""
     oom_score_adj: _builtins.int
     """From -1000 to 1000. When the cell runs out of memory, containers with a higher value are killed first. It is added to 900 with `memory_limit_mb`, and the result is at least 0"""
+    tty: _builtins.bool
+    """Give the process a terminal, to which no client attaches, as `docker run -dt` does. Its logs are then all standard output"""
+    keep_stdin_open: _builtins.bool
+    """Keep standard input open without data, as `docker run -di` does. Otherwise the process reads end-of-file"""
     @_builtins.property
     def ulimits(self) -> _containers.ScalarMap[_builtins.str, _builtins.int]:
         """Resource limits by their setrlimit names, such as "nofile": 65536. -1: no limit"""
@@ -697,10 +703,12 @@ class ContainerOptions(_message.Message):
         memory_limit_mb: _builtins.int | None = ...,
         hard_ulimits: _abc.Mapping[_builtins.str, _builtins.int] | None = ...,
         oom_score_adj: _builtins.int = ...,
+        tty: _builtins.bool = ...,
+        keep_stdin_open: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_init", b"_init", "_memory_limit_mb", b"_memory_limit_mb", "_shm_mb", b"_shm_mb", "init", b"init", "memory_limit_mb", b"memory_limit_mb", "shm_mb", b"shm_mb"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_init", b"_init", "_memory_limit_mb", b"_memory_limit_mb", "_shm_mb", b"_shm_mb", "add_capabilities", b"add_capabilities", "cpu_percent", b"cpu_percent", "devices", b"devices", "drop_capabilities", b"drop_capabilities", "groups", b"groups", "hard_ulimits", b"hard_ulimits", "init", b"init", "memory_limit_mb", b"memory_limit_mb", "network_mode", b"network_mode", "network_of", b"network_of", "oom_score_adj", b"oom_score_adj", "privileged", b"privileged", "read_only_root", b"read_only_root", "shm_mb", b"shm_mb", "swap_mb", b"swap_mb", "sysctls", b"sysctls", "ulimits", b"ulimits", "user_namespace", b"user_namespace"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_init", b"_init", "_memory_limit_mb", b"_memory_limit_mb", "_shm_mb", b"_shm_mb", "add_capabilities", b"add_capabilities", "cpu_percent", b"cpu_percent", "devices", b"devices", "drop_capabilities", b"drop_capabilities", "groups", b"groups", "hard_ulimits", b"hard_ulimits", "init", b"init", "keep_stdin_open", b"keep_stdin_open", "memory_limit_mb", b"memory_limit_mb", "network_mode", b"network_mode", "network_of", b"network_of", "oom_score_adj", b"oom_score_adj", "privileged", b"privileged", "read_only_root", b"read_only_root", "shm_mb", b"shm_mb", "swap_mb", b"swap_mb", "sysctls", b"sysctls", "tty", b"tty", "ulimits", b"ulimits", "user_namespace", b"user_namespace"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__init: _TypeAlias = _typing.Literal["init"]  # noqa: Y015
     _WhichOneofArgType__init: _TypeAlias = _typing.Literal["_init", b"_init"]  # noqa: Y015

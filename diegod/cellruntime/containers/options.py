@@ -54,8 +54,9 @@ def container_options(
         swap_mb=said.swap_mb,
         hard_ulimits=dict(said.hard_ulimits),
         oom_score_adj=oom_score_adj(definition),
-        standard_input=isinstance(definition, TaskDefinition) and definition.standard_input,
-        terminal=isinstance(definition, TaskDefinition) and definition.terminal,
+        standard_input=said.keep_stdin_open
+        or (isinstance(definition, TaskDefinition) and definition.standard_input),
+        terminal=said.tty or (isinstance(definition, TaskDefinition) and definition.terminal),
         volumes=(*(volume for volume in volumes if place_of(volume) not in taken), *ephemeral),
         mounts=mounts,
     )

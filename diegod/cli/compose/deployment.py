@@ -27,6 +27,7 @@ from diegod.cli.compose.project_parts import (
 from diegod.cli.compose.running_data import keep_running_data
 from diegod.cli.compose.service_mounts import complete_mounts
 from diegod.cli.compose.start_order import DeploymentOrder, plan_order
+from diegod.cli.compose.terminals import drop_unsupported_terminals
 from diegod.cli.compose.unapplied_files import print_unapplied
 from diegod.cli.compose.unchanged_services import start_unchanged
 from diegod.cli.compose.volume_steps import create_volumes, plan_volumes
@@ -45,6 +46,7 @@ from diegod.models.network.workload_names import name_of
 from diegod.models.validation.admission import Work
 from diegod.specs.apply_order import Document
 from diegod.specs.compose.assembly import assembled
+from diegod.specs.compose.builds import pull_policy
 from diegod.specs.compose.project import ComposeProject
 from diegod.specs.compose.service import ComposeService, ComposeVolume, ImageBuild
 from diegod.specs.plan import Action, Plan
@@ -143,7 +145,12 @@ async def _needed_builds(
     if options.build:
         return project.builds
     earlier = await earlier_builds(client, project) if options.build_missing else project.builds
-    return [each for each in project.builds if each not in earlier]
+    always = [each.build for each in project.services if pull_policy(each) == "build"]
+    return [
+        each
+        for each in project.builds
+        if each not in earlier or (options.build_missing and each in always)
+    ]
 
 
 @dataclass(frozen=True)
@@ -164,6 +171,7 @@ class _Deployment:
             names = await earlier_builds(client, project) | names
         await complete_network(client, project)
         self.layers.update(await prepare_local_files(client, project))
+        await drop_unsupported_terminals(client, project)
         await choose_images(self.session, client, project, self.options.newer_images)
         await adapt_to_cluster(client, project)
         reader = ImageVolumeReader(

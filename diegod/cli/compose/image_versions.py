@@ -18,6 +18,7 @@ from diegod.models.definitions.image_reference import (
     needs_resolving,
     with_digest,
 )
+from diegod.specs.compose.builds import pull_policy
 from diegod.specs.compose.project import ComposeProject
 from diegod.specs.compose.service import ComposeService, ImageBuild
 from diegod.v1.definition_pb2 import LrpDefinition
@@ -46,14 +47,12 @@ async def choose_images(
 ) -> None:
     """Add a digest to the image of each service that must not keep its deployed version."""
     services = [each for each in project.services if has_tag(each)]
-    if policy is ImagePolicy.DEPLOYED or not services:
-        return
-    if policy is ImagePolicy.LATEST:
-        tags = sorted({each.definition.rootfs for each in services})
-        patient = session.patient(client)
-        versions = {tag: await patient.images.resolve(tag, domain=project.name) for tag in tags}
-    else:
+    versions = {}
+    if policy is ImagePolicy.PULLED and services:
         versions = await _newer_versions(client, project.name, services)
+    latest = [x for x in services if policy is ImagePolicy.LATEST or pull_policy(x) == "always"]
+    for tag in sorted({each.definition.rootfs for each in latest}):
+        versions[tag] = await session.patient(client).images.resolve(tag, domain=project.name)
     for each in services:
         each.definition.rootfs = versions.get(each.definition.rootfs, each.definition.rootfs)
 

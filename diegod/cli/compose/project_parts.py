@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from diegod.cli.image.builders import BuiltImage, build_image
+from diegod.cli.image.builders import BuildExtras, BuiltImage, build_image
 from diegod.cli.image.importing import import_archive
 from diegod.cli.lrp.group import present
 from diegod.cli.terminal.session import Session
@@ -32,9 +32,12 @@ def build_images(builds: Iterable[ImageBuild]) -> dict[ImageBuild, tuple[str, Bu
     replaced when there is one."""
     found = {}
     for build in builds:
-        dockerfile = build.context / build.dockerfile if build.dockerfile else None
+        dockerfile: Path | str = build.dockerfile
+        if dockerfile and isinstance(build.context, Path):
+            dockerfile = build.context / dockerfile
+        extras = BuildExtras(build.inline_dockerfile, build.flags, build.secrets, build.pulls)
         arguments = [f"{name}={value}" for name, value in build.arguments]
-        image = build_image(build.context, dockerfile, arguments, build.target)
+        image = build_image(build.context, dockerfile, arguments, build.target, extras)
         tag = image.digest.rpartition(":")[2][:_DIGEST_CHARS]
         found[build] = f"{build.name}:{tag}", image
     return found

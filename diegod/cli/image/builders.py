@@ -4,8 +4,8 @@ import json
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from diegod.cli.terminal.errors import FAILED, CliError
@@ -44,13 +44,25 @@ class BuiltImage:
             raise CliError(f"{name} cannot inspect the image {self.digest}", FAILED) from None
 
 
+@dataclass(frozen=True)
+class BuildExtras:
+    inline_dockerfile: str = ""
+    flags: Sequence[tuple[str, str]] = ()  # long names that both builders accept, and their values
+    secrets: Sequence[tuple[str, bytes]] = field(default=(), repr=False)
+    pulls: bool = False
+
+
+_NO_EXTRAS = BuildExtras()
+
+
 def build_image(
-    context: Path,
-    dockerfile: Path | None = None,
+    context: Path | str,
+    dockerfile: Path | str | None = None,
     arguments: Sequence[str] = (),
     target: str = "",
+    extras: BuildExtras = _NO_EXTRAS,
 ) -> BuiltImage:
-    """`arguments`: NAME=VALUE. What the builder says goes to standard error."""
+    """`context` may be a URL. `arguments`: NAME=VALUE. The builder prints to standard error."""
     builder = shutil.which(_BUILDAH) or shutil.which(_DOCKER)
     if builder is None:
         raise CliError(
@@ -65,8 +77,22 @@ def build_image(
         options += ["--format", "docker", "--layers"]
     with tempfile.TemporaryDirectory(prefix="diegod-build-") as scratch:
         written = Path(scratch) / "id"
+        options += _extra_options(extras, Path(scratch), Path(builder).name)
         _run([builder, "build", "--iidfile", str(written), *options, str(context)])
         return BuiltImage(builder, written.read_text().strip())
+
+
+def _extra_options(extras: BuildExtras, scratch: Path, builder: str) -> Iterator[str]:
+    """Writes the files that the options name. Only its owner can read `scratch`."""
+    yield from (f"--{name}={value}" for name, value in extras.flags)
+    if extras.pulls:
+        yield "--pull-always" if builder == _BUILDAH else "--pull"
+    if extras.inline_dockerfile:
+        (scratch / "Dockerfile").write_text(extras.inline_dockerfile, encoding="utf-8")
+        yield f"--file={scratch / 'Dockerfile'}"
+    for number, (name, value) in enumerate(extras.secrets):
+        (file := scratch / f"secret-{number}").write_bytes(value)
+        yield f"--secret=id={name},src={file}"
 
 
 def _run(command: Sequence[str]) -> None:

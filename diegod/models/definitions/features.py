@@ -125,6 +125,7 @@ _OF_CONTENT: Mapping[str, Callable[[Definition], bool]] = {
     FILE_LAYERS: lambda definition: any(m.layer or m.seed_layer for m in definition.volume_mounts),
     NETWORK_MODES: lambda definition: bool(definition.container.network_mode),
     MOUNT_OPTIONS: _has_mount_options,
+    "idle-input": lambda each: each.container.tty or each.container.keep_stdin_open,
     SUBPATHS: lambda definition: any(mount.subpath for mount in definition.volume_mounts),
 }
 

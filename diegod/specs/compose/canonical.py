@@ -148,7 +148,9 @@ class _Canonical:
             file = "" if given.get("dockerfile_inline") else "Dockerfile"
             secrets = given.get("secrets")
             long = built(given, {"secrets": secrets and self._expanded("configs", secrets)})
-            return with_defaults(long, {"context": ".", "dockerfile": file, **given.members})
+            return with_defaults(
+                long, {**given.members, "dockerfile": given.get("dockerfile") or file}
+            )
         if key in ("depends_on", "networks", "models"):
             names = dict(named(part, "\0"))
             if key == "depends_on":

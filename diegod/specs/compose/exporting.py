@@ -42,6 +42,7 @@ _SAID = (
     *("crash_policy.max_backoff_ms", "update.order", "update.max_in_flight", "update.on_failure"),
     *("update.min_healthy_ms", "update.watch_ms", "update.max_unavailable"),
     *("container.init", "container.read_only_root", "container.shm_mb", "container.ulimits"),
+    *("container.tty", "container.keep_stdin_open"),
     *("container.groups", "container.add_capabilities", "container.drop_capabilities"),
     *("container.cpu_percent", "secrets", "volume_mounts", "volume_mounted_files"),
 )
@@ -410,6 +411,8 @@ _FIELDS: dict[str, Callable[[_Exported], Any]] = {
     "group_add": lambda each: list(each._given.container.groups),
     "read_only": lambda each: each._given.container.read_only_root or None,
     "init": _Exported.init,
+    "tty": lambda each: each._given.container.tty or None,
+    "stdin_open": lambda each: each._given.container.keep_stdin_open or None,
     "stop_signal": _Exported.signal,
     "stop_grace_period": _Exported.grace,
     "labels": _Exported.labels,

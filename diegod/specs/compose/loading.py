@@ -10,7 +10,7 @@ from diegod.specs import nodes
 from diegod.specs.compose import values
 from diegod.specs.compose.conversion_report import Conversion, ConversionReport
 from diegod.specs.compose.discovery import default_env_file, with_env_files
-from diegod.specs.compose.long_syntax import long_form
+from diegod.specs.compose.long_syntax import long_form, with_defaults
 from diegod.specs.compose.machine_files import MachineFiles
 from diegod.specs.compose.merging import merged, with_unique_entries, without_replaced
 from diegod.specs.compose.parts import (
@@ -71,7 +71,7 @@ class ComposeLoader:
                 for document in self._read(place):
                     complete = self._with_bases(self._with_included(document))
                     whole = merged(without_replaced(whole, document), complete)
-        return mapping(whole)
+        return _with_build_contexts(mapping(whole), directory)
 
     def _parsed(self, name: str) -> list[nodes.Node]:
         if name not in self._nodes:
@@ -188,6 +188,23 @@ class ComposeLoader:
         for each in others:
             first = mapping(merged(without_replaced(first, each), each))
         return mapping(first.get("services") or ComposeText(None, place))
+
+
+def _with_build_contexts(document: ComposeMap, directory: str) -> ComposeMap:
+    """A build without `context` uses the directory of its project, wherever it was written."""
+    services = document.get("services")
+    if not isinstance(services, ComposeMap):
+        return document
+    members = dict(services.members)
+    for name, service in services.members.items():
+        build = service.get("build") if isinstance(service, ComposeMap) else None
+        if isinstance(service, ComposeMap) and isinstance(build, ComposeMap):
+            context = ComposeText(".", replace(build.place, folder=directory))
+            complete = with_defaults(build, {"context": context})
+            members[name] = replace(service, members={**service.members, "build": complete})
+    return replace(
+        document, members={**document.members, "services": replace(services, members=members)}
+    )
 
 
 def _name_in(document: nodes.Node, file: str) -> ComposeText | None:

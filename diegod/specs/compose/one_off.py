@@ -45,6 +45,8 @@ def _inherited(definition: LrpDefinition | TaskDefinition) -> TaskDefinition:
     task = TaskDefinition(
         **{f.name: value for f, value in definition.ListFields() if f.name in shared}
     )
+    if task.HasField("container"):  # the client decides about the input of a one-off container
+        task.container.tty = task.container.keep_stdin_open = False
     if task.HasField("placement"):
         task.placement.max_per_cell = task.placement.max_per_zone = 0
     return task

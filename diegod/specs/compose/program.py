@@ -1,98 +1,53 @@
-"""Converts a service's image, build, command, user, environment, labels and restart policy."""
+"""Converts the fields of a service's process: its command, user, environment, input and labels."""
 
 from diegod.models import limits
-from diegod.models.definitions.image_reference import full_name
 from diegod.specs.compose import values
+from diegod.specs.compose.command_lines import split_command
 from diegod.specs.compose.environment import ServiceVariables, surprises
-from diegod.specs.compose.machine_files import SourceKind
 from diegod.specs.compose.parts import (
     ComposeError,
-    ComposeMap,
     ComposePart,
     ComposeText,
-    is_nothing,
-    named,
 )
-from diegod.specs.compose.service import ComposeService, ImageBuild, ServiceFieldReader
+from diegod.specs.compose.service import ComposeService, ServiceFieldReader
+from diegod.specs.compose.unsupported import security_opt
 from diegod.specs.expansion import size_of
+from diegod.v1.definition_pb2 import TaskDefinition
 
-#: Nobody writes it.
-_DOCKERS = "docker.io/library/"
-_ONLY_HERE = "a build supports only context, dockerfile, args and target"
+_CPU_PERIOD_US = 100_000  # the kernel's default
 #: The other tags are for diegod's own `compose.` tags.
 _LABELS_MAX = limits.TAGS_MAX - 8
 
 
-def image(service: ComposeService, part: ComposePart, path: str) -> None:
-    """With `build` it is the name of what is built."""
-    if "build" not in service.fields.members:
-        service.definition.rootfs = f"docker://{values.text(part)}"
-
-
-def build(service: ComposeService, part: ComposePart, path: str) -> None:
-    given = part if isinstance(part, ComposeMap) else None
-    context = given.get("context") if given else part
-    folder = values.text(context) if context else "."
-    if "://" in folder or folder.startswith("git@"):
-        found = "remote build contexts are not supported: clone it, and use the local directory"
-        raise ComposeError(found, part.place)
-    where = service.around.files.path(part.place.folder, folder)
-    if service.around.files.kind(where) is not SourceKind.FOLDER:
-        raise ComposeError(f"{where}: no such directory", part.place)
-    said = service.fields.get("image")
-    name = values.text(said) if said else f"{service.around.project}-{service.name}".lower()
-    complete = full_name(name)
-    if not complete:
-        raise ComposeError(f'"{name}" is not a valid image name: set a different one with `image`')
-    settings = given.members if given else {}
-    arguments = [
-        (
-            key,
-            values.text(value) if not is_nothing(value) else service.around.variables.get(key, ""),
-        )
-        for key, value in named(settings.get("args", ComposeText(None, part.place)))
-    ]
-    texts = {key: given.get(key) if given else None for key in ("dockerfile", "target")}
-    dockerfile, target = (values.text(each) if each else "" for each in texts.values())
-    service.build = ImageBuild(
-        complete.rpartition(":")[0].removeprefix(_DOCKERS),
-        where,
-        dockerfile,
-        tuple(arguments),
-        target,
-    )
-    service.definition.rootfs = f"docker://{complete}"
-    for key, value in settings.items():
-        if key == "dockerfile_inline":
-            why = "`dockerfile_inline` is not supported: save it to a file, and set `dockerfile`"
-            raise ComposeError(why, value.place)
-        if key not in ("context", "args", *texts):
-            service.left_out(value, f"{path}.{key}", _ONLY_HERE)
-
-
 def command(service: ComposeService, part: ComposePart, path: str) -> None:
-    """Behind the entry point of the file, if there is one; else behind the image's own."""
-    run, given = service.definition.action.run, values.words(part)
-    if service.fields.get("entrypoint") is None:
+    """The arguments of the file's entrypoint, if there is one, or else of the image's."""
+    run, given = service.definition.action.run, _words(service, part, path)
+    entrypoint_part = service.fields.get("entrypoint")
+    if entrypoint_part is None:
         run.args[:] = given
-        return
-    entry = values.words(service.fields.members["entrypoint"])
-    if entry:
+    elif any(entry := values.words(entrypoint_part)):
         run.args[:] = [*entry[1:], *given]
     elif given:
         run.path, run.args[:] = given[0], given[1:]
 
 
 def entrypoint(service: ComposeService, part: ComposePart, path: str) -> None:
-    run, given = service.definition.action.run, values.words(part)
-    if given:
+    run, given = service.definition.action.run, _words(service, part, path)
+    arguments = service.fields.get("command")
+    if any(given):
         run.path = given[0]
-        if service.fields.get("command") is None:
+        if arguments is None:
             run.args[:] = given[1:]
-    elif not is_nothing(part) and service.fields.get("command") is None:
-        raise ComposeError(
-            "an empty entrypoint clears the image's command, so `command` is required"
-        )
+    elif arguments is None or not values.words(arguments):
+        raise ComposeError("with an empty entrypoint, `command` is required")
+
+
+def _words(service: ComposeService, part: ComposePart, path: str) -> list[str]:
+    words = values.words(part)
+    if isinstance(part, ComposeText) and (ignored := split_command(values.text(part)).ignored):
+        why = f"the command ends before the unquoted {ignored[0]}, as in Compose: use `sh -c '…'`"
+        service.changed(part, path, why)
+    return words
 
 
 def environment(service: ComposeService, part: ComposePart, path: str) -> None:
@@ -122,12 +77,27 @@ def working_dir(service: ComposeService, part: ComposePart, path: str) -> None:
 
 
 def terminal(service: ComposeService, part: ComposePart, path: str) -> None:
-    if values.truth(part):
-        cure = (
-            "to open a terminal in the running container, use `diegod exec -it "
-            f"{service.name} -- sh`"
-        )
-        service.left_out(part, path, cure)
+    """Reads `tty` and `stdin_open`, which keep a shell or a development server from exiting."""
+    if not values.truth(part):
+        return
+    if isinstance(service.definition, TaskDefinition):
+        why = "a job has no input or terminal: use `diegod compose run` to interact with it"
+        service.left_out(part, path, why)
+    elif path == "tty":
+        service.definition.container.tty = True
+    else:
+        service.definition.container.keep_stdin_open = True
+
+
+def cpu_quota(service: ComposeService, part: ComposePart, path: str) -> None:
+    """Reads `cpu_quota` and `cpu_period`, whose ratio is a number of CPUs."""
+    quota, period = (
+        values.number(given) if (given := service.fields.get(key)) else 0
+        for key in ("cpu_quota", "cpu_period")
+    )
+    if quota > 0 and not service.fields.get("cpus"):
+        percent = round(100 * quota / (period if period > 0 else _CPU_PERIOD_US))
+        service.definition.container.cpu_percent = min(max(1, percent), 2**32 - 1)
 
 
 def stop_signal(service: ComposeService, part: ComposePart, path: str) -> None:
@@ -156,8 +126,6 @@ def labels(service: ComposeService, part: ComposePart, path: str) -> None:
 
 
 PROGRAM_FIELDS: dict[str, ServiceFieldReader] = {
-    "image": image,
-    "build": build,
     "entrypoint": entrypoint,
     "command": command,
     "environment": environment,
@@ -170,4 +138,7 @@ PROGRAM_FIELDS: dict[str, ServiceFieldReader] = {
     "stop_grace_period": stop_grace_period,
     "labels": labels,
     "label_file": labels,
+    "cpu_quota": cpu_quota,
+    "cpu_period": cpu_quota,
+    "security_opt": security_opt,
 }

@@ -10,9 +10,11 @@ from dataclasses import dataclass, field
 from diegod.models.errors import Problem
 from diegod.models.hints.did_you_mean import unknown
 from diegod.models.validation import admission
+from diegod.specs.compose.builds import BUILD_FIELDS, share_builds
 from diegod.specs.compose.checks import CHECK_FIELDS, set_default_check
 from diegod.specs.compose.configs import CONFIG_FIELDS, secret_name, secret_value
 from diegod.specs.compose.conversion_report import Conversion, ConversionReport
+from diegod.specs.compose.docker_socket import report_proxy_routes
 from diegod.specs.compose.memory import MEMORY_FIELDS, complete_memory
 from diegod.specs.compose.model import ComposeModel, load_model
 from diegod.specs.compose.mounts import MOUNT_FIELDS
@@ -31,6 +33,7 @@ from diegod.specs.compose.parts import (
 from diegod.specs.compose.program import PROGRAM_FIELDS
 from diegod.specs.compose.resources import RESOURCE_FIELDS
 from diegod.specs.compose.restarts import RESTART_FIELDS, set_default_restart
+from diegod.specs.compose.schema import DOCUMENT, SERVICE
 from diegod.specs.compose.service import (
     ComposeService,
     ComposeSurroundings,
@@ -39,7 +42,7 @@ from diegod.specs.compose.service import (
     ServiceFieldReader,
 )
 from diegod.specs.compose.start_order import StartOrder
-from diegod.specs.compose.unsupported import LEFT_OUT, READ_ELSEWHERE
+from diegod.specs.compose.unsupported import LEFT_OUT, READ_ELSEWHERE, report_nested_keys
 from diegod.specs.compose.valid_names import valid_name
 from diegod.specs.compose.volumes_from import mark_shared
 from diegod.specs.expansion import ExpansionError
@@ -56,6 +59,7 @@ EXPOSED_TAG = "compose.exposed"
 VOLUME_MB = 1024
 
 SERVICE_FIELDS: dict[str, ServiceFieldReader] = {
+    **BUILD_FIELDS,
     **PROGRAM_FIELDS,
     **RESOURCE_FIELDS,
     **MEMORY_FIELDS,
@@ -150,10 +154,16 @@ class _Project:
         share_networks(services)
         mark_shared(services)
         convert_tmpfs_volumes(services.values())
+        share_builds(services.values())
+        report_proxy_routes(services)
         self._check_unique_names(services.values())
         dependencies = order.dependencies(services)
         for each in services.values():
             self._admit(each)
+            report_nested_keys(each.fields, SERVICE, each.path, "", self._log)
+        for kind in ("volumes", "secrets", "configs", "networks"):
+            declared = getattr(self._around, kind)
+            report_nested_keys(declared, DOCUMENT[kind], kind, f"/{kind}", self._log)
         return ComposeProject(
             name=self._name,
             log=self._log,
@@ -195,7 +205,7 @@ class _Project:
         definition.action.run.SetInParent()
         set_default_restart(service)
         set_default_check(service)
-        if not {"image", "build"} & set(fields.members):
+        if not fields.get("image") and not fields.get("build"):
             self._log.add(place, service.path, Conversion.REFUSED, "must set `image` or `build`")
         first = {key: fields.members[key] for key in _FIRST if key in fields.members}
         given = {key: part for key, part in {**first, **fields.members}.items() if _counts(part)}
@@ -234,7 +244,8 @@ class _Project:
     def _other(self, service: ComposeService, key: str) -> None:
         place, path = service.fields.keys[key], f"{service.path}.{key}"
         if key in LEFT_OUT:
-            self._log.add(place, path, Conversion.LEFT_OUT, LEFT_OUT[key])
+            with self._log.refusing(place, path):
+                LEFT_OUT[key].report(service.fields.members[key], path, self._log)
         elif key not in READ_ELSEWHERE and not key.startswith("x-"):
             known = [*SERVICE_FIELDS, *LEFT_OUT, *READ_ELSEWHERE]
             self._log.add(place, path, Conversion.REFUSED, unknown(key, known))

@@ -21,10 +21,14 @@ class ImageBuild:
     """`build` of a service. `name`: how the image is called, without a tag."""
 
     name: str
-    context: Path
+    context: Path | str  # a string is a URL
     dockerfile: str = ""  # empty: the context's own
     arguments: tuple[tuple[str, str], ...] = ()
     target: str = ""
+    inline_dockerfile: str = ""
+    flags: tuple[tuple[str, str], ...] = ()  # of the builder, each a long name and its value
+    secrets: tuple[tuple[str, bytes], ...] = field(default=(), repr=False)
+    pulls: bool = False  # pull the base images even if the builder has them
 
 
 @dataclass(frozen=True)

@@ -1,60 +1,190 @@
-"""Lists the service fields that diegod ignores, each with a reason or an alternative. Pure."""
+"""Reports the keys that diegod ignores. The value decides if that can break the app. Pure."""
 
-_SERVICES_RESOLVE = "DNS is configured per cell: see the backend setting `name_servers`"
-_HOST = "a container always has its own namespaces"
-_DEVICE = (
-    "host devices are not supported: tag the cells that have the device, and use a backend plugin"
+import ipaddress
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+
+from diegod.models.hints.did_you_mean import unknown
+from diegod.specs.compose import values
+from diegod.specs.compose.conversion_report import Conversion, ConversionReport
+from diegod.specs.compose.parts import (
+    ComposeList,
+    ComposePart,
+    ComposeText,
+    is_nothing,
+    listed,
 )
-_BACKEND = "this is determined by the cell's backend and its settings"
-_CPU = "use `cpus` to limit CPU usage"
-_OOM = "a container that exceeds its memory limit is always killed"
-_DISK = "disk I/O limits are not supported"
+from diegod.specs.compose.schema import Shape, keys_in
+from diegod.specs.compose.service import ComposeService
 
-LEFT_OUT: dict[str, str] = {
-    "annotations": "a spec has only `annotation`, which is a single string",
-    "attach": "use `diegod lrp logs` to see the output",
-    "blkio_config": _DISK,
-    "cgroup": _HOST,
-    "cgroup_parent": _HOST,
+
+@dataclass(frozen=True)
+class Ignored:
+    explanation: str  # why, and what to use instead
+    #: Whether the app is likely to break, in general or for a value.
+    breaks: bool | Callable[[ComposePart], bool] = False
+    #: The values for which diegod behaves as Docker does, so that there is nothing to report.
+    same: tuple[str, ...] = ()
+
+    def report(self, part: ComposePart, path: str, log: ConversionReport) -> None:
+        """Raises ComposeError."""
+        if _is_empty(part) or (
+            isinstance(part, ComposeText) and (part.text or "").lower() in self.same
+        ):
+            return
+        breaking = self.breaks if isinstance(self.breaks, bool) else self.breaks(part)
+        log.add(part.place, path, Conversion.LEFT_OUT, self.explanation, breaking=breaking)
+
+
+def _is_empty(part: ComposePart) -> bool:
+    if isinstance(part, ComposeText):
+        return not part.text
+    return not (part.items if isinstance(part, ComposeList) else part.members)
+
+
+def _has_private_server(part: ComposePart) -> bool:
+    """A private DNS server probably has names that the cell's servers lack."""
+    for each in filter(None, values.texts(part)):
+        try:
+            address = ipaddress.ip_address(each)
+        except ValueError:
+            return True
+        if address.is_private and not address.is_loopback:
+            return True
+    return False
+
+
+def _is_not_linux(part: ComposePart) -> bool:
+    return "wasi" in values.text(part) or values.text(part).startswith("windows")
+
+
+_OFF = ("false", "no", "off", "0")
+_DNS = "DNS is configured per cell: see the backend setting `name_servers`"
+_NAMESPACE = "a container always has its own {} namespace"
+_CPU = Ignored("use `cpus` to limit CPU usage, or `cpu_shares` to set a weight", same=("0",))
+_GPU = (
+    "GPUs are not assigned by name or count: pass their devices, such as /dev/dri, with `devices`"
+)
+_ONLY_CONTAINERS = Ignored("diegod runs only containers: add a service that provides this", True)
+
+LEFT_OUT: dict[str, Ignored] = {
+    "annotations": Ignored("annotations are not passed to the runtime: use `labels`"),
+    "attach": Ignored(
+        "name the services whose logs you want in `diegod compose logs`", same=("true",)
+    ),
+    "blkio_config": Ignored("disk I/O limits are not supported"),
+    "cgroup": Ignored(_NAMESPACE.format("cgroup"), True, same=("private",)),
+    "cgroup_parent": Ignored("containers are in the cell's own cgroup"),
     "cpu_count": _CPU,
     "cpu_percent": _CPU,
-    "cpu_period": _CPU,
-    "cpu_quota": _CPU,
     "cpu_rt_period": _CPU,
-    "cpu_rt_runtime": _CPU,
+    "cpu_rt_runtime": Ignored("real-time scheduling is not supported", True, same=("0",)),
     "cpuset": _CPU,
-    "credential_spec": _BACKEND,
-    "develop": "`docker compose watch` is not supported: deploy again after a change",
-    "device_cgroup_rules": _DEVICE,
-    "devices": _DEVICE,
-    "dns": _SERVICES_RESOLVE,
-    "dns_opt": _SERVICES_RESOLVE,
-    "dns_search": _SERVICES_RESOLVE,
-    "external_links": "use NAME.PROJECT.internal to reach a service of another project",
-    "gpus": _DEVICE,
-    "ipc": _HOST,
-    "isolation": _BACKEND,
-    "logging": "cells store the logs: read them with `diegod lrp logs`",
-    "mac_address": _BACKEND,
-    "mem_swappiness": "use `swap_mb` in a spec to limit swap",
-    "oom_kill_disable": _OOM,
-    "pid": _HOST,
-    "platform": "each cell pulls the image for its own platform",
-    "post_start": "use `setup` in a spec, which runs before the main process",
-    "pre_stop": (
-        "stop hooks are not supported: the process receives `stop_signal`, then has a grace period"
+    "credential_spec": Ignored("managed service accounts are not supported: use `secrets`", True),
+    "develop": Ignored("there is no `compose watch`: deploy again after a change"),
+    "device_cgroup_rules": Ignored("list each device in `devices`", True),
+    "devices": Ignored("host devices are not supported", True),
+    "dns": Ignored(_DNS, _has_private_server),
+    "dns_opt": Ignored(_DNS),
+    "dns_search": Ignored(
+        "search domains are not applied: use full host names, or `extra_hosts`",
+        lambda part: bool(set(values.texts(part)) - {"", "."}),
     ),
-    "provider": "diegod runs only containers",
-    "pull_policy": (
-        "the image is pinned when it is deployed: update it with `diegod lrp restart --pull`"
+    "external_links": Ignored("use NAME.PROJECT.internal to reach another project's service", True),
+    "gpus": Ignored(_GPU, True),
+    "ipc": Ignored(
+        f"{_NAMESPACE.format('IPC')}: for more shared memory, set `shm_size`",
+        lambda part: values.text(part) != "none",
+        same=("private", "shareable"),
     ),
-    "runtime": _BACKEND,
-    "security_opt": _BACKEND,
-    "storage_opt": "use `disk_mb` in a spec to limit disk usage",
-    "sysctls": _BACKEND,
-    "use_api_socket": "the Docker socket is not available to containers",
-    "userns_mode": "use `user_namespace` in a spec to give the container its own user namespace",
-    "uts": _HOST,
+    "isolation": Ignored("the cell's backend isolates the container", same=("default", "process")),
+    "logging": Ignored("cells store and rotate the logs: read them with `diegod compose logs`"),
+    "mac_address": Ignored("the cell assigns the MAC address"),
+    "mem_swappiness": Ignored("use `memswap_limit` to limit swap"),
+    "models": _ONLY_CONTAINERS,
+    "oom_kill_disable": Ignored("a container that exceeds its memory limit is killed", same=_OFF),
+    "pid": Ignored(f"{_NAMESPACE.format('PID')}, so it cannot see other processes", True),
+    "platform": Ignored(
+        "each cell pulls the image for its own platform: select cells with `deploy.placement`",
+        _is_not_linux,
+    ),
+    "post_start": Ignored("hooks do not run: move the command to the entrypoint or to a job", True),
+    "pre_start": Ignored(
+        "hooks do not run: add a service, and wait for it with service_completed_successfully", True
+    ),
+    "pre_stop": Ignored("hooks do not run: handle `stop_signal` in the process instead", True),
+    "provider": _ONLY_CONTAINERS,
+    "pull_refresh_after": Ignored("images are not pulled periodically: run `diegod compose pull`"),
+    "runtime": Ignored(
+        "the cell's backend chooses the runtime: pass a GPU with `devices`",
+        True,
+        same=("runc", "crun", "io.containerd.runc.v2"),
+    ),
+    "storage_opt": Ignored("use `disk_mb` in a spec to limit disk usage"),
+    "sysctls": Ignored("this is determined by the cell's backend and its settings"),
+    "use_api_socket": Ignored("the Docker socket is not available to containers", True, _OFF),
+    "userns_mode": Ignored(
+        "use `user_namespace` in a spec to give the container a user namespace", same=("host",)
+    ),
+    "uts": Ignored(f"{_NAMESPACE.format('UTS')}: set `hostname` to the name that it needs"),
 }
-#: Read elsewhere: when files are put together, or services are told apart.
+#: Read when files are merged, or when the relations between services are converted.
 READ_ELSEWHERE = ("depends_on", "extends", "links", "profiles")
+
+_CACHE = Ignored("the builder uses only its local cache")
+_ATTESTATION = Ignored("images get no attestations", same=_OFF)
+_PRIVILEGED_BUILD = (
+    "builds get no privileges: build the image yourself, and `diegod image import` it"
+)
+
+#: Keys below a service's key, or below a top-level resource, that no reader handles.
+LEFT_OUT_BELOW: Mapping[str, Ignored] = {
+    "build.cache_from": _CACHE,
+    "build.cache_to": _CACHE,
+    "build.no_cache_filter": Ignored("cached stages are reused: set `no_cache` instead"),
+    "build.provenance": _ATTESTATION,
+    "build.sbom": _ATTESTATION,
+    "build.tags": Ignored("the image has one name, and its tag is derived from its content"),
+    "build.platforms": Ignored("the image is built for `platform`, or else for this machine"),
+    "build.isolation": Ignored("the builder chooses the isolation", same=("default",)),
+    "build.privileged": Ignored(_PRIVILEGED_BUILD, True, _OFF),
+    "build.entitlements": Ignored(
+        _PRIVILEGED_BUILD, lambda part: values.texts(part) != ["network.host"]
+    ),
+}
+
+
+def report_nested_keys(
+    part: ComposePart, shape: Shape, path: str, kind: str, log: ConversionReport
+) -> None:
+    """Report each key below `part` that no reader has reported and that has no effect.
+
+    Compose rejects an unknown key. Earlier releases deployed such a file, so it is only breaking.
+    """
+    for here, general, value, known in keys_in(part, shape, path, kind):
+        name = general.rpartition(".")[2]
+        if "." not in general or log.told_of(here) or is_nothing(value):
+            continue
+        with log.refusing(value.place, here):
+            if name not in known:
+                why = f"this key is {unknown(name, known)}"
+                log.add(value.place, here, Conversion.LEFT_OUT, why, breaking=True)
+            elif general in LEFT_OUT_BELOW:
+                LEFT_OUT_BELOW[general].report(value, here, log)
+
+
+def security_opt(service: ComposeService, part: ComposePart, path: str) -> None:
+    """Containers have no-new-privileges, a seccomp filter like Docker's, and no SELinux label."""
+    for number, each in enumerate(listed(part)):
+        name, _, value = values.text(each).replace("=", ":", 1).partition(":")
+        here = f"{path}[{number}]"
+        if name == "no-new-privileges":
+            if value == "false":
+                why = "no-new-privileges is always set, so sudo and setuid programs do not work"
+                service.left_out(each, here, why, breaking=True)
+        elif name == "seccomp" and value == "unconfined":
+            why = "the default seccomp filter applies: use `cap_add` to allow more system calls"
+            service.left_out(each, here, why)
+        elif (name, value) != ("label", "disable"):
+            why = "the cell's backend chooses the security profiles"
+            service.left_out(each, here, why, breaking=(name, value) != ("apparmor", "unconfined"))

@@ -1,0 +1,132 @@
+"""Reports services that need the Docker socket, and the routes that replace a proxy. Pure."""
+
+import posixpath
+import shlex
+from collections.abc import Iterator, Mapping
+
+from diegod.models.network.network_modes import can_have_ports
+from diegod.models.validation import admission
+from diegod.specs.compose.parts import ComposePart, ComposeText
+from diegod.specs.compose.proxy_labels import ProxyRoute, proxy_routes
+from diegod.specs.compose.service import ComposeService
+from diegod.v1.definition_pb2 import LrpDefinition
+
+_SOCKETS = ("docker.sock", "docker.sock.raw", "podman.sock")
+_PROXIES = ("traefik", "nginx-proxy", "docker-gen", "caddy-docker-proxy")
+_PROXY = (
+    "the proxy cannot find containers without the Docker socket. diegod's router replaces it: "
+    "remove this service, and add routes with `diegod lrp update NAME --route HOST`"
+)
+#: Parts of an image's name -> what replaces the image.
+_ALTERNATIVES = {
+    ("acme-companion", "letsencrypt-nginx"): "the router obtains certificates: see [router.acme]",
+    ("watchtower", "ouroboros", "diun", "whats-up-docker"): (
+        "update images with `diegod compose pull` and `diegod compose up`"
+    ),
+    ("portainer", "dockge", "yacht"): "manage containers with `diegod dashboard`",
+    ("dozzle", "logspout"): "read logs with `diegod compose logs` or `diegod dashboard`",
+    ("autoheal",): "a liveness check in a spec restarts an unhealthy container",
+    ("ofelia",): "run commands on a schedule with `diegod task schedule`",
+    ("cadvisor",): "each cell exports the metrics of its containers",
+}
+
+
+def report_docker_socket(
+    service: ComposeService, part: ComposePart, path: str, source: str
+) -> bool:
+    """If a bind mount's source is the Docker socket, report it and return True."""
+    if posixpath.basename(source) not in _SOCKETS:
+        return False
+    why = _PROXY if _is_proxy(service) else _without_socket(_image_name(service))
+    service.left_out(part, path, why, breaking=True)
+    return True
+
+
+def _without_socket(image: str) -> str:
+    why = "the Docker socket is not available to containers"
+    for names, alternative in _ALTERNATIVES.items():
+        if any(name in image for name in names):
+            return f"{why}, so remove this service: {alternative}"
+    return f"{why}: remove the mount if the service can work without it"
+
+
+def _image_name(service: ComposeService) -> str:
+    """The repository, without its tag. A service without `image` has only its own name."""
+    image = service.fields.get("image")
+    name = image.text or "" if isinstance(image, ComposeText) else service.name
+    owner, _, last = name.partition("@")[0].rpartition("/")
+    return f"{owner}/{last.partition(':')[0]}"
+
+
+def _is_proxy(service: ComposeService) -> bool:
+    name = _image_name(service).rpartition("/")[2]
+    return name in _PROXIES or any(
+        each.lower().startswith("--providers.docker") for each in service.definition.action.run.args
+    )
+
+
+def report_proxy_routes(services: Mapping[str, ComposeService]) -> None:
+    """Print the command that gives each service the routes of its labels.
+
+    That is breaking if the project has the proxy. Otherwise, the service is no more reachable
+    under Docker.
+    """
+    has_proxy = any(map(_is_proxy, services.values()))
+    for service in services.values():
+        found = proxy_routes(service.labels, service.definition.environment_variables)
+        if not (found.routes or found.lost) or service.log.refuses(service.path):
+            continue
+        lrp = _receiver(service, services)
+        flags = [(each, _flag(each)) for each in found.routes] if lrp is not None else []
+        lost = found.lost + [each.host + each.path for each, flag in flags if not flag]
+        sentences = ["a proxy that reads its routes from Docker does not see this service"]
+        if lost:
+            sentences.append(f"A route does not apply {'; '.join(lost)}")
+        if lrp is not None and (usable := {each: flag for each, flag in flags if flag}):
+            _declare_ports(lrp, [each.port for each in usable])
+            words = ["diegod", "lrp", "update", lrp.process_guid, "-d", lrp.domain]
+            words += [word for flag in dict.fromkeys(usable.values()) for word in flag]
+            sentences.append(f"To use diegod's router, deploy and then run: {shlex.join(words)}")
+        key = next(_keys_with_routes(service))
+        service.changed(service.fields.members[key], key, ". ".join(sentences), breaking=has_proxy)
+
+
+def _keys_with_routes(service: ComposeService) -> Iterator[str]:
+    by_labels = proxy_routes(service.labels, {})
+    keys = ("labels", "label_file") if by_labels.routes or by_labels.lost else ()
+    return (key for key in (*keys, "environment", "env_file") if service.fields.get(key))
+
+
+def _receiver(
+    service: ComposeService, services: Mapping[str, ComposeService]
+) -> LrpDefinition | None:
+    """The LRP that has the service's ports: its own, or the one whose network it shares."""
+    mode = service.fields.get("network_mode")
+    given = mode.text or "" if isinstance(mode, ComposeText) else ""
+    owner = (
+        services.get(given.removeprefix("service:")) if given.startswith("service:") else service
+    )
+    if owner is None or not isinstance(owner.definition, LrpDefinition):
+        return None
+    return owner.definition if can_have_ports(owner.definition) else None
+
+
+def _flag(route: ProxyRoute) -> tuple[str, ...]:
+    """The flag of `lrp update` for a route, or nothing if the router cannot serve it."""
+    path = route.path.rstrip("/")
+    if not route.host:
+        return () if path else ("--publish", f"80:{route.port}" if route.port else "80")
+    checked = LrpDefinition()
+    checked.ports.add(container_port=80)
+    checked.routes.http.add(hostname=route.host.lower(), path=path, port=80)
+    if "=" in path or any(each.path.startswith("routes") for each in admission.problems(checked)):
+        return ()
+    return "--route", route.host.lower() + path + (f"={route.port}" if route.port else "")
+
+
+def _declare_ports(lrp: LrpDefinition, ports: list[int]) -> None:
+    """A route needs a declared port, and a later deployment keeps only such routes."""
+    declared = {each.container_port for each in lrp.ports}
+    for port in dict.fromkeys(ports):
+        if port and port not in declared:
+            lrp.ports.add(container_port=port)
