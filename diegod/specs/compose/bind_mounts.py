@@ -8,6 +8,7 @@ import os
 from pathlib import Path
 
 from diegod.models.validation.mount_rules import place_of, volume_mounts
+from diegod.specs.compose.docker_socket import report_docker_socket
 from diegod.specs.compose.host_paths import mount_host_path
 from diegod.specs.compose.local_mounts import LocalMount
 from diegod.specs.compose.machine_files import SourceKind
@@ -25,6 +26,8 @@ _SEEDED = (
 def bind_mount(
     service: ComposeService, part: ComposePart, path: str, source: str, target: str, read_only: bool
 ) -> None:
+    if report_docker_socket(service, part, path, source):
+        return
     files, directory = service.around.files, service.around.directory
     found = files.path(part.place.folder, source)
     is_in_project = directory != directory.parent and found.is_relative_to(directory)

@@ -98,7 +98,8 @@ def secrets(service: ComposeService, part: ComposePart, path: str) -> None:
 
 
 def secret_name(declared: ComposeMap, name: str) -> str:
-    given = declared.get("name")
+    external = declared.get("external")
+    given = declared.get("name") or (isinstance(external, ComposeMap) and external.get("name"))
     return values.text(given) if given else name
 
 

@@ -57,7 +57,8 @@ def earlier_form(service: ComposeService, mount: LocalMount) -> EarlierForm:
 
 def is_build_context(service: ComposeService, mount: LocalMount) -> bool:
     build = service.build
-    return build is not None and build.context.is_relative_to(_source(service, mount))
+    context = build.context if build else ""
+    return not isinstance(context, str) and context.is_relative_to(_source(service, mount))
 
 
 def with_earlier_mounts(

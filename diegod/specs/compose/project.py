@@ -42,7 +42,12 @@ from diegod.specs.compose.service import (
     ServiceFieldReader,
 )
 from diegod.specs.compose.start_order import StartOrder
-from diegod.specs.compose.unsupported import LEFT_OUT, READ_ELSEWHERE, report_nested_keys
+from diegod.specs.compose.unsupported import (
+    LEFT_OUT,
+    READ_ELSEWHERE,
+    report_nested_keys,
+    report_static_addresses,
+)
 from diegod.specs.compose.valid_names import valid_name
 from diegod.specs.compose.volumes_from import mark_shared
 from diegod.specs.expansion import ExpansionError
@@ -156,6 +161,7 @@ class _Project:
         convert_tmpfs_volumes(services.values())
         share_builds(services.values())
         report_proxy_routes(services)
+        report_static_addresses(services.values())
         self._check_unique_names(services.values())
         dependencies = order.dependencies(services)
         for each in services.values():

@@ -105,8 +105,10 @@ def _resources(service: ComposeService, part: ComposePart, path: str) -> None:
         here = f"{path}.{name}"
         readers = _LIMITS if name == "limits" else _RESERVATIONS
         for other in service.each(mapping(given).members, readers, here):
-            cure = "not supported: tag the cells that have this resource, and use `placement_tags`"
-            service.left_out(mapping(given).members[other], f"{here}.{other}", cure)
+            hint = "not supported: pass a GPU with `devices`, and select cells with `placement`"
+            if not other.startswith("x-"):
+                value = mapping(given).members[other]
+                service.left_out(value, f"{here}.{other}", hint, breaking=True)
 
 
 def _cpus_reserved(service: ComposeService, part: ComposePart, path: str) -> None:

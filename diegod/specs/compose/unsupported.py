@@ -1,7 +1,8 @@
 """Reports the keys that diegod ignores. The value decides if that can break the app. Pure."""
 
 import ipaddress
-from collections.abc import Callable, Mapping
+import re
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 
 from diegod.models.hints.did_you_mean import unknown
@@ -9,6 +10,7 @@ from diegod.specs.compose import values
 from diegod.specs.compose.conversion_report import Conversion, ConversionReport
 from diegod.specs.compose.parts import (
     ComposeList,
+    ComposeMap,
     ComposePart,
     ComposeText,
     is_nothing,
@@ -58,6 +60,7 @@ def _is_not_linux(part: ComposePart) -> bool:
     return "wasi" in values.text(part) or values.text(part).startswith("windows")
 
 
+_ADDRESS = re.compile(r"[0-9]{1,3}(?:\.[0-9]{1,3}){3}|(?:[0-9a-f]{0,4}:){2,7}[0-9a-f]{1,4}")
 _OFF = ("false", "no", "off", "0")
 _DNS = "DNS is configured per cell: see the backend setting `name_servers`"
 _NAMESPACE = "a container always has its own {} namespace"
@@ -151,6 +154,31 @@ LEFT_OUT_BELOW: Mapping[str, Ignored] = {
     "build.entitlements": Ignored(
         _PRIVILEGED_BUILD, lambda part: values.texts(part) != ["network.host"]
     ),
+    **dict.fromkeys(
+        ("build.secrets.uid", "build.secrets.gid", "build.secrets.mode"),
+        Ignored("set this in the Dockerfile, with `RUN --mount=type=secret`"),
+    ),
+    "volumes.bind.propagation": Ignored(
+        "mounts are not propagated between the cell and the container",
+        True,
+        same=("private", "rprivate"),
+    ),
+    "volumes.bind.recursive": Ignored("the cell's backend decides whether submounts are included"),
+    "volumes.bind.create_host_path": Ignored("a missing source is created", same=("true",)),
+    "/networks.driver": Ignored(
+        "containers are in the cluster's own network: to join the LAN, use `network_mode: host`",
+        True,
+        same=("bridge", "overlay", "default"),
+    ),
+    **dict.fromkeys(
+        (
+            "/secrets.driver",
+            "/secrets.driver_opts",
+            "/secrets.template_driver",
+            "/configs.template_driver",
+        ),
+        Ignored("the content is used as it is, without a driver", True),
+    ),
 }
 
 
@@ -171,6 +199,27 @@ def report_nested_keys(
                 log.add(value.place, here, Conversion.LEFT_OUT, why, breaking=True)
             elif general in LEFT_OUT_BELOW:
                 LEFT_OUT_BELOW[general].report(value, here, log)
+
+
+def report_static_addresses(services: Collection[ComposeService]) -> None:
+    """An ignored address breaks the project if a service has it in its settings."""
+    addresses = {
+        given.text: (service, given, f"networks.{name}.{key}")
+        for service in services
+        if isinstance(networks := service.fields.get("networks"), ComposeMap)
+        for name, settings in networks.members.items()
+        for key in ("ipv4_address", "ipv6_address")
+        if isinstance(settings, ComposeMap) and isinstance(given := settings.get(key), ComposeText)
+    }
+    for user in services if addresses else ():
+        definition = user.definition
+        texts = [*definition.environment_variables.values(), *definition.action.run.args]
+        texts += [each.replace(":", " ", 1) for each in definition.extra_hosts]
+        for word in dict.fromkeys(_ADDRESS.findall(" ".join(texts))):
+            if word in addresses and addresses[word][0] is not user:
+                owner, part, path = addresses[word]
+                why = f"{user.name} uses this address, which is not assigned: use a name instead"
+                owner.left_out(part, path, why, breaking=True)
 
 
 def security_opt(service: ComposeService, part: ComposePart, path: str) -> None:

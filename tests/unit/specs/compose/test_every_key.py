@@ -13,7 +13,7 @@ from diegod.specs.compose.project import SERVICE_FIELDS
 from diegod.specs.compose.schema import DOCUMENT, SERVICE, Shape, ValueType
 from diegod.specs.compose.unsupported import LEFT_OUT, LEFT_OUT_BELOW, READ_ELSEWHERE
 from tests.repo import tree
-from tests.unit.specs.compose.projects import project
+from tests.unit.specs.compose.projects import project, written
 
 _VALUES: Mapping[ValueType, object] = {
     ValueType.STRING: "other",
@@ -41,7 +41,6 @@ _BASES: Mapping[str, dict[str, object]] = {
     "healthcheck": {"test": "true"},
     "ports": {"target": 80, "published": "8080"},
     "volumes": {"type": "volume", "source": "key", "target": "/d"},
-    "volumes.bind": {},
     "/secrets": {"file": "file"},
     "/configs": {"file": "file"},
 }
@@ -50,8 +49,16 @@ _MOUNTS: Mapping[str, dict[str, object]] = {
     "tmpfs": {"type": "tmpfs", "target": "/d"},
     "image": {"type": "image", "source": "app", "target": "/d"},
 }
-#: Keys whose test value changes nothing, and why that is right.
 _WITHOUT_EFFECT = {
+    # The test's value is the default, or the key needs another one.
+    *("attach", "depends_on.required", "env_file.required", "volumes.bind.create_host_path"),
+    "cpu_period",
+    # Metadata that no container sees.
+    *("ports.app_protocol", "volumes.volume.labels", "/volumes.labels", "/secrets.labels"),
+    *("/configs.labels", "/configs.name", "/configs.external.name"),
+    *("/networks.labels", "/networks.name", "/networks.external.name", "/networks.attachable"),
+    # For Docker Desktop, and for hosts with SELinux.
+    *("volumes.consistency", "volumes.bind.selinux"),
 }
 
 
@@ -86,34 +93,43 @@ def document(path: tuple[str, ...], value: object, depth: int = 0) -> Any:
     return {**(base or _BASES.get(here, {})), **({} if inner is None else {path[depth]: inner})}
 
 
-def outcome(directory: Path, given: dict[str, Any]) -> object:
+def outcome(directory: Path, given: dict[str, Any]) -> tuple[set[str], str]:
+    """The keys that are reported as ignored or rejected, and all else that was converted."""
     web = {"image": "app", **given.pop("services", {}).get("web", {})}
     uses = {"volumes": ["key:/d"], "secrets": ["key"], "configs": ["key"], "networks": ["key"]}
     web |= {kind: uses[kind] for kind in given if kind in uses}
     declared = {kind: {"key": _BASES.get(f"/{kind}")} for kind in uses}
     compose = json.dumps({"services": {"web": web, "db": {"image": "db"}}, **declared, **given})
-    found = project(directory, compose, {"file": "a", "other": "B=1", "empty": "", "Dockerfile": ""})
-    reported = [
-        (each.path, each.explanation)
-        for each in found.log.conversions
-        if each.conversion is not Conversion.TAKEN
-    ]
-    is_ignored = any(path.removeprefix("services.web.") in LEFT_OUT for path, _ in reported)
-    return is_ignored or repr((reported, found.secrets, found.dependencies, found.restarts_with, [
-        {name: value for name, value in vars(each).items() if name not in ("fields", "around", "log")}
+    found = project(directory, compose)
+    reported = {
+        name_of(tuple(re.sub(r"\[\d+]|\.(web|key|db|nofile)\b", "", each.path).split(".")))
+        for each in (*found.log.of(Conversion.LEFT_OUT), *found.log.of(Conversion.REFUSED))
+    }
+    services = [
+        (
+            each.definition,
+            each.build and vars(each.build),
+            [(mount.source, mount.target, mount.config) for mount in each.local_mounts],
+        )
         for each in found.services
-    ]))
+    ]
+    others = found.secrets, found.dependencies, found.restarts_with, [*map(vars, found.volumes)]
+    converted = repr((found.log.of(Conversion.CHANGED), services, others))
+    return reported, converted
 
 
 def test_each_key_has_an_effect_or_is_reported(tmp_path: Path) -> None:
+    written(tmp_path, {"file": "a", "other": "B=1", "empty": "", "Dockerfile": ""})
     silent = set()
     for path, value in leaves(DOCUMENT):
         if path[0] in ("include", "version", "name"):
             continue
-        with_key, without = (outcome(tmp_path, document(path, each)) for each in (value, None))
-        if with_key is not True and with_key == without:
-            silent.add(name_of(path))
-    assert sorted(silent) == sorted(_WITHOUT_EFFECT)
+        name = name_of(path)
+        reported, converted = outcome(tmp_path, document(path, value))
+        is_reported = any(f"{name}.".startswith(f"{each}.") for each in reported)
+        if not is_reported and (reported, converted) == outcome(tmp_path, document(path, None)):
+            silent.add(name)
+    assert silent == _WITHOUT_EFFECT
 
 
 def test_each_key_of_a_service_has_one_reader() -> None:
@@ -135,7 +151,7 @@ def test_each_key_has_one_row() -> None:
     assert sorted(key for key in named if "." not in key) == sorted(
         [*SERVICE, *(f"/{key}" for key in DOCUMENT)]
     )
-    paths = [name_of(path) + "." for path, _ in leaves(DOCUMENT)]
+    paths = ["/services.", *(name_of(path) + "." for path, _ in leaves(DOCUMENT))]
     assert [key for key in named if not any(each.startswith(f"{key}.") for each in paths)] == []
 
 

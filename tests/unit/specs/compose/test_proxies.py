@@ -1,0 +1,150 @@
+"""A service that needs the Docker socket is reported, with the routes that replace a proxy."""
+
+import json
+import shlex
+from pathlib import Path
+
+import pytest
+
+from diegod.cli.lrp.route_flags import set_routes
+from diegod.models.validation import admission
+from diegod.specs.compose.project import ComposeProject
+from diegod.specs.compose.traefik_rules import RuleError, hosts_and_paths
+from tests.unit.specs.compose.projects import lrp, project
+
+SOCKET = ["/var/run/docker.sock:/var/run/docker.sock:ro"]
+RULE = "traefik.http.routers.web.rule"
+PORT = "traefik.http.services.web.loadbalancer.server.port"
+
+
+def converted(directory: Path, **services: object) -> ComposeProject:
+    return project(directory, json.dumps({"services": services}))
+
+
+def explanation(found: ComposeProject, service: str = "web") -> str:
+    prefix = f"services.{service}."
+    return " ".join(each.explanation for each in found.log.conversions if prefix in each.path)
+
+
+@pytest.mark.parametrize(
+    ("fields", "flags"),
+    [
+        ({"labels": {RULE: "Host(`a.test`)"}, "expose": [80]}, "--route a.test"),
+        (
+            {"labels": {RULE: "Host(`a.test`, `B.test`)", PORT: 3000}},
+            "--route a.test=3000 --route b.test=3000",
+        ),
+        (
+            {
+                "labels": [
+                    f"{RULE}=(Host(`a.test`) || Host(`b.test`)) && PathPrefix(`/x/`)",
+                    f"{PORT}=81",
+                ]
+            },
+            "--route a.test/x=81 --route b.test/x=81",
+        ),
+        (
+            {
+                "labels": {
+                    RULE: "Host(`a.test`)",
+                    "traefik.http.routers.web.service": "admin",
+                    "traefik.http.services.admin.loadBalancer.server.port": 82,
+                    PORT: 81,
+                }
+            },
+            "--route a.test=82",
+        ),
+        ({"labels": {RULE: "PathPrefix(`/`)", PORT: 81}}, "--publish 80:81"),
+        (
+            {"labels": {"traefik.frontend.rule": "Host:a.test", "traefik.port": 81}},
+            "--route a.test=81",
+        ),
+        (
+            {"environment": {"VIRTUAL_HOST": "a.test, *.b.test", "VIRTUAL_PORT": 81}},
+            "--route a.test=81 --route '*.b.test=81'",
+        ),
+        (
+            {"labels": {"caddy": "https://a.test", "caddy.reverse_proxy": "/x/* {{upstreams 81}}"}},
+            "--route a.test/x=81",
+        ),
+    ],
+)
+def test_the_command_gives_valid_routes(
+    tmp_path: Path, fields: dict[str, object], flags: str
+) -> None:
+    found = converted(tmp_path, web={"image": "app", **fields})
+    command = explanation(found).partition("run: ")[2].partition("  ")[0].strip()
+    assert command.startswith(f"diegod lrp update web -d shop {flags}")
+    assert found.log.breaking == [], "without the proxy, Docker does not route to it either"
+    words, made = shlex.split(flags), lrp(found)
+    given = {flag: words[1::2] if flag in words else None for flag in ("--route", "--publish")}
+    assert made.ports
+    set_routes(made, given["--route"], given["--publish"])
+    assert list(admission.problems(made)) == []
+
+
+def test_the_proxy_and_its_routes_are_breaking(tmp_path: Path) -> None:
+    labels = {RULE: "Host(`a.test`)", "traefik.http.routers.web.middlewares": "auth"}
+    found = converted(
+        tmp_path,
+        proxy={"image": "traefik:v3", "volumes": SOCKET},
+        web={"image": "app", "labels": labels},
+        hidden={"image": "app", "labels": {**labels, "traefik.enable": False}},
+    )
+    paths = [each.path for each in found.log.breaking]
+    assert paths == ["services.proxy.volumes[0]", "services.web.labels"]
+    assert "router replaces it" in explanation(found, "proxy")
+    assert "does not apply the middlewares auth" in explanation(found)
+
+
+def test_a_route_goes_to_the_owner_of_the_network(tmp_path: Path) -> None:
+    web = {
+        "image": "app",
+        "network_mode": "service:vpn",
+        "labels": {RULE: "Host(`a.test`)", PORT: 81},
+    }
+    found = converted(tmp_path, vpn={"image": "vpn"}, web=web)
+    assert "lrp update vpn -d shop --route a.test=81" in explanation(found)
+    assert [each.container_port for each in lrp(found, "vpn").ports] == [81]
+
+
+@pytest.mark.parametrize("host", ["a.test; rm -rf x", "$$(id)", "a.test=1", ""])
+def test_an_invalid_host_gets_no_command(tmp_path: Path, host: str) -> None:
+    found = converted(tmp_path, web={"image": "app", "labels": {RULE: f"Host(`{host}`)"}})
+    assert "A route does not apply" in explanation(found)
+    assert "lrp update" not in explanation(found)
+
+
+@pytest.mark.parametrize(
+    "rule",
+    [
+        *("Host(`a`) && ClientIP(`10.0.0.0/8`)", "Host(`a`) && !PathPrefix(`/admin`)"),
+        *(
+            "Host(`a`) && Path(`/only`)",
+            "HostRegexp(`.+`)",
+            "Host(`a`",
+            "Host(`a`))",
+            "",
+            "(" * 5000,
+        ),
+    ],
+    ids=lambda rule: rule[:40],
+)
+def test_a_rule_is_never_widened(rule: str) -> None:
+    with pytest.raises(RuleError):
+        hosts_and_paths(rule)
+
+
+@pytest.mark.parametrize(
+    ("image", "hint"),
+    [
+        ("containrrr/watchtower", "compose pull"),
+        ("portainer/portainer-ce:lts", "diegod dashboard"),
+        ("nginxproxy/acme-companion", "[router.acme]"),
+        ("nginxproxy/nginx-proxy:1.6", "router replaces it"),
+        ("traefik/whoami", "remove the mount"),
+    ],
+)
+def test_each_user_of_the_socket_gets_its_own_hint(tmp_path: Path, image: str, hint: str) -> None:
+    [entry] = converted(tmp_path, web={"image": image, "volumes": SOCKET}).log.breaking
+    assert hint in entry.explanation
