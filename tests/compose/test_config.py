@@ -1,7 +1,8 @@
 """diegod reads a project as `docker compose config` does."""
 
+import json
 import tempfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import chdir
 from pathlib import Path
 from typing import Any
@@ -13,8 +14,9 @@ from diegod.specs.compose.canonical import canonical_model
 from diegod.specs.compose.conversion_report import Conversion
 from diegod.specs.compose.model import load_model
 from diegod.specs.compose.options import ComposeOptions
+from diegod.specs.compose.schema import DOCUMENT, Shape
 from diegod.specs.yaml_nodes import dump
-from tests.compose.docker_compose import RejectedByComposeError, compose_config
+from tests.compose.docker_compose import RejectedByComposeError, compose_config, docker_compose
 from tests.compose.generated_projects import projects
 from tests.unit.specs.compose.projects import written
 from tests.unit.specs.compose.samples import REJECTED, SAMPLES, Sample
@@ -66,3 +68,36 @@ def test_a_generated_project(project: tuple[dict[str, str], dict[str, str]]) -> 
     files, environment = project
     with tempfile.TemporaryDirectory() as root:
         compare(Path(root) / "my.shop", Sample(files, environment=environment))
+
+
+def keys_of(node: Any, definitions: Any) -> dict[str, Any]:
+    """The tree of the keys that a JSON schema allows."""
+    if "$ref" in node:
+        return keys_of(definitions[node["$ref"].rpartition("/")[2]], definitions)
+    found: dict[str, Any] = {}
+    for each in (*node.get("oneOf", ()), *node.get("allOf", ()), node.get("items")):
+        found |= keys_of(each, definitions) if each else {}
+    found |= {name: keys_of(each, definitions) for name, each in node.get("properties", {}).items()}
+    for each in node.get("patternProperties", {}).values():
+        found |= {"*": inner} if (inner := keys_of(each, definitions)) else {}
+    return found
+
+
+def missing_keys(theirs: Mapping[str, Any], ours: Shape, path: str = "") -> Iterator[str]:
+    shape = ours[0] if isinstance(ours, list) else ours
+    for name, inner in theirs.items():
+        if isinstance(shape, Mapping) and name in shape:
+            yield from missing_keys(inner, shape[name], f"{path}{name}.")
+        else:
+            yield path + name
+
+
+def test_diegod_knows_every_key_of_the_schema() -> None:
+    """The program has Compose's JSON schema embedded as text."""
+    program = Path(docker_compose()).read_bytes()
+    start = program.rindex(b"{", 0, program.index(b'"title": "Compose Specification"'))
+    text = program[start : start + 2**20].decode(errors="replace")
+    schema, _ = json.JSONDecoder().raw_decode(text)
+    theirs = keys_of(schema, schema.get("$defs") or schema["definitions"])
+    assert "healthcheck" in theirs["services"]["*"]
+    assert list(missing_keys(theirs, DOCUMENT)) == []

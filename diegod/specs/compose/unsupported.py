@@ -51,7 +51,7 @@ def _has_private_server(part: ComposePart) -> bool:
             address = ipaddress.ip_address(each)
         except ValueError:
             return True
-        if address.is_private and not address.is_loopback:
+        if any(address in ipaddress.ip_network(network) for network in _PRIVATE_NETWORKS):
             return True
     return False
 
@@ -61,6 +61,7 @@ def _is_not_linux(part: ComposePart) -> bool:
 
 
 _ADDRESS = re.compile(r"[0-9]{1,3}(?:\.[0-9]{1,3}){3}|(?:[0-9a-f]{0,4}:){2,7}[0-9a-f]{1,4}")
+_PRIVATE_NETWORKS = ("10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7")
 _OFF = ("false", "no", "off", "0")
 _DNS = "DNS is configured per cell: see the backend setting `name_servers`"
 _NAMESPACE = "a container always has its own {} namespace"

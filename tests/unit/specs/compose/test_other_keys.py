@@ -32,7 +32,7 @@ SAME, HARMLESS, BREAKING = "same", "harmless", "breaking"
         ("security_opt: ['seccomp=strict.json']", BREAKING),
         ("post_start: []", SAME),
         ("post_start: [{command: a}]", BREAKING),
-        ("depends_on: {db: {conditon: service_healthy}}", BREAKING),
+        ("ports: [{target: 80, hostip: 127.0.0.1}]", BREAKING),
     ],
 )
 def test_the_value_decides(tmp_path: Path, fields: str, expected: str) -> None:

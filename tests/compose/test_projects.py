@@ -1,0 +1,155 @@
+"""Input, build options, proxy routes and earlier project names on real containers."""
+
+import json
+import shlex
+import shutil
+import threading
+from collections.abc import Iterator
+from functools import partial
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+
+import pytest
+
+from tests.cluster import ready_program
+from tests.cluster.dev import Dev, dev_cluster
+from tests.cluster.terminal import Done, Terminal
+from tests.images.packing import run
+from tests.unit.specs.compose.projects import written
+
+pytestmark = [pytest.mark.root, pytest.mark.cluster]
+
+SMALL = "mem_limit: 16m, stop_grace_period: 0s"
+SLEEP = f"command: [/bin/busybox, sleep, '1000'], {SMALL}"
+DATABASE = f"services: {{db: {{image: 'shell:1', volumes: ['data:/d'], {SLEEP}}}}}\n"
+
+
+@pytest.fixture(scope="module")
+def dev(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Dev]:
+    home = tmp_path_factory.mktemp("projects")
+    (home / "root/bin").mkdir(parents=True)
+    shutil.copy(str(shutil.which("busybox")), home / "root/bin/busybox")
+    (home / "root/bin/sh").symlink_to("busybox")
+    run("tar", "--create", "--file", str(home / "i.tar"), "--directory", str(home / "root"), ".")
+    with dev_cluster(Terminal(home), "runc", "--cells", "1") as cluster:
+        named = ("--name", "shell:1", "--cmd", "/bin/sh")
+        cluster.run("image", "import", str(home / "i.tar"), *named).succeeded()
+        yield cluster
+    ready_program.close()
+
+
+def deploy(dev: Dev, directory: Path, compose: str, *flags: str) -> Done:
+    written(directory, {"compose.yaml": compose})
+    return dev.run("deploy", str(directory / "compose.yaml"), *flags, timeout_s=180).succeeded()
+
+
+def sh(dev: Dev, domain: str, service: str, script: str) -> str:
+    return (
+        dev.run("exec", "-d", domain, service, "--", "/bin/busybox", "sh", "-c", script)
+        .succeeded()
+        .out
+    )
+
+
+def test_a_shell_waits_for_its_input(dev: Dev, tmp_path: Path) -> None:
+    """At end-of-file, `cat` would exit before the timeout, and the check would never pass."""
+    fields = {"tty": "tty: true", "open": "stdin_open: true", "both": "tty: true, stdin_open: true"}
+    script = (
+        "test -t 0 && kind=terminal || kind=pipe; /bin/busybox timeout 1 /bin/busybox cat ||"
+        " echo $$kind >/input; exec sh"
+    )
+    check = "{test: [CMD, /bin/busybox, grep, -q, e, /input], interval: 1s, retries: 60}"
+    common = f"image: 'shell:1', command: [sh, -c, '{script}'], healthcheck: {check}, {SMALL}"
+    services = "".join(f"  {name}: {{{common}, {given}}}\n" for name, given in fields.items())
+    written(tmp_path, {"compose.yaml": f"name: input\nservices:\n{services}"})
+    file = str(tmp_path / "compose.yaml")
+    dev.run("compose", "-f", file, "up", "--wait", timeout_s=120).succeeded()
+    found = {name: sh(dev, "input", name, "cat /input").split()[0] for name in fields}
+    assert found == {"tty": "terminal", "open": "pipe", "both": "terminal"}
+
+
+def test_the_printed_routes_work_and_survive_a_deployment(dev: Dev, tmp_path: Path) -> None:
+    labels = {
+        "traefik.http.routers.a.rule": "Host(`a.test`) || Host(`b.test`) && PathPrefix(`/x`)",
+        "traefik.http.services.a.loadbalancer.server.port": "3000",
+    }
+    compose = f"services: {{web: {{image: 'shell:1', labels: {json.dumps(labels)}, {SLEEP}}}}}"
+    printed = deploy(dev, tmp_path, compose, "-p", "routed").err
+    command = printed.partition("then run: diegod ")[2].partition("\n")[0]
+    dev.run(*shlex.split(command)).succeeded()
+    deploy(dev, tmp_path, compose.replace("1000", "1001"), "-p", "routed")
+    routes = dev.run("route", "ls").succeeded().out
+    assert "a.test" in routes
+    assert "b.test/x" in routes
+
+
+def test_a_project_stays_where_an_earlier_release_deployed_it(dev: Dev, tmp_path: Path) -> None:
+    """That release derived my-app from the directory, as -p does here."""
+    compose = DATABASE + "volumes: {data: }"
+    directory = tmp_path / "my.app"
+    deploy(dev, directory, compose, "-p", "my-app")
+    sh(dev, "my-app", "db", "echo kept >/d/file")
+    dev.run("compose", "-f", str(directory / "compose.yaml"), "down", timeout_s=120).succeeded()
+    assert "stays in the domain my-app" in deploy(dev, directory, compose).err
+    assert sh(dev, "my-app", "db", "cat /d/file") == "kept\n"
+    deploy(dev, tmp_path / "new.app", compose)
+    assert sh(dev, "newapp", "db", "ls /d") == ""
+
+
+def test_a_volume_keeps_the_name_that_an_earlier_release_gave_it(dev: Dev, tmp_path: Path) -> None:
+    """That release set ${COMPOSE_PROJECT_NAME} from the directory, in spite of `name`."""
+    compose = (
+        f"name: named\n{DATABASE}volumes: {{data: {{name: '${{COMPOSE_PROJECT_NAME}}_files'}}}}"
+    )
+    deploy(dev, tmp_path / "old", compose.replace("${COMPOSE_PROJECT_NAME}", "old"))
+    sh(dev, "named", "db", "echo kept >/d/file")
+    assert "its data in the volume old_files" in deploy(dev, tmp_path / "old", compose).err
+    assert sh(dev, "named", "db", "cat /d/file") == "kept\n"
+
+
+@pytest.fixture
+def served(tmp_path: Path) -> Iterator[str]:
+    """The URL of the test's directory."""
+    handler = partial(SimpleHTTPRequestHandler, directory=str(tmp_path))
+    with ThreadingHTTPServer(("127.0.0.1", 0), handler) as server:
+        thread = threading.Thread(target=server.serve_forever)
+        thread.start()
+        yield f"http://127.0.0.1:{server.server_port}"
+        server.shutdown()
+        thread.join()
+
+
+BUILDS = """\
+name: built
+services:
+  web:
+    <<: &sleep {{{sleep}}}
+    image: built-app
+    build:
+      dockerfile_inline: |
+        FROM scratch
+        ARG UNSET=default
+        COPY --from=tools busybox /bin/busybox
+        RUN --mount=type=secret,id=token ["/bin/busybox", "sh", "-c", \\
+          "echo $$UNSET $$(/bin/busybox cat /run/secrets/token) >/built"]
+      args: [UNSET]
+      additional_contexts: {{tools: ./tools}}
+      secrets: [{{source: key, target: token}}]
+      labels: [a=b]
+      network: none
+      no_cache: true
+  worker: {{<<: *sleep, image: built-app}}
+  remote: {{<<: *sleep, build: {{context: "{url}/context.tar", dockerfile: Other}}}}
+secrets: {{key: {{file: key}}}}
+"""
+
+
+def test_the_options_of_a_build(dev: Dev, tmp_path: Path, served: str) -> None:
+    written(tmp_path, {"key": "hush", "tools/Other": "FROM scratch\nCOPY busybox Other /bin/\n"})
+    shutil.copy(str(shutil.which("busybox")), tmp_path / "tools/busybox")
+    tools = str(tmp_path / "tools")
+    run("tar", "--create", "--file", str(tmp_path / "context.tar"), "--directory", tools, ".")
+    deploy(dev, tmp_path, BUILDS.format(sleep=SLEEP, url=served))
+    for service in ("web", "worker"):
+        assert sh(dev, "built", service, "cat /built") == "default hush\n"
+    assert sh(dev, "built", "remote", "cat /bin/Other").startswith("FROM scratch")
