@@ -14,6 +14,7 @@ import pytest
 from tests.cluster import ready_program
 from tests.cluster.dev import Dev, dev_cluster
 from tests.cluster.terminal import Done, Terminal
+from tests.cluster.test_images import _builder
 from tests.images.packing import run
 from tests.unit.specs.compose.projects import written
 
@@ -136,7 +137,7 @@ services:
       additional_contexts: {{tools: ./tools}}
       secrets: [{{source: key, target: token}}]
       labels: [a=b]
-      network: none
+      network: host
       no_cache: true
   worker: {{<<: *sleep, image: built-app}}
   remote: {{<<: *sleep, build: {{context: "{url}/context.tar", dockerfile: Other}}}}
@@ -149,7 +150,9 @@ def test_the_options_of_a_build(dev: Dev, tmp_path: Path, served: str) -> None:
     shutil.copy(str(shutil.which("busybox")), tmp_path / "tools/busybox")
     tools = str(tmp_path / "tools")
     run("tar", "--create", "--file", str(tmp_path / "context.tar"), "--directory", tools, ".")
-    deploy(dev, tmp_path, BUILDS.format(sleep=SLEEP, url=served))
+    written(tmp_path, {"compose.yaml": BUILDS.format(sleep=SLEEP, url=served)})
+    file = str(tmp_path / "compose.yaml")
+    _builder(dev, tmp_path).run("deploy", file, timeout_s=180).succeeded()
     for service in ("web", "worker"):
         assert sh(dev, "built", service, "cat /built") == "default hush\n"
     assert sh(dev, "built", "remote", "cat /bin/Other").startswith("FROM scratch")

@@ -86,7 +86,7 @@ def test_what_is_built_is_called_after_its_content(tmp_path: Path) -> None:
 
 
 def test_what_is_alike_is_said_once(tmp_path: Path) -> None:
-    compose = "services: {a: {image: a, dns: x}, b: {image: b, dns: y}}"
+    compose = "services: {a: {image: a, dns: 1.1.1.1}, b: {image: b, dns: 8.8.8.8}}"
     log = project(tmp_path, compose).log
     lines = [line for line in report_lines(log.conversions) if "dns" in line]
     assert len(lines) == 1

@@ -177,7 +177,7 @@ def test_a_well_known_image_declares_its_port(tmp_path: Path) -> None:
             "secrets: [pw]",
             "3 services.web.secrets[0]: pw is not declared in the top-level `secrets`",
         ),
-        ("build: nowhere", "nowhere: no such directory"),
+        ("pull_policy: build\n    build: nowhere", "nowhere: no such directory"),
         ("deploy: 3", "3 services.web.deploy: expected a mapping"),
         ("cap_add: [FLY]", "3 services.web.cap_add: container.add_capabilities[0]: "),
     ],
@@ -197,14 +197,14 @@ def test_what_can_not_be_used_is_refused_at_its_line(
         (
             "mac_address: x",
             Conversion.LEFT_OUT,
-            "services.web.mac_address: this is determined by the cell's backend",
+            "services.web.mac_address: the cell assigns",
         ),
         (
             "devices: [/dev/x]",
             Conversion.LEFT_OUT,
             "services.web.devices: host devices are not supported",
         ),
-        ("tty: true", Conversion.LEFT_OUT, "`diegod exec -it web -- sh`"),
+        ("command: a && b", Conversion.CHANGED, "ends before the unquoted &"),
         (
             "ports: ['8080:80']",
             Conversion.CHANGED,
@@ -221,7 +221,7 @@ def test_what_can_not_be_used_is_refused_at_its_line(
             "ports[0]: port 8080 is published on the cluster's routers",
         ),
         ("deploy: {resources: {limits: {devices: []}}}", Conversion.LEFT_OUT, "limits.devices: "),
-        ("labels: {traefik.enable: 'true'}", Conversion.CHANGED, "does not see them"),
+        ("environment: [VIRTUAL_HOST=a.test]", Conversion.CHANGED, "--route a.test"),
         (
             "volumes: [/var/run/docker.sock:/d]",
             Conversion.LEFT_OUT,
