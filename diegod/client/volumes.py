@@ -28,6 +28,7 @@ class Volumes:
         driver: str = "",
         driver_options: Mapping[str, str] | None = None,
         origin: "record_pb2.Volume.Origin" = record_pb2.Volume.NAMED,
+        placed_with: str = "",
         cause: str = "",
     ) -> record_pb2.Volume:
         """Create a volume and return it. Creating an identical volume again is not an error.
@@ -35,6 +36,7 @@ class Volumes:
         `cell_id` selects the cell that stores it; by default its first use decides. `driver`
         selects a volume driver; by default the data is stored in a directory on the cell. `origin`
         records why the volume exists; it replaces the origin NAMED of an existing volume.
+        `placed_with` names a volume that belongs on the same cell, also for an existing volume.
         """
         request = volume_pb2.CreateVolumeRequest(
             request_id=self._ids.new_id(),
@@ -46,6 +48,7 @@ class Volumes:
             driver=driver,
             driver_options=driver_options or {},
             origin=origin,
+            placed_with=placed_with,
         )
         reply: volume_pb2.CreateVolumeReply = await self._call("Create", request)
         return reply.volume

@@ -287,6 +287,7 @@ class Volume(_message.Message):
     SHARED_FIELD_NUMBER: _builtins.int
     GIVEN_UP_INDEXES_FIELD_NUMBER: _builtins.int
     ORIGIN_FIELD_NUMBER: _builtins.int
+    PLACED_WITH_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     domain: _builtins.str
     """The domain whose workloads may mount it"""
@@ -303,6 +304,8 @@ class Volume(_message.Message):
     shared: _builtins.bool
     """Every cell that has the driver can access its data"""
     origin: Global___Volume.Origin.ValueType
+    placed_with: _builtins.str
+    """A volume that workloads need on the same cell. It affects only the first use of either"""
     @_builtins.property
     def folders(self) -> _containers.RepeatedCompositeFieldContainer[Global___VolumeFolder]: ...
     @_builtins.property
@@ -334,10 +337,11 @@ class Volume(_message.Message):
         shared: _builtins.bool = ...,
         given_up_indexes: _abc.Iterable[_builtins.int] | None = ...,
         origin: Global___Volume.Origin.ValueType = ...,
+        placed_with: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "provenance", b"provenance"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "created_at", b"created_at", "domain", b"domain", "driver", b"driver", "driver_options", b"driver_options", "folders", b"folders", "given_up_indexes", b"given_up_indexes", "name", b"name", "origin", b"origin", "provenance", b"provenance", "removing", b"removing", "shared", b"shared", "size_mb", b"size_mb", "volume_id", b"volume_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "created_at", b"created_at", "domain", b"domain", "driver", b"driver", "driver_options", b"driver_options", "folders", b"folders", "given_up_indexes", b"given_up_indexes", "name", b"name", "origin", b"origin", "placed_with", b"placed_with", "provenance", b"provenance", "removing", b"removing", "shared", b"shared", "size_mb", b"size_mb", "volume_id", b"volume_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

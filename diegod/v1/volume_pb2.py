@@ -26,7 +26,7 @@ from diegod.v1 import options_pb2 as diegod_dot_v1_dot_options__pb2
 from diegod.v1 import record_pb2 as diegod_dot_v1_dot_record__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16\x64iegod/v1/volume.proto\x12\tdiegod.v1\x1a\x17\x64iegod/v1/options.proto\x1a\x16\x64iegod/v1/record.proto\"\xb9\x02\n\x13\x43reateVolumeRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0e\n\x06\x64omain\x18\x03 \x01(\t\x12\x0f\n\x07size_mb\x18\x04 \x01(\r\x12\x0f\n\x07\x63\x65ll_id\x18\x05 \x01(\t\x12\r\n\x05\x63\x61use\x18\x06 \x01(\t\x12\x0e\n\x06\x64river\x18\x07 \x01(\t\x12O\n\x0e\x64river_options\x18\x08 \x03(\x0b\x32\x31.diegod.v1.CreateVolumeRequest.DriverOptionsEntryB\x04\x88\xe7\x18\x01\x12(\n\x06origin\x18\t \x01(\x0e\x32\x18.diegod.v1.Volume.Origin\x1a\x34\n\x12\x44riverOptionsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"6\n\x11\x43reateVolumeReply\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\"7\n\x12ListVolumesRequest\x12\r\n\x05stale\x18\x01 \x01(\x08\x12\x12\n\nwith_moves\x18\x02 \x01(\x08\"N\n\x10ListVolumesReply\x12(\n\x07volumes\x18\x01 \x03(\x0b\x32\x17.diegod.v1.VolumeStatus\x12\x10\n\x08revision\x18\x02 \x01(\x04\"[\n\x13RemoveVolumeRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x13\n\x0b\x61\x63\x63\x65pt_loss\x18\x03 \x01(\x08\x12\r\n\x05\x63\x61use\x18\x04 \x01(\t\"%\n\x11RemoveVolumeReply\x12\x10\n\x08revision\x18\x01 \x01(\x04\"d\n\x11MoveVolumeRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05index\x18\x03 \x01(\r\x12\x0f\n\x07\x63\x65ll_id\x18\x04 \x01(\t\x12\r\n\x05\x63\x61use\x18\x05 \x01(\t\"4\n\x0fMoveVolumeReply\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\"[\n\x19GiveUpVolumeFolderRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05index\x18\x03 \x01(\r\x12\r\n\x05\x63\x61use\x18\x04 \x01(\t\"<\n\x17GiveUpVolumeFolderReply\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\"\x8c\x02\n\x0cVolumeStatus\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\x12\x0c\n\x04lrps\x18\x02 \x03(\t\x12\r\n\x05tasks\x18\x03 \x03(\t\x12\x14\n\x0c\x61\x62sent_cells\x18\x04 \x03(\t\x12\x42\n\x0e\x63\x65ll_addresses\x18\x05 \x03(\x0b\x32*.diegod.v1.VolumeStatus.CellAddressesEntry\x12,\n\x05moves\x18\x06 \x03(\x0b\x32\x1d.diegod.v1.VolumeMoveProgress\x1a\x34\n\x12\x43\x65llAddressesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"L\n\x12VolumeMoveProgress\x12\r\n\x05index\x18\x01 \x01(\r\x12\x12\n\nbytes_done\x18\x02 \x01(\x04\x12\x13\n\x0b\x62ytes_total\x18\x03 \x01(\x04\x32\xff\x02\n\rVolumeService\x12\x46\n\x06\x43reate\x12\x1e.diegod.v1.CreateVolumeRequest\x1a\x1c.diegod.v1.CreateVolumeReply\x12\x42\n\x04List\x12\x1d.diegod.v1.ListVolumesRequest\x1a\x1b.diegod.v1.ListVolumesReply\x12\x46\n\x06Remove\x12\x1e.diegod.v1.RemoveVolumeRequest\x1a\x1c.diegod.v1.RemoveVolumeReply\x12@\n\x04Move\x12\x1c.diegod.v1.MoveVolumeRequest\x1a\x1a.diegod.v1.MoveVolumeReply\x12X\n\x0cGiveUpFolder\x12$.diegod.v1.GiveUpVolumeFolderRequest\x1a\".diegod.v1.GiveUpVolumeFolderReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16\x64iegod/v1/volume.proto\x12\tdiegod.v1\x1a\x17\x64iegod/v1/options.proto\x1a\x16\x64iegod/v1/record.proto\"\xce\x02\n\x13\x43reateVolumeRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0e\n\x06\x64omain\x18\x03 \x01(\t\x12\x0f\n\x07size_mb\x18\x04 \x01(\r\x12\x0f\n\x07\x63\x65ll_id\x18\x05 \x01(\t\x12\r\n\x05\x63\x61use\x18\x06 \x01(\t\x12\x0e\n\x06\x64river\x18\x07 \x01(\t\x12O\n\x0e\x64river_options\x18\x08 \x03(\x0b\x32\x31.diegod.v1.CreateVolumeRequest.DriverOptionsEntryB\x04\x88\xe7\x18\x01\x12(\n\x06origin\x18\t \x01(\x0e\x32\x18.diegod.v1.Volume.Origin\x12\x13\n\x0bplaced_with\x18\n \x01(\t\x1a\x34\n\x12\x44riverOptionsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"6\n\x11\x43reateVolumeReply\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\"7\n\x12ListVolumesRequest\x12\r\n\x05stale\x18\x01 \x01(\x08\x12\x12\n\nwith_moves\x18\x02 \x01(\x08\"N\n\x10ListVolumesReply\x12(\n\x07volumes\x18\x01 \x03(\x0b\x32\x17.diegod.v1.VolumeStatus\x12\x10\n\x08revision\x18\x02 \x01(\x04\"[\n\x13RemoveVolumeRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x13\n\x0b\x61\x63\x63\x65pt_loss\x18\x03 \x01(\x08\x12\r\n\x05\x63\x61use\x18\x04 \x01(\t\"%\n\x11RemoveVolumeReply\x12\x10\n\x08revision\x18\x01 \x01(\x04\"d\n\x11MoveVolumeRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05index\x18\x03 \x01(\r\x12\x0f\n\x07\x63\x65ll_id\x18\x04 \x01(\t\x12\r\n\x05\x63\x61use\x18\x05 \x01(\t\"4\n\x0fMoveVolumeReply\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\"[\n\x19GiveUpVolumeFolderRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05index\x18\x03 \x01(\r\x12\r\n\x05\x63\x61use\x18\x04 \x01(\t\"<\n\x17GiveUpVolumeFolderReply\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\"\x8c\x02\n\x0cVolumeStatus\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\x12\x0c\n\x04lrps\x18\x02 \x03(\t\x12\r\n\x05tasks\x18\x03 \x03(\t\x12\x14\n\x0c\x61\x62sent_cells\x18\x04 \x03(\t\x12\x42\n\x0e\x63\x65ll_addresses\x18\x05 \x03(\x0b\x32*.diegod.v1.VolumeStatus.CellAddressesEntry\x12,\n\x05moves\x18\x06 \x03(\x0b\x32\x1d.diegod.v1.VolumeMoveProgress\x1a\x34\n\x12\x43\x65llAddressesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"L\n\x12VolumeMoveProgress\x12\r\n\x05index\x18\x01 \x01(\r\x12\x12\n\nbytes_done\x18\x02 \x01(\x04\x12\x13\n\x0b\x62ytes_total\x18\x03 \x01(\x04\x32\xff\x02\n\rVolumeService\x12\x46\n\x06\x43reate\x12\x1e.diegod.v1.CreateVolumeRequest\x1a\x1c.diegod.v1.CreateVolumeReply\x12\x42\n\x04List\x12\x1d.diegod.v1.ListVolumesRequest\x1a\x1b.diegod.v1.ListVolumesReply\x12\x46\n\x06Remove\x12\x1e.diegod.v1.RemoveVolumeRequest\x1a\x1c.diegod.v1.RemoveVolumeReply\x12@\n\x04Move\x12\x1c.diegod.v1.MoveVolumeRequest\x1a\x1a.diegod.v1.MoveVolumeReply\x12X\n\x0cGiveUpFolder\x12$.diegod.v1.GiveUpVolumeFolderRequest\x1a\".diegod.v1.GiveUpVolumeFolderReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -41,33 +41,33 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_VOLUMESTATUS_CELLADDRESSESENTRY']._loaded_options = None
   _globals['_VOLUMESTATUS_CELLADDRESSESENTRY']._serialized_options = b'8\001'
   _globals['_CREATEVOLUMEREQUEST']._serialized_start=87
-  _globals['_CREATEVOLUMEREQUEST']._serialized_end=400
-  _globals['_CREATEVOLUMEREQUEST_DRIVEROPTIONSENTRY']._serialized_start=348
-  _globals['_CREATEVOLUMEREQUEST_DRIVEROPTIONSENTRY']._serialized_end=400
-  _globals['_CREATEVOLUMEREPLY']._serialized_start=402
-  _globals['_CREATEVOLUMEREPLY']._serialized_end=456
-  _globals['_LISTVOLUMESREQUEST']._serialized_start=458
-  _globals['_LISTVOLUMESREQUEST']._serialized_end=513
-  _globals['_LISTVOLUMESREPLY']._serialized_start=515
-  _globals['_LISTVOLUMESREPLY']._serialized_end=593
-  _globals['_REMOVEVOLUMEREQUEST']._serialized_start=595
-  _globals['_REMOVEVOLUMEREQUEST']._serialized_end=686
-  _globals['_REMOVEVOLUMEREPLY']._serialized_start=688
-  _globals['_REMOVEVOLUMEREPLY']._serialized_end=725
-  _globals['_MOVEVOLUMEREQUEST']._serialized_start=727
-  _globals['_MOVEVOLUMEREQUEST']._serialized_end=827
-  _globals['_MOVEVOLUMEREPLY']._serialized_start=829
-  _globals['_MOVEVOLUMEREPLY']._serialized_end=881
-  _globals['_GIVEUPVOLUMEFOLDERREQUEST']._serialized_start=883
-  _globals['_GIVEUPVOLUMEFOLDERREQUEST']._serialized_end=974
-  _globals['_GIVEUPVOLUMEFOLDERREPLY']._serialized_start=976
-  _globals['_GIVEUPVOLUMEFOLDERREPLY']._serialized_end=1036
-  _globals['_VOLUMESTATUS']._serialized_start=1039
-  _globals['_VOLUMESTATUS']._serialized_end=1307
-  _globals['_VOLUMESTATUS_CELLADDRESSESENTRY']._serialized_start=1255
-  _globals['_VOLUMESTATUS_CELLADDRESSESENTRY']._serialized_end=1307
-  _globals['_VOLUMEMOVEPROGRESS']._serialized_start=1309
-  _globals['_VOLUMEMOVEPROGRESS']._serialized_end=1385
-  _globals['_VOLUMESERVICE']._serialized_start=1388
-  _globals['_VOLUMESERVICE']._serialized_end=1771
+  _globals['_CREATEVOLUMEREQUEST']._serialized_end=421
+  _globals['_CREATEVOLUMEREQUEST_DRIVEROPTIONSENTRY']._serialized_start=369
+  _globals['_CREATEVOLUMEREQUEST_DRIVEROPTIONSENTRY']._serialized_end=421
+  _globals['_CREATEVOLUMEREPLY']._serialized_start=423
+  _globals['_CREATEVOLUMEREPLY']._serialized_end=477
+  _globals['_LISTVOLUMESREQUEST']._serialized_start=479
+  _globals['_LISTVOLUMESREQUEST']._serialized_end=534
+  _globals['_LISTVOLUMESREPLY']._serialized_start=536
+  _globals['_LISTVOLUMESREPLY']._serialized_end=614
+  _globals['_REMOVEVOLUMEREQUEST']._serialized_start=616
+  _globals['_REMOVEVOLUMEREQUEST']._serialized_end=707
+  _globals['_REMOVEVOLUMEREPLY']._serialized_start=709
+  _globals['_REMOVEVOLUMEREPLY']._serialized_end=746
+  _globals['_MOVEVOLUMEREQUEST']._serialized_start=748
+  _globals['_MOVEVOLUMEREQUEST']._serialized_end=848
+  _globals['_MOVEVOLUMEREPLY']._serialized_start=850
+  _globals['_MOVEVOLUMEREPLY']._serialized_end=902
+  _globals['_GIVEUPVOLUMEFOLDERREQUEST']._serialized_start=904
+  _globals['_GIVEUPVOLUMEFOLDERREQUEST']._serialized_end=995
+  _globals['_GIVEUPVOLUMEFOLDERREPLY']._serialized_start=997
+  _globals['_GIVEUPVOLUMEFOLDERREPLY']._serialized_end=1057
+  _globals['_VOLUMESTATUS']._serialized_start=1060
+  _globals['_VOLUMESTATUS']._serialized_end=1328
+  _globals['_VOLUMESTATUS_CELLADDRESSESENTRY']._serialized_start=1276
+  _globals['_VOLUMESTATUS_CELLADDRESSESENTRY']._serialized_end=1328
+  _globals['_VOLUMEMOVEPROGRESS']._serialized_start=1330
+  _globals['_VOLUMEMOVEPROGRESS']._serialized_end=1406
+  _globals['_VOLUMESERVICE']._serialized_start=1409
+  _globals['_VOLUMESERVICE']._serialized_end=1792
 # @@protoc_insertion_point(module_scope)

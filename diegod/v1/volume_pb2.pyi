@@ -52,6 +52,7 @@ class CreateVolumeRequest(_message.Message):
     DRIVER_FIELD_NUMBER: _builtins.int
     DRIVER_OPTIONS_FIELD_NUMBER: _builtins.int
     ORIGIN_FIELD_NUMBER: _builtins.int
+    PLACED_WITH_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     name: _builtins.str
     """[A-Za-z0-9_-]"""
@@ -65,6 +66,8 @@ class CreateVolumeRequest(_message.Message):
     """The volume driver. Empty: a local directory on the cell"""
     origin: _record_pb2.Volume.Origin.ValueType
     """Why the volume exists. A cluster whose upgrade is not complete does not record it"""
+    placed_with: _builtins.str
+    """Another volume of the domain, to place on the same cell. It replaces the value of an existing volume"""
     @_builtins.property
     def driver_options(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]: ...
     def __init__(
@@ -79,10 +82,11 @@ class CreateVolumeRequest(_message.Message):
         driver: _builtins.str = ...,
         driver_options: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
         origin: _record_pb2.Volume.Origin.ValueType = ...,
+        placed_with: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "cell_id", b"cell_id", "domain", b"domain", "driver", b"driver", "driver_options", b"driver_options", "name", b"name", "origin", b"origin", "request_id", b"request_id", "size_mb", b"size_mb"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "cell_id", b"cell_id", "domain", b"domain", "driver", b"driver", "driver_options", b"driver_options", "name", b"name", "origin", b"origin", "placed_with", b"placed_with", "request_id", b"request_id", "size_mb", b"size_mb"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -146,7 +146,8 @@ class SimBackend(FakeBackend):
     @property
     def capabilities(self) -> Capabilities:
         """Containers have their own addresses, which the cell reports."""
-        return replace(super().capabilities, network_namespace=True)
+        given = super().capabilities
+        return replace(given, network_namespace=True, options=given.options | {"mounts"})
 
     async def start(self, handle: str) -> ContainerStatus:
         self._told[1].on_starting(handle)

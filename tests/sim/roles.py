@@ -12,8 +12,11 @@ from typing import TYPE_CHECKING, Any
 
 from diegod.cellruntime.agent import Agent
 from diegod.cellruntime.checks.command import make_command_check
+from diegod.cellruntime.volumes.drivers import VolumeDrivers
+from diegod.cellruntime.volumes.manager import CellVolumes
 from diegod.config.schema import BbsSettings
 from diegod.contracts.backend import Owner
+from diegod.node.cell_parts.volumes import VolumesOfBbs
 from diegod.raftbbs.assembly import MemberParts, Outside, assemble
 from diegod.raftbbs.driver import LoopDriver
 from diegod.raftbbs.loops import until_one_fails
@@ -42,6 +45,7 @@ from tests.sim.disk import CellDisk, DiskDirectories, DiskRecords
 from tests.sim.host import Killed, Machine, Process
 from tests.sim.recording_client import RecordingClient
 from tests.sim.topology import CellPlan
+from tests.sim.volumes import SimVolumeDriver, run_inline
 
 if TYPE_CHECKING:
     from tests.sim.ring import Ring
@@ -364,6 +368,7 @@ class SimCell(SimRole):
         self.owner = Owner("sim-cluster", plan.name)
         self.agent: Agent | None = None
         self.hosts: list[CellHost] = []
+        self.volumes_directory: Path | None = None  # a story sets it to give the cell volumes
         self.boot()
 
     @property
@@ -396,7 +401,8 @@ class SimCell(SimRole):
         self.boot()
 
     def begin(self, process: Process) -> None:
-        bbs = RingClient(self.client(process, Role.CELL))
+        client = self.client(process, Role.CELL)
+        bbs = RingClient(client)
         cell = Cell(
             cell_id=self.name,
             zone=self.plan.zone,
@@ -419,6 +425,16 @@ class SimCell(SimRole):
             self.ids(),
             DiskDirectories(self.disk),
             range(20_000, 20_100),
+            volumes=self._volumes(client, bbs),
         )
         process.main(self.agent.run())
         self.ring.cluster_network.start(self, process, bbs)
+
+    def _volumes(self, client: ClusterClient, bbs: RingClient) -> CellVolumes | None:
+        if self.volumes_directory is None:
+            return None
+        records = VolumesOfBbs(client, bbs, lambda: self.agent.status().incarnation)
+        drivers = VolumeDrivers(SimVolumeDriver(self.volumes_directory))
+        return CellVolumes(
+            self.volumes_directory, records, self.ids(), run_inline, drivers, self.name
+        )

@@ -10,8 +10,8 @@ from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.raft.engine import Engine
 from diegod.raftbbs.store import identity as birth_record
 from diegod.raftbbs.store.identity import StoreIdentity
-from diegod.v1 import lrp_pb2, task_pb2
-from diegod.v1.definition_pb2 import LrpDefinition
+from diegod.v1 import lrp_pb2, task_pb2, volume_pb2
+from diegod.v1.definition_pb2 import LrpDefinition, VolumeMount
 from diegod.v1.record_pb2 import Task
 from diegod.world.ids import SeededIds
 from tests.sim.history import FORMAT
@@ -91,6 +91,37 @@ async def a_cell_joins(ring: "Ring") -> float:
         await asyncio.sleep(0.01)
     if serving()[late.name] != 2 or ring.counts["instances evacuated"] != 2:
         ring.complain(f"the cell that joined has not got its share: {serving()}")
+    return 0.0
+
+
+async def volumes_stay_together(ring: "Ring", directory: Path) -> float:
+    """Three LRPs start with a volume each, and only later ones need those volumes together."""
+    cells = ring.cells[:3]
+    for cell in ring.cells:
+        cell.plan = CellPlan(cell.name, "z1", 1024, 20)
+        cell.may_live = cell in cells
+        cell.volumes_directory = directory / cell.name
+    ring.start()
+    if not await ring.until(lambda: all(_is_ready(ring, cell) for cell in cells), 20):
+        ring.complain("the cells did not register")
+    for name in "abc":
+        partner = "" if name == "a" else "a"
+        create = volume_pb2.CreateVolumeRequest(name=name, size_mb=1, placed_with=partner)
+        await _write(ring, "Create", create, "Volume")
+    groups = ("c", "b", "a", "ab", "bc")
+    for names in groups:
+        lrp = LrpDefinition(process_guid=names, rootfs="preloaded:busybox", memory_mb=64)
+        lrp.action.run.path, lrp.instances = "/bin/server", 1
+        lrp.volume_mounts.extend(VolumeMount(path=f"/{name}", volume=name) for name in names)
+        await _write(ring, "Desire", lrp_pb2.DesireLrpRequest(definition=lrp), "Lrp")
+
+    def serving() -> list[str]:
+        return [row.cell_id for row in ring.history.rows.instances.values() if row.routable]
+
+    if not await ring.until(lambda: len(serving()) == len(groups), 30):
+        ring.complain(f"not every instance runs: {serving()}")
+    if any(row.crash_count for row in ring.history.rows.instances.values()):
+        ring.complain("an instance was placed on a cell without its volumes")
     return 0.0
 
 

@@ -1,5 +1,6 @@
 """The stories with a script hold; that they have teeth is shown by the mutants that they kill."""
 
+from functools import partial
 from pathlib import Path
 
 from tests.sim import stories
@@ -16,3 +17,8 @@ def test_a_vote_is_given_once_a_term(tmp_path: Path) -> None:
 
 def test_a_cell_that_joins_takes_its_share_and_nothing_serves_less_meanwhile() -> None:
     assert simulate(1, tell=stories.a_cell_joins).violations == []
+
+
+def test_volumes_that_are_used_together_are_placed_together(tmp_path: Path) -> None:
+    story = partial(stories.volumes_stay_together, directory=tmp_path)
+    assert simulate(1, tell=story).violations == []

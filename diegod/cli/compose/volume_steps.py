@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from diegod.specs.compose.conversion_report import Conversion
 from diegod.specs.compose.project import VOLUME_MB, ComposeProject
 from diegod.specs.compose.service import ComposeVolume
+from diegod.specs.volume_groups import split_groups
 from diegod.v1.record_pb2 import Volume
 
 if TYPE_CHECKING:
@@ -33,7 +34,9 @@ async def plan_volumes(client: "Client", project: ComposeProject) -> VolumePlan:
         if not each.is_external
     ]
     missing = [each for each in own if each.name not in known]
-    return VolumePlan(missing, list(_obstacles(project, known)))
+    new = {each.name: Volume(domain=project.name) for each in missing if not each.driver}
+    split = split_groups([each.definition for each in project.services], known | new)
+    return VolumePlan(missing, [*_obstacles(project, known), *split])
 
 
 async def create_volumes(

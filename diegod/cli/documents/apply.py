@@ -6,6 +6,7 @@ from diegod.cli.definition.files import SpecFilesArgument, read_documents
 from diegod.cli.definition.plans import refuse
 from diegod.cli.documents.job_records import record_jobs, without_succeeded
 from diegod.cli.documents.kinds import apply_one, ordered, plans_of, refused
+from diegod.cli.documents.volume_placement import place_volumes_together
 from diegod.cli.lrp.group import DetachOption
 from diegod.cli.lrp.job_wait import jobs_of
 from diegod.cli.lrp.store import report_progress, watched
@@ -65,6 +66,7 @@ async def stored(
 ) -> list[DesiredLrp]:
     """One after the other; the LRPs, to be seen coming up."""
     lrps, client = [], session.patient(client)
+    await place_volumes_together(client, documents, cause)
     for number, document in enumerate(documents):
         try:
             lrp = await apply_one(session, client, document, cause)

@@ -53,6 +53,20 @@ def place_of(volumes: Mapping[str, Volume], need: VolumeNeed) -> VolumePlace:
     return VolumePlace(folder.cell_id, driver=volume.driver)
 
 
+def volume_needs(needs: PlacementNeeds, index: int) -> frozenset[VolumeNeed]:
+    """Return the directories that the instance with this index mounts. A task has index 0."""
+    return frozenset(
+        VolumeNeed(use.volume, (index or use.index) if use.per_instance else 0, use.domain)
+        for use in needs.volumes
+    )
+
+
+def directory_cell(volume: Volume, index: int) -> str:
+    """Return the cell that has or will have a directory, or "" if its first use decides."""
+    folder = next((each for each in volume.folders if each.index == index), None)
+    return (folder.moving_to or folder.cell_id) if folder else volume.cell_id
+
+
 def reserved_cells(volumes: Mapping[str, Volume], need: VolumeNeed, max_per_cell: int) -> set[str]:
     """Return the cells that the directories of other indexes fill, if this index has none yet.
 

@@ -19,6 +19,7 @@ from diegod.models.network.workload_names import name_of
 from diegod.models.timestamps import seconds
 from diegod.models.validation.defaults import DEFAULT_MAX_PIDS
 from diegod.scheduler.core.auction.withheld_capacity import HeldRoom
+from diegod.scheduler.core.volume_users import VolumeUsers
 from diegod.v1.definition_pb2 import Dependency, DomainQuota, LrpDefinition
 from diegod.v1.record_pb2 import (
     ActualLrp,
@@ -118,6 +119,7 @@ class ClusterSnapshot:
         self.of_cells: dict[str, object] = {}
         self.domains: dict[str, Domain] = {}
         self.volumes: dict[str, Volume] = {}
+        self.volume_users = VolumeUsers()
         #: The cells that are present and not drained: what runs there may stay.
         self.steady: dict[str, None] = {}
         #: The LRPs that are to have an instance on every cell that may run one.
@@ -176,6 +178,8 @@ class ClusterSnapshot:
                     if self._may_bring_a_retry(task):
                         keys[Key(SCHEDULE, task.schedule_name)] = None
                     room_grew |= self._set_task(task, removed)
+                    if task.needs.volumes:
+                        self.volume_users.update(task, removed=removed)
                 case "actual_lrp":
                     keys[Key(PROCESS, change.actual_lrp.process_guid)] = None
                     keys.update(self.network_guests_of(change.actual_lrp.process_guid))
@@ -185,6 +189,7 @@ class ClusterSnapshot:
                     keys[key] = None
                     keys.update(self._note_name(key, change.desired_lrp, removed))
                     self._set_desired(change.desired_lrp, removed)
+                    self.volume_users.update(change.desired_lrp, removed=removed)
                     keys.update(self.network_guests_of(key.guid))
                 case "cell":
                     keys[Key(CELL, change.cell.cell_id)] = None

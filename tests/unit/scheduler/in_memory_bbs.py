@@ -352,6 +352,7 @@ class People:
     def task(self, guid: str, memory_mb: int = 128, **fields: object) -> None:
         needed = needs(memory_mb)
         needed.MergeFrom(r.PlacementNeeds(preempt=fields.pop("preempt", False)))
+        needed.volumes.extend(fields.pop("volumes", ()))
         if (priority := fields.pop("priority", None)) is not None:
             needed.priority = priority
         row = r.Task(

@@ -52,6 +52,7 @@ class VolumeService:
             driver=request.driver,
             driver_options=request.driver_options,
             origin=request.origin,
+            placed_with=request.placed_with,
         )
         if volume.driver or volume.driver_options:
             await self._handle.read(stale=False)
@@ -124,6 +125,7 @@ def _problems(request: api.CreateVolumeRequest) -> list[Problem]:
         *rules.plugin_name("driver", request.driver),
         *_option_problems(request.driver_options),
         *_origin_problems(request.origin),
+        *(rules.guid("placed_with", request.placed_with) if request.placed_with else ()),
     ]
 
 

@@ -32,9 +32,10 @@ def create(view: View, command: c.CreateVolume, context: CommandContext) -> Deci
             f"volume {given.name} is being removed: its cells are deleting its data",
         )
     origin = given.origin if view.cluster_format() >= FORMAT_4 else Volume.NAMED
+    placed_with = given.placed_with if view.cluster_format() >= FORMAT_4 else ""
     if old is not None:
         if _asked(old) == _asked(given):
-            return _record_origin(old, origin)
+            return _complete(old, origin, placed_with)
         return Refused(
             Reason.RESOURCE_EXISTS, f"volume {given.name} already exists with different options"
         )
@@ -51,15 +52,17 @@ def create(view: View, command: c.CreateVolume, context: CommandContext) -> Deci
         driver_options=given.driver_options,
         shared=given.shared,
         origin=origin,
+        placed_with=placed_with,
     )
     return created(volume)
 
 
-def _record_origin(volume: Volume, origin: "Volume.Origin") -> Decision:
+def _complete(volume: Volume, origin: "Volume.Origin", placed_with: str) -> Decision:
     """A volume that was created before format 4 has the origin NAMED, whatever it is used for."""
-    if volume.origin != Volume.NAMED or origin == Volume.NAMED:
+    wanted = volume.origin or origin, placed_with or volume.placed_with
+    if wanted == (volume.origin, volume.placed_with):
         return Unchanged(volume)
-    volume.origin = origin
+    volume.origin, volume.placed_with = wanted
     return changed(volume)
 
 

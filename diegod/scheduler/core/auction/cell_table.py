@@ -16,6 +16,7 @@ import numpy as np
 from diegod.contracts.strategy import CellColumns, Ints, Work
 from diegod.scheduler.core.auction.cell_index import CellIndex, read_only
 from diegod.scheduler.core.auction.extra_resources import ExtraResources
+from diegod.scheduler.core.auction.first_uses import FirstUses
 from diegod.scheduler.core.snapshot import TASK, CellLoad, ClusterSnapshot, InstancesByCell
 from diegod.v1.record_pb2 import Cell, Volume
 
@@ -108,6 +109,7 @@ class CellTable:
         self.known: dict[str, Siblings] = {}  # by process
         self.no_siblings = Siblings({}, {}, [0] * self.zone_count)  # of a task
         self._volumes = volumes or {}
+        self.first_uses: FirstUses | None = None  # only a table of a snapshot has them
         self._changing = {
             name: np.array(getattr(self.rows, name), dtype=np.int64) for name in _CHANGING
         }
@@ -119,7 +121,9 @@ class CellTable:
         if not isinstance(facts, CellIndex):
             facts = snapshot.of_cells[_FACTS] = CellIndex(snapshot.present_cells())
         loads = [snapshot.load_at(cell_id, now) for cell_id in facts.row_of]
-        return cls(facts.cells, loads, snapshot.instances_by_cell, snapshot.volumes, facts)
+        table = cls(facts.cells, loads, snapshot.instances_by_cell, snapshot.volumes, facts)
+        table.first_uses = FirstUses(snapshot)
+        return table
 
     def siblings(self, process_guid: str) -> Siblings:
         found = self.known.get(process_guid)
@@ -171,6 +175,8 @@ class CellTable:
         rows.containers_free[row] -= work.containers
         if work.host_ports or work.published_ports or self.facts.bounded_extras:
             self.extras.take(row, work)
+        if work.volumes and self.first_uses is not None:
+            self.first_uses.book(work, self.cell_ids[row])
         rows.starting[row] += 1
         self.starting_count += 1
         self._note_booking(row)

@@ -14,7 +14,7 @@ from typing import Any
 
 from diegod.contracts.strategy import Work
 from diegod.models.definitions.host_access import access_of
-from diegod.models.definitions.volume_places import VolumeNeed
+from diegod.models.definitions.volume_places import volume_needs
 from diegod.models.network.published_ports import claims_of
 from diegod.models.timestamps import seconds
 from diegod.models.validation.defaults import value_of
@@ -187,7 +187,7 @@ def _work(kind: str, guid: str, index: int, needs: PlacementNeeds) -> Work:
         placement_tags=frozenset(needs.placement_tags) if needs.placement_tags else _EMPTY_SET,
         cell_id=needs.cell_id,
         host_folders=host_folders_of(needs) if needs.host_folders else _EMPTY_SET,
-        volumes=_volumes_of(needs, index) if needs.volumes else _EMPTY_SET,
+        volumes=volume_needs(needs, index) if needs.volumes else _EMPTY_SET,
         constraints=tuple(needs.constraints),
         preferences=tuple((each.constraint, each.weight or 1) for each in needs.preferences),
         max_per_cell=needs.max_per_cell,
@@ -198,11 +198,4 @@ def _work(kind: str, guid: str, index: int, needs: PlacementNeeds) -> Work:
         published_ports=claims_of(needs.published_ports) if needs.published_ports else (),
         features=tuple(needs.features),
         host_access=access_of(needs),
-    )
-
-
-def _volumes_of(needs: PlacementNeeds, index: int) -> frozenset[VolumeNeed]:
-    return frozenset(
-        VolumeNeed(use.volume, (index or use.index) if use.per_instance else 0, use.domain)
-        for use in needs.volumes
     )

@@ -6,7 +6,7 @@ result is the same. Does not belong here: computing scores (`strategies`).
 """
 
 from collections.abc import Hashable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 
 import numpy as np
@@ -20,6 +20,7 @@ from diegod.contracts.strategy import (
 )
 from diegod.models.hints.invisible_characters import in_one_line
 from diegod.scheduler.core.auction.cell_table import CellTable
+from diegod.scheduler.core.auction.eligibility import eligible_cells
 from diegod.scheduler.core.auction.filters import (
     BUILTIN,
     OF_CELLS,
@@ -156,10 +157,24 @@ class Auction:
         each, and how many cells were possible for it."""
         if first.waits_for or self.rules.starting_max or is_alone(first.work):
             return (), ()
+        first_uses = self.cells.first_uses
+        if first.work.volumes and first_uses is not None and first_uses.has_first_use(first.work):
+            return (), ()
         rankings = self._rankings_of(first.strategy or self.rules.default_strategy)
         return ((), ()) if rankings is None else rankings.place_alike(works)
 
     def place(self, work_item: PendingWork) -> Placement | PlacementRefusal:
+        work, first_uses = work_item.work, self.cells.first_uses
+        if not work.volumes or first_uses is None or work_item.waits_for:
+            return self._place_as_given(work_item)
+        if (only := first_uses.restriction(work, eligible_cells)) is None:
+            return self._place_as_given(work_item)
+        result = self._place_as_given(replace(work_item, work=only.apply(work)))
+        if isinstance(result, Placement):
+            return result._replace(work_item=work_item)
+        return replace(result, work_item=work_item, text=f"{result.text}; {only.reason}")
+
+    def _place_as_given(self, work_item: PendingWork) -> Placement | PlacementRefusal:
         if work_item.waits_for:
             return PlacementRefusal(
                 work_item, work_item.waits_for, PlacementObstacle.WAITS_FOR_DEPENDENCY

@@ -11,7 +11,9 @@ from diegod.models.lifecycle.instance_health import health_label, state_name
 from diegod.models.lifecycle.restart import RestartAt, restart
 from diegod.models.timestamps import seconds
 from diegod.scheduler.core.auction.domain_use import DomainUse
+from diegod.scheduler.core.auction.eligibility import eligible_cells
 from diegod.scheduler.core.auction.failing_cells import may_blame_cells
+from diegod.scheduler.core.auction.first_uses import FirstUses
 from diegod.scheduler.core.auction.pending_work import pending_instance, pending_task
 from diegod.scheduler.core.auction.run import PlacementRules
 from diegod.scheduler.core.auction.shared_networks import on_owners_cell
@@ -155,6 +157,8 @@ def _placement(
 ) -> PlacementView:
     """As if it were placed now: what is somewhere already does not stand in its own way."""
     cell_id, work = _cell_of(row), work_item.work
+    if only := FirstUses(snapshot).restriction(work, eligible_cells):
+        work = only.apply(work)
     cells = list(snapshot.cells.values())
     loads = {each.cell_id: snapshot.load_at(each.cell_id, now) for each in cells}
     whereabouts = snapshot.instances_by_cell(work.guid)  # of a task: nowhere

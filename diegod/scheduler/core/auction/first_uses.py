@@ -1,0 +1,163 @@
+"""Places the first use of a volume with the volumes that are needed together with it.
+
+Directories of volumes form a group if one container mounts them, directly or through other
+containers. A directory stays on the cell of its first use, so that use goes to the cell that has
+the nearest directory of the group. A cell records a directory only when it creates the container,
+so placements that are still in progress count too. If nothing of the group is placed, the first use
+goes to a cell on which all of the group's workloads can run.
+"""
+
+from collections import deque
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from typing import NamedTuple
+
+from diegod.contracts.strategy import Work
+from diegod.models.definitions.volume_places import VolumeNeed, directory_cell, volume_needs
+from diegod.scheduler.core.snapshot import ClusterSnapshot
+from diegod.scheduler.core.volume_users import VolumeUser, needs_of
+from diegod.v1.record_pb2 import PlacementNeeds, Task
+
+EligibleCells = Callable[[ClusterSnapshot, PlacementNeeds], Sequence[str]]
+
+
+class CellRestriction(NamedTuple):
+    cell_ids: Sequence[str]
+    reason: str
+
+    def apply(self, work: Work) -> Work:
+        return replace(work, constraints=(*work.constraints, f"cell in {', '.join(self.cell_ids)}"))
+
+
+@dataclass
+class _Group:
+    """The part of a group that is reachable without passing a directory that has a cell."""
+
+    unplaced: dict[VolumeNeed, None] = field(default_factory=dict)
+    anchors: list[tuple[str, str]] = field(default_factory=list)  # volume and cell, nearest first
+    starting: dict[VolumeNeed, str] = field(default_factory=dict)  # the cell of a placed user
+    needs: dict[bytes, PlacementNeeds] = field(default_factory=dict)  # of its workloads, each once
+
+
+class FirstUses:
+    """Valid for one auction, during which the snapshot does not change."""
+
+    def __init__(self, snapshot: ClusterSnapshot) -> None:
+        self._snapshot = snapshot
+        self._booked: dict[VolumeNeed, str] = {}
+        self._placed_by_user: dict[VolumeUser, dict[VolumeNeed, str]] = {}
+
+    def book(self, work: Work, cell_id: str) -> None:
+        for need in work.volumes:
+            self._booked.setdefault(need, cell_id)
+
+    def has_first_use(self, work: Work) -> bool:
+        """Whether no volume of the work decides its cell, and it will decide the cell of one."""
+        local = [need for need in work.volumes if self._is_local(need)]
+        return bool(local) and not any(map(self._cell_of, local))
+
+    def restriction(self, work: Work, eligible_cells: EligibleCells) -> CellRestriction | None:
+        if not work.volumes or not self.has_first_use(work):
+            return None
+        own = sorted(filter(self._is_local, work.volumes))
+        group = self._group(own)
+        starting = {
+            need: cell_id
+            for need in group.unplaced
+            if (cell_id := group.starting.get(need) or self._booked.get(need))
+        }
+        anchors = [
+            *((need.volume, starting[need]) for need in own if need in starting),
+            *group.anchors,
+            *((need.volume, cell_id) for need, cell_id in starting.items()),
+        ]
+        if anchors:
+            volume, cell_id = anchors[0]
+            why = f"volume {own[0].volume} must be on {cell_id} with volume {volume}"
+            if any(need.volume == volume for need in own):
+                why = f"volume {volume} is being created on {cell_id}"
+            return CellRestriction([cell_id], why)
+        if len(group.needs) < 2:
+            return None
+        cells = [set(eligible_cells(self._snapshot, each)) for each in group.needs.values()]
+        common = sorted(set.intersection(*cells))
+        if not common or len(common) == self._snapshot.present_count:
+            return None
+        why = f"other workloads that need volume {own[0].volume} can run only on some cells"
+        return CellRestriction(common, why)
+
+    def _group(self, start: Sequence[VolumeNeed]) -> _Group:
+        group, seen = _Group(), set(start)
+        queue = deque(start)
+        while queue:
+            need = queue.popleft()
+            if cell_id := self._cell_of(need):
+                group.anchors.append((need.volume, cell_id))
+                continue
+            group.unplaced[need] = None
+            for other in (*self._used_with(need, group), *self._declared_with(need)):
+                if other not in seen and self._is_local(other):
+                    seen.add(other)
+                    queue.append(other)
+        return group
+
+    def _used_with(self, need: VolumeNeed, group: _Group) -> Iterator[VolumeNeed]:
+        """Yield what each container that mounts this directory mounts, and note its workload."""
+        snapshot = self._snapshot
+        for is_task, guid in snapshot.volume_users.of(need.volume):
+            row = snapshot.tasks[guid] if is_task else snapshot.desired[guid]
+            count = 1 if isinstance(row, Task) else row.instances
+            for needs in needs_of(row):
+                for index in _indexes(needs, need, count, is_task=is_task):
+                    if need in (mounted := volume_needs(needs, index)):
+                        group.needs[needs.SerializeToString()] = needs
+                        yield from sorted(mounted)
+            if cell_id := self._placed(is_task, guid).get(need):
+                group.starting.setdefault(need, cell_id)
+
+    def _placed(self, is_task: bool, guid: str) -> dict[VolumeNeed, str]:
+        """Return the cell of each directory that a placed container of the workload mounts."""
+        if (is_task, guid) not in self._placed_by_user:
+            snapshot, found = self._snapshot, {}
+            for row in [snapshot.tasks[guid]] if is_task else snapshot.instances_of(guid):
+                if snapshot.is_present(cell_id := row.cell_id or row.placed_cell_id):
+                    index = 0 if isinstance(row, Task) else row.index
+                    found |= dict.fromkeys(volume_needs(row.needs, index), cell_id)
+            self._placed_by_user[is_task, guid] = found
+        return self._placed_by_user[is_task, guid]
+
+    def _declared_with(self, need: VolumeNeed) -> Iterator[VolumeNeed]:
+        """`placed_with` may be out of date, so it never ties a volume to a missing cell."""
+        for name in self._declared.get(need.volume, ()) if need.index == 0 else ():
+            other = VolumeNeed(name, 0, need.domain)
+            cell_id = self._cell_of(other) if self._is_local(other) else ""
+            if not cell_id or self._snapshot.is_present(cell_id):
+                yield other
+
+    @cached_property
+    def _declared(self) -> dict[str, list[str]]:
+        found: dict[str, list[str]] = {}
+        for name, volume in sorted(self._snapshot.volumes.items()):
+            if volume.placed_with:
+                found.setdefault(name, []).append(volume.placed_with)
+                found.setdefault(volume.placed_with, []).append(name)
+        return found
+
+    def _is_local(self, need: VolumeNeed) -> bool:
+        volume = self._snapshot.volumes.get(need.volume)
+        if volume is None or volume.domain != need.domain:
+            return False
+        return not (volume.shared or volume.removing)
+
+    def _cell_of(self, need: VolumeNeed) -> str:
+        return directory_cell(self._snapshot.volumes[need.volume], need.index)
+
+
+def _indexes(needs: PlacementNeeds, need: VolumeNeed, count: int, *, is_task: bool) -> range:
+    """Return the instances that may mount the directory, omitting those with equal mounts."""
+    if is_task or not any(use.per_instance for use in needs.volumes):
+        return range(min(count, 1))
+    if all(use.per_instance for use in needs.volumes if use.volume == need.volume):
+        return range(need.index, min(need.index + 1, count))
+    return range(count)

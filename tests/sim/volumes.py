@@ -1,0 +1,26 @@
+"""Local volumes for simulated cells. They use real directories, but no threads."""
+
+from collections.abc import Callable
+from pathlib import Path
+from typing import TypeVar
+
+from diegod.cellruntime.volumes.local import LocalDriver
+from diegod.contracts.volume import VolumeSpec
+
+T = TypeVar("T")
+
+
+async def run_inline(function: Callable[[], T]) -> T:
+    return function()
+
+
+class SimVolumeDriver(LocalDriver):
+    async def create(self, spec: VolumeSpec) -> None:
+        """Also creates the data directory, because the simulated backend has no file system."""
+        (self._place(spec) / "data").mkdir(parents=True, exist_ok=True)
+
+    async def mount(self, spec: VolumeSpec) -> Path:
+        return self._place(spec)
+
+    async def used_mb(self, spec: VolumeSpec) -> int:
+        return 0

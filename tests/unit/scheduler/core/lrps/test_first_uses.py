@@ -1,0 +1,102 @@
+"""Volumes that one container needs together get one cell, whichever workload starts first."""
+
+from itertools import permutations
+
+import pytest
+
+from diegod.internal.v1 import command_pb2 as c
+from diegod.v1.record_pb2 import Volume, VolumeUse
+from tests.unit.scheduler.core.worlds import BrainWorld, a_world
+
+
+def uses(names: str, *, per_instance: bool = False) -> list[VolumeUse]:
+    return [VolumeUse(volume=each, domain="default", per_instance=per_instance) for each in names]
+
+
+def with_volumes(names: str, **more: dict[str, str]) -> BrainWorld:
+    """`more`: the other fields of a volume, by its name."""
+    world = a_world(cells=3, instances=0)
+    for name in names:
+        volume = Volume(name=name, domain="default", size_mb=1, **more.get(name, {}))
+        world.board.do("user/alice", create_volume=c.CreateVolume(volume=volume))
+    return world
+
+
+def cells(world: BrainWorld, *guids: str) -> set[str]:
+    rows = [row for guid in guids for row in world.snapshot().instances_of(guid)]
+    return {row.cell_id or row.placed_cell_id for row in rows}
+
+
+def run(world: BrainWorld, *groups: str) -> None:
+    """Each LRP is named after its volumes."""
+    for names in groups:
+        world.people.lrp(names, 1, volumes=uses(names))
+    world.settle()
+
+
+@pytest.mark.parametrize("order", [*permutations(["a", "c", "ab", "bc"])][::5])
+def test_first_uses_in_one_auction_share_a_cell_transitively(order: tuple[str, ...]) -> None:
+    world = with_volumes("abc")
+    run(world, *order)
+    (cell_id,) = cells(world, *order)
+    assert cell_id
+
+
+def test_unrelated_volumes_are_still_spread() -> None:
+    world = with_volumes("abc")
+    run(world, "a", "b", "c")
+    assert len(cells(world, "a", "b", "c")) == 3
+
+
+def test_a_placed_container_counts_before_its_cell_has_recorded_the_volume() -> None:
+    world = with_volumes("ab")
+    run(world, "a")
+    run(world, "b", "ab")
+    assert cells(world, "b", "ab") == cells(world, "a")
+
+
+def test_a_pending_task_ties_volumes_too() -> None:
+    world = with_volumes("ab", a={"cell_id": "cell-3"})
+    world.people.task("both", memory_mb=10**6, volumes=uses("ab"))
+    run(world, "b")
+    assert cells(world, "b") == {"cell-3"}
+
+
+def test_placed_with_applies_before_any_workload_needs_both() -> None:
+    world = with_volumes("abc", b={"placed_with": "a"}, c={"placed_with": "a"})
+    run(world, "b")
+    run(world, "c")
+    assert cells(world, "c") == cells(world, "b")
+
+
+def test_a_first_use_waits_for_the_cell_of_its_partner_and_reports_why() -> None:
+    world = with_volumes("ab", a={"cell_id": "cell-3"})
+    world.people.lose("cell-3")
+    run(world, "b", "ab")
+    assert cells(world, "b") == {""}
+    assert "volume b must be on cell-3 with volume a" in world.instance("b", 0).placement_error
+
+
+def test_placed_with_does_not_wait_for_a_missing_cell() -> None:
+    world = with_volumes("ab", a={"cell_id": "cell-3"}, b={"placed_with": "a"})
+    world.people.lose("cell-3")
+    run(world, "b")
+    assert cells(world, "b") < {"cell-1", "cell-2"}
+
+
+def test_the_first_use_goes_where_every_user_can_run() -> None:
+    world = with_volumes("a")
+    world.people.lrp("pinned", 1, memory_mb=10**6, volumes=uses("a"))
+    row = world.board.desired_lrp("pinned")
+    row.needs.cell_id = "cell-3"
+    world.board.do("user/alice", desire_lrp=c.DesireLrp(desired_lrp=row, definition=b"pinned"))
+    run(world, "a")
+    assert cells(world, "a") == {"cell-3"}
+
+
+def test_replicas_are_spread_unless_they_also_share_a_volume() -> None:
+    world = with_volumes("abc")
+    world.people.lrp("own", 3, volumes=uses("a", per_instance=True))
+    world.people.lrp("tied", 3, volumes=[*uses("b", per_instance=True), *uses("c")])
+    world.settle()
+    assert (len(cells(world, "own")), len(cells(world, "tied"))) == (3, 1)
