@@ -14,6 +14,8 @@ from numpy.typing import NDArray
 from diegod.models.definitions.host_access import HostAccess
 from diegod.models.definitions.volume_places import VolumeNeed
 from diegod.models.network.published_ports import PortClaim
+from diegod.models.settings.needed_grants import NeededGrants
+from diegod.models.settings.table import SettingsTable
 from diegod.v1.record_pb2 import Cell, HostFolder, Volume, VolumeDriver
 
 Floats = NDArray[np.float64]
@@ -54,6 +56,7 @@ class Work:
     features: tuple[str, ...] = ()  # features that the cell's diegod version must support
     host_access: HostAccess | None = None  # None: an admin submitted it, or there are no users
     published_ports: tuple[PortClaim, ...] = ()  # the ranges of host ports that it publishes
+    grants: NeededGrants | None = None  # what it uses of the host; None: nothing
 
 
 @dataclass(frozen=True)
@@ -94,6 +97,7 @@ class CellColumns:
     records: Sequence[Cell] = field(default_factory=tuple)  # the cells' records; read-only
     #: Like `host_ports_taken`, for published ports. Both are set if the workload has either kind.
     published_ports_taken: Mapping[int, Sequence[PortClaim]] = field(default_factory=dict)
+    settings: SettingsTable = field(default_factory=SettingsTable)  # cluster-wide; read-only
 
     def __len__(self) -> int:
         """Return the number of cells."""

@@ -21,6 +21,7 @@ from diegod.raftbbs.api.cluster.machines import MachineService
 from diegod.raftbbs.api.cluster.members import MemberService
 from diegod.raftbbs.api.cluster.network_status import NetworkStatusService
 from diegod.raftbbs.api.cluster.service import ClusterService
+from diegod.raftbbs.api.cluster.settings import SettingService
 from diegod.raftbbs.api.internal.certificates import CertificateService
 from diegod.raftbbs.api.internal.isolation_default import IsolationDefaultService
 from diegod.raftbbs.api.internal.mesh import MeshService
@@ -212,6 +213,7 @@ def handlers(
         **ImportedImageService(handle, dialer, wall).handlers(),
         **SecretService(handle).handlers(),
         **UserService(handle).handlers(),
+        **SettingService(handle).handlers(),
         **AuditService(handle).handlers(),
         **TaskService(handle, images).handlers(),
         **TaskScheduleService(handle, images).handlers(),

@@ -24,6 +24,7 @@ from diegod.v1 import (
     machine_pb2,
     registry_pb2,
     secret_pb2,
+    setting_pb2,
     stream_pb2,
     task_pb2,
     user_pb2,
@@ -143,6 +144,7 @@ _REGISTRY = "diegod.v1.RegistryService"
 _IMPORTED = "diegod.v1.ImportedImageService"
 _SECRETS = "diegod.v1.SecretService"
 _MACHINE = "diegod.v1.MachineService"
+_SETTINGS = "diegod.v1.SettingService"
 _USERS = "diegod.v1.UserService"
 _RING = "diegod.internal.v1.RingService"
 
@@ -419,6 +421,18 @@ _ROWS: Iterable[Method] = (
     _read(
         "diegod.v1.AuditService/List", audit_pb2.ListAuditRequest, audit_pb2.ListAuditReply,
         UserAccess.ADMIN,
+    ),
+    _write(
+        f"{_SETTINGS}/Set", setting_pb2.SetSettingRequest, setting_pb2.SetSettingReply,
+        UserAccess.ADMIN,
+    ),
+    _read(
+        f"{_SETTINGS}/List", setting_pb2.ListSettingsRequest, setting_pb2.ListSettingsReply,
+        UserAccess.ANY_USER,
+    ),
+    _write(
+        f"{_SETTINGS}/Unset", setting_pb2.UnsetSettingRequest, setting_pb2.UnsetSettingReply,
+        UserAccess.ADMIN, removes=True,
     ),
     _write(f"{_USERS}/Set", user_pb2.SetUserRequest, user_pb2.SetUserReply, UserAccess.ADMIN),
     _read(

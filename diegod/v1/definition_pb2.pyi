@@ -664,7 +664,7 @@ class ContainerOptions(_message.Message):
 
     @_builtins.property
     def add_capabilities(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """Linux capabilities to add, such as NET_ADMIN. The cell must allow them"""
+        """Linux capabilities to add, such as NET_ADMIN. Those that the cell does not allow need a grant"""
 
     @_builtins.property
     def drop_capabilities(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
@@ -854,7 +854,7 @@ class VolumeMount(_message.Message):
     read_only: _builtins.bool
     """Mount the directory read-only"""
     host_folder: _builtins.str
-    """Mount a directory of the cell's host. Use its name or path from the cell's settings"""
+    """Mount a directory or file of the cell's host: an absolute path, which needs a grant, or a name or path from the cell's settings"""
     volume: _builtins.str
     """Mount a persistent volume from `diegod volume create`. The workload is placed on the cell that has its data"""
     ephemeral: _builtins.bool

@@ -108,7 +108,7 @@ class WatchRequest(_message.Message):
     """With from_revision 0: start at the current revision, and send no rows"""
     @_builtins.property
     def kinds(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """task, desired_lrp, actual_lrp, cell, domain, lock, task_schedule, volume, network_node; empty: all except network_node"""
+        """task, desired_lrp, actual_lrp, cell, domain, lock, task_schedule, volume, network_node, setting; empty: all except the last two"""
 
     def __init__(
         self,

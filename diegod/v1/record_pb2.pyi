@@ -474,6 +474,9 @@ class PlacementNeeds(_message.Message):
     NETWORK_OF_FIELD_NUMBER: _builtins.int
     HOST_NETWORK_FIELD_NUMBER: _builtins.int
     MAY_EXCEED_MEMORY_FIELD_NUMBER: _builtins.int
+    GRANTS_FIELD_NUMBER: _builtins.int
+    GRANT_DOMAIN_FIELD_NUMBER: _builtins.int
+    WRITES_HOST_PATH_FIELD_NUMBER: _builtins.int
     rootfs_provider: _builtins.str
     """The rootfs's scheme and, for preloaded, its name: "preloaded:busybox", "dir" """
     strategy: _builtins.str
@@ -496,6 +499,10 @@ class PlacementNeeds(_message.Message):
     """The workload uses the network of its cell's host"""
     may_exceed_memory: _builtins.bool
     """Its memory limit is above its reservation, or it has none"""
+    grant_domain: _builtins.str
+    """With `grants`: the workload's domain"""
+    writes_host_path: _builtins.bool
+    """It mounts an absolute host path writable, so an instance stops before its replacement starts"""
     @_builtins.property
     def resources(self) -> Global___Resources: ...
     @_builtins.property
@@ -520,6 +527,10 @@ class PlacementNeeds(_message.Message):
 
     @_builtins.property
     def published_ports(self) -> _containers.RepeatedCompositeFieldContainer[_definition_pb2.PublishedPort]: ...
+    @_builtins.property
+    def grants(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The grants that its container options need, such as "device=/dev/dri". Host paths are in `host_folders`"""
+
     def __init__(
         self,
         *,
@@ -545,10 +556,13 @@ class PlacementNeeds(_message.Message):
         network_of: _builtins.str = ...,
         host_network: _builtins.bool = ...,
         may_exceed_memory: _builtins.bool = ...,
+        grants: _abc.Iterable[_builtins.str] | None = ...,
+        grant_domain: _builtins.str = ...,
+        writes_host_path: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_priority", b"_priority", "priority", b"priority", "resources", b"resources"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_priority", b"_priority", "cell_id", b"cell_id", "constraints", b"constraints", "features", b"features", "host_folders", b"host_folders", "host_network", b"host_network", "host_ports", b"host_ports", "image", b"image", "max_per_cell", b"max_per_cell", "max_per_zone", b"max_per_zone", "may_exceed_memory", b"may_exceed_memory", "network_of", b"network_of", "placement_tags", b"placement_tags", "preempt", b"preempt", "preferences", b"preferences", "priority", b"priority", "published_ports", b"published_ports", "resources", b"resources", "restricted_domain", b"restricted_domain", "rootfs_path", b"rootfs_path", "rootfs_provider", b"rootfs_provider", "strategy", b"strategy", "volumes", b"volumes"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_priority", b"_priority", "cell_id", b"cell_id", "constraints", b"constraints", "features", b"features", "grant_domain", b"grant_domain", "grants", b"grants", "host_folders", b"host_folders", "host_network", b"host_network", "host_ports", b"host_ports", "image", b"image", "max_per_cell", b"max_per_cell", "max_per_zone", b"max_per_zone", "may_exceed_memory", b"may_exceed_memory", "network_of", b"network_of", "placement_tags", b"placement_tags", "preempt", b"preempt", "preferences", b"preferences", "priority", b"priority", "published_ports", b"published_ports", "resources", b"resources", "restricted_domain", b"restricted_domain", "rootfs_path", b"rootfs_path", "rootfs_provider", b"rootfs_provider", "strategy", b"strategy", "volumes", b"volumes", "writes_host_path", b"writes_host_path"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__priority: _TypeAlias = _typing.Literal["priority"]  # noqa: Y015
     _WhichOneofArgType__priority: _TypeAlias = _typing.Literal["_priority", b"_priority"]  # noqa: Y015
@@ -742,6 +756,7 @@ class Task(_message.Message):
     NETWORKS_FIELD_NUMBER: _builtins.int
     CONTAINER_ADDRESS_FIELD_NUMBER: _builtins.int
     DOMAIN_MEMORY_MB_FIELD_NUMBER: _builtins.int
+    GRANTS_FIELD_NUMBER: _builtins.int
     task_guid: _builtins.str
     domain: _builtins.str
     state: Global___Task.State.ValueType
@@ -823,6 +838,10 @@ class Task(_message.Message):
     def networks(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Copied from the definition"""
 
+    @_builtins.property
+    def grants(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The grants of its domain on its cell. Sent only to the cell that it is placed on"""
+
     def __init__(
         self,
         *,
@@ -866,10 +885,11 @@ class Task(_message.Message):
         networks: _abc.Iterable[_builtins.str] | None = ...,
         container_address: _builtins.str = ...,
         domain_memory_mb: _builtins.int = ...,
+        grants: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["callback", b"callback", "completed_at", b"completed_at", "created_at", b"created_at", "definition", b"definition", "needs", b"needs", "placed_at", b"placed_at", "provenance", b"provenance", "since", b"since", "slot", b"slot", "started_at", b"started_at"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempt", b"attempt", "callback", b"callback", "cell_id", b"cell_id", "cell_incarnation", b"cell_incarnation", "completed_at", b"completed_at", "container_address", b"container_address", "created_at", b"created_at", "definition", b"definition", "depends_on", b"depends_on", "domain", b"domain", "domain_egress_rules", b"domain_egress_rules", "domain_memory_mb", b"domain_memory_mb", "execution_timeout_ms", b"execution_timeout_ms", "exit_status", b"exit_status", "exit_status_known", b"exit_status_known", "failed", b"failed", "failure", b"failure", "failure_reason", b"failure_reason", "fencing_token", b"fencing_token", "max_placement_attempts", b"max_placement_attempts", "name", b"name", "needs", b"needs", "networks", b"networks", "outcome_unknown", b"outcome_unknown", "placed_at", b"placed_at", "placed_cell_id", b"placed_cell_id", "placement_error", b"placement_error", "placement_obstacle", b"placement_obstacle", "provenance", b"provenance", "rejection_count", b"rejection_count", "rejection_reason", b"rejection_reason", "result", b"result", "retention_ms", b"retention_ms", "schedule_name", b"schedule_name", "since", b"since", "slot", b"slot", "start_deadline_ms", b"start_deadline_ms", "started_at", b"started_at", "state", b"state", "task_guid", b"task_guid"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempt", b"attempt", "callback", b"callback", "cell_id", b"cell_id", "cell_incarnation", b"cell_incarnation", "completed_at", b"completed_at", "container_address", b"container_address", "created_at", b"created_at", "definition", b"definition", "depends_on", b"depends_on", "domain", b"domain", "domain_egress_rules", b"domain_egress_rules", "domain_memory_mb", b"domain_memory_mb", "execution_timeout_ms", b"execution_timeout_ms", "exit_status", b"exit_status", "exit_status_known", b"exit_status_known", "failed", b"failed", "failure", b"failure", "failure_reason", b"failure_reason", "fencing_token", b"fencing_token", "grants", b"grants", "max_placement_attempts", b"max_placement_attempts", "name", b"name", "needs", b"needs", "networks", b"networks", "outcome_unknown", b"outcome_unknown", "placed_at", b"placed_at", "placed_cell_id", b"placed_cell_id", "placement_error", b"placement_error", "placement_obstacle", b"placement_obstacle", "provenance", b"provenance", "rejection_count", b"rejection_count", "rejection_reason", b"rejection_reason", "result", b"result", "retention_ms", b"retention_ms", "schedule_name", b"schedule_name", "since", b"since", "slot", b"slot", "start_deadline_ms", b"start_deadline_ms", "started_at", b"started_at", "state", b"state", "task_guid", b"task_guid"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1542,6 +1562,7 @@ class ActualLrp(_message.Message):
     HEALTH_FIELD_NUMBER: _builtins.int
     HEALTH_REASON_FIELD_NUMBER: _builtins.int
     DOMAIN_MEMORY_MB_FIELD_NUMBER: _builtins.int
+    GRANTS_FIELD_NUMBER: _builtins.int
     process_guid: _builtins.str
     index: _builtins.int
     domain: _builtins.str
@@ -1611,6 +1632,10 @@ class ActualLrp(_message.Message):
     def crashed_on_cell_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The cells of its last consecutive crashes, oldest first"""
 
+    @_builtins.property
+    def grants(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The grants of its domain on its cell. Sent only to the cell that it is placed on"""
+
     def __init__(
         self,
         *,
@@ -1650,10 +1675,11 @@ class ActualLrp(_message.Message):
         health: Global___ActualLrp.Health.ValueType = ...,
         health_reason: _builtins.str = ...,
         domain_memory_mb: _builtins.int = ...,
+        grants: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["definition", b"definition", "failed_at", b"failed_at", "needs", b"needs", "net_info", b"net_info", "placed_at", b"placed_at", "provenance", b"provenance", "since", b"since"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["adopted_revision", b"adopted_revision", "cell_id", b"cell_id", "cell_incarnation", b"cell_incarnation", "crash_count", b"crash_count", "crash_reason", b"crash_reason", "crashed_on_cell_ids", b"crashed_on_cell_ids", "definition", b"definition", "definition_revision", b"definition_revision", "domain", b"domain", "domain_egress_rules", b"domain_egress_rules", "domain_memory_mb", b"domain_memory_mb", "failed_at", b"failed_at", "finished", b"finished", "for_balance", b"for_balance", "health", b"health", "health_reason", b"health_reason", "index", b"index", "instance_guid", b"instance_guid", "last_cell_id", b"last_cell_id", "makes_way_for", b"makes_way_for", "needs", b"needs", "net_info", b"net_info", "placed_at", b"placed_at", "placed_cell_id", b"placed_cell_id", "placement_error", b"placement_error", "placement_obstacle", b"placement_obstacle", "presence", b"presence", "process_guid", b"process_guid", "provenance", b"provenance", "routable", b"routable", "since", b"since", "state", b"state", "stopping", b"stopping", "unhealthy_reason", b"unhealthy_reason", "unready_reason", b"unready_reason", "zone", b"zone"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["adopted_revision", b"adopted_revision", "cell_id", b"cell_id", "cell_incarnation", b"cell_incarnation", "crash_count", b"crash_count", "crash_reason", b"crash_reason", "crashed_on_cell_ids", b"crashed_on_cell_ids", "definition", b"definition", "definition_revision", b"definition_revision", "domain", b"domain", "domain_egress_rules", b"domain_egress_rules", "domain_memory_mb", b"domain_memory_mb", "failed_at", b"failed_at", "finished", b"finished", "for_balance", b"for_balance", "grants", b"grants", "health", b"health", "health_reason", b"health_reason", "index", b"index", "instance_guid", b"instance_guid", "last_cell_id", b"last_cell_id", "makes_way_for", b"makes_way_for", "needs", b"needs", "net_info", b"net_info", "placed_at", b"placed_at", "placed_cell_id", b"placed_cell_id", "placement_error", b"placement_error", "placement_obstacle", b"placement_obstacle", "presence", b"presence", "process_guid", b"process_guid", "provenance", b"provenance", "routable", b"routable", "since", b"since", "state", b"state", "stopping", b"stopping", "unhealthy_reason", b"unhealthy_reason", "unready_reason", b"unready_reason", "zone", b"zone"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1709,6 +1735,7 @@ class Cell(_message.Message):
     EXEC_ROOTFS_PROVIDERS_FIELD_NUMBER: _builtins.int
     EXEC_DOMAINS_FIELD_NUMBER: _builtins.int
     BLOCKED_BY_ISOLATION_FIELD_NUMBER: _builtins.int
+    ALLOWED_CAPABILITIES_FIELD_NUMBER: _builtins.int
     cell_id: _builtins.str
     zone: _builtins.str
     state: Global___Cell.State.ValueType
@@ -1787,6 +1814,10 @@ class Cell(_message.Message):
     def exec_domains(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The domains that may use exec_rootfs_providers. "*": all"""
 
+    @_builtins.property
+    def allowed_capabilities(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The capabilities that need no grant. Empty: the cell does not report them"""
+
     def __init__(
         self,
         *,
@@ -1821,10 +1852,11 @@ class Cell(_message.Message):
         exec_rootfs_providers: _abc.Iterable[_builtins.str] | None = ...,
         exec_domains: _abc.Iterable[_builtins.str] | None = ...,
         blocked_by_isolation: _builtins.bool = ...,
+        allowed_capabilities: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["capacity", b"capacity", "drain", b"drain", "leaving", b"leaving", "provenance", b"provenance", "since", b"since"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "arch", b"arch", "backend", b"backend", "blocked_by_isolation", b"blocked_by_isolation", "capacity", b"capacity", "cell_id", b"cell_id", "cordoned", b"cordoned", "drain", b"drain", "exec_domains", b"exec_domains", "exec_rootfs_providers", b"exec_rootfs_providers", "features", b"features", "host_folders", b"host_folders", "incarnation", b"incarnation", "isolation", b"isolation", "leaving", b"leaving", "loss_accepted", b"loss_accepted", "notices", b"notices", "optional_placement_tags", b"optional_placement_tags", "os", b"os", "os_version", b"os_version", "placement_tags", b"placement_tags", "provenance", b"provenance", "pulls", b"pulls", "rootfs_paths", b"rootfs_paths", "rootfs_providers", b"rootfs_providers", "short_of_disk", b"short_of_disk", "since", b"since", "state", b"state", "unhealthy_reason", b"unhealthy_reason", "volume_drivers", b"volume_drivers", "zone", b"zone"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "allowed_capabilities", b"allowed_capabilities", "arch", b"arch", "backend", b"backend", "blocked_by_isolation", b"blocked_by_isolation", "capacity", b"capacity", "cell_id", b"cell_id", "cordoned", b"cordoned", "drain", b"drain", "exec_domains", b"exec_domains", "exec_rootfs_providers", b"exec_rootfs_providers", "features", b"features", "host_folders", b"host_folders", "incarnation", b"incarnation", "isolation", b"isolation", "leaving", b"leaving", "loss_accepted", b"loss_accepted", "notices", b"notices", "optional_placement_tags", b"optional_placement_tags", "os", b"os", "os_version", b"os_version", "placement_tags", b"placement_tags", "provenance", b"provenance", "pulls", b"pulls", "rootfs_paths", b"rootfs_paths", "rootfs_providers", b"rootfs_providers", "short_of_disk", b"short_of_disk", "since", b"since", "state", b"state", "unhealthy_reason", b"unhealthy_reason", "volume_drivers", b"volume_drivers", "zone", b"zone"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -2042,6 +2074,46 @@ class Job(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___Job: _TypeAlias = Job  # noqa: Y015
+
+@_typing.final
+class Setting(_message.Message):
+    """The values of a cluster-wide setting. A key that is per domain or per cell has a row for each."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    KEY_FIELD_NUMBER: _builtins.int
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    CELL_ID_FIELD_NUMBER: _builtins.int
+    VALUES_FIELD_NUMBER: _builtins.int
+    PROVENANCE_FIELD_NUMBER: _builtins.int
+    key: _builtins.str
+    """Such as "grants" """
+    domain: _builtins.str
+    """Empty: the key is not per domain"""
+    cell_id: _builtins.str
+    """Empty: the key is not per cell"""
+    @_builtins.property
+    def values(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Sorted, and never empty"""
+
+    @_builtins.property
+    def provenance(self) -> Global___Provenance: ...
+    def __init__(
+        self,
+        *,
+        key: _builtins.str = ...,
+        domain: _builtins.str = ...,
+        cell_id: _builtins.str = ...,
+        values: _abc.Iterable[_builtins.str] | None = ...,
+        provenance: Global___Provenance | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["provenance", b"provenance"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "domain", b"domain", "key", b"key", "provenance", b"provenance", "values", b"values"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___Setting: _TypeAlias = Setting  # noqa: Y015
 
 @_typing.final
 class AllowRule(_message.Message):
@@ -2591,6 +2663,7 @@ class Change(_message.Message):
     TASK_SCHEDULE_FIELD_NUMBER: _builtins.int
     VOLUME_FIELD_NUMBER: _builtins.int
     NETWORK_NODE_FIELD_NUMBER: _builtins.int
+    SETTING_FIELD_NUMBER: _builtins.int
     BY_FIELD_NUMBER: _builtins.int
     CAUSE_FIELD_NUMBER: _builtins.int
     LEFT_CELL_ID_FIELD_NUMBER: _builtins.int
@@ -2620,6 +2693,8 @@ class Change(_message.Message):
     def volume(self) -> Global___Volume: ...
     @_builtins.property
     def network_node(self) -> Global___NetworkNode: ...
+    @_builtins.property
+    def setting(self) -> Global___Setting: ...
     def __init__(
         self,
         *,
@@ -2635,15 +2710,16 @@ class Change(_message.Message):
         task_schedule: Global___TaskSchedule | None = ...,
         volume: Global___Volume | None = ...,
         network_node: Global___NetworkNode | None = ...,
+        setting: Global___Setting | None = ...,
         by: _builtins.str = ...,
         cause: _builtins.str = ...,
         left_cell_id: _builtins.str = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["actual_lrp", b"actual_lrp", "at", b"at", "cell", b"cell", "desired_lrp", b"desired_lrp", "domain", b"domain", "lock", b"lock", "network_node", b"network_node", "row", b"row", "task", b"task", "task_schedule", b"task_schedule", "volume", b"volume"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["actual_lrp", b"actual_lrp", "at", b"at", "cell", b"cell", "desired_lrp", b"desired_lrp", "domain", b"domain", "lock", b"lock", "network_node", b"network_node", "row", b"row", "setting", b"setting", "task", b"task", "task_schedule", b"task_schedule", "volume", b"volume"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["actual_lrp", b"actual_lrp", "at", b"at", "by", b"by", "cause", b"cause", "cell", b"cell", "desired_lrp", b"desired_lrp", "domain", b"domain", "left_cell_id", b"left_cell_id", "lock", b"lock", "network_node", b"network_node", "revision", b"revision", "row", b"row", "task", b"task", "task_schedule", b"task_schedule", "verb", b"verb", "volume", b"volume"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["actual_lrp", b"actual_lrp", "at", b"at", "by", b"by", "cause", b"cause", "cell", b"cell", "desired_lrp", b"desired_lrp", "domain", b"domain", "left_cell_id", b"left_cell_id", "lock", b"lock", "network_node", b"network_node", "revision", b"revision", "row", b"row", "setting", b"setting", "task", b"task", "task_schedule", b"task_schedule", "verb", b"verb", "volume", b"volume"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    _WhichOneofReturnType_row: _TypeAlias = _typing.Literal["task", "desired_lrp", "actual_lrp", "cell", "domain", "lock", "task_schedule", "volume", "network_node"]  # noqa: Y015
+    _WhichOneofReturnType_row: _TypeAlias = _typing.Literal["task", "desired_lrp", "actual_lrp", "cell", "domain", "lock", "task_schedule", "volume", "network_node", "setting"]  # noqa: Y015
     _WhichOneofArgType_row: _TypeAlias = _typing.Literal["row", b"row"]  # noqa: Y015
     def WhichOneof(self, oneof_group: _WhichOneofArgType_row) -> _WhichOneofReturnType_row | None: ...
 

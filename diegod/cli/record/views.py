@@ -324,6 +324,9 @@ def _change_subject(change: record_pb2.Change) -> str:
         volume = change.volume
         cells = dict.fromkeys(folder.cell_id for folder in volume.folders)
         words = [volume.name, ", ".join(cells), "being removed" if volume.removing else ""]
+    elif kind == "setting":
+        setting = change.setting
+        words = [setting.key, setting.domain, setting.cell_id, " ".join(setting.values)]
     elif kind == "network_node":
         node = change.network_node
         words = [node.cell_id, *(each.conflict or each.subnet for each in node.subnets)]

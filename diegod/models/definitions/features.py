@@ -27,6 +27,8 @@ HOST_OPTIONS = "host-options"
 NETWORK_MODES = "network-modes"
 #: The cell applies `published_ports`.
 PUBLISHED_PORTS = "published-ports"
+#: The cell mounts granted host paths, and checks the grants of each container.
+GRANTS = "grants"
 #: The cell mounts the `subpath` of a source.
 SUBPATHS = "subpaths"
 #: The cell applies `no_copy`, `ephemeral`, and the owner and `read_only` of a tmpfs.
@@ -133,7 +135,7 @@ _OF_CONTENT: Mapping[str, Callable[[Definition], bool]] = {
 _OF_ROUTE_FIELD: Mapping[str, str] = {"proxy_protocol": "proxy-protocol"}
 
 #: What the nodes of this release report.
-CELL_FEATURES = frozenset({*_OF_FIELD.values(), *_OF_CONTENT, EXEC_OVERRIDES, HOST_ACCESS})
+CELL_FEATURES = frozenset({*_OF_FIELD.values(), *_OF_CONTENT, EXEC_OVERRIDES, HOST_ACCESS, GRANTS})
 ROUTER_FEATURES = frozenset(_OF_ROUTE_FIELD.values())
 
 # Nodes of cluster format 3 report no features. These two sets never change.

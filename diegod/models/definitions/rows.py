@@ -9,6 +9,7 @@ from diegod.models.definitions.image_reference import is_image
 from diegod.models.definitions.resource_limits import may_exceed_reservation
 from diegod.models.network.network_modes import requested_host_ports, uses_host_network
 from diegod.models.network.workload_names import aliases_of
+from diegod.models.settings.needed_grants import of_options
 from diegod.models.validation.defaults import DEFAULT_MAX_PIDS, DEFAULT_PRIORITY
 from diegod.v1 import definition_pb2, record_pb2
 
@@ -117,6 +118,12 @@ def _needs(
     if definition.volume_mounts:
         needs.host_folders.extend(_host_folders(definition))
         needs.volumes.extend(_volumes(definition))
+        needs.writes_host_path = isinstance(definition, definition_pb2.LrpDefinition) and any(
+            use.written and use.folder.startswith("/") for use in needs.host_folders
+        )
+    if definition.HasField("container") and (grants := of_options(definition.container)):
+        needs.grants.extend(sorted({*map(str, grants)}))
+        needs.grant_domain = definition.domain
     needs.features.extend(features.used_by(definition))
     return needs
 

@@ -59,7 +59,7 @@ def starts_first(desired: DesiredLrp) -> bool:
 
 def writes_volume(desired: DesiredLrp) -> bool:
     """Then no two instances of one index may run at the same time: each believes to be alone."""
-    return any(use.written for use in desired.needs.volumes)
+    return desired.needs.writes_host_path or any(use.written for use in desired.needs.volumes)
 
 
 def max_unavailable(desired: DesiredLrp) -> int:

@@ -23,6 +23,7 @@ from diegod.v1.record_pb2 import (
     Lock,
     LrpVersion,
     NetworkNode,
+    Setting,
     Task,
     TaskSchedule,
     Volume,
@@ -31,7 +32,16 @@ from diegod.v1.user_pb2 import User
 
 #: The records of watched kinds.
 Row: TypeAlias = (
-    Task | DesiredLrp | ActualLrp | Cell | Domain | Lock | TaskSchedule | Volume | NetworkNode
+    Task
+    | DesiredLrp
+    | ActualLrp
+    | Cell
+    | Domain
+    | Lock
+    | TaskSchedule
+    | Volume
+    | NetworkNode
+    | Setting
 )
 
 

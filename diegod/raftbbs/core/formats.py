@@ -23,6 +23,7 @@ differ and one of them is quarantined. So each change to a rule applies only fro
         starting instances have their containers' addresses.
         A new version of an LRP waits for its dependencies, and domains retain the results of jobs.
         Instances can finish, and report the result of a status check.
+        The cluster stores settings. A placement needs its grants, and locates its host paths.
 
 A rule checks `view.cluster_format() >= FORMAT_3`; a whole command or record kind declares
 `from_format`. The leader raises the format once every member supports the next one. A new cluster

@@ -9,7 +9,15 @@ from diegod.raftbbs.core.cells import network_nodes
 from diegod.raftbbs.core.cluster import isolation_default, locks, machines, membership, routers
 from diegod.raftbbs.core.lrps import kinds as lrps
 from diegod.raftbbs.core.record_kind import BBS, CommandRule, RecordKind
-from diegod.raftbbs.core.resources import domains, imported_images, logins, secrets, users, volumes
+from diegod.raftbbs.core.resources import (
+    domains,
+    imported_images,
+    logins,
+    secrets,
+    settings,
+    users,
+    volumes,
+)
 from diegod.raftbbs.core.schedules import kind as schedules
 from diegod.raftbbs.core.tasks import kind as tasks
 
@@ -33,6 +41,7 @@ KINDS: tuple[RecordKind[Any], ...] = (
     routers.KIND,
     isolation_default.KIND,
     network_nodes.KIND,
+    settings.KIND,
 )
 
 WATCHED_KINDS = tuple(kind for kind in KINDS if kind.watched)

@@ -16,6 +16,7 @@ from diegod.models.cluster.outages import Standstill
 from diegod.models.cluster.quotas import NOTHING, LrpUse, use_of
 from diegod.models.network.published_ports import PortClaim, claims_of
 from diegod.models.network.workload_names import name_of
+from diegod.models.settings.table import SettingsTable
 from diegod.models.timestamps import seconds
 from diegod.models.validation.defaults import DEFAULT_MAX_PIDS
 from diegod.scheduler.core.auction.withheld_capacity import HeldRoom
@@ -120,6 +121,7 @@ class ClusterSnapshot:
         self.domains: dict[str, Domain] = {}
         self.volumes: dict[str, Volume] = {}
         self.volume_users = VolumeUsers()
+        self.settings = SettingsTable()
         #: The cells that are present and not drained: what runs there may stay.
         self.steady: dict[str, None] = {}
         #: The LRPs that are to have an instance on every cell that may run one.
@@ -205,6 +207,10 @@ class ClusterSnapshot:
                     self.told = tuple(change.lock.alerts)
                 case "volume":  # what waits for it may have a place now
                     self._set_volume(change.volume, removed)
+                    room_grew = True
+                case "setting":  # a grant changes which workloads its cell may run
+                    keys[Key(CELL, change.setting.cell_id)] = None
+                    self.settings.update(change.setting, removed=removed)
                     room_grew = True
                 case "task_schedule":
                     keys[Key(SCHEDULE, change.task_schedule.name)] = None

@@ -24,6 +24,7 @@ from diegod.v1 import (
     imported_image_pb2,
     lrp_pb2,
     secret_pb2,
+    setting_pb2,
     task_pb2,
     volume_pb2,
 )
@@ -59,6 +60,7 @@ VISIBLE: Mapping[type[Message], frozenset[str]] = {
         "name domain size_mb cell_id folders removing created_at driver shared provenance origin"
     ),
     r.Domain: _fields("domain ttl_s fresh_until hostnames isolated provenance"),
+    r.Setting: _fields("key domain cell_id provenance"),
     secret_pb2.Secret: _fields("name domain version since"),
     r.PlacementNeeds: _fields("resources host_ports published_ports priority"),
     UpdatePolicy: _fields("allow_standbys"),
@@ -67,7 +69,8 @@ VISIBLE: Mapping[type[Message], frozenset[str]] = {
     r.VolumeFolder: _fields("index cell_id since lost moving_to used_mb"),
     r.Provenance: _fields("revision by"),
     r.Change: _fields(
-        "revision at verb by left_cell_id task desired_lrp actual_lrp domain task_schedule volume"
+        "revision at verb by left_cell_id task desired_lrp actual_lrp domain task_schedule volume "
+        "setting"
     ),
     domain_pb2.DomainStatus: _fields("domain fresh lrps tasks isolated"),
     volume_pb2.VolumeStatus: _fields("volume lrps tasks absent_cells"),
@@ -77,7 +80,7 @@ VISIBLE: Mapping[type[Message], frozenset[str]] = {
         "optional_placement_tags backend isolation since provenance unhealthy_reason cordoned "
         "drain loss_accepted notices leaving pulls host_folders volume_drivers os os_version arch "
         "short_of_disk features rootfs_paths exec_rootfs_providers exec_domains "
-        "blocked_by_isolation"
+        "blocked_by_isolation allowed_capabilities"
     ),
     r.NetworkNode: _fields(
         "cell_id host subnets first_host_port last_host_port cell_port vxlan_port "
@@ -96,6 +99,7 @@ _ENVELOPES: Mapping[type[Message], tuple[str, ...]] = {
     domain_pb2.ListDomainsReply: ("domains",),
     volume_pb2.ListVolumesReply: ("volumes",),
     secret_pb2.ListSecretsReply: ("secrets",),
+    setting_pb2.ListSettingsReply: ("settings",),
     event_pb2.WatchReply: ("rows", "changes"),
     cell_pb2.ListCellsReply: ("cells",),
     cell_pb2.GetCellReply: ("cell",),

@@ -108,6 +108,8 @@ class LrpService:
         row = desire.desired_lrp
         if row.needs.volumes or row.HasField("routes"):  # ports get their address later
             self._handle.defer_until_format(FORMAT_3)
+        if row.needs.writes_host_path and not self._handle.has_format(FORMAT_4):
+            row.needs.writes_host_path = False  # earlier members would disagree on when to stop
         with self._handle.state() as state:
             if state.cluster_format() >= FORMAT_3:
                 return

@@ -8,6 +8,8 @@ from diegod.models.cluster.outages import told
 from diegod.models.cluster.quotas import holding
 from diegod.models.errors import DomainError, Reason
 from diegod.models.limits import NAME_BYTES_MAX
+from diegod.models.settings.keys import GRANTS
+from diegod.models.settings.table import setting_key
 from diegod.models.timestamps import stamp
 from diegod.raftbbs.api.member_handle import MemberHandle, unhurried
 from diegod.raftbbs.core.kinds import WATCHED_KINDS
@@ -18,15 +20,15 @@ from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal, Role
 from diegod.v1.definition_pb2 import DomainQuota, LrpDefinition
 from diegod.v1.event_pb2 import Standstill, WatchReply, WatchRequest
-from diegod.v1.record_pb2 import ActualLrp, Change, Domain, Task
+from diegod.v1.record_pb2 import ActualLrp, Change, Domain, PlacementNeeds, Setting, Task
 
 #: How often a watcher hears that there was nothing to hear.
 PROGRESS_S = 2.0
 #: Much less than a message may have: definitions that a cell gets are up to 256 KiB each.
 _REPLY_BYTES = 1024 * 1024
 _KEYED = frozenset({"desired_lrp", "actual_lrp", "task"})
-#: Clients of earlier releases, which do not know network nodes, also watch without naming a kind.
-_DEFAULT_KINDS = frozenset(KINDS) - {"network_node"}
+#: Clients of earlier releases, which do not know these kinds, also watch without naming a kind.
+_DEFAULT_KINDS = frozenset(KINDS) - {"network_node", "setting"}
 _ENDED = (Task.COMPLETED, Task.RESOLVING)
 
 
@@ -136,9 +138,12 @@ def _interest(request: WatchRequest, caller: Principal) -> Interest:
             Reason.INVALID_REQUEST,
             f"kinds: unknown kind {', '.join(unknown)}; expected one of {', '.join(KINDS)}",
         )
-    if caller.role is Role.CELL and request.cell_id != caller.id:
+    only_settings = {*request.kinds} == {"setting"}
+    if caller.role is Role.CELL and request.cell_id != caller.id and not only_settings:
         raise DomainError(Reason.PERMISSION_DENIED, f"{caller} may watch only its own workloads")
     kinds = frozenset(request.kinds) or _DEFAULT_KINDS
+    if caller.role is Role.BRAIN and not request.kinds:
+        kinds |= {"setting"}  # a brain cannot name this kind, because older members reject it
     return Interest(kinds, request.domain, request.cell_id, request.guid)
 
 
@@ -281,12 +286,21 @@ def _open_definition(
             return  # there is nothing left to be made of it
         task.definition.ParseFromString(state.task_definition(task.task_guid) or b"")
         _add_domain_limits(task, domain_of(task.domain))
+        task.grants.extend(_grants(state, task.needs, task.domain, cell_id))
     elif kind == "actual_lrp" and cell_id in cells_of(change.actual_lrp):
         actual = change.actual_lrp
         encoded = state.lrp_definition(actual.process_guid, actual.definition_revision)
         if encoded is not None:
             actual.definition.CopyFrom(LrpDefinition.FromString(encoded))
             _add_domain_limits(actual, domain_of(actual.domain))
+            actual.grants.extend(_grants(state, actual.needs, actual.domain, cell_id))
+
+
+def _grants(state: StateView, needs: PlacementNeeds, domain: str, cell_id: str) -> Iterable[str]:
+    if not (needs.grants or needs.host_folders):
+        return ()
+    row = state.get(Setting, setting_key(GRANTS, domain, cell_id))
+    return row.values if row is not None else ()
 
 
 def _domain(state: StateView, default_quota: DomainQuota, name: str) -> Domain:

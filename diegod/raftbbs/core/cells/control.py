@@ -13,6 +13,7 @@ from diegod.models.timestamps import NS_PER_S, set_stamp, stamp
 from diegod.raftbbs.core.cells import network_nodes
 from diegod.raftbbs.core.decision import Changed, Decision, Refused, Unchanged, changed, removed
 from diegod.raftbbs.core.guards import not_found
+from diegod.raftbbs.core.resources import settings
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.cell_pb2 import ControlCellRequest
 from diegod.v1.record_pb2 import Cell
@@ -78,7 +79,7 @@ def _remove(view: View, cell: Cell, context: CommandContext) -> Decision:
     if refusal := _not_missing(cell, "removed"):
         return refusal
     node = network_nodes.on_cell_removed(view, cell.cell_id, context)
-    return Changed((*node, *removed(cell).changes))
+    return Changed((*node, *settings.on_cell_removed(view, cell.cell_id), *removed(cell).changes))
 
 
 def _accept_loss(cell: Cell) -> Decision:

@@ -19,6 +19,7 @@ from diegod.raftbbs.core.lrps.instance_rows import (
     unclaimed,
     unclaimed_again,
 )
+from diegod.raftbbs.core.resources.host_grants import placed_if_granted
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import ActualLrp, Cell, DesiredLrp, PlacementObstacle
@@ -59,7 +60,7 @@ def place(view: View, command: c.PlaceInstance, context: CommandContext) -> Deci
     set_stamp(row.placed_at, context.at_ns)
     row.placement_error = ""
     row.placement_obstacle = PlacementObstacle.NO_OBSTACLE
-    return changed(row)
+    return placed_if_granted(view, row)
 
 
 def refuse(view: View, command: c.RefuseInstance, context: CommandContext) -> Decision:
@@ -95,9 +96,10 @@ def unclaim(view: View, command: c.UnclaimInstance, context: CommandContext) -> 
 def _beside_another_writer(view: View, row: ActualLrp, cell_id: str) -> Refused | None:
     """The cell may have come back with the instance that this one was made to replace; or another
     cell, where both reach the same data."""
-    if view.cluster_format() < FORMAT_3 or not row.needs.volumes:
-        return None
-    if view.cluster_format() >= FORMAT_4 and not any(use.written for use in row.needs.volumes):
+    if view.cluster_format() < FORMAT_4:
+        if view.cluster_format() < FORMAT_3 or not row.needs.volumes:
+            return None
+    elif not (row.needs.writes_host_path or any(use.written for use in row.needs.volumes)):
         return None  # a reader starts before the instance that it replaces stops
     cells = {cell_id}
     if any(use.written and _is_shared(view, use.volume) for use in row.needs.volumes):

@@ -10,6 +10,7 @@ from diegod.models.timestamps import set_stamp
 from diegod.raftbbs.core.decision import Decision, Refused, changed
 from diegod.raftbbs.core.formats import FORMAT_3
 from diegod.raftbbs.core.guards import placeable_cell, unsuitable_cell
+from diegod.raftbbs.core.resources.host_grants import placed_if_granted
 from diegod.raftbbs.core.tasks.rows import clear_placement, failed, repairable, shortened
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.record_pb2 import PlacementObstacle, Task
@@ -30,7 +31,7 @@ def place(view: View, command: c.PlaceTask, context: CommandContext) -> Decision
     set_stamp(task.placed_at, context.at_ns)
     task.placement_error = ""
     task.placement_obstacle = PlacementObstacle.NO_OBSTACLE
-    return changed(task)
+    return placed_if_granted(view, task)
 
 
 def refuse(view: View, command: c.RefuseTask, context: CommandContext) -> Decision:

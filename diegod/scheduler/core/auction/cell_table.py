@@ -14,6 +14,7 @@ from operator import add
 import numpy as np
 
 from diegod.contracts.strategy import CellColumns, Ints, Work
+from diegod.models.settings.table import SettingsTable
 from diegod.scheduler.core.auction.cell_index import CellIndex, read_only
 from diegod.scheduler.core.auction.extra_resources import ExtraResources
 from diegod.scheduler.core.auction.first_uses import FirstUses
@@ -72,6 +73,7 @@ class CellTable:
         instances_by_cell: Whereabouts,
         volumes: Mapping[str, Volume] | None = None,
         facts: CellIndex | None = None,
+        settings: SettingsTable | None = None,
     ) -> None:
         """`facts`: of these very cells, where they are known already."""
         if facts is None:
@@ -110,6 +112,7 @@ class CellTable:
         self.no_siblings = Siblings({}, {}, [0] * self.zone_count)  # of a task
         self._volumes = volumes or {}
         self.first_uses: FirstUses | None = None  # only a table of a snapshot has them
+        self._settings = settings or SettingsTable()
         self._changing = {
             name: np.array(getattr(self.rows, name), dtype=np.int64) for name in _CHANGING
         }
@@ -121,7 +124,14 @@ class CellTable:
         if not isinstance(facts, CellIndex):
             facts = snapshot.of_cells[_FACTS] = CellIndex(snapshot.present_cells())
         loads = [snapshot.load_at(cell_id, now) for cell_id in facts.row_of]
-        table = cls(facts.cells, loads, snapshot.instances_by_cell, snapshot.volumes, facts)
+        table = cls(
+            facts.cells,
+            loads,
+            snapshot.instances_by_cell,
+            snapshot.volumes,
+            facts,
+            snapshot.settings,
+        )
         table.first_uses = FirstUses(snapshot)
         return table
 
@@ -151,6 +161,7 @@ class CellTable:
             **self.facts.columns,  # type: ignore[arg-type]
             **self.extras.columns(work),
             volumes=self._volumes,
+            settings=self._settings,
             **{name: read_only(each) for name, each in self._changing.items()},  # type: ignore[arg-type]
             same_process=read_only(on_cell),
             same_process_in_zone=read_only(in_zone),

@@ -9,6 +9,7 @@ import numpy as np
 
 from diegod.contracts.strategy import Work
 from diegod.models.definitions.host_access import access_of
+from diegod.models.settings.needed_grants import needed_grants
 from diegod.scheduler.core.auction.cell_table import CellTable
 from diegod.scheduler.core.auction.filters import BUILTIN
 from diegod.scheduler.core.auction.work_item import host_folders_of
@@ -16,7 +17,15 @@ from diegod.scheduler.core.snapshot import CellLoad, ClusterSnapshot, InstancesB
 from diegod.v1.record_pb2 import PlacementNeeds
 
 #: Those that ask what a cell is, as opposed to how it is at present.
-_FILTERS = ("rootfs", "placement-tags", "host-folders", "constraints", "features", "host-access")
+_FILTERS = (
+    "rootfs",
+    "placement-tags",
+    "host-folders",
+    "constraints",
+    "features",
+    "host-access",
+    "grants",
+)
 
 
 def eligible_cells(snapshot: ClusterSnapshot, needs: PlacementNeeds) -> Sequence[str]:
@@ -26,7 +35,12 @@ def eligible_cells(snapshot: ClusterSnapshot, needs: PlacementNeeds) -> Sequence
         cells = [cell for cell in cells if cell.cell_id == needs.cell_id]
     if not cells:
         return []
-    table = CellTable(cells, [CellLoad()] * len(cells), lambda _: InstancesByCell({}, {}))
+    table = CellTable(
+        cells,
+        [CellLoad()] * len(cells),
+        lambda _: InstancesByCell({}, {}),
+        settings=snapshot.settings,
+    )
     work = _work(needs)
     columns = table.columns(work)
     admitted = np.ones(len(cells), dtype=np.bool_)
@@ -49,4 +63,5 @@ def _work(needs: PlacementNeeds) -> Work:
         constraints=tuple(needs.constraints),
         features=tuple(needs.features),
         host_access=access_of(needs),
+        grants=needed_grants(needs),
     )

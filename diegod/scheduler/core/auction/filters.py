@@ -16,6 +16,7 @@ from diegod.models.definitions.constraints import parsed
 from diegod.models.definitions.host_folders import refusal
 from diegod.models.definitions.volume_places import driver_problem, place_of, reserved_cells
 from diegod.models.network.published_ports import PortClaim, first_overlap, fixed_claims
+from diegod.scheduler.core.auction.grant_filters import GrantsFilter, PathLocationsFilter
 from diegod.v1.record_pb2 import HostFolderUse, VolumeDriver
 
 _UNITS = {"": "", "mb": " MB", "percent": " %"}
@@ -233,7 +234,7 @@ def fulfilling(cells: CellColumns, constraint: str) -> Mask:
 
 
 class HostFoldersFilter(_YesOrNo):
-    """The cell's settings must give the work each host folder that it mounts."""
+    """The cell's settings must offer each host directory that the workload mounts by its name."""
 
     def fixed_for(self, work: Work) -> Hashable:
         return work.host_folders
@@ -252,6 +253,7 @@ class HostFoldersFilter(_YesOrNo):
     def explain_one(self, cells: CellColumns, row: int, work: Work) -> str:
         offered = cells.host_folders[row]
         uses = (HostFolderUse(**need._asdict()) for need in sorted(work.host_folders))
+        uses = (use for use in uses if not use.folder.startswith("/"))  # see `GrantsFilter`
         return next((found for use in uses if (found := refusal(offered, use))), "")
 
 
@@ -391,6 +393,8 @@ BUILTIN: dict[str, PlacementFilter] = {
     "host-folders": HostFoldersFilter(),
     "features": FeaturesFilter(),
     "host-access": HostAccessFilter(),
+    "path-locations": PathLocationsFilter(),
+    "grants": GrantsFilter(),
     "volumes": VolumesFilter(),
     "crowding": CrowdingFilter(),
     "host-ports": HostPortsFilter(),

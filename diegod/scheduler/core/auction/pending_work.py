@@ -16,6 +16,7 @@ from diegod.contracts.strategy import Work
 from diegod.models.definitions.host_access import access_of
 from diegod.models.definitions.volume_places import volume_needs
 from diegod.models.network.published_ports import claims_of
+from diegod.models.settings.needed_grants import needed_grants
 from diegod.models.timestamps import seconds
 from diegod.models.validation.defaults import value_of
 from diegod.scheduler.core.auction.domain_use import DomainUse
@@ -198,4 +199,5 @@ def _work(kind: str, guid: str, index: int, needs: PlacementNeeds) -> Work:
         published_ports=claims_of(needs.published_ports) if needs.published_ports else (),
         features=tuple(needs.features),
         host_access=access_of(needs),
+        grants=needed_grants(needs),
     )

@@ -347,4 +347,5 @@ def _looked_at(work: Work) -> Hashable:
         work.published_ports,
         work.features,
         work.host_access,
+        work.grants,
     )

@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 import numpy as np
 
 from diegod.contracts.strategy import CellColumns, Floats, Mask, PlacementFilter, Work
+from diegod.models.settings.table import SettingsTable
 from diegod.scheduler.core.auction.cell_table import CellTable
 from diegod.scheduler.core.auction.filters import DetailedFilter
 from diegod.scheduler.core.auction.run import PlacementRules, run_auction, words_of
@@ -78,6 +79,7 @@ def view(
     strategy: str,
     instances_by_cell: InstancesByCell,
     volumes: Mapping[str, Volume] | None = None,
+    settings: SettingsTable | None = None,
 ) -> PlacementView:
     ordered = sorted(cells, key=lambda cell: cell.cell_id)
     present = [cell for cell in ordered if cell.state == Cell.PRESENT]
@@ -87,6 +89,7 @@ def view(
         [loads.get(cell.cell_id) or CellLoad() for cell in present],
         lambda process_guid: instances_by_cell,
         volumes,
+        settings=settings,
     )
     name = strategy or rules.default_strategy
     columns = table.columns(work)

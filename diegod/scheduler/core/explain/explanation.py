@@ -169,7 +169,9 @@ def _placement(
         if isinstance(row, ActualLrp) and row.presence == ActualLrp.ORDINARY:
             instances[cell_id] = max(instances.get(cell_id, 0) - 1, 0)
     seen = whereabouts._replace(staying=instances)
-    return view(cells, loads, work, rules, work_item.strategy, seen, snapshot.volumes)
+    return view(
+        cells, loads, work, rules, work_item.strategy, seen, snapshot.volumes, snapshot.settings
+    )
 
 
 def _of_task(

@@ -2,12 +2,13 @@
 
 The replacement runs before the old instance stops, for at most `max_in_flight` instances of an LRP
 at a time. If an LRP must stop first, its instances stop one at a time, each only while all others
-run. Instances with volumes on the cell stay. At the deadline, all remaining instances are stopped.
+run. Instances with data on the cell stay. At the deadline, all remaining instances are stopped.
 Standbys move before ready instances.
 """
 
 from diegod.models.definitions.volume_places import is_tied
 from diegod.models.lifecycle.standbys import is_ready_or_standby
+from diegod.models.settings.needed_grants import needed_grants
 from diegod.scheduler.core.lrps.evacuation import moving_count
 from diegod.scheduler.core.lrps.process import ProcessInstances, Slot
 from diegod.scheduler.core.steps import Steps, in_portions
@@ -53,11 +54,12 @@ def _has_to_move(process: ProcessInstances, slot: Slot) -> bool:
     row = slot.ordinary
     if row is None or slot.returning is not None or row.stopping:
         return False
-    if process.drained_cell(row) is None:
+    if (cell := process.drained_cell(row)) is None:
         return False
     if row.needs.network_of and not process.is_past_deadline(row):
         return False  # its cell stops it when the owner of its network has moved
     is_kept = is_tied(process.snapshot.volumes, process.desired.needs)
+    is_kept = is_kept or process.snapshot.settings.is_tied(cell, needed_grants(row.needs))
     if is_kept and not process.is_past_deadline(row):
         return False  # it would find its data nowhere else
     if row.state == ActualLrp.CLAIMED:

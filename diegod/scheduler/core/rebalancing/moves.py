@@ -11,6 +11,7 @@ from dataclasses import dataclass
 
 from diegod.contracts.strategy import Work
 from diegod.models.lifecycle.retirement import starts_first
+from diegod.models.settings.needed_grants import needed_grants
 from diegod.scheduler.core.auction.cell_index import cordon
 from diegod.scheduler.core.auction.cell_table import CellTable
 from diegod.scheduler.core.auction.pending_work import pending_instance
@@ -307,6 +308,8 @@ def movable_rows(snapshot: ClusterSnapshot, process_guid: str) -> Collection[Act
     desired = snapshot.desired.get(process_guid)
     if desired is None or not may_move(desired) or snapshot.network_guests_of(process_guid):
         return ()
+    if is_tied_to_host(snapshot, desired):
+        return ()
     rows = snapshot.rows_of(process_guid)
     return rows if all(map(is_at_rest, rows)) else ()
 
@@ -315,6 +318,14 @@ def may_move(desired: DesiredLrp) -> bool:
     is_there = not desired.stopped and not desired.removing
     is_free = not desired.needs.cell_id and not desired.needs.volumes
     return is_there and is_free and desired.rollout.state == Rollout.DONE and starts_first(desired)
+
+
+def is_tied_to_host(snapshot: ClusterSnapshot, desired: DesiredLrp) -> bool:
+    """Whether its instances use host paths whose data no other cell has."""
+    if (needed := needed_grants(desired.needs)) is None:
+        return False
+    cells = (snapshot.cells.get(row.cell_id) for row in snapshot.rows_of(desired.process_guid))
+    return any(cell is not None and snapshot.settings.is_tied(cell, needed) for cell in cells)
 
 
 def is_at_rest(row: ActualLrp) -> bool:

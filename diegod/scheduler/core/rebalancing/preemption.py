@@ -22,7 +22,7 @@ from diegod.scheduler.core.auction.placement_plan import Placement, PlacementRef
 from diegod.scheduler.core.auction.run import Auction, PlacementRules, run_auction
 from diegod.scheduler.core.auction.work_item import PendingWork
 from diegod.scheduler.core.decision import Decision, process_key
-from diegod.scheduler.core.rebalancing.moves import is_at_rest, may_move
+from diegod.scheduler.core.rebalancing.moves import is_at_rest, is_tied_to_host, may_move
 from diegod.scheduler.core.snapshot import PROCESS, ClusterSnapshot, pids_of
 from diegod.v1.record_pb2 import ActualLrp, PlacementObstacle
 
@@ -157,6 +157,8 @@ def _below(snapshot: ClusterSnapshot, cell_id: str, priority: int) -> Iterator[A
     for key in snapshot.keys_on(cell_id):
         desired = snapshot.desired.get(key.guid) if key.kind == PROCESS else None
         if desired is None or not may_move(desired) or snapshot.network_guests_of(key.guid):
+            continue
+        if is_tied_to_host(snapshot, desired):
             continue
         rows = snapshot.rows_of(key.guid)
         if value_of(desired.needs, "priority") < priority and all(map(is_at_rest, rows)):

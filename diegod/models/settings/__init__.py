@@ -1,0 +1,1 @@
+"""Cluster-wide settings: their keys, and the rules of grants and of host path locations."""

@@ -1,0 +1,85 @@
+"""The keys of cluster-wide settings, and the validation of a change to one. Pure.
+
+To add a key, add it to `KEYS`. The API, the command line, the audit log and watches need no change.
+The BBS validates before it proposes a change, so a new key needs no new cluster format.
+"""
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from diegod.models import limits
+from diegod.models.errors import Problem
+from diegod.models.hints.did_you_mean import closest
+from diegod.models.settings.grants import normal_path, parse_grant
+from diegod.models.validation import field_rules as rules
+
+GRANTS = "grants"
+PATH_LOCATIONS = "path-locations"
+
+
+@dataclass(frozen=True, kw_only=True)
+class SettingKey:
+    #: Returns the one spelling of a value. Raises ValueError with a message for the user.
+    normalize: Callable[[str], str]
+    is_list: bool = False  # `set` adds values; otherwise it replaces the only value
+    per_domain: bool = False
+    per_cell: bool = False
+
+
+KEYS: Mapping[str, SettingKey] = {
+    GRANTS: SettingKey(
+        normalize=lambda text: str(parse_grant(text)), is_list=True, per_domain=True, per_cell=True
+    ),
+    PATH_LOCATIONS: SettingKey(normalize=normal_path, is_list=True, per_domain=True, per_cell=True),
+}
+
+
+def key_problems(key: str) -> Iterator[Problem]:
+    if key not in KEYS:
+        near = closest(key, KEYS)
+        hint = f"Did you mean {near}?" if near else f"The keys are {', '.join(KEYS)}"
+        yield Problem("key", f'"{rules.shortened(key)}" is not a cluster setting. {hint}')
+
+
+def change_problems(
+    key: str, domain: str, cell_ids: Sequence[str], values: Sequence[str], *, is_set: bool
+) -> Iterator[Problem]:
+    """Validate a request to set a key, or to unset it."""
+    declared = KEYS.get(key)
+    if declared is None:
+        yield from key_problems(key)
+        return
+    if declared.per_domain != bool(domain):
+        yield Problem("domain", f"{'is required for' if not domain else 'does not apply to'} {key}")
+    yield from rules.domain("domain", domain)
+    if cell_ids and not declared.per_cell:
+        yield Problem("cell_ids", f"does not apply to {key}")
+    if is_set and declared.per_cell and not cell_ids:
+        yield Problem("cell_ids", f"is required for {key}")
+    if is_set and key == PATH_LOCATIONS and len(set(cell_ids)) > 1:
+        yield Problem("cell_ids", "must be one cell, because a path has one location")
+    if len(cell_ids) > limits.SETTING_CELLS_MAX:
+        yield Problem("cell_ids", f"has more than {limits.SETTING_CELLS_MAX} entries")
+    for cell_id in cell_ids:
+        yield from rules.required("cell_ids", cell_id)
+        yield from rules.at_most_bytes("cell_ids", cell_id, limits.NAME_BYTES_MAX)
+    if is_set and not values:
+        yield Problem("values", "is required")
+    yield from _value_problems(declared, values)
+
+
+def _value_problems(declared: SettingKey, values: Sequence[str]) -> Iterator[Problem]:
+    if len(values) > 1 and not declared.is_list:
+        yield Problem("values", "must be one value")
+    if size_of(values) > limits.SETTING_BYTES_MAX:
+        yield Problem("values", f"has more than {limits.SETTING_BYTES_MAX} bytes")
+        return
+    for number, value in enumerate(values):
+        try:
+            declared.normalize(value)
+        except ValueError as error:
+            yield Problem(f"values[{number}]", str(error))
+
+
+def size_of(values: Sequence[str]) -> int:
+    return sum(len(value.encode()) for value in values)

@@ -1,0 +1,109 @@
+"""Derives the grants that a workload needs, and finds those that a cell lacks. Pure.
+
+The command line, the brain, the BBS and the cell all decide with this module.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple
+
+from diegod.models.definitions import features, host_folders
+from diegod.models.definitions.host_access import is_within
+from diegod.models.settings.grants import (
+    HOST_NETWORK,
+    PRIVILEGED,
+    TIME_ZONE_FILES,
+    Grant,
+    GrantKind,
+)
+from diegod.models.validation.container_rules import ALL, capability
+from diegod.models.validation.mount_rules import place_of
+from diegod.v1.definition_pb2 import ContainerOptions
+from diegod.v1.record_pb2 import Cell, HostFolderUse, PlacementNeeds
+
+
+class NeededGrants(NamedTuple):
+    """What one workload uses of its cell's host."""
+
+    domain: str
+    grants: tuple[Grant, ...]
+
+    @property
+    def paths(self) -> list[Grant]:
+        """The host paths that can hold the workload's data."""
+        return [g for g in self.grants if g.kind is GrantKind.PATH and not is_time_zone_file(g)]
+
+
+def of_options(options: ContainerOptions) -> list[Grant]:
+    """Return the grants that these options need. Sysctls are namespaced, so they need none."""
+    grants = [PRIVILEGED] if options.privileged else []
+    if options.network_mode == ContainerOptions.HOST:
+        grants.append(HOST_NETWORK)
+    grants += (Grant(GrantKind.DEVICE, place_of(each.host_path)) for each in options.devices)
+    grants += (Grant(GrantKind.CAPABILITY, capability(name)) for name in options.add_capabilities)
+    return grants
+
+
+def needed_grants(needs: PlacementNeeds) -> NeededGrants | None:
+    """Return None for a workload that uses nothing of the host."""
+    if not (needs.grants or needs.host_folders):
+        return None
+    grants, domain = [*map(_needed, needs.grants)], needs.grant_domain
+    for use in needs.host_folders:
+        if use.folder.startswith("/"):
+            grants.append(Grant(GrantKind.PATH, place_of(use.folder), read_only=not use.written))
+            domain = use.domain
+    return NeededGrants(domain, tuple(sorted(set(grants)))) if grants else None
+
+
+def missing_grants(cell: Cell, granted: Sequence[Grant], needed: NeededGrants) -> list[Grant]:
+    """Return what the domain must still be granted on this cell. `granted`: what it has there."""
+    wanted = dict.fromkeys(_beyond_settings(cell, needed))
+    return [grant for grant in wanted if not any(each.covers(grant) for each in granted)]
+
+
+def grant_refusal(cell: Cell, granted: Sequence[Grant], needed: NeededGrants) -> str:
+    """Return why the cell does not run this workload, or "" if it does."""
+    if missing := missing_grants(cell, granted, needed):
+        noun = "grant" if len(missing) == 1 else "grants"
+        return f"lacks the {noun} {', '.join(map(str, missing))} for domain {needed.domain}"
+    paths = (grant for grant in needed.grants if grant.kind is GrantKind.PATH)
+    if any(not is_listed(cell, grant, needed.domain) for grant in paths):
+        return features.lacking(features.of_cell(cell), [features.GRANTS])
+    return ""
+
+
+def is_listed(cell: Cell, path: Grant, domain: str) -> bool:
+    """Whether `[cell.volumes.host]` in the cell's own settings offers the path to the domain."""
+    use = HostFolderUse(folder=path.subject, written=not path.read_only, domain=domain)
+    return not host_folders.refusal(cell.host_folders, use)
+
+
+def is_time_zone_file(path: Grant) -> bool:
+    return path.read_only and path.subject in TIME_ZONE_FILES
+
+
+def covering(granted: Iterable[Grant], path: Grant) -> list[Grant]:
+    """Return the grants that cover a path, the widest first."""
+    return sorted((each for each in granted if each.covers(path)), key=lambda g: len(g.subject))
+
+
+def _beyond_settings(cell: Cell, needed: NeededGrants) -> Iterator[Grant]:
+    for grant in needed.grants:
+        if grant.kind is GrantKind.CAPABILITY:
+            allowed = cell.allowed_capabilities  # empty: only the cell's backend can tell
+            if allowed and ALL not in allowed and grant.subject not in allowed:
+                yield grant
+        elif grant.kind is GrantKind.DEVICE and not is_within(grant.subject, "/dev"):
+            yield PRIVILEGED
+        elif grant.kind is not GrantKind.PATH:
+            yield grant
+        elif not (is_time_zone_file(grant) or is_listed(cell, grant, needed.domain)):
+            yield grant
+            if is_within(grant.subject, "/proc"):
+                yield PRIVILEGED  # /proc/PID/root has the volumes and secrets of every container
+
+
+def _needed(text: str) -> Grant:
+    """Parse an entry of `PlacementNeeds.grants`. Only `privileged` covers an unknown kind."""
+    kind, _, subject = text.partition("=")
+    return Grant(GrantKind(kind), subject) if kind in set(GrantKind) else PRIVILEGED

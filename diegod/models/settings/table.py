@@ -1,0 +1,94 @@
+"""An index of cluster-wide settings, and the placement questions that it answers. Pure.
+
+A host path has a *location*: the cell on which a domain first used it. Workloads that mount the
+path run only there, because another cell would give them an empty directory.
+"""
+
+import shlex
+from collections.abc import Iterable, Mapping, Sequence
+
+from diegod.models.definitions.host_access import is_within
+from diegod.models.settings.grants import Grant, stored_grants
+from diegod.models.settings.keys import GRANTS, PATH_LOCATIONS
+from diegod.models.settings.needed_grants import NeededGrants, covering, grant_refusal, is_listed
+from diegod.v1.record_pb2 import Cell, Setting
+
+
+class SettingsTable:
+    def __init__(self, rows: Iterable[Setting] = ()) -> None:
+        self._values: dict[tuple[str, str], dict[str, Sequence[str]]] = {}
+        for row in rows:
+            self.update(row)
+
+    def update(self, row: Setting, *, removed: bool = False) -> None:
+        by_cell = self._values.setdefault((row.key, row.domain), {})
+        by_cell[row.cell_id] = tuple(row.values)
+        if removed:
+            del by_cell[row.cell_id]
+        if not by_cell:
+            del self._values[row.key, row.domain]
+
+    def by_cell(self, key: str, domain: str) -> Mapping[str, Sequence[str]]:
+        return self._values.get((key, domain), {})
+
+    def granted(self, domain: str, cell_id: str) -> tuple[Grant, ...]:
+        return stored_grants(self.by_cell(GRANTS, domain).get(cell_id, ()))
+
+    def grant_refusal(self, cell: Cell, needed: NeededGrants) -> str:
+        return grant_refusal(cell, self.granted(needed.domain, cell.cell_id), needed)
+
+    def locations(self, domain: str, path: str) -> list[str]:
+        """Return the cells that have the domain's data at this path. Empty: it is unused.
+
+        The path's own location counts first, then that of its nearest parent. Otherwise, each cell
+        with data below the path qualifies.
+        """
+        known = [
+            (located, cell_id)
+            for cell_id, paths in self.by_cell(PATH_LOCATIONS, domain).items()
+            for located in paths
+        ]
+        if above := [each for each in known if is_within(path, each[0])]:
+            return [max(above, key=lambda each: len(each[0]))[1]]
+        return sorted({cell_id for located, cell_id in known if is_within(located, path)})
+
+    def is_located(self, domain: str, path: str) -> bool:
+        """Whether the path or one of its parents has a location."""
+        located = self.by_cell(PATH_LOCATIONS, domain).values()
+        return any(is_within(path, each) for paths in located for each in paths)
+
+    def location_refusal(self, cell_id: str, needed: NeededGrants) -> str:
+        """Return which of the workload's data is on another cell, or "" if none is."""
+        for path in needed.paths:
+            cells = self.locations(needed.domain, path.subject)
+            if cells and cell_id not in cells and not self._is_shared(cell_id, path, needed.domain):
+                return f"the data of host path {path.subject} (it is on {', '.join(cells)})"
+        return ""
+
+    def local_paths(self, cell: Cell, needed: NeededGrants) -> list[Grant]:
+        """Return the workload's paths whose data would exist only on this cell."""
+        return [
+            path
+            for path in needed.paths
+            if not is_listed(cell, path, needed.domain)
+            and not self._is_shared(cell.cell_id, path, needed.domain)
+        ]
+
+    def is_tied(self, cell: Cell, needed: NeededGrants | None) -> bool:
+        """Whether a workload on this cell would not find its data on another one."""
+        return needed is not None and bool(self.local_paths(cell, needed))
+
+    def _is_shared(self, cell_id: str, path: Grant, domain: str) -> bool:
+        return any(each.shared for each in covering(self.granted(domain, cell_id), path))
+
+
+def setting_key(key: str, domain: str = "", cell_id: str = "") -> str:
+    """Return the key of a row in the store. Without `cell_id`, it is a prefix of every cell's."""
+    return f"{key}/{domain}/{cell_id}"
+
+
+def set_command(key: str, domain: str, cell_ids: Iterable[str], values: Iterable[object]) -> str:
+    """Return the shell command that sets these values."""
+    cells = (word for cell_id in cell_ids for word in ("--cell", cell_id))
+    words = ["diegod", "config", "set", key, "--domain", domain, *cells, *map(str, values)]
+    return shlex.join(words)
