@@ -10,10 +10,11 @@ then register the cell and accept workloads.
 
 import asyncio
 from collections import deque
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
+from pathlib import Path
 
 import structlog
 
@@ -28,6 +29,7 @@ from diegod.cellruntime.bbs_link.watching import RowWatcher
 from diegod.cellruntime.container_access.running import ReachableContainer
 from diegod.cellruntime.container_access.stdin_timeout import StdinTimeout
 from diegod.cellruntime.containers.host_access import HostGuard
+from diegod.cellruntime.containers.host_paths import HostPaths
 from diegod.cellruntime.containers.secret_renewal import SecretRenewal
 from diegod.cellruntime.containers.secrets import ContainerSecrets
 from diegod.cellruntime.core import events as e
@@ -109,6 +111,7 @@ class Agent:
         services: CellServices | None = None,
         host_guard: HostGuard | None = None,
         layers: LayerStore | None = None,
+        own_paths: Sequence[Path] = (),
     ) -> None:
         """`backend`: the one, or several by name, in order of preference.
 
@@ -116,6 +119,8 @@ class Agent:
 
         `images`: None where this cell fetches none; `volumes`: None where it keeps none;
         `actions`: None where it runs programs only; `services`: None where it leads to none.
+
+        `own_paths`: the directories and files of diegod, which no grant includes.
 
         `boot_id`: what tells this life of the host from every other; empty: not known.
         """
@@ -162,6 +167,7 @@ class Agent:
             services=services,
             volume_users=self.volumes_in_use,
             check_host_access=partial((host_guard or HostGuard()).check, self._cell),
+            host_paths=HostPaths(self._cell, own_paths),
             emit=self._emit,
             layers=layers,
             note=lambda note: self._story.put(note, clock.wall()),
@@ -340,6 +346,7 @@ class Agent:
         fetched = self._images.schemes() if self._images and has_images else ()
         providers = [*self._backends.rootfs_providers(), *fetched]
         self.row.offer(providers, self._backends.isolation, self._backends.exec_rootfs_providers())
+        self.row.allow_capabilities(self._backends.allowed_capabilities())
         if self._services is not None:
             self.row.withdraw(self._services.missing_features)
         if self._upkeep is not None:

@@ -47,6 +47,11 @@ class Backends:
         """Of all of them, each once."""
         return list(dict.fromkeys(one for some in self._providers.values() for one in some))
 
+    def allowed_capabilities(self) -> set[str]:
+        """Return those that some backend allows without a grant. Each backend checks again."""
+        backends = self._backends.values()
+        return {name for each in backends for name in each.capabilities.allowed_capabilities}
+
     def exec_rootfs_providers(self) -> list[str]:
         """Those that go to a backend whose programs run in the host's own file system."""
         chosen: dict[str, str] = {}

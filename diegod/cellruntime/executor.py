@@ -20,6 +20,7 @@ from diegod.cellruntime.container_access.running import ReachableContainers
 from diegod.cellruntime.containers.capability_check import require_supported
 from diegod.cellruntime.containers.domain_directories import create_domain_directories
 from diegod.cellruntime.containers.environment import bind_port, container_spec
+from diegod.cellruntime.containers.host_paths import HostPaths
 from diegod.cellruntime.containers.network_options import with_network
 from diegod.cellruntime.containers.run_before import as_if_in, run_before, task_with_command
 from diegod.cellruntime.containers.secrets import ContainerSecrets
@@ -40,6 +41,7 @@ from diegod.contracts.backend import (
     BackendError,
     ContainerSpec,
     ExecResult,
+    Mount,
     NetworkMode,
     Owner,
     ProgramNotFound,
@@ -79,6 +81,7 @@ class Executor:
         services: CellServices | None = None,
         volume_users: backup_tasks.VolumeUsers = lambda: None,
         check_host_access: Callable[[ContainerWork], None] = lambda work: None,
+        host_paths: HostPaths | None = None,
         emit: Callable[[e.Event], None] = lambda event: None,
         layers: LayerStore | None = None,
         note: Callable[[Note], None] = lambda note: None,
@@ -88,6 +91,7 @@ class Executor:
         self._emit = emit
         self._volume_users = volume_users
         self._check_host_access = check_host_access
+        self._host_paths = host_paths
         self._services = services
         self._backends = backends
         self._checks = checks
@@ -317,6 +321,8 @@ class Executor:
         if self._layers is not None:
             self._layers.release(handle)
         self._given.pop(handle, None)
+        if self._host_paths is not None:
+            self._host_paths.release(handle)
         self._backends.forget(handle)
         self._secrets.forget(handle)
         if waiting := self._waiting.get(handle):
@@ -361,7 +367,8 @@ class Executor:
         if work.definition.volume_mounts:
             await create_domain_directories(work.definition, facts.host_folders)
         work = backup_tasks.upgraded_work(work, facts)
-        spec = container_spec(work, facts, self._owner, directory, given)
+        host_paths = await self._open_host_paths(work)
+        spec = container_spec(work, facts, self._owner, directory, given, host_paths)
         spec = with_network(spec, work)
         spec = backup_tasks.with_identity(spec, work, facts, given or {}, self._volume_users)
         has_names = spec.options.network_mode in (NetworkMode.BRIDGE, NetworkMode.SHARED)
@@ -382,6 +389,12 @@ class Executor:
                 f"{work.definition.rootfs} has no default command: specify one (-- COMMAND)"
             )
         return replace(spec, rootfs=f"dir:{image.root}")
+
+    async def _open_host_paths(self, work: ContainerWork) -> Mapping[str, Mount | None]:
+        mounts = work.definition.volume_mounts
+        if self._host_paths is None or not any(each.host_folder.startswith("/") for each in mounts):
+            return {}
+        return await asyncio.to_thread(self._host_paths.provide, work)
 
     def _facts_of(self, handle: str) -> CellFacts:
         return self._facts.of_backend(self._backends.name_of(handle))

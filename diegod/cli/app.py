@@ -78,7 +78,7 @@ COMMANDS: dict[str, list[tuple[str, str, str]]] = {
         ("alerts", "alerts", "Set up monitoring and alerts (Prometheus, Grafana)"),
         ("user", "user", "Manage users and access control (RBAC)"),
         ("ca", "machine.ca", "Manage the cluster's CA and TLS certificates"),
-        ("config", "machine.config", "Validate and show this machine's configuration"),
+        ("config", "machine.config", "Manage cluster-wide and machine settings"),
         ("context", "machine.context", "Select the cluster that commands connect to"),
         ("plugin", "machine.plugin", "List, test and create plugins"),
         ("api", "machine.api", "Export the gRPC API as .proto files"),

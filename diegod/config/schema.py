@@ -429,6 +429,11 @@ class CellSettings:
         '{ path = "PATH" }. Add domains = [...] to allow only those domains. Admins may use any '
         "path",
     )
+    protected_paths: tuple[str, ...] = setting(
+        (),
+        rules.list_of(rules.optional_path),
+        "host directories and files that no grant includes, in addition to those of diegod",
+    )
     images: ImagesSettings = section(ImagesSettings)
     volumes: VolumesSettings = section(VolumesSettings)
     downloads: DownloadsSettings = section(DownloadsSettings)

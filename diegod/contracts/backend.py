@@ -132,6 +132,11 @@ class Mount:
     no_copy: bool = False  # with `is_new`: create `source` empty. A `subpath` implies this
     #: If `source` is an empty directory, copy into it what the root file system contains at `path`.
     fill_if_empty: bool = False
+    #: `source` is /proc/self/fd/N of the cell. Mount that descriptor, and never the path behind it.
+    is_descriptor: bool = False
+    #: With `is_descriptor`: mounts inside this one, by relative path. One without a source hides
+    #: its path. Apply them with `diegod.rootfs.inner_mounts` before anything else is mounted.
+    inner: Sequence["Mount"] = ()
     uid: int = 0  # the owner of a tmpfs, as an ID in the container
     gid: int = 0  # the group of a tmpfs, as an ID in the container
 
@@ -302,9 +307,12 @@ class Capabilities:
     #: The self-test command, which the cell runs once before it accepts workloads. It must exit
     #: with status 0 in almost any root file system.
     trial: Sequence[str] = ("true",)
-    #: The supported features of `Mount`: "subpath", "no_copy", and "tmpfs_access" (`uid`, `gid`
-    #: and `read_only` of a tmpfs). The cell never sends a spec that uses an unsupported one.
+    #: The supported features of `Mount`: "subpath", "no_copy", "descriptor", and "tmpfs_access"
+    #: (`uid`, `gid` and `read_only` of a tmpfs). The cell never sends an unsupported one.
     mounts: frozenset[str] = frozenset()
+    #: The capabilities that a container may have without a grant, or ALL. If it is empty, the
+    #: cluster places workloads without checking their capabilities.
+    allowed_capabilities: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True)

@@ -87,6 +87,12 @@ class Layout:
         return self.directory / "client"
 
     @property
+    def own_directories(self) -> list[Path]:
+        """The data, keys and settings of all parts."""
+        parts = map(self.part_dir, self.parts)
+        return [*parts, self.router_dir, self.client_dir, self.directory / "ca"]
+
+    @property
     def control_socket(self) -> Path:
         return self.run_dir / "control"
 

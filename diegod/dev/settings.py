@@ -47,6 +47,7 @@ def _of_cell(layout: Layout, part: Part) -> list[str]:
         f'host_ports = "{part.host_ports}"',
         f"memory_mb = {host_memory_mb() // (2 * cells)}",
         f"max_containers = {_CONTAINERS_A_CELL}",
+        f"protected_paths = {json.dumps([str(path) for path in layout.own_directories])}",
         "[cell.volumes.host]",
         f"shared = {{ path = {json.dumps(str(layout.shared_dir))} }}",
         "[cell.downloads]",

@@ -36,6 +36,9 @@ class CellRow:
             self._cell.rootfs_providers.extend(dict.fromkeys(rootfs_providers))
         self._cell.isolation = self._cell.isolation or isolation
 
+    def allow_capabilities(self, names: Iterable[str]) -> None:
+        self._cell.allowed_capabilities[:] = sorted(names)
+
     def withdraw(self, features: Collection[str]) -> None:
         """Removes the features that this release has, but this cell's backends do not."""
         self._cell.features[:] = [each for each in self._cell.features if each not in features]

@@ -48,6 +48,8 @@ def _mount_features(mount: Mount) -> Iterator[tuple[str, str]]:
     """Yield each entry of `Capabilities.mounts` that the mount needs, with its description."""
     if mount.subpath:
         yield "subpath", "subpaths"
+    if mount.is_descriptor:
+        yield "descriptor", "granted host paths"
     if mount.no_copy and mount.is_new:
         yield "no_copy", "no_copy"
     if mount.source is None and (mount.uid or mount.gid or mount.read_only):

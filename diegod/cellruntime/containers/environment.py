@@ -21,6 +21,7 @@ from diegod.contracts.backend import (
     DEFAULT_PATH,
     ContainerSpec,
     Limits,
+    Mount,
     Owner,
     PortSpec,
     SecretFile,
@@ -39,6 +40,7 @@ def container_spec(
     owner: Owner,
     directory: Path,
     given: Mapping[str, VolumeDirectory] | None = None,
+    host_paths: Mapping[str, Mount | None] | None = None,
 ) -> ContainerSpec:
     """Everything that the backend is told, from a definition that has its defaults. `given`: the
     folders of its volumes."""
@@ -65,6 +67,8 @@ def container_spec(
             given,
             work.domain_egress,
             memory_limit_mb=work.memory_limit_mb,
+            grants=work.grants,
+            host_paths=host_paths,
         ),
         secret_files=[_file(each) for each in definition.volume_mounted_files],
     )

@@ -1,4 +1,4 @@
-"""Checks a restricted workload (`models.definitions.host_access`) against the actual host.
+"""Checks a workload's grants, and checks a restricted workload against the actual host.
 
 The BBS compares paths as text. This check resolves symbolic links, and excludes the cell's own
 directories even if its settings list them.
@@ -12,6 +12,7 @@ from diegod.cellruntime.core.work import ContainerWork
 from diegod.contracts.backend import BackendError
 from diegod.models.definitions import host_access
 from diegod.models.definitions.rows import rootfs_provider
+from diegod.models.settings.needed_grants import missing_grants, of_definition
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import Cell
 
@@ -29,6 +30,10 @@ class HostGuard:
 
     def check(self, cell: Cell, work: ContainerWork) -> None:
         """Raises BackendError if the work may not run on this cell."""
+        needed = of_definition(work.definition)
+        if needed and (missing := missing_grants(cell, work.grants, needed)):
+            names = ", ".join(map(str, missing))
+            raise BackendError(f"domain {needed.domain} has no grant on this cell for {names}")
         access, rootfs = work.host_access, work.definition.rootfs
         if access is None:
             return

@@ -7,7 +7,7 @@ asked where the descriptor points, and the backend mounts that descriptor and ne
 import os
 import stat
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 
 from diegod.cellruntime.containers import mount_table
@@ -102,10 +102,8 @@ class _Opener:
         missing = path.relative_to(existing).parts
         self._check(_real_path(found).joinpath(*missing))
         for name in missing:
-            try:
+            with suppress(FileExistsError):  # another start created it, or it is a broken link
                 os.mkdir(name, 0o755, dir_fd=found)
-            except FileExistsError:  # another container's start created it, or it is a broken link
-                pass
             found = self._open(name, os.O_DIRECTORY | os.O_NOFOLLOW, parent=found)
         if stat.S_IFMT(os.fstat(found).st_mode) not in (stat.S_IFDIR, stat.S_IFREG):
             raise _RejectedPathError(

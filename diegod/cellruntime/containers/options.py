@@ -12,6 +12,8 @@ from diegod.cellruntime.volumes.folders import VolumeDirectory
 from diegod.contracts.backend import BackendError, ContainerOptions, Mount
 from diegod.models.definitions import host_folders
 from diegod.models.definitions.resource_limits import may_exceed_reservation, oom_score_adj
+from diegod.models.settings.grants import PRIVILEGED, Grant, GrantKind
+from diegod.models.validation.container_rules import ALL
 from diegod.models.validation.mount_rules import DEFAULT_TMPFS_MODE, place_of
 from diegod.v1.definition_pb2 import EgressRule, TaskDefinition, VolumeMount
 from diegod.v1.record_pb2 import HostFolder, HostFolderUse
@@ -27,9 +29,12 @@ def container_options(
     domain_egress: Sequence[EgressRule] = (),
     *,
     memory_limit_mb: int = 0,
+    grants: Sequence[Grant] = (),
+    host_paths: Mapping[str, Mount | None] | None = None,
 ) -> ContainerOptions:
     """`volumes` are those that the image declares; `offered` the host folders of this cell; `given`
     the folders of volumes, by their path in the container; `domain_egress` the rules of its domain.
+    `host_paths` has the opened mounts of granted paths, by their path in the container.
 
     Raises BackendError where the cell does not give what the definition asks for.
     """
@@ -37,7 +42,7 @@ def container_options(
     if not (volumes or domain_egress or _sets_any_option(definition)):
         return default
     tmpfs_mb = memory_limit_mb if may_exceed_reservation(definition) else definition.memory_mb
-    mounts = tuple(_mounts(definition, offered, given or {}, tmpfs_mb))
+    mounts = tuple(_mounts(definition, offered, given or {}, tmpfs_mb, host_paths or {}))
     ephemeral = [mount.path for mount in definition.volume_mounts if mount.ephemeral]
     taken = {place_of(mount.path) for mount in definition.volume_mounts}
     return ContainerOptions(
@@ -47,6 +52,7 @@ def container_options(
         ulimits=dict(said.ulimits),
         groups=tuple(said.groups),
         add_capabilities=tuple(said.add_capabilities),
+        granted_capabilities=_granted_capabilities(grants),
         drop_capabilities=tuple(said.drop_capabilities),
         user_namespace=said.user_namespace,
         egress=reachable(definition.egress_rules, domain_egress),
@@ -60,6 +66,12 @@ def container_options(
         volumes=(*(volume for volume in volumes if place_of(volume) not in taken), *ephemeral),
         mounts=mounts,
     )
+
+
+def _granted_capabilities(grants: Sequence[Grant]) -> tuple[str, ...]:
+    if PRIVILEGED in grants:
+        return (ALL,)
+    return tuple(grant.subject for grant in grants if grant.kind is GrantKind.CAPABILITY)
 
 
 def _sets_any_option(definition: Definition) -> bool:
@@ -76,12 +88,15 @@ def _mounts(
     offered: Sequence[HostFolder],
     given: Mapping[str, VolumeDirectory],
     tmpfs_mb: int,
+    host_paths: Mapping[str, Mount | None],
 ) -> Iterator[Mount]:
     for mount in definition.volume_mounts:
         if mount.ephemeral:
             continue
         if mount.HasField("tmpfs"):
             yield _in_memory(mount, tmpfs_mb)
+        elif mount.path in host_paths:
+            yield from filter(None, [host_paths[mount.path]])
         elif mount.HasField("host_folder"):
             yield _of_host(mount, definition.domain, offered)
         elif mount.path in given:

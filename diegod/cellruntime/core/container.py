@@ -20,6 +20,7 @@ from diegod.cellruntime.core.work import ContainerWork, Definition
 from diegod.contracts.backend import Exit, PortSpec
 from diegod.internal.v1.command_pb2 import Command
 from diegod.models.definitions.host_access import access_of
+from diegod.models.settings.grants import Grant, stored_grants
 from diegod.v1.definition_pb2 import Check, EgressRule, StatusCheck
 from diegod.v1.record_pb2 import ActualLrp, Task
 
@@ -61,6 +62,7 @@ class Container:
     domain_memory_mb: int = 0
     memory_mb: int = 0  # its reservation
     memory_limit_mb: int = 0
+    grants: tuple[Grant, ...] = ()
     disk_mb: int = 0
     ports: tuple[PortSpec, ...] = ()
     address: str = ""
@@ -152,6 +154,7 @@ class Container:
             access_of(self.row.needs) if self.row is not None else None,
             network_owner=self.network_owner,
             memory_limit_mb=self.memory_limit_mb,
+            grants=self.grants,
         )
 
     def record(self, phase: Phase) -> ContainerRecord:
@@ -230,6 +233,7 @@ def note_row(container: Container, row: Row, revision: int, cell_id: str) -> boo
         container.definition = row.definition
         container.domain_egress = tuple(row.domain_egress_rules)
         container.domain_memory_mb = row.domain_memory_mb
+        container.grants = stored_grants(row.grants) if row.grants else ()
     return True
 
 

@@ -4,6 +4,7 @@ from diegod.cellruntime.core.image_config import NO_IMAGE, ImageConfig
 from diegod.cellruntime.core.keys import InstanceKey, TaskKey
 from diegod.contracts.backend import PortSpec
 from diegod.models.definitions.host_access import HostAccess
+from diegod.models.settings.grants import Grant
 from diegod.models.values import value
 from diegod.v1.definition_pb2 import EgressRule, LrpDefinition, TaskDefinition
 
@@ -22,6 +23,7 @@ class ContainerWork:
     host_access: HostAccess | None = None  # None: it may use whatever the cell offers
     network_owner: str = ""  # the handle of the container whose network it shares
     memory_limit_mb: int = 0  # 0: its reservation
+    grants: tuple[Grant, ...] = ()  # of its domain on this cell
 
     @property
     def handle(self) -> str:

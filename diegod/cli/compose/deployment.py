@@ -12,6 +12,7 @@ from diegod.cli.compose.cluster_limits import adapt_to_cluster
 from diegod.cli.compose.differences import DifferencePrinter
 from diegod.cli.compose.exposed_ports import ask_images, keep_exposed, with_image_ports
 from diegod.cli.compose.former_tasks import adopt_former_tasks
+from diegod.cli.compose.host_mounts import adapt_host_mounts
 from diegod.cli.compose.image_versions import ImagePolicy, choose_images, earlier_builds
 from diegod.cli.compose.image_volumes import ImageVolumeReader
 from diegod.cli.compose.kept_routes import keep_routes, taken_routes
@@ -31,6 +32,7 @@ from diegod.cli.compose.terminals import drop_unsupported_terminals
 from diegod.cli.compose.unapplied_files import print_unapplied
 from diegod.cli.compose.unchanged_services import start_unchanged
 from diegod.cli.compose.volume_steps import create_volumes, plan_volumes
+from diegod.cli.definition.grant_check import grant_obstacles
 from diegod.cli.definition.name_support import names_obstacle
 from diegod.cli.definition.plans import plan_lines, print_plans
 from diegod.cli.documents.apply import stored
@@ -178,6 +180,7 @@ class _Deployment:
             self.session, client, names, self.built, may_pull=not self.options.dry_run
         )
         await complete_mounts(client, project, reader, self.options.prefix)
+        await adapt_host_mounts(client, project, self.options.prefix)
         return names
 
     async def prepare(self) -> list[Document]:
@@ -205,6 +208,7 @@ class _Deployment:
         obstacles += await port_conflicts(client, documents, leaving)
         volumes = await plan_volumes(client, self.project)
         obstacles += volumes.obstacles
+        obstacles += await grant_obstacles(client, documents)
         if obstacles:
             raise CliError("nothing was stored", REFUSED, obstacles)
         gone = await orphans(client, self.project, documents)

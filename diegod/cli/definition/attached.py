@@ -9,6 +9,7 @@ import signal
 import sys
 from contextlib import suppress
 
+from diegod.cli.definition.grant_check import require_grants
 from diegod.cli.definition.name_support import check_format
 from diegod.cli.definition.program_status import failure_line, program_status
 from diegod.cli.definition.pulls import pulls_told
@@ -44,6 +45,7 @@ async def run_attached(session: Session, definition: TaskDefinition, *, remove: 
         session.say("standard input is not forwarded to the task. Use -i to forward it")
     async with session.client() as client:
         await check_format(client, [definition])
+        await require_grants(client, [definition])
         reply = await client.tasks.desire(definition, cause="diegod task run", by_name=True)
         set_identity(definition, reply.task.task_guid, reply.task.name)
         if reply.already_there:

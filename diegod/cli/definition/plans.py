@@ -21,9 +21,9 @@ ExitCodeOption = Annotated[
 ]
 
 
-def refuse(plans: Sequence[Plan]) -> None:
+def refuse(plans: Sequence[Plan], obstacles: Sequence[str] = ()) -> None:
     """Raise CliError if apply would be rejected."""
-    refused = [each.refusal for each in plans if each.refusal]
+    refused = [each.refusal for each in plans if each.refusal] + [*obstacles]
     if refused:
         raise CliError("apply would be rejected", REFUSED, refused)
 

@@ -3,6 +3,7 @@
 from typing import TYPE_CHECKING
 
 from diegod.cli.definition.files import SpecFilesArgument, read_documents
+from diegod.cli.definition.grant_check import require_grants
 from diegod.cli.definition.plans import refuse
 from diegod.cli.documents.job_records import record_jobs, without_succeeded
 from diegod.cli.documents.kinds import apply_one, ordered, plans_of, refused
@@ -55,6 +56,7 @@ async def apply(
     async with session.client() as client:
         documents = await without_succeeded(session, client, documents)
         refuse(await plans_of(session, client, documents))
+        await require_grants(client, documents)
         await record_jobs(client, documents, "diegod apply")
         lrps = await stored(session, client, documents)
         jobs = [each for each in jobs_of(documents) if each.must_complete]

@@ -1,6 +1,7 @@
 """`diegod plan FILE...`: shows what `diegod apply` would change."""
 
 from diegod.cli.definition.files import SpecFilesArgument, read_documents
+from diegod.cli.definition.grant_check import grant_obstacles
 from diegod.cli.definition.plans import WOULD_CHANGE, ExitCodeOption, print_plans, refuse
 from diegod.cli.documents.job_records import without_succeeded
 from diegod.cli.documents.kinds import ordered, plans_of
@@ -28,6 +29,7 @@ async def plan(
     async with session.client() as client:
         documents = await without_succeeded(session, client, documents)
         plans = await plans_of(session, client, documents)
+        obstacles = await grant_obstacles(client, documents)
     print_plans(session, plans, f"diegod apply {' '.join(file)}", can_name_revision=False)
-    refuse(plans)
+    refuse(plans, obstacles)
     return WOULD_CHANGE if exit_code and any(each.changes_something for each in plans) else 0

@@ -6,6 +6,7 @@ import typer
 
 from diegod.cli.definition.files import SpecFilesArgument, read_lrps
 from diegod.cli.definition.flags import DEFAULT_ROOTFS, admitted
+from diegod.cli.definition.grant_check import grant_obstacles, require_grants
 from diegod.cli.definition.plans import WOULD_CHANGE, ExitCodeOption, print_plans, refuse
 from diegod.cli.lrp.command import NameThenOptions
 from diegod.cli.lrp.group import DetachOption, NameArgument, app
@@ -60,6 +61,7 @@ async def run(
     await lead_to_exposed_port(session, definition)
     admitted(definition)
     async with session.client() as client:
+        await require_grants(client, [definition])
         stored = [await store(session, client, definition, at=None, cause="diegod lrp run")]
         await watched(session, client, stored, detach=detach)
 
@@ -86,6 +88,7 @@ async def apply(
     if at is not None and len(definitions) != 1:
         raise CliError(f"--at requires exactly one LRP, but found {len(definitions)}", USAGE)
     async with session.client() as client:
+        await require_grants(client, definitions)
         stored = await store_each(session, client, definitions, at=at)
         await watched(session, client, stored, detach=detach)
 
@@ -100,8 +103,9 @@ async def plan(
     definitions = read_lrps(file)
     async with session.client() as client:
         plans = [await lrp_plan_of(client, each) for each in definitions]
+        obstacles = await grant_obstacles(client, definitions)
     print_plans(session, plans, f"diegod lrp apply {' '.join(file)}")
-    refuse(plans)
+    refuse(plans, obstacles)
     return WOULD_CHANGE if exit_code and any(each.changes_something for each in plans) else 0
 
 
@@ -153,6 +157,7 @@ async def update(
         if not removals.port_rm:  # otherwise this could add the removed port again
             await lead_to_exposed_port(session, new)
         admitted(new)
+        await require_grants(client, [new])
         revision = before.provenance.revision
         stored = await store(session, client, new, at=revision, cause="diegod lrp update")
         await watched(session, client, [stored], detach=detach)

@@ -1,4 +1,4 @@
-"""`diegod config …`: validates and shows this machine's settings."""
+"""`diegod config …`: shows this machine's settings, and has the commands for cluster-wide ones."""
 
 import os
 from pathlib import Path
@@ -6,6 +6,7 @@ from typing import Annotated
 
 import typer
 
+from diegod.cli.machine.cluster_settings import add_cluster_commands
 from diegod.cli.machine.host import lacking_for
 from diegod.cli.terminal.errors import FAILED, CliError
 from diegod.cli.terminal.render import Column, RecordView, print_rows
@@ -14,7 +15,8 @@ from diegod.cli.terminal.verbs import command_group, verb
 from diegod.config.effective import Effective, effective
 from diegod.config.load import DEFAULT_FILE, load_settings
 
-app = command_group("Validate and show this machine's configuration.")
+app = command_group("Manage cluster-wide and machine settings.")
+add_cluster_commands(app)
 
 FileArgument = Annotated[
     Path | None,

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from diegod.cli.definition.files import SpecFilesArgument, read_tasks
+from diegod.cli.definition.grant_check import require_grants
 from diegod.cli.definition.name_support import check_format
 from diegod.cli.record.views import task_view
 from diegod.cli.record.workloads import find_task
@@ -100,6 +101,7 @@ async def answers_of(
     """One each, in order, told as they come: a long file need not be waited for."""
     answers: list[DesireTaskReply] = []
     await check_format(client, definitions)
+    await require_grants(client, definitions)
     for batch in _batches(definitions):
         async for reply in client.tasks.desire_many(batch, cause=cause, by_name=True):
             session.say(_line(name_of(definitions[len(answers)]), reply))

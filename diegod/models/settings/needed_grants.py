@@ -55,6 +55,17 @@ def needed_grants(needs: PlacementNeeds) -> NeededGrants | None:
     return NeededGrants(domain, tuple(sorted(set(grants)))) if grants else None
 
 
+def of_definition(definition: features.Definition) -> NeededGrants | None:
+    """Like `needed_grants`, but independent of a row that an earlier release may have made."""
+    grants = of_options(definition.container) if definition.HasField("container") else []
+    grants += (
+        Grant(GrantKind.PATH, place_of(mount.host_folder), mount.read_only)
+        for mount in definition.volume_mounts
+        if mount.host_folder.startswith("/")
+    )
+    return NeededGrants(definition.domain, tuple(sorted(set(grants)))) if grants else None
+
+
 def missing_grants(cell: Cell, granted: Sequence[Grant], needed: NeededGrants) -> list[Grant]:
     """Return what the domain must still be granted on this cell. `granted`: what it has there."""
     wanted = dict.fromkeys(_beyond_settings(cell, needed))

@@ -35,6 +35,7 @@ from diegod.contracts.backend import BackendError, ContainerBackend, Owner
 from diegod.node.cell_parts.actions import make_actions, make_uploads
 from diegod.node.cell_parts.images import logins_of, make_images
 from diegod.node.cell_parts.imported_images import KeptByBbs, open_kept_images
+from diegod.node.cell_parts.own_paths import own_paths
 from diegod.node.cell_parts.services import make_services
 from diegod.node.cell_parts.volume_drivers import make_volume_drivers
 from diegod.node.cell_parts.volumes import VolumesOfBbs
@@ -131,6 +132,7 @@ async def _serve(
     mesh = make_mesh(settings, bbs)
     services_here = make_services(settings, owner, data, bbs, mesh, clock)
     traffic = TrafficReports(bbs, services_here.requests, from_outside=False)
+    protected = own_paths(settings)
     agent = Agent(
         _described(settings),
         owner,
@@ -148,8 +150,9 @@ async def _serve(
         volumes,
         actions,
         services_here,
-        HostGuard(_own_directories(settings), lambda: listened_to(_ALL_PORTS)),
+        HostGuard([*protected, *map(Path, _KERNEL_DIRECTORIES)], lambda: listened_to(_ALL_PORTS)),
         layers=layers,
+        own_paths=protected,
     )
     caller_rules = CallerRules()
     server = Server(
@@ -307,19 +310,6 @@ def _described(settings: Settings) -> Cell:
         ],
         exec_domains=cell.exec_domains,
     )
-
-
-def _own_directories(settings: Settings) -> list[Path]:
-    """Where this node keeps data, keys and sockets, and where volume drivers keep volumes."""
-    of_drivers = (given.get("path") for given in settings.cell.volumes.drivers.values())
-    paths = (
-        *(settings.node.data_dir, settings.node.run_dir, settings.tls.dir),
-        *settings.bbs.encryption.keys.values(),
-        *(settings.bbs.backup.directory, settings.router.certificates, settings.alerts.to_file),
-        *(path for path in of_drivers if isinstance(path, str)),
-        *_KERNEL_DIRECTORIES,
-    )
-    return [Path(path) for path in paths if path]
 
 
 def _of_host(amount: int) -> int:

@@ -8,6 +8,7 @@ import sys
 import tempfile
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from logging import Handler
 from pathlib import Path
 from typing import Any
@@ -44,7 +45,7 @@ def run_roles(roles: Sequence[str], config: Path | None) -> int:
     # gRPC's fork handlers deadlock beside subprocesses, and nothing here forks without exec.
     os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
     try:
-        settings = load_settings(config, os.environ).settings
+        settings = _with_protected(load_settings(config, os.environ).settings, config)
         chosen = tuple(roles) or settings.roles
         if not chosen:
             raise StartError(
@@ -64,6 +65,14 @@ def run_roles(roles: Sequence[str], config: Path | None) -> int:
         return error.status
     except KeyboardInterrupt:
         return 128 + signal.SIGINT
+
+
+def _with_protected(settings: Settings, config: Path | None) -> Settings:
+    """No grant includes the settings file. The cell knows only its default place."""
+    if config is None:
+        return settings
+    paths = (*settings.cell.protected_paths, str(config.absolute()))
+    return replace(settings, cell=replace(settings.cell, protected_paths=paths))
 
 
 def _log_name(roles: Sequence[str]) -> str:

@@ -1,15 +1,22 @@
-"""Converts a bind mount whose source is an absolute path, or starts with `~`."""
+"""Converts a bind mount whose source is an absolute path, or starts with `~`.
 
+Such a source is a path on the cell. Does not belong here: the grant that it needs, which
+`cli.definition.grant_check` derives from the definition.
+"""
+
+from pathlib import Path
+
+from diegod.models.definitions.host_access import is_within
+from diegod.models.settings.grants import TIME_ZONE_FILES
+from diegod.models.validation.mount_rules import place_of
 from diegod.specs.compose.machine_files import SourceKind
-from diegod.specs.compose.parts import ComposePart
-from diegod.specs.compose.service import ComposeService
+from diegod.specs.compose.parts import ComposeError, ComposePart
+from diegod.specs.compose.service import ComposeService, HostMount
 
-_OF_HOST = {
-    "/var/run/docker.sock": "the Docker socket is not available to containers",
-    "/run/docker.sock": "the Docker socket is not available to containers",
-    "/etc/localtime": "set the time zone with the TZ environment variable",
-    "/etc/timezone": "set the time zone with the TZ environment variable",
-}
+_ENGINE_SOCKETS = ("docker.sock", "podman.sock")
+_SHARED_MEMORY = "/dev/shm"  # noqa: S108
+#: Browsers mount the host's /dev/shm because the default size is too small for them.
+_SHARED_MEMORY_MB = 2048
 
 
 def mount_host_path(
@@ -18,14 +25,56 @@ def mount_host_path(
     """Mount a path of the cell. Return False if the source is a local path instead."""
     if not source.startswith(("/", "~")):
         return False
-    if source in _OF_HOST:
-        service.left_out(part, path, _OF_HOST[source])
-        return True
     found = service.around.files.path(part.place.folder, source)
-    if service.around.files.kind(found) in (SourceKind.FILE, SourceKind.OTHER):
-        return False
-    service.definition.volume_mounts.add(path=target, host_folder=str(found), read_only=read_only)
-    service.changed(
-        part, path, f"the service runs only on cells that list {found} under [cell.volumes.host]"
-    )
+    if found.name in _ENGINE_SOCKETS:
+        why = (
+            "the Docker socket is not available: a container cannot list or control other "
+            "containers. For a reverse proxy, use diegod's router instead"
+        )
+        service.left_out(part, path, why, breaking=True)
+    elif any(is_within(target, each) for each in ("/dev", "/sys", "/proc")):
+        _of_kernel(service, part, path, str(found), place_of(target), read_only)
+    else:
+        _mount(service, part, path, found, target, read_only)
     return True
+
+
+def _mount(
+    service: ComposeService, part: ComposePart, path: str, found: Path, target: str, read_only: bool
+) -> None:
+    is_time_zone = str(found) in TIME_ZONE_FILES
+    mounts = service.definition.volume_mounts
+    mounts.add(path=target, host_folder=str(found), read_only=read_only or is_time_zone)
+    text = None if is_time_zone else _local_text(service, found)
+    service.host_mounts.append(HostMount(part, path, found, target, text))
+    if is_time_zone and not read_only:
+        service.changed(part, path, f"the cell's {found} is mounted read-only")
+
+
+def _local_text(service: ComposeService, path: Path) -> str | None:
+    """Return what an earlier release would have copied from this machine."""
+    files = service.around.files
+    try:
+        return files.small_text(path) if files.kind(path) is SourceKind.FILE else None
+    except ComposeError:  # the path is on the cell, so it need not be readable here
+        return None
+
+
+def _of_kernel(
+    service: ComposeService, part: ComposePart, path: str, source: str, target: str, read_only: bool
+) -> None:
+    """Every container has its own /dev, /sys and /proc, and no mount can replace them."""
+    options = service.definition.container
+    if source == target == _SHARED_MEMORY:
+        if not options.HasField("shm_mb"):
+            options.shm_mb = _SHARED_MEMORY_MB
+        service.changed(part, path, f"the container gets its own {target} instead of the host's")
+    elif all(is_within(each, "/dev") and each != "/dev" for each in (source, target)):
+        if all((each.path or each.host_path) != target for each in options.devices):
+            options.devices.add(host_path=source, path=target, permissions="r" if read_only else "")
+        service.changed(part, path, f"{source} is passed as a device")
+    elif source == target and read_only and is_within(target, "/sys"):
+        service.left_out(part, path, "the container has its own read-only /sys")
+    else:
+        why = f"{target} cannot be replaced: mount {source} at another path, such as /host{source}"
+        service.left_out(part, path, why, breaking=True)

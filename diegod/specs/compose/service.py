@@ -57,6 +57,17 @@ class ComposeSurroundings:
     directory: Path  # the project directory
 
 
+@dataclass(frozen=True)
+class HostMount:
+    """A bind mount of a path on the cell."""
+
+    part: ComposePart
+    key: str  # its path in the service, such as volumes[0]
+    source: Path
+    target: str
+    local_text: str | None  # the content, if `source` is also a small text file on this machine
+
+
 @dataclass
 class ComposeService:
     name: str  # as in the file
@@ -70,6 +81,7 @@ class ComposeService:
     volumes: dict[str, ComposeVolume] = field(default_factory=dict)  # that it mounts, by name
     labels: dict[str, str] = field(default_factory=dict)  # of `labels` and `label_file`
     mounts: ServiceMounts = field(default_factory=ServiceMounts)
+    host_mounts: list[HostMount] = field(default_factory=list)
     secrets: set[str] = field(default_factory=set)  # of the file, that it uses
     local_mounts: list[LocalMount] = field(default_factory=list)  # not in the definition yet
 

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from diegod.contracts.backend import (
+    DEFAULT_CAPABILITIES,
     BackendError,
     Capabilities,
     ContainerOptions,
@@ -75,7 +76,7 @@ CAPABILITIES = Capabilities(
     options=frozenset(each.name for each in fields(ContainerOptions))
     - {"user_namespace", "egress"},
     secrets=frozenset({"secret_variables", "secret_files"}),
-    mounts=frozenset({"subpath", "no_copy", "tmpfs_access"}),
+    mounts=frozenset({"subpath", "no_copy", "tmpfs_access", "descriptor"}),
 )
 
 
@@ -110,7 +111,8 @@ class DockerBackend:
 
     @property
     def capabilities(self) -> Capabilities:
-        return self._capabilities
+        allowed = frozenset({*DEFAULT_CAPABILITIES, *self._settings.allow_capabilities})
+        return replace(self._capabilities, allowed_capabilities=allowed)
 
     # --- the backend's own life ---
 

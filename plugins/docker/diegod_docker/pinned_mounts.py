@@ -15,6 +15,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from diegod.contracts.backend import BackendError, Mount
+from diegod.rootfs import inner_mounts
 from diegod.rootfs.subpaths import open_beneath
 
 _MS_BIND = 4096
@@ -27,7 +28,7 @@ _libc.umount2.argtypes = (ctypes.c_char_p, ctypes.c_int)
 
 def pin(directory: Path, mounts: Sequence[Mount]) -> list[Mount]:
     """Return the mounts, with each subpath replaced by a source below `directory`."""
-    if not any(mount.subpath for mount in mounts):
+    if not any(mount.subpath or mount.is_descriptor for mount in mounts):
         return list(mounts)
     try:
         release(directory)
@@ -49,6 +50,8 @@ def release(directory: Path) -> None:
 
 
 def _pin(target: Path, mount: Mount) -> Mount:
+    if mount.source is not None and mount.is_descriptor:
+        return _pin_descriptor(target, mount, mount.source)
     if mount.source is None or not mount.subpath:
         return mount
     found = open_beneath(mount.source, mount.subpath, create=mount.create_subpath)
@@ -62,6 +65,22 @@ def _pin(target: Path, mount: Mount) -> Mount:
     finally:
         os.close(found)
     return replace(mount, source=target, subpath="")
+
+
+def _pin_descriptor(target: Path, mount: Mount, source: Path) -> Mount:
+    """The tree is assembled privately and then bound as a whole, so no engine sees a part of it."""
+    draft = target.with_suffix(".draft")
+    for each in (draft, target):
+        if source.is_dir():
+            each.mkdir()
+        else:
+            each.touch()
+    inner_mounts.mount(source, draft, inner_mounts.MS_BIND)
+    inner_mounts.mount(None, draft, inner_mounts.MS_PRIVATE)
+    inner_mounts.attach_inner(draft, mount.inner)
+    inner_mounts.mount(draft, target, inner_mounts.MS_BIND | inner_mounts.MS_REC)
+    _check(_libc.umount2(os.fsencode(draft), _MNT_DETACH))
+    return replace(mount, source=target, is_descriptor=False, inner=())
 
 
 def _check(result: int) -> None:

@@ -15,6 +15,7 @@ from pathlib import Path
 
 from diegod.backends.parent_cgroup import limit_memory
 from diegod.contracts.backend import (
+    DEFAULT_CAPABILITIES,
     BackendError,
     Capabilities,
     ContainerSpec,
@@ -89,7 +90,9 @@ class RuncBackend:
     @property
     def capabilities(self) -> Capabilities:
         has_init = self._opened is None or self._opened.host.init
-        return opening.CAPABILITIES if has_init else opening.WITHOUT_INIT
+        can = opening.CAPABILITIES if has_init else opening.WITHOUT_INIT
+        allowed = frozenset({*DEFAULT_CAPABILITIES, *self._settings.allow_capabilities})
+        return replace(can, allowed_capabilities=allowed)
 
     # --- the backend's own life ---
 

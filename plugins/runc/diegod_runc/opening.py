@@ -25,7 +25,7 @@ CAPABILITIES = Capabilities(
     limits=True,
     options=frozenset(each.name for each in fields(ContainerOptions)),
     secrets=frozenset({"secret_variables", "secret_files"}),
-    mounts=frozenset({"subpath", "no_copy", "tmpfs_access"}),
+    mounts=frozenset({"subpath", "no_copy", "tmpfs_access", "descriptor"}),
 )
 WITHOUT_INIT = replace(CAPABILITIES, options=CAPABILITIES.options - {"init"})
 

@@ -16,6 +16,7 @@ from pathlib import Path, PurePosixPath
 from diegod.contracts.backend import BackendError, Mount
 from diegod.rootfs import within
 from diegod.rootfs.identity import ProcessUser
+from diegod.rootfs.inner_mounts import attach_inner
 from diegod.rootfs.subpaths import open_beneath
 from diegod.rootfs.volume_content import copy_directory, fill_mounts
 
@@ -99,6 +100,7 @@ def _attach_source(mount: Mount, source: Path, rootfs: Path, ids: IdMapping) -> 
         if not os.path.samestat(wanted, os.fstat(mounted)):
             raise BackendError(f"cannot mount {mount.path}: the mount point was moved")
         syscalls.make_private(_path_of(mounted))  # or a nested mount would appear in the source
+        attach_inner(_path_of(mounted), mount.inner)
         if mount.read_only:
             syscalls.make_read_only(_path_of(mounted))
 

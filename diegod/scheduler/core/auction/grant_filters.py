@@ -1,4 +1,4 @@
-"""The placement filters that read cluster-wide settings: grants, and the locations of host paths."""
+"""Placement filters that read cluster-wide settings: grants, and the locations of host paths."""
 
 from collections.abc import Hashable
 

@@ -1,0 +1,173 @@
+"""`diegod config set`, `get` and `unset`: change and show cluster-wide settings."""
+
+import shlex
+from collections.abc import Iterable, Iterator
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from diegod.cli.terminal.errors import USAGE, CliError
+from diegod.cli.terminal.render import Column, RecordView, print_rows
+from diegod.cli.terminal.session import Output, Session
+from diegod.cli.terminal.verbs import verb
+from diegod.models.errors import Problem
+from diegod.models.network.workload_names import name_of
+from diegod.models.settings.keys import GRANTS, change_problems
+from diegod.models.settings.needed_grants import missing_grants, needed_grants
+from diegod.models.settings.table import SettingsTable, setting_key
+from diegod.specs.json_form import json_form
+from diegod.v1.record_pb2 import Setting, Task
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+_KEY_HELP = "Key of the setting: grants or path-locations."
+_FLAGS = {"domain": "--domain", "cell_ids": "--cell", "values": "VALUE"}
+
+KeyArgument = Annotated[str, typer.Argument(metavar="KEY", help=_KEY_HELP)]
+SettingDomainOption = Annotated[
+    str,
+    typer.Option("-d", "--domain", metavar="DOMAIN", help="Domain that the setting applies to."),
+]
+SettingCellsOption = Annotated[
+    list[str] | None,
+    typer.Option("--cell", metavar="CELL", help="Cell that the setting applies to (repeatable)."),
+]
+
+_VIEW: RecordView[Setting] = RecordView(
+    columns=[
+        Column("KEY", lambda row: row.key),
+        Column("DOMAIN", lambda row: row.domain),
+        Column("CELL", lambda row: row.cell_id),
+        Column("VALUES", lambda row: shlex.join(row.values)),
+        Column("BY", lambda row: row.provenance.by, wide=True),
+    ],
+    name=lambda row: setting_key(row.key, row.domain, row.cell_id),
+    form=json_form,
+    nothing="no cluster-wide settings found",
+)
+
+
+async def set_setting(
+    session: Session,
+    key: KeyArgument,
+    values: Annotated[list[str], typer.Argument(metavar="VALUE...", help="Values to set or add.")],
+    domain: SettingDomainOption = "",
+    cells: SettingCellsOption = None,
+) -> None:
+    """Set a cluster-wide setting, such as a grant.
+
+    Requires the admin role. The change applies without a restart.
+
+    The key `grants` lets a domain use parts of the hosts of the named cells. Its values are added
+    to the present ones: path=/PATH (with everything below it), path=/PATH:ro (read-only),
+    device=/dev/NAME, capability=NAME, privileged and host-network. Add the option `shared` to a
+    path that has the same content on all of these cells, such as an NFS mount.
+
+    The key `path-locations` records which cell has a domain's data at a host path. Workloads that
+    mount the path run only there. It is set automatically at the path's first use. To move a
+    service, stop it, copy the data, grant the path on the new cell, and set the location.
+
+    Examples:
+        # Let the domain media read a directory and use the GPU of cell-1
+        diegod config set grants --domain media --cell cell-1 path=/srv/films:ro device=/dev/dri
+
+        # The data has been copied to cell-2, so run its services there
+        diegod config set path-locations --domain media --cell cell-2 /srv/films
+    """
+    _require_valid(change_problems(key, domain, cells or (), values, is_set=True))
+    async with session.client() as client:
+        reply = await client.settings.set(
+            key, values, domain=domain, cell_ids=cells or (), cause="diegod config set"
+        )
+    session.say(f"{key}: {'no change' if reply.unchanged else 'set'}")
+    print_rows(session, _VIEW, list(reply.settings))
+
+
+async def get_settings(
+    session: Session,
+    key: Annotated[str, typer.Argument(metavar="[KEY]", help=f"{_KEY_HELP} Default: all.")] = "",
+    domain: SettingDomainOption = "",
+    cells: SettingCellsOption = None,
+) -> None:
+    """Show cluster-wide settings, such as grants.
+
+    To show the settings of this machine, use `config show`.
+    """
+    async with session.client() as client:
+        rows = await client.settings.list(key)
+    rows = [row for row in rows if not domain or row.domain in ("", domain)]
+    print_rows(session, _VIEW, [row for row in rows if not cells or row.cell_id in ("", *cells)])
+
+
+async def unset_setting(
+    session: Session,
+    key: KeyArgument,
+    values: Annotated[
+        list[str] | None,
+        typer.Argument(metavar="[VALUE]...", help="Values to remove (default: all)."),
+    ] = None,
+    domain: SettingDomainOption = "",
+    cells: SettingCellsOption = None,
+) -> None:
+    """Remove a cluster-wide setting, or revoke a grant.
+
+    Requires the admin role. Without --cell, the values are removed on all cells.
+
+    After a grant is revoked, no container that needs it starts on that cell, and global LRPs leave
+    the cell. Other running containers retain their access until they stop, and are listed.
+
+    Examples:
+        # Revoke one grant
+        diegod config unset grants --domain media --cell cell-1 device=/dev/dri
+
+        # Revoke all grants of a domain
+        diegod config unset grants --domain media
+    """
+    _require_valid(change_problems(key, domain, cells or (), values or (), is_set=False))
+    async with session.client() as client:
+        await client.settings.unset(
+            key, values or (), domain=domain, cell_ids=cells or (), cause="diegod config unset"
+        )
+        session.say(f"{key}: removed")
+        if key == GRANTS and session.output in (Output.TABLE, Output.WIDE):
+            for line in await _still_running(client, domain):
+                session.say(line)
+
+
+def add_cluster_commands(app: typer.Typer) -> None:
+    verb(app, "set")(set_setting)
+    verb(app, "get")(get_settings)
+    verb(app, "unset")(unset_setting)
+
+
+def _require_valid(problems: Iterable[Problem]) -> None:
+    if lines := [*_lines(problems)]:
+        raise CliError(lines[-1], USAGE, lines[:-1])
+
+
+def _lines(problems: Iterable[Problem]) -> Iterator[str]:
+    for problem in problems:
+        flag = _FLAGS.get(problem.path)
+        yield f"{flag} {problem.message}" if flag else problem.message
+
+
+async def _still_running(client: "Client", domain: str) -> list[str]:
+    """Return a line for each of the domain's containers that runs without its grants."""
+    settings = SettingsTable(await client.settings.list(GRANTS))
+    cells = {status.cell.cell_id: status.cell for status in await client.cells.list()}
+    tasks = await client.tasks.list(domain=domain, state=Task.RUNNING)
+    rows = [(row, f"task {name_of(row)}") for row in tasks]
+    instances = [
+        (row, f"{row.process_guid}/{row.index}")
+        for row in await client.lrps.instances(domain=domain)
+    ]
+    lines = []
+    for row, name in (*rows, *instances):
+        cell, needed = cells.get(row.cell_id), needed_grants(row.needs)
+        if cell is None or needed is None:
+            continue
+        if missing := missing_grants(cell, settings.granted(domain, cell.cell_id), needed):
+            grants = ", ".join(map(str, missing))
+            lines.append(f"{name} on {cell.cell_id} retains {grants} until it stops")
+    return lines
