@@ -12,7 +12,7 @@ _DOCKER_SOCKET = "/var/run/docker.sock"
 
 def own_paths(settings: Settings) -> list[Path]:
     """Return the paths of this node's data, keys, sockets, volumes and settings."""
-    cell, standard = settings.cell, NodeSettings()
+    cell, standard = settings.cell, NodeSettings(id=settings.node.id)
     configured = (
         *(settings.node.data_dir, settings.node.run_dir, settings.tls.dir),
         *settings.bbs.encryption.keys.values(),
