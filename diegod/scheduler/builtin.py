@@ -23,6 +23,8 @@ _FILTERS = {
     "host-folders": "the cell allows the host directories that the workload mounts",
     "features": "the cell's version of diegod supports every field that the workload uses",
     "host-access": "the cell allows the domain to use a host path as rootfs, or the exec backend",
+    "path-locations": "the workload's host paths have their data on the cell, or are unused",
+    "grants": "the domain has a grant on the cell for what the workload uses of the host",
     "volumes": "the workload's volumes are on the cell, or have no data yet",
     "crowding": "the cell and its zone have fewer instances than the LRP allows",
     "host-ports": "no other workload on the cell uses the same host port",
