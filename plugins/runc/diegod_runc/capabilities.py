@@ -45,7 +45,8 @@ def capabilities(options: ContainerOptions, uid: int, allowed: Allowed) -> dict[
     Another user than root has none after all that it is given here, except those that were asked
     for by name.
     """
-    refused = [name for name in options.add_capabilities if not _may_be_added(name, allowed)]
+    addable = {*DEFAULT_CAPABILITIES, *allowed.capabilities, *options.granted_capabilities}
+    refused = [name for name in options.add_capabilities if addable.isdisjoint((name, ALL))]
     if refused:
         raise BackendError(
             f"this cell does not allow adding the capabilities {', '.join(refused)}. To allow"
@@ -70,12 +71,6 @@ def capabilities(options: ContainerOptions, uid: int, allowed: Allowed) -> dict[
 def names_of(mask: int) -> list[str]:
     """Of the capabilities in a mask, as /proc shows one."""
     return [name for number, name in enumerate(CAPABILITIES) if mask >> number & 1]
-
-
-def _may_be_added(name: str, allowed: Allowed) -> bool:
-    return (
-        name in DEFAULT_CAPABILITIES or name in allowed.capabilities or ALL in allowed.capabilities
-    )
 
 
 def rlimits(options: ContainerOptions, allowed: Allowed) -> list[dict[str, object]]:
