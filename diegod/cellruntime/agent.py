@@ -10,11 +10,10 @@ then register the cell and accept workloads.
 
 import asyncio
 from collections import deque
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from pathlib import Path
 
 import structlog
 
@@ -29,7 +28,6 @@ from diegod.cellruntime.bbs_link.watching import RowWatcher
 from diegod.cellruntime.container_access.running import ReachableContainer
 from diegod.cellruntime.container_access.stdin_timeout import StdinTimeout
 from diegod.cellruntime.containers.host_access import HostGuard
-from diegod.cellruntime.containers.host_paths import HostPaths
 from diegod.cellruntime.containers.secret_renewal import SecretRenewal
 from diegod.cellruntime.containers.secrets import ContainerSecrets
 from diegod.cellruntime.core import events as e
@@ -41,7 +39,13 @@ from diegod.cellruntime.core.states import CellFacts
 from diegod.cellruntime.counters import ContainerCounters
 from diegod.cellruntime.disk.disk_watch import DiskWatch
 from diegod.cellruntime.executor import Executor
-from diegod.cellruntime.interfaces import CellBbs, ContainerRecords, Directories, Images
+from diegod.cellruntime.interfaces import (
+    CellBbs,
+    ContainerRecords,
+    Directories,
+    GrantedPaths,
+    Images,
+)
 from diegod.cellruntime.layers.store import LayerStore
 from diegod.cellruntime.logs.rotation import LogRotation
 from diegod.cellruntime.logs.story import Story
@@ -111,7 +115,7 @@ class Agent:
         services: CellServices | None = None,
         host_guard: HostGuard | None = None,
         layers: LayerStore | None = None,
-        own_paths: Sequence[Path] = (),
+        host_paths: GrantedPaths | None = None,
     ) -> None:
         """`backend`: the one, or several by name, in order of preference.
 
@@ -119,8 +123,6 @@ class Agent:
 
         `images`: None where this cell fetches none; `volumes`: None where it keeps none;
         `actions`: None where it runs programs only; `services`: None where it leads to none.
-
-        `own_paths`: the directories and files of diegod, which no grant includes.
 
         `boot_id`: what tells this life of the host from every other; empty: not known.
         """
@@ -167,7 +169,7 @@ class Agent:
             services=services,
             volume_users=self.volumes_in_use,
             check_host_access=partial((host_guard or HostGuard()).check, self._cell),
-            host_paths=HostPaths(self._cell, own_paths),
+            host_paths=host_paths,
             emit=self._emit,
             layers=layers,
             note=lambda note: self._story.put(note, clock.wall()),

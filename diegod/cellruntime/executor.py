@@ -20,7 +20,6 @@ from diegod.cellruntime.container_access.running import ReachableContainers
 from diegod.cellruntime.containers.capability_check import require_supported
 from diegod.cellruntime.containers.domain_directories import create_domain_directories
 from diegod.cellruntime.containers.environment import bind_port, container_spec
-from diegod.cellruntime.containers.host_paths import HostPaths
 from diegod.cellruntime.containers.network_options import with_network
 from diegod.cellruntime.containers.run_before import as_if_in, run_before, task_with_command
 from diegod.cellruntime.containers.secrets import ContainerSecrets
@@ -31,7 +30,7 @@ from diegod.cellruntime.core.story import Note
 from diegod.cellruntime.core.work import ContainerWork
 from diegod.cellruntime.failures import one_line, step_failed
 from diegod.cellruntime.images.image import Image, Pull
-from diegod.cellruntime.interfaces import CellLease, Directories, Images
+from diegod.cellruntime.interfaces import CellLease, Directories, GrantedPaths, Images
 from diegod.cellruntime.layers.store import LayerStore
 from diegod.cellruntime.services.service import CellServices
 from diegod.cellruntime.volumes import backup_tasks
@@ -81,7 +80,7 @@ class Executor:
         services: CellServices | None = None,
         volume_users: backup_tasks.VolumeUsers = lambda: None,
         check_host_access: Callable[[ContainerWork], None] = lambda work: None,
-        host_paths: HostPaths | None = None,
+        host_paths: GrantedPaths | None = None,
         emit: Callable[[e.Event], None] = lambda event: None,
         layers: LayerStore | None = None,
         note: Callable[[Note], None] = lambda note: None,
@@ -394,7 +393,7 @@ class Executor:
         mounts = work.definition.volume_mounts
         if self._host_paths is None or not any(each.host_folder.startswith("/") for each in mounts):
             return {}
-        return await asyncio.to_thread(self._host_paths.provide, work)
+        return await self._host_paths.provide(work)
 
     def _facts_of(self, handle: str) -> CellFacts:
         return self._facts.of_backend(self._backends.name_of(handle))

@@ -10,7 +10,9 @@ from pathlib import Path
 from typing import Protocol, TypeVar
 
 from diegod.cellruntime.core.container_record import ContainerRecord
+from diegod.cellruntime.core.work import ContainerWork
 from diegod.cellruntime.images.image import Image, Pull
+from diegod.contracts.backend import Mount
 from diegod.internal.v1.command_pb2 import Command, Outcome
 from diegod.internal.v1.ring_pb2 import (
     ReadSecretsReply,
@@ -126,3 +128,13 @@ class RunBlocking(Protocol):
     """Run a function that waits for the disk where it does not stop the loop."""
 
     def __call__(self, function: Callable[[], T]) -> Awaitable[T]: ...
+
+
+class GrantedPaths(Protocol):
+    """The host paths that containers mount by a grant."""
+
+    async def provide(self, work: ContainerWork) -> Mapping[str, Mount | None]:
+        """Return the mounts by their path in the container. None: mount nothing there."""
+
+    def release(self, handle: str) -> None:
+        """The container has been destroyed."""

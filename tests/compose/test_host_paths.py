@@ -50,8 +50,10 @@ def dev(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Dev]:
 
 
 def compose_file(directory: Path, name: str, *volumes: str) -> str:
-    (directory / "compose.yaml").write_text(COMPOSE.format(name=name, volumes=list(volumes)))
-    return str(directory / "compose.yaml")
+    file = directory / "project/compose.yaml"
+    file.parent.mkdir()
+    file.write_text(COMPOSE.format(name=name, volumes=list(volumes)))
+    return str(file)
 
 
 def grant(dev: Dev, domain: str, *values: str, cell: str = "cell-1") -> None:

@@ -43,6 +43,7 @@ from tests.sim.containers import CellHost, SimBackend
 from tests.sim.dialer import SimDialer
 from tests.sim.disk import CellDisk, DiskDirectories, DiskRecords
 from tests.sim.host import Killed, Machine, Process
+from tests.sim.host_paths import SimHostPaths
 from tests.sim.recording_client import RecordingClient
 from tests.sim.topology import CellPlan
 from tests.sim.volumes import SimVolumeDriver, run_inline
@@ -426,6 +427,7 @@ class SimCell(SimRole):
             DiskDirectories(self.disk),
             range(20_000, 20_100),
             volumes=self._volumes(client, bbs),
+            host_paths=SimHostPaths(),
         )
         process.main(self.agent.run())
         self.ring.cluster_network.start(self, process, bbs)

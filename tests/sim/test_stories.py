@@ -3,7 +3,9 @@
 from functools import partial
 from pathlib import Path
 
-from tests.sim import stories
+import pytest
+
+from tests.sim import host_paths, stories
 from tests.sim.ring import simulate
 
 
@@ -22,3 +24,8 @@ def test_a_cell_that_joins_takes_its_share_and_nothing_serves_less_meanwhile() -
 def test_volumes_that_are_used_together_are_placed_together(tmp_path: Path) -> None:
     story = partial(stories.volumes_stay_together, directory=tmp_path)
     assert simulate(1, tell=story).violations == []
+
+
+@pytest.mark.parametrize("seed", [1, 2])
+def test_services_stay_with_the_data_of_their_host_paths(seed: int) -> None:
+    assert simulate(seed, tell=host_paths.services_stay_with_their_data).violations == []

@@ -1,9 +1,10 @@
-"""Opens the granted host paths of containers. Blocking.
+"""Opens the granted host paths of containers.
 
 Containers can change a granted directory at any time. So a path is opened first, the kernel is then
 asked where the descriptor points, and the backend mounts that descriptor and never the path.
 """
 
+import asyncio
 import os
 import stat
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -34,25 +35,28 @@ class HostPaths:
         self._own = tuple(path.absolute() for path in own_paths)
         self._opened: dict[str, tuple[ExitStack, dict[str, Mount | None]]] = {}
 
-    def provide(self, work: ContainerWork) -> Mapping[str, Mount | None]:
+    async def provide(self, work: ContainerWork) -> Mapping[str, Mount | None]:
         """Return the mounts by their path in the container. Raises BackendError.
 
         None stands for a time zone file that the host lacks. Directories from the cell's own
         settings are not included.
         """
         if work.handle not in self._opened:
-            with ExitStack() as descriptors:
-                mounts = {
-                    mount.path: self._mount(mount, path, work.grants, descriptors)
-                    for mount in work.definition.volume_mounts
-                    if (path := self._needed(mount, work.definition.domain))
-                }
-                self._opened[work.handle] = descriptors.pop_all(), mounts
+            self._opened[work.handle] = await asyncio.to_thread(self._open, work)
         return self._opened[work.handle][1]
 
     def release(self, handle: str) -> None:
         if opened := self._opened.pop(handle, None):
             opened[0].close()
+
+    def _open(self, work: ContainerWork) -> tuple[ExitStack, dict[str, Mount | None]]:
+        with ExitStack() as descriptors:
+            mounts = {
+                mount.path: self._mount(mount, path, work.grants, descriptors)
+                for mount in work.definition.volume_mounts
+                if (path := self._needed(mount, work.definition.domain))
+            }
+            return descriptors.pop_all(), mounts
 
     def _needed(self, mount: VolumeMount, domain: str) -> Grant | None:
         if not mount.host_folder.startswith("/"):

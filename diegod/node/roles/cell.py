@@ -15,6 +15,7 @@ from diegod.cellruntime.agent import Agent
 from diegod.cellruntime.container_access.service import ContainerService
 from diegod.cellruntime.container_access.usage import UsageService
 from diegod.cellruntime.containers.host_access import HostGuard
+from diegod.cellruntime.containers.host_paths import HostPaths
 from diegod.cellruntime.disk.directories import FileDirectories
 from diegod.cellruntime.disk.disk_gc import DiskCleaner
 from diegod.cellruntime.images.image_copies import ImageCopies
@@ -132,9 +133,9 @@ async def _serve(
     mesh = make_mesh(settings, bbs)
     services_here = make_services(settings, owner, data, bbs, mesh, clock)
     traffic = TrafficReports(bbs, services_here.requests, from_outside=False)
-    protected = own_paths(settings)
+    described, protected = _described(settings), own_paths(settings)
     agent = Agent(
-        _described(settings),
+        described,
         owner,
         bbs,
         backends,
@@ -152,7 +153,7 @@ async def _serve(
         services_here,
         HostGuard([*protected, *map(Path, _KERNEL_DIRECTORIES)], lambda: listened_to(_ALL_PORTS)),
         layers=layers,
-        own_paths=protected,
+        host_paths=HostPaths(described, protected),
     )
     caller_rules = CallerRules()
     server = Server(

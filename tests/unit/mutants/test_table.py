@@ -38,6 +38,8 @@ WITHOUT_GUARD = {
     "remove_lrp",
     "upsert_domain",
     "set_isolation_default",
+    "set_setting",
+    "unset_setting",
     "save_login",
     "remove_login",
     "save_secret",

@@ -33,6 +33,8 @@ CONFLICT, ILLEGAL = "ResourceConflict", "InvalidStateTransition"
 ELSEWHERE = ("address_lrp", "adopt_instance", "change_members", "raise_format")
 #: And those of test_isolation.py.
 OF_ISOLATION = ("review_cell_isolation", "set_domain_access", "set_isolation_default")
+#: And those of resources/test_settings.py.
+OF_SETTINGS = ("set_setting", "unset_setting")
 
 
 @dataclass(frozen=True)
@@ -350,7 +352,7 @@ def scene(tmp_path: Path) -> Iterator[Scene]:
 
 
 def test_each_command_has_a_good_form() -> None:
-    assert sorted([*GOOD, *ELSEWHERE, *OF_ISOLATION]) == sorted(core.RULES)
+    assert sorted([*GOOD, *ELSEWHERE, *OF_ISOLATION, *OF_SETTINGS]) == sorted(core.RULES)
 
 
 def test_whatever_a_command_compares_is_tried() -> None:
