@@ -27,6 +27,7 @@ services:
 """
 #: As an earlier release stored a bind mount of a small local file.
 EARLIER = """\
+kind: lrp
 process_guid: app
 domain: old
 rootfs: docker://box:1

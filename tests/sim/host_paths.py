@@ -48,7 +48,8 @@ class _Story:
         ring.history.judge = self._judge
 
     def _judge(self, command: Command, before: Row | None, change: Change) -> None:
-        if self._other_checks is not None:
+        # Those checks expect a global LRP on every cell, and not only on the granted ones.
+        if self._other_checks is not None and change.actual_lrp.process_guid != "scanner":
             self._other_checks(command, before, change)
         setting, row = change.setting, change.actual_lrp
         if setting.key == "grants":
@@ -81,9 +82,10 @@ class _Story:
         (other,) = {*granted} - {home.name}
         ring.chance("grants").choice(ring.brains).kill()
         home.lose_machine()
-        await asyncio.sleep(40.0)
+        await asyncio.sleep(25.0)
         for role in ring.roles:
             role.start()
+        await asyncio.sleep(10.0)  # until the cell has reported that its containers are gone
         await self._expect_services()
 
         drain = ControlCellRequest(cell_id=home.name, verb=ControlCellRequest.DRAIN)

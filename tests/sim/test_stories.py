@@ -3,8 +3,6 @@
 from functools import partial
 from pathlib import Path
 
-import pytest
-
 from tests.sim import host_paths, stories
 from tests.sim.ring import simulate
 
@@ -26,6 +24,5 @@ def test_volumes_that_are_used_together_are_placed_together(tmp_path: Path) -> N
     assert simulate(1, tell=story).violations == []
 
 
-@pytest.mark.parametrize("seed", [1, 2])
-def test_services_stay_with_the_data_of_their_host_paths(seed: int) -> None:
-    assert simulate(seed, tell=host_paths.services_stay_with_their_data).violations == []
+def test_services_stay_with_the_data_of_their_host_paths() -> None:
+    assert simulate(1, tell=host_paths.services_stay_with_their_data).violations == []

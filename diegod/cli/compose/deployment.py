@@ -174,13 +174,13 @@ class _Deployment:
         await complete_network(client, project)
         self.layers.update(await prepare_local_files(client, project))
         await drop_unsupported_terminals(client, project)
+        await adapt_host_mounts(client, project, self.options.prefix)
         await choose_images(self.session, client, project, self.options.newer_images)
         await adapt_to_cluster(client, project)
         reader = ImageVolumeReader(
             self.session, client, names, self.built, may_pull=not self.options.dry_run
         )
         await complete_mounts(client, project, reader, self.options.prefix)
-        await adapt_host_mounts(client, project, self.options.prefix)
         return names
 
     async def prepare(self) -> list[Document]:

@@ -4,6 +4,7 @@ Earlier releases copied a small local text file into the definition, and left ou
 files. A service that has such a copy retains it until the path is granted.
 """
 
+from copy import deepcopy
 from typing import TYPE_CHECKING
 
 from diegod.cli.definition.grant_check import settings_of
@@ -29,6 +30,10 @@ async def adapt_host_mounts(client: "Client", project: ComposeProject, prefix: s
         return
     settings, is_upgraded = await settings_of(client), await _is_upgraded(client)
     for service in services:
+        if isinstance(service.definition, TaskDefinition):
+            service.earlier_definition = deepcopy(service.earlier_definition or service.definition)
+            for mount in service.host_mounts:
+                _mount_as_earlier(service.earlier_definition, mount)
         has_text = any(mount.local_text is not None for mount in service.host_mounts)
         copies = await _copied_files(client, service, prefix) if has_text else set()
         for mount in service.host_mounts:
@@ -36,17 +41,14 @@ async def adapt_host_mounts(client: "Client", project: ComposeProject, prefix: s
                 is_copy = mount.target in copies and not _is_granted(settings, project.name, mount)
                 _copy_or_report(service, mount, is_copy=is_copy)
             elif not is_upgraded:
-                _remove(service, mount)
+                _mount_as_earlier(service.definition, mount)
                 why = "the cluster has nodes of an earlier release: set TZ, or upgrade them"
                 service.left_out(mount.part, mount.key, why)
 
 
 def _copy_or_report(service: ComposeService, mount: HostMount, *, is_copy: bool) -> None:
-    text = mount.local_text
-    if is_copy and text is not None:
-        _remove(service, mount)
-        mode = "0555" if text.startswith("#!") else "0444"
-        service.definition.volume_mounted_files.add(path=mount.target, content=text, mode=mode)
+    if is_copy and mount.local_text is not None:
+        _mount_as_earlier(service.definition, mount)
         why = (
             f"{mount.source} is copied from this machine and mounted read-only, as in the deployed "
             "version. After an admin grants the path, the cell's file is mounted instead"
@@ -56,8 +58,13 @@ def _copy_or_report(service: ComposeService, mount: HostMount, *, is_copy: bool)
     service.changed(mount.part, mount.key, why)
 
 
-def _remove(service: ComposeService, mount: HostMount) -> None:
-    remove_where(service.definition.volume_mounts, lambda each: each.path == mount.target)
+def _mount_as_earlier(definition: LrpDefinition | TaskDefinition, mount: HostMount) -> None:
+    text = mount.local_text
+    if text is not None or str(mount.source) in TIME_ZONE_FILES:
+        remove_where(definition.volume_mounts, lambda each: each.path == mount.target)
+    if text is not None:
+        mode = "0555" if text.startswith("#!") else "0444"
+        definition.volume_mounted_files.add(path=mount.target, content=text, mode=mode)
 
 
 def _is_granted(settings: SettingsTable, domain: str, mount: HostMount) -> bool:

@@ -9,8 +9,8 @@ from pathlib import Path
 from diegod.models.definitions.host_access import is_within
 from diegod.models.settings.grants import TIME_ZONE_FILES
 from diegod.models.validation.mount_rules import place_of
-from diegod.specs.compose.machine_files import SourceKind
-from diegod.specs.compose.parts import ComposeError, ComposePart
+from diegod.specs.compose.earlier_mounts import small_text
+from diegod.specs.compose.parts import ComposePart
 from diegod.specs.compose.service import ComposeService, HostMount
 
 _ENGINE_SOCKETS = ("docker.sock", "podman.sock")
@@ -45,19 +45,10 @@ def _mount(
     is_time_zone = str(found) in TIME_ZONE_FILES
     mounts = service.definition.volume_mounts
     mounts.add(path=target, host_folder=str(found), read_only=read_only or is_time_zone)
-    text = None if is_time_zone else _local_text(service, found)
+    text = None if is_time_zone else small_text(found)
     service.host_mounts.append(HostMount(part, path, found, target, text))
     if is_time_zone and not read_only:
         service.changed(part, path, f"the cell's {found} is mounted read-only")
-
-
-def _local_text(service: ComposeService, path: Path) -> str | None:
-    """Return what an earlier release would have copied from this machine."""
-    files = service.around.files
-    try:
-        return files.small_text(path) if files.kind(path) is SourceKind.FILE else None
-    except ComposeError:  # the path is on the cell, so it need not be readable here
-        return None
 
 
 def _of_kernel(
