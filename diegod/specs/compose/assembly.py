@@ -8,6 +8,7 @@ from typing import TypeVar
 from diegod.models.definitions.image_reference import without_digest
 from diegod.models.network.workload_names import guid_of
 from diegod.specs.apply_order import Document
+from diegod.specs.compose.earlier_lifecycle import remove_newer_fields
 from diegod.specs.compose.names import add_alias
 from diegod.specs.compose.project import ComposeProject
 from diegod.specs.compose.service import ComposeService, ImageBuild
@@ -76,6 +77,7 @@ def _task(task: TaskDefinition, prefix: str, *, scoped_names: bool) -> TaskDefin
     """
     unpinned = deepcopy(task)
     unpinned.rootfs = without_digest(task.rootfs)
+    remove_newer_fields(unpinned)  # a job must not run again after an upgrade or a new quota
     task.task_guid = f"{prefix}{task.task_guid}-{job_digest(unpinned)}"
     return task if scoped_names else without_scoped_names(task)
 

@@ -17,7 +17,7 @@ from diegod.v1.record_pb2 import DesiredLrp, Domain
 
 #: The first who asks waits so long for the state to be read; nobody is held up for longer by that.
 _READING_S = 2.0
-_ASKED = frozenset({"desire_task", "desire_lrp", "scale_lrp", "control_lrp"})
+_ASKED = frozenset({"desire_task", "desire_lrp", "scale_lrp", "control_lrp", "desire_schedule"})
 _ROWS_A_TURN = 500
 
 
@@ -49,6 +49,13 @@ class QuotaAdmission:
             why = ledger.admit_task(command.desire_task.task, now)
             if why and _is_there(handle, command.desire_task.task.task_guid):
                 return  # sent again: it is told what became of it
+        elif kind == "desire_schedule":
+            schedule = command.desire_schedule.schedule
+            quota = ledger.quota_of(schedule.domain)
+            needs = (task.needs for task in (schedule.task, *schedule.steps))
+            why = next(
+                filter(None, (unlimited_refusal(schedule.domain, quota, n) for n in needs)), ""
+            )
         else:
             desired = _as_asked(handle, command)
             if desired is None:

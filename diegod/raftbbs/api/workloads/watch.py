@@ -311,5 +311,5 @@ def _domain(state: StateView, default_quota: DomainQuota, name: str) -> Domain:
 
 def _add_domain_limits(row: Task | ActualLrp, domain: Domain) -> None:
     row.domain_egress_rules.extend(domain.egress_rules)
-    if row.needs.may_exceed_memory:  # from before the quota, or from a rollback or a schedule
+    if row.needs.may_exceed_memory:  # it was stored before the domain had a quota
         row.domain_memory_mb = domain.quota.memory_mb

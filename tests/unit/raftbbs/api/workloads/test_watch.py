@@ -247,6 +247,17 @@ async def test_a_cell_may_watch_only_itself(tmp_path: Path) -> None:
             assert await refusal_of_stream(service.watch(request, C1)) is Reason.PERMISSION_DENIED
 
 
+async def test_a_cell_gets_the_quota_for_a_task_without_a_memory_limit(tmp_path: Path) -> None:
+    async with running(tmp_path / "m1") as bbs:
+        await bbs.with_brain()
+        await bbs.with_cell(C1)
+        await _place(bbs, await _desire(bbs, "mine", container={"memory_limit_mb": 0}))
+        await bbs.done(ANN, upsert_domain=UpsertDomain(domain="default", quota={"memory_mb": 999}))
+        async with watching(bbs, C1, cell_id="c1", kinds=["task"]) as watch:
+            (row,) = await watch.rows()
+            assert row.task.domain_memory_mb == 999
+
+
 async def test_a_cell_sees_its_own_rows_with_definitions_and_no_others(tmp_path: Path) -> None:
     async with running(tmp_path / "m1") as bbs:
         await bbs.with_brain()
