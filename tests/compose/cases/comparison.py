@@ -1,0 +1,44 @@
+"""Runs a scenario under both engines at the same time, and compares the observations."""
+
+from collections.abc import Callable, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from tests.cluster.machines import Machine
+from tests.compose.cases.engines import Diegod, Docker, Engine
+from tests.compose.cases.project import Project
+
+Observations = Mapping[str, object]
+Scenario = Callable[[Project], Observations]
+
+
+@dataclass(frozen=True)
+class Comparison:
+    docker: Docker
+    diegod: Diegod
+    client: Machine
+    directory: Path
+    project_name: str
+
+    def __call__(
+        self, scenario: Scenario, expected: Observations, diegod_differs: Observations | None = None
+    ) -> None:
+        """`diegod_differs` has the observations that differ on purpose, with diegod's values."""
+        with ThreadPoolExecutor(1) as thread:
+            under_docker = thread.submit(self.observe, self.docker, scenario)
+            try:
+                under_diegod = self.observe(self.diegod, scenario)
+            finally:
+                assert under_docker.result() == expected, "Docker does not behave as expected"
+        assert under_diegod == {**under_docker.result(), **(diegod_differs or {})}
+
+    def observe(self, engine: Engine, scenario: Scenario) -> Observations:
+        """Run a scenario in a new project, and remove the project afterwards."""
+        project = Project(engine, self.directory / engine.name / self.project_name, self.client)
+        project.directory.mkdir(parents=True)
+        try:
+            return scenario(project)
+        finally:
+            for file in project.directory.parent.glob("*/compose.yaml"):
+                replace(project, directory=file.parent).run("down", "-v")

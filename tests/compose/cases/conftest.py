@@ -1,0 +1,41 @@
+"""One Docker Engine and one diegod cluster for all cases, on a network that reaches nothing else."""
+
+import os
+import uuid
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.cluster import ready_program
+from tests.cluster.machines import Machine, machines
+from tests.cluster.terminal import new_terminal
+from tests.compose.cases import images
+from tests.compose.cases.comparison import Comparison
+from tests.compose.cases.engines import Diegod, Docker, diegod_on, docker_on
+
+if "DIEGOD_TEST_COMPOSE" not in os.environ:
+    collect_ignore_glob = ["test_*.py"]
+
+Engines = tuple[Docker, Diegod, Machine]
+
+
+@pytest.fixture(scope="package")
+def engines(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Engines]:
+    """Both engines with the images of the cases, and a client's machine."""
+    directory = tmp_path_factory.mktemp("e")
+    with (
+        machines(4) as (client, host, *cells),
+        docker_on(host, Path("/work/wt/tools/bin/docker-compose"), directory / "d") as docker,
+        diegod_on(cells, new_terminal(directory / "h")) as diegod,
+    ):
+        for archive, image in images.archives(directory):
+            docker.load(archive, image)
+            diegod.load(archive, image)
+        yield docker, diegod, client
+    ready_program.close()
+
+
+@pytest.fixture
+def compare(engines: Engines, tmp_path: Path) -> Comparison:
+    return Comparison(*engines, tmp_path, f"p{uuid.uuid4().hex[:8]}")

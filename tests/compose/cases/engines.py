@@ -1,0 +1,145 @@
+"""Docker Compose on one machine, and a diegod cluster on two, behind the same interface."""
+
+import json
+import os
+import shlex
+import socket
+import subprocess
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Protocol
+
+from plugins.docker.tests.dockerd import Dockerd
+from tests.cluster import ready_program
+from tests.cluster.machines import Machine
+from tests.cluster.site_on_machines import SiteOnMachines, site_on
+from tests.cluster.terminal import PROGRAM, Done, Terminal
+from tests.images.packing import run
+
+COMMAND_S = 180.0
+_GRANT = "diegod config set grants "
+
+
+class Engine(Protocol):
+    @property
+    def name(self) -> str: ...
+
+    @property
+    def machines(self) -> Sequence[Machine]:
+        """The machines that run containers. The first one has the published ports."""
+
+    def load(self, archive: Path, image: str) -> None: ...
+
+    def compose(self, directory: Path, words: Sequence[str], environ: Mapping[str, str]) -> Done:
+        """Run `... compose WORDS` in this directory. It may fail."""
+
+    def states(self, directory: Path) -> dict[str, str]:
+        """By service: `running`, `running (HEALTH)`, `exited (STATUS)` or another state."""
+
+
+@dataclass(frozen=True)
+class Docker:
+    daemon: Dockerd
+    program: Path
+    home: Path
+    machines: Sequence[Machine]
+    name: str = "docker"
+
+    def load(self, archive: Path, image: str) -> None:
+        host = f"--dest-daemon-host=unix://{self.daemon.socket}"
+        run("skopeo", "copy", "-q", host, f"docker-archive:{archive}", f"docker-daemon:{image}")
+
+    def compose(self, directory: Path, words: Sequence[str], environ: Mapping[str, str]) -> Done:
+        own = {"PATH": os.environ["PATH"], "HOME": str(self.home)}
+        done = subprocess.run(
+            [*self.daemon.entered(directory), str(self.program), *words],
+            env={**own, "DOCKER_HOST": f"unix://{self.daemon.socket}", **environ},
+            input=b"",
+            capture_output=True,
+            check=False,
+            timeout=COMMAND_S,
+        )
+        return Done(done.returncode, done.stdout, done.stderr)
+
+    def states(self, directory: Path) -> dict[str, str]:
+        rows = self.compose(directory, ["ps", "-a", "--format", "json"], {}).succeeded().records
+        return {
+            row["Service"]: _state(row["State"], row["Health"], row["ExitCode"]) for row in rows
+        }
+
+    @property
+    def api_version(self) -> tuple[int, ...]:
+        with socket.socket(socket.AF_UNIX) as connection:
+            connection.connect(str(self.daemon.socket))
+            connection.sendall(b"GET /version HTTP/1.0\r\n\r\n")
+            with connection.makefile("rb") as response:
+                body = response.read().partition(b"\r\n\r\n")[2]
+        return tuple(map(int, json.loads(body)["ApiVersion"].split(".")))
+
+
+@dataclass(frozen=True)
+class Diegod:
+    site: SiteOnMachines
+    name: str = "diegod"
+
+    @property
+    def machines(self) -> Sequence[Machine]:
+        return self.site.machines
+
+    def load(self, archive: Path, image: str) -> None:
+        self.site.run("image", "import", str(archive), "--name", image)
+
+    def compose(self, directory: Path, words: Sequence[str], environ: Mapping[str, str]) -> Done:
+        done = ready_program.run(
+            [str(PROGRAM), "compose", *words],
+            cwd=directory,
+            env={**self.site.site.terminal.environ, "PWD": str(directory), **environ},
+            given=b"",
+            timeout_s=COMMAND_S,
+            network_pid=self.machines[0].pid,
+        )
+        return Done(done.returncode, done.stdout, done.stderr)
+
+    def states(self, directory: Path) -> dict[str, str]:
+        rows = self.compose(directory, ["ps", "-a", "-o", "json"], {}).succeeded().records
+        return {
+            row["service"]: _state(row["state"], row["health"], row["exit_code"]) for row in rows
+        }
+
+    def grant(self, rejection: Done) -> int:
+        """As the admin, run the commands that a rejection prints. Return their number."""
+        commands = [line[line.index(_GRANT) :] for line in _lines_with(_GRANT, rejection.err)]
+        for command in commands:
+            self.site.run(*shlex.split(command)[1:])
+        return len(commands)
+
+
+def _lines_with(part: str, text: str) -> list[str]:
+    return [line for line in text.splitlines() if part in line]
+
+
+def _state(state: str, health: str, exit_code: int) -> str:
+    if state == "exited":
+        return f"exited ({exit_code})"
+    return f"{state} ({health})" if health else state
+
+
+@contextmanager
+def docker_on(machine: Machine, program: Path, directory: Path) -> Iterator[Docker]:
+    """`program` is docker-compose."""
+    directory.mkdir()
+    daemon = Dockerd(directory, machine.pid)
+    try:
+        daemon.start()
+        yield Docker(daemon, program, directory, [machine])
+    finally:
+        daemon.remove()
+
+
+@contextmanager
+def diegod_on(machines: list[Machine], terminal: Terminal) -> Iterator[Diegod]:
+    """A cell on each machine. The first one also has the control plane and the router."""
+    with site_on(terminal, machines, {"cell-1": {"cell": {"router": True}}}) as site:
+        yield Diegod(site)
