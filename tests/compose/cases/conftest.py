@@ -1,4 +1,4 @@
-"""One Docker Engine and one diegod cluster for all cases, on a network that reaches nothing else."""
+"""One Docker Engine and one diegod cluster for all cases, on a private network."""
 
 import os
 import uuid

@@ -54,7 +54,8 @@ class Docker:
     def compose(self, directory: Path, words: Sequence[str], environ: Mapping[str, str]) -> Done:
         own = {"PATH": os.environ["PATH"], "HOME": str(self.home)}
         done = subprocess.run(
-            [*self.daemon.entered(directory), str(self.program), *words],
+            [str(self.program), *words],
+            cwd=directory,
             env={**own, "DOCKER_HOST": f"unix://{self.daemon.socket}", **environ},
             input=b"",
             capture_output=True,
