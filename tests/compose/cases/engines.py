@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Protocol
+from typing import Any, Protocol
 
 from plugins.docker.tests.dockerd import Dockerd
 from tests.cluster import ready_program
@@ -66,9 +66,7 @@ class Docker:
 
     def states(self, directory: Path) -> dict[str, str]:
         rows = self.compose(directory, ["ps", "-a", "--format", "json"], {}).succeeded().records
-        return {
-            row["Service"]: _state(row["State"], row["Health"], row["ExitCode"]) for row in rows
-        }
+        return {row["Service"]: _docker_state(row) for row in rows}
 
     @property
     def api_version(self) -> tuple[int, ...]:
@@ -105,9 +103,7 @@ class Diegod:
 
     def states(self, directory: Path) -> dict[str, str]:
         rows = self.compose(directory, ["ps", "-a", "-o", "json"], {}).succeeded().records
-        return {
-            row["service"]: _state(row["state"], row["health"], row["exit_code"]) for row in rows
-        }
+        return {row["service"]: _diegod_state(row) for row in rows}
 
     def grant(self, rejection: Done) -> int:
         """As the admin, run the commands that a rejection prints. Return their number."""
@@ -121,10 +117,19 @@ def _lines_with(part: str, text: str) -> list[str]:
     return [line for line in text.splitlines() if part in line]
 
 
-def _state(state: str, health: str, exit_code: int) -> str:
-    if state == "exited":
-        return f"exited ({exit_code})"
-    return f"{state} ({health})" if health else state
+def _docker_state(row: Mapping[str, Any]) -> str:
+    if row["State"] == "exited":
+        return f"exited ({row['ExitCode']})"
+    return f"{row['State']} ({row['Health']})" if row["Health"] else str(row["State"])
+
+
+def _diegod_state(row: Mapping[str, Any]) -> str:
+    if row.get("finished"):
+        return "exited (0)"
+    if row["kind"] == "task" and row["state"] == "completed":
+        return f"exited ({row['exit_code']})"
+    health = row.get("health", "unchecked")
+    return str(row["state"]) if health == "unchecked" else f"{row['state']} ({health})"
 
 
 @contextmanager
