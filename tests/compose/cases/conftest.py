@@ -26,7 +26,7 @@ def engines(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Engines]:
     directory = tmp_path_factory.mktemp("e")
     with (
         machines(4) as (client, host, *cells),
-        docker_on(host, Path("/work/wt/tools/bin/docker-compose"), directory / "d") as docker,
+        docker_on(host, directory / "d") as docker,
         diegod_on(cells, new_terminal(directory / "h")) as diegod,
     ):
         for archive, image in images.archives(directory):

@@ -16,6 +16,7 @@ from tests.cluster import ready_program
 from tests.cluster.machines import Machine
 from tests.cluster.site_on_machines import SiteOnMachines, site_on
 from tests.cluster.terminal import PROGRAM, Done, Terminal
+from tests.compose.docker_compose import docker_compose
 from tests.images.packing import run
 
 COMMAND_S = 180.0
@@ -42,7 +43,6 @@ class Engine(Protocol):
 @dataclass(frozen=True)
 class Docker:
     daemon: Dockerd
-    program: Path
     home: Path
     machines: Sequence[Machine]
     name: str = "docker"
@@ -54,7 +54,7 @@ class Docker:
     def compose(self, directory: Path, words: Sequence[str], environ: Mapping[str, str]) -> Done:
         own = {"PATH": os.environ["PATH"], "HOME": str(self.home)}
         done = subprocess.run(
-            [str(self.program), *words],
+            [docker_compose(), *words],
             cwd=directory,
             env={**own, "DOCKER_HOST": f"unix://{self.daemon.socket}", **environ},
             input=b"",
@@ -126,20 +126,19 @@ def _docker_state(row: Mapping[str, Any]) -> str:
 def _diegod_state(row: Mapping[str, Any]) -> str:
     if row.get("finished"):
         return "exited (0)"
-    if row["kind"] == "task" and row["state"] == "completed":
-        return f"exited ({row['exit_code']})"
-    health = row.get("health", "unchecked")
-    return str(row["state"]) if health == "unchecked" else f"{row['state']} ({health})"
+    if row["kind"] == "task" and row["exit_status_known"]:
+        return f"exited ({row['exit_status']})"
+    state, health = row["state"].lower(), row.get("health", "UNCHECKED").lower()
+    return str(state) if health == "unchecked" else f"{state} ({health})"
 
 
 @contextmanager
-def docker_on(machine: Machine, program: Path, directory: Path) -> Iterator[Docker]:
-    """`program` is docker-compose."""
+def docker_on(machine: Machine, directory: Path) -> Iterator[Docker]:
     directory.mkdir()
     daemon = Dockerd(directory, machine.pid)
     try:
         daemon.start()
-        yield Docker(daemon, program, directory, [machine])
+        yield Docker(daemon, directory, [machine])
     finally:
         daemon.remove()
 
