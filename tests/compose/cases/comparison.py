@@ -30,8 +30,8 @@ class Comparison:
             try:
                 under_diegod = self.observe(self.diegod, scenario)
             finally:
-                assert under_docker.result() == expected, "Docker does not behave as expected"
-        assert under_diegod == {**under_docker.result(), **(diegod_differs or {})}
+                _assert_equal("docker", under_docker.result(), expected)
+        _assert_equal("diegod", under_diegod, {**under_docker.result(), **(diegod_differs or {})})
 
     def observe(self, engine: Engine, scenario: Scenario) -> Observations:
         """Run a scenario in a new project, and remove the project afterwards."""
@@ -42,3 +42,12 @@ class Comparison:
         finally:
             for file in project.directory.parent.glob("*/compose.yaml"):
                 replace(project, directory=file.parent).run("down", "-v")
+
+
+def _assert_equal(engine: str, observed: Observations, expected: Observations) -> None:
+    lines = [
+        f"{name}: {observed.get(name)!r} under {engine}, but expected {expected.get(name)!r}"
+        for name in {**expected, **observed}
+        if observed.get(name) != expected.get(name)
+    ]
+    assert observed == expected, "\n".join(lines)
