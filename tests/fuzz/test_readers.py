@@ -30,7 +30,10 @@ from diegod.security.errors import SecurityError
 from diegod.security.identity import Role
 from diegod.security.request import new_request
 from diegod.specs.compose.assembly import assembled
+from diegod.specs.compose.canonical import canonical_model
 from diegod.specs.compose.conversion_report import Conversion
+from diegod.specs.compose.model import load_model
+from diegod.specs.compose.options import ComposeOptions
 from diegod.specs.compose.project import load_project
 from diegod.specs.files import parse_spec
 from diegod.specs.json_form import spec_form
@@ -86,11 +89,15 @@ services:
     deploy: {replicas: 2, resources: {limits: {cpus: "0.5", memory: 50M}}}
     depends_on: {db: {condition: service_healthy}}
     command: sh -c 'echo "$$A"'
+    labels: ["traefik.http.routers.a.rule=Host(`a.test`) && PathPrefix(`/a`)"]
   db:
     extends: {service: base}
     profiles: [all]
   base: {image: redis, restart: unless-stopped, ulimits: {nofile: {soft: 10, hard: 20}}}
 volumes: {data: {driver: local}}
+---
+services:
+  web: {ports: !override ["1-2:3-4/udp"], environment: {B: !reset null, C: 1.10}, build: .}
 """
 SETTINGS = b"""\
 roles = ["cell"]
@@ -155,6 +162,7 @@ def test_compose_files(file: Path, content: bytes) -> None:
     assert all(1 <= each.place.line <= lines_of(content) for each in refused)
     if not refused:
         assembled(found, {})
+    canonical_model(load_model(ComposeOptions([str(file)], "shop"), {"A": "1"}))
 
 
 def problems_of(read: Callable[[], object]) -> Sequence[str]:

@@ -116,7 +116,8 @@ def test_cpu_shares(weight: int, shares: int) -> None:
 
 def test_another_process_is_as_the_main_one() -> None:
     main = {"args": ["main"], "env": ["A=1", "AB=2", "C=3"], "cwd": "/srv", "noNewPrivileges": True}
-    made = exec_process(main, ["sh"], {"A": "other", "D": "4"})
+    main["terminal"] = False
+    made = exec_process({**main, "terminal": True}, ["sh"], {"A": "other", "D": "4"})
     assert made == {**main, "args": ["sh"], "env": ["AB=2", "C=3", "A=other", "D=4"]}
 
 

@@ -1,5 +1,6 @@
 """Whatever stands in a Compose file: an answer for each field, and never a traceback."""
 
+import json
 import tempfile
 from pathlib import Path
 
@@ -7,7 +8,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from diegod.specs.compose.assembly import assembled
+from diegod.specs.compose.canonical import canonical_model
 from diegod.specs.compose.conversion_report import Conversion
+from diegod.specs.compose.model import load_model
+from diegod.specs.compose.options import ComposeOptions
 from diegod.specs.compose.project import SERVICE_FIELDS
 from diegod.specs.compose.unsupported import LEFT_OUT, READ_ELSEWHERE
 from diegod.specs.yaml_nodes import dump
@@ -83,3 +87,15 @@ def test_bytes(content: bytes) -> None:
     with tempfile.TemporaryDirectory() as folder:
         project(Path(folder), b"services: {web: {image: a, command: " + content)
         project(Path(folder), content)
+
+
+@settings(max_examples=100, deadline=None, derandomize=True)
+@given(key=st.sampled_from(KEYS), first=VALUES, second=VALUES)
+def test_merging_and_printing_odd_values(key: str, first: object, second: object) -> None:
+    documents = [dump({"services": {"web": {"image": "a", key: each}}}) for each in (first, second)]
+    with tempfile.TemporaryDirectory() as folder:
+        project(Path(folder), "---\n".join(documents))
+        model = load_model(ComposeOptions(project_name="shop", project_directory=folder), {})
+        printed = canonical_model(model)
+    assert model.log.of(Conversion.REFUSED) or printed["services"]["web"]
+    json.dumps(printed, allow_nan=False)
