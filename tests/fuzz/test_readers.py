@@ -34,11 +34,11 @@ from diegod.specs.compose.canonical import canonical_model
 from diegod.specs.compose.conversion_report import Conversion
 from diegod.specs.compose.model import load_model
 from diegod.specs.compose.options import ComposeOptions
-from diegod.specs.compose.project import load_project
 from diegod.specs.files import parse_spec
 from diegod.specs.json_form import spec_form
 from diegod.specs.yaml_nodes import dump
 from tests.fuzz.damage import PIECES, damaged
+from tests.unit.specs.compose.projects import load_project
 
 YAML = b"""\
 # a service

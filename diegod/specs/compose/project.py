@@ -3,7 +3,7 @@
 A service becomes an LRP, or a task if it is a job (see `start_order`).
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 
@@ -16,13 +16,12 @@ from diegod.specs.compose.configs import CONFIG_FIELDS, secret_name, secret_valu
 from diegod.specs.compose.conversion_report import Conversion, ConversionReport
 from diegod.specs.compose.docker_socket import report_proxy_routes
 from diegod.specs.compose.memory import MEMORY_FIELDS, complete_memory
-from diegod.specs.compose.model import ComposeModel, load_model
+from diegod.specs.compose.model import ComposeModel
 from diegod.specs.compose.mounts import MOUNT_FIELDS
 from diegod.specs.compose.named_volumes import check_volume_names, convert_tmpfs_volumes
 from diegod.specs.compose.names import NAME_FIELDS, add_alias, add_links, report_networks
 from diegod.specs.compose.network import NETWORK_FIELDS, add_exposed_ports
 from diegod.specs.compose.network_modes import NETWORK_MODE_FIELDS, share_networks
-from diegod.specs.compose.options import ComposeOptions
 from diegod.specs.compose.parts import (
     ComposeMap,
     ComposePart,
@@ -104,19 +103,6 @@ class ComposeProject:
     def builds(self) -> list[ImageBuild]:
         """Each once, also where several services run the same image."""
         return list(dict.fromkeys(each.build for each in self.services if each.build))
-
-
-def load_project(
-    names: Sequence[str],
-    environment: Mapping[str, str],
-    *,
-    name: str = "",
-    profiles: Sequence[str] = (),
-    env_files: Sequence[str] = (),
-) -> ComposeProject:
-    """Load the named files and convert them."""
-    options = ComposeOptions(names, name, profiles=profiles, env_files=env_files)
-    return convert_project(load_model(options, environment))
 
 
 def convert_project(model: ComposeModel) -> ComposeProject:

@@ -141,7 +141,7 @@ def with_environment(config: Mapping[str, Any], env: Mapping[str, str]) -> dict[
 def exec_process(
     main: Mapping[str, Any], argv: Sequence[str], env: Mapping[str, str]
 ) -> dict[str, Any]:
-    """Another process in the same container: as the main one, with its own arguments and streams."""
+    """Another process in the container: like the main one, with its own arguments and streams."""
     overridden = tuple(f"{name}=" for name in env)
     kept = [entry for entry in main["env"] if not entry.startswith(overridden)]
     added = [f"{name}={value}" for name, value in env.items()]

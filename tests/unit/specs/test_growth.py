@@ -7,10 +7,9 @@ from pathlib import Path
 import pytest
 
 from diegod.cli.documents.kinds import ordered
-from diegod.specs.compose.project import load_project
 from diegod.specs.env_files import read_environment
 from diegod.specs.files import parse_spec
-from tests.unit.specs.compose.projects import definitions, written
+from tests.unit.specs.compose.projects import definitions, load_project, written
 
 YAML = "---\nkind: task\ntask_guid: t{}\nrootfs: preloaded:x\naction: {{run: {{path: echo}}}}\n"
 JSON = (

@@ -1,11 +1,13 @@
 """A Compose file in a folder of its own, read."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from diegod.specs.compose.assembly import assembled
 from diegod.specs.compose.conversion_report import Conversion
-from diegod.specs.compose.project import ComposeProject, load_project
+from diegod.specs.compose.model import load_model
+from diegod.specs.compose.options import ComposeOptions
+from diegod.specs.compose.project import ComposeProject, convert_project
 from diegod.v1.definition_pb2 import DomainDefinition, LrpDefinition, TaskDefinition
 
 
@@ -14,6 +16,18 @@ def written(folder: Path, files: Mapping[str, str | bytes]) -> None:
         path = folder / name
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_bytes(content if isinstance(content, bytes) else content.encode())
+
+
+def load_project(
+    names: Sequence[str],
+    environment: Mapping[str, str],
+    *,
+    name: str = "",
+    profiles: Sequence[str] = (),
+    env_files: Sequence[str] = (),
+) -> ComposeProject:
+    options = ComposeOptions(names, name, profiles=profiles, env_files=env_files)
+    return convert_project(load_model(options, environment))
 
 
 def project(

@@ -97,5 +97,5 @@ def test_merging_and_printing_odd_values(key: str, first: object, second: object
         project(Path(folder), "---\n".join(documents))
         model = load_model(ComposeOptions(project_name="shop", project_directory=folder), {})
         printed = canonical_model(model)
-    assert model.log.of(Conversion.REFUSED) or printed["services"]["web"]
+    assert model.log.of(Conversion.REFUSED) or tuple(printed["services"]) == model.selected
     json.dumps(printed, allow_nan=False)

@@ -4,7 +4,7 @@ import pytest
 
 from diegod.models.validation import admission
 from diegod.specs.compose.one_off import RunOverrides, one_off_task
-from diegod.specs.compose.project import load_project
+from tests.unit.specs.compose.projects import load_project
 
 
 def task_of(tmp_path, keys, **overrides):

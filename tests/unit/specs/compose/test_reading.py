@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from diegod.specs.compose.conversion_report import Conversion
-from tests.unit.specs.compose.projects import definitions, lrp, project, told
+from tests.unit.specs.compose.projects import definitions, load_project, lrp, project, told
 
 WEB = "services:\n  web:\n    image: app\n    environment: {A: b}\n"
 
@@ -111,8 +111,6 @@ def test_a_second_file_is_put_over_the_first(tmp_path: Path) -> None:
     written = project(tmp_path, first, {"sub/more.yaml": second})
     assert lrp(written).rootfs == "docker://a"
     os.chdir(tmp_path)
-    from diegod.specs.compose.project import load_project
-
     found = load_project(["compose.yaml", "sub/more.yaml"], {}, name="shop")
     made = lrp(found)
     assert made.rootfs == "docker://b"
