@@ -37,7 +37,7 @@ def report_lines(
 
 def _grouped(label: str, conversions: list[FieldConversion]) -> Iterator[str]:
     for first, *others in _alike(conversions):
-        also = f" (and {_names(others)})" if others else ""
+        also = f" (and {_others(first, others)})" if others else ""
         yield f"{label:<8}  {replace(first, path=f'{first.path}{also}')}"
 
 
@@ -53,7 +53,13 @@ def _alike(conversions: list[FieldConversion]) -> list[list[FieldConversion]]:
     return list(groups.values())
 
 
-def _names(others: list[FieldConversion]) -> str:
-    """`db, redis`: whose field it is, too."""
-    names = list(dict.fromkeys(each.path.split(".")[1] for each in others if "." in each.path))
+def _others(first: FieldConversion, others: list[FieldConversion]) -> str:
+    """Return `db, redis`, or `2 more` if all entries belong to the service of the first."""
+    own, *names = dict.fromkeys(_service(each) for each in (first, *others))
+    if not names or not own:
+        return f"{len(others)} more"
     return ", ".join(names[:4]) + (f" and {len(names) - 4} more" if len(names) > 4 else "")
+
+
+def _service(conversion: FieldConversion) -> str:
+    return conversion.path.partition(".")[2].partition(".")[0]
