@@ -19,6 +19,7 @@ from diegod.scheduler.core.lrps.rollout import _REPLACED
 from diegod.scheduler.lock import TTL_S
 from diegod.v1.definition_pb2 import LrpDefinition, UpdatePolicy
 from diegod.v1.record_pb2 import ActualLrp, Cell, Change, DesiredLrp
+from tests.sim import network_mode_check
 from tests.sim.recording_client import KnownRows
 from tests.sim.rows import Row, rows_of
 
@@ -80,6 +81,8 @@ class AvailabilityCheck:
         """An agent has asked a running container to end."""
         row = self._rows.instances.get(handle.removeprefix("l-"))
         if row is None or row.cell_id != cell.name or not serves(row):
+            return
+        if network_mode_check.has_lost_owner(cell, handle):
             return
         registered = self._rows.cells.get(cell.name)
         if registered is not None and registered.incarnation == row.cell_incarnation:

@@ -21,6 +21,7 @@ from diegod.raftbbs.store.tables import KeyedRows, NumberedRows
 from diegod.rpc.client import ClusterClient
 from diegod.v1.event_pb2 import WatchRequest
 from diegod.v1.record_pb2 import Change, Task
+from tests.sim import network_mode_check
 from tests.sim.history import History, digest_of
 from tests.sim.roles import SimCell, SimMember
 from tests.sim.rows import Row
@@ -66,6 +67,7 @@ class StartChecks:
             self.instances += 1
             if self._ring.history.claims.get(rest) != cell.name:
                 self._ring.complain(f"{cell.name} started instance {rest}: no claim")
+            network_mode_check.check_start(self._ring, cell, handle)
         if kind in ("t", "l"):
             self._ring.network.at(0.0, lambda: self._check_capacity(cell))
 

@@ -147,7 +147,8 @@ class SimBackend(FakeBackend):
     def capabilities(self) -> Capabilities:
         """Containers have their own addresses, which the cell reports."""
         given = super().capabilities
-        return replace(given, network_namespace=True, options=given.options | {"mounts"})
+        options = given.options | {"mounts", "published_ports", "network_mode", "network_owner"}
+        return replace(given, network_namespace=True, options=options)
 
     async def start(self, handle: str) -> ContainerStatus:
         self._told[1].on_starting(handle)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from diegod.contracts.backend import ContainerSpec
 from diegod.v1.definition_pb2 import LrpDefinition, UpdatePolicy
 from diegod.v1.record_pb2 import ActualLrp, Cell, DesiredLrp, PlacementNeeds, Rollout, Task
+from tests.sim import network_mode_check
 from tests.sim.people_schedules import SLOW, SLOW_S
 from tests.sim.rows import Rows, rows_of
 
@@ -36,6 +37,7 @@ def shortcomings(ring: "Ring") -> Iterator[str]:
     running = _running(ring)
     for cell in ring.living_cells():
         yield from _of_cell(ring, cell)
+        yield from network_mode_check.shortcomings(cell)
     for lrp in rows.lrps.values():
         if lrp.removing:
             yield f"{lrp.process_guid} is still being removed"
@@ -153,7 +155,11 @@ def _excused(ring: "Ring", lrp: DesiredLrp, indexes: list[int]) -> bool:
         return False
     if lrp.depends_on and not _is_whole(ring, lrp.depends_on[0].lrp):
         return True
-    if any(has_room(cell, lrp.needs) for cell in open_cells(ring)):
+    cells = open_cells(ring)
+    if lrp.needs.network_of or lrp.needs.published_ports:
+        missing = (index for index in range(lrp.instances) if index not in indexes)
+        cells = [c for i in missing for c in network_mode_check.possible_cells(ring, lrp, i, cells)]
+    if any(has_room(cell, lrp.needs) for cell in cells):
         return False
     ring.counts["short of room"] += 1
     return True

@@ -14,6 +14,7 @@ from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.store.state import StateView
 from diegod.v1 import domain_pb2, lrp_pb2
 from diegod.v1.definition_pb2 import LrpDefinition, UpdatePolicy
+from tests.sim import network_mode_check
 from tests.sim.people_tasks import importance
 
 if TYPE_CHECKING:
@@ -53,6 +54,8 @@ class PeopleOfLrps:
             guids.append("agent-0")
         else:
             guids.append("db-0")
+        if self._ring.chance("network modes").random() < 0.25:
+            guids += [network_mode_check.OWNER, network_mode_check.GUEST]
         await asyncio.gather(self._freshen(until_s), *(self._one(each, until_s) for each in guids))
 
     async def settle(self) -> None:
@@ -193,6 +196,7 @@ def _lrp(
         definition.domain = DOMAIN
     if guid.startswith("app"):
         definition.depends_on.add(lrp="web-0")
+    network_mode_check.set_network(definition)
     return definition
 
 
