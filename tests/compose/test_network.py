@@ -6,7 +6,6 @@ Each cluster has a network namespace of its own, and a second namespace plays th
 import json
 import shutil
 import socket
-import struct
 import tempfile
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, suppress
@@ -25,9 +24,8 @@ from tests.namespaces import Namespace, new_namespace
 pytestmark = pytest.mark.root
 
 HOST = "192.0.2.1"  # the cluster's machine, as the outside sees it
+OUTSIDE = "192.0.2.2"
 WAIT_S = 60.0
-#: A DNS query for the address of "a", which `dnsd` answers.
-QUERY = struct.pack(">6H", 7, 0, 1, 0, 0, 0) + b"\x01a\x00\x00\x01\x00\x01"
 
 
 @dataclass(frozen=True)
@@ -71,6 +69,7 @@ def site(request: pytest.FixtureRequest) -> Iterator[Site]:
             under = ["nsenter", f"--target={host.pid}", "--net"]
         outside = stack.enter_context(new_namespace())
         host.connect("uplink", outside, HOST.removesuffix(".1"))
+        host.run(f"ip route add default via {OUTSIDE}")
         terminal = EnteredTerminal(home, under=under)
         stack.enter_context(dev_cluster(terminal, request.param, "--cells", "2", under=under))
         _import_image(terminal)
@@ -82,21 +81,28 @@ def _import_image(terminal: Terminal) -> None:
     for directory in ("bin", "etc", "tmp"):
         (root / directory).mkdir(parents=True)
     shutil.copy(str(shutil.which("busybox")), root / "bin/busybox")
-    for name in ("sh", "httpd", "dnsd", "wget", "sleep", "cat", "ip", "hostname", "nc"):
+    for name in ("sh", "httpd", "wget", "sleep", "cat", "ip", "hostname", "nc"):
         (root / "bin" / name).symlink_to("busybox")
-    (root / "etc/dnsd.conf").write_text("a 198.51.100.7\n")
     run("tar", "--create", "--file", archive, "--directory", str(root), ".")
     terminal.run("image", "import", archive, "--name", "box:1", "--cmd", "/bin/sh").succeeded()
 
 
-def service(
-    *, http: Sequence[int] = (), dns: Sequence[int] = (), text: str = "hello", **keys: object
-) -> dict[str, object]:
-    """A service that serves `text` on the `http` ports, and answers QUERY on the `dns` ports."""
+def service(*, http: Sequence[int] = (), text: str = "hello", **keys: object) -> dict[str, object]:
+    """A service that serves `text` on the `http` ports."""
     servers = [f"httpd -p {port} -h /tmp" for port in http]
-    servers += [f"dnsd -d -p {port}" for port in dns]
     script = "; ".join([f"echo {text} > /tmp/index.html", *servers, "exec sleep 1000"])
     return {"image": "box:1", "command": ["sh", "-c", script], "mem_limit": "32m", **keys}
+
+
+def network_of(instance: dict[str, str]) -> Namespace:
+    """busybox has no UDP server, so the tests open one in the container's namespace."""
+    variable = f"INSTANCE_GUID={instance['instance_guid']}".encode()
+    for process in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError):
+            is_main = (process / "cmdline").read_bytes().startswith(b"sleep")
+            if is_main and variable in (process / "environ").read_bytes():
+                return Namespace(int(process.name))
+    raise AssertionError(f"no process of {instance}")
 
 
 def get(client: Namespace, address: str, port: int) -> str:
@@ -107,11 +113,14 @@ def get(client: Namespace, address: str, port: int) -> str:
     return ""
 
 
-def answers(sender: socket.socket, address: str, port: int) -> bool:
-    with suppress(OSError):
-        sender.sendto(QUERY, (address, port))
-        reply, source = sender.recvfrom(512)
-        return source == (address, port) and reply.endswith(socket.inet_aton("198.51.100.7"))
+def answers(sender: socket.socket, port: int, server: Namespace, inside: int) -> bool:
+    """Whether a datagram arrives with its own source, and the reply comes from the host's port."""
+    with server.socket() as receiver, suppress(OSError):
+        receiver.bind(("", inside))
+        sender.sendto(b"request", (HOST, port))
+        source = receiver.recvfrom(16)[1]
+        receiver.sendto(b"reply", source)
+        return source[0] == OUTSIDE and sender.recvfrom(16) == (b"reply", (HOST, port))
     return False
 
 
@@ -127,27 +136,28 @@ def test_each_port_is_where_the_file_puts_it_and_survives_an_update(site: Site) 
     ]
 
     def deploy(text: str) -> None:
-        web = service(http=[80, 81, 18039], dns=[53, last], text=text, ports=ports)
+        web = service(http=[80, 81, 18039], text=text, ports=ports)
         site.deploy("ports", {"web": web}).succeeded()
 
     with site.outside.socket() as sender:
-        assert not answers(sender, HOST, 5353)  # the kernel now tracks this sender
+        sender.sendto(b"early", (HOST, 5353))  # the kernel now tracks this sender
         deploy("hello")
         wait_for_page(site.host, "localhost", 8080)
         for address, port in (("127.0.0.1", 13000), ("::1", 13001), (HOST, 13002)):
             wait_for_page(site.host, address, port)
         for port in (13002, 5353, 17039):
             wait_for_page(site.outside, HOST, port)
-        for port in (5353, last):
-            until(f"UDP port {port}", lambda port=port: answers(sender, HOST, port))
+        (row,) = site.instances("ports", "web")
+        until("a single UDP port", lambda: answers(sender, 5353, network_of(row), 53))
+        until("a range of UDP ports", lambda: answers(sender, last, network_of(row), last))
         assert not any(get(each, HOST, 13000) for each in (site.host, site.outside))
         assert not any(get(site.host, "127.0.0.1", port) for port in (13001, 13002))
-        (row,) = site.instances("ports", "web")
         assert 81 not in [each["container_port"] for each in row["net_info"]["ports"]]
 
         deploy("again")
         wait_for_page(site.host, "127.0.0.1", 13000, "again")
-        until("the same sender reaches the new instance", lambda: answers(sender, HOST, 5353))
+        (new,) = site.instances("ports", "web")
+        until("the same sender", lambda: answers(sender, 5353, network_of(new), 53))
 
     for taken in ("127.0.0.1:13000:80", "15010:53/udp", "127.0.0.1:8080:80", "17001:80"):
         rival = site.deploy("rival", {"app": service(ports=[taken])})
@@ -240,3 +250,18 @@ def test_other_domains_do_not_reach_the_published_port_of_an_isolated_domain(sit
     until("the port is closed", lambda: site.shell("open", "client", request).status)
     until("its own domain connects", lambda: site.shell("closed", "peer", request).out == "hello\n")
     assert get(site.outside, HOST, 16000) == "hello"
+
+
+def test_an_internal_network_has_no_way_out(site: Site) -> None:
+    services = {
+        "db": service(http=[80], text="data", networks=["back"]),
+        "web": service(http=[80], networks=["back", "default"]),
+    }
+    site.deploy("inner", services, networks={"back": {"internal": True}}).succeeded()
+    with site.outside.socket(socket.SOCK_STREAM) as server:
+        server.bind((OUTSIDE, 9000))
+        server.listen()
+        connect = f"nc -w 5 {OUTSIDE} 9000 -e /bin/busybox true"
+        assert site.shell("inner", "web", connect).status == 0
+        assert "refused" in site.shell("inner", "db", connect).err
+    assert site.shell("inner", "db", "wget -qO- web").out == "hello\n"

@@ -5,6 +5,7 @@ disk, and nothing is started before the `starting` phase is on disk.
 """
 
 from dataclasses import replace
+from itertools import chain
 
 from diegod.cellruntime.core import (
     ending,
@@ -31,7 +32,7 @@ from diegod.contracts.backend import PortSpec
 from diegod.models.definitions.actions import disk_mb, kind_of, memory_mb
 from diegod.models.definitions.resource_limits import memory_limit_mb
 from diegod.models.network.network_modes import requested_host_ports
-from diegod.models.network.published_ports import claims_of
+from diegod.models.network.published_ports import PortClaim, claims_of, first_overlap
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import ActualLrp, Task
 
@@ -102,12 +103,22 @@ def _admit_network(s: CellState, container: Container, definition: Definition) -
             reason = f"lrp {owner}, whose network it shares, is not running on this cell"
             ending.reject(s, container, reason, no_room=True)
             return False
-    if isinstance(definition, LrpDefinition) and (
-        reason := s.allocations.range_conflict(claims_of(definition.published_ports))
-    ):
+    if not (claims := _published(container)):
+        return True
+    if reason := s.allocations.range_conflict(claims):
         ending.reject(s, container, reason)
         return False
+    others = (each for each in s.at_work.values() if each is not container and not each.destroyed)
+    if taken := first_overlap(claims, chain.from_iterable(map(_published, others))):
+        reason = f"host port {taken} is still used by another container on this cell"
+        ending.reject(s, container, reason, no_room=True)
+        return False
     return True
+
+
+def _published(container: Container) -> tuple[PortClaim, ...]:
+    definition = container.definition
+    return claims_of(definition.published_ports) if isinstance(definition, LrpDefinition) else ()
 
 
 def _is_any_leaving(s: CellState) -> bool:

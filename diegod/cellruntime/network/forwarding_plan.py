@@ -258,6 +258,8 @@ class ForwardingPlan:
             scope = container.scope
             yield Element(ruleset.SCOPES, address, str(self._numbers[scope]))
             yield Element(ruleset.HAIRPINS, f"{address} . {address}")
+            if container.is_internal:
+                yield Element(ruleset.INTERNAL, address)
             if resolver := self._resolvers[scope]:
                 yield Element(ruleset.RESOLVERS, address, resolver)
             yield from self._of_address(Callee(scope), address)

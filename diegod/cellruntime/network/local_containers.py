@@ -28,6 +28,7 @@ _RESERVED, _FREE_MIN = 3, 32
 class LocalContainer(NamedTuple):
     address: str
     scope: Scope
+    is_internal: bool = False  # it must not connect to anything outside the cluster
 
 
 def local_container(
@@ -36,7 +37,8 @@ def local_container(
     """Return None for a container that has no address of its own, or no known definition."""
     if definition is None or not address or address.startswith("127."):
         return None
-    return LocalContainer(address, Scope.of(definition.domain, definition.networks))
+    scope = Scope.of(definition.domain, definition.networks)
+    return LocalContainer(address, scope, definition.container.internal)
 
 
 @dataclass
@@ -125,8 +127,8 @@ class LocalContainers:
         return json.dumps({"containers": self.by_handle, "uses": uses, "outages": outages})
 
     def _load(self, stored: Mapping[str, Any]) -> None:
-        for handle, (address, (domain, networks)) in stored["containers"].items():
-            self.by_handle[handle] = LocalContainer(address, Scope.of(domain, networks))
+        for handle, (address, (domain, networks), *flags) in stored["containers"].items():
+            self.by_handle[handle] = LocalContainer(address, Scope.of(domain, networks), *flags)
         self._uses = {str(IPv4Address(key)): _Period(*each) for key, each in stored["uses"].items()}
         self._outages = {key: _Outage(*each) for key, each in stored["outages"].items()}
 

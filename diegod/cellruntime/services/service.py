@@ -168,6 +168,11 @@ class CellServices:
         """
         directory, container = self._feed.directory, local_container(address, definition)
         if container is None or backend not in self._network.membership.backends:
+            if definition.container.internal:
+                raise BackendError(
+                    f"container.internal: the backend {backend} of this cell is not part of the "
+                    "cluster network, which enforces it"
+                )
             if self._proxy.is_open:
                 await self._until(lambda: directory.serves(definition.domain), _VARIABLES_S)
             return

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 from diegod.models import limits
 from diegod.models.definitions import features
 from diegod.models.network.name_support import format_obstacle
-from diegod.models.network.network_modes import uses_host_network
+from diegod.models.network.network_modes import remove_network_mode, uses_host_network
 from diegod.models.network.published_ports import claim_of, is_loopback
 from diegod.specs.compose.project import PORTS_TAG, ComposeProject
 from diegod.specs.compose.service import ComposeService
@@ -61,13 +61,12 @@ async def _old_cell(client: "Client", project: ComposeProject) -> str:
 def _downgrade(service: ComposeService, why: str) -> None:
     """During an upgrade, deploy the service as an earlier release did."""
     definition, members = service.definition, service.fields.members
-    if definition.container.network_mode:
-        definition.container.ClearField("network_mode")
-        definition.container.ClearField("network_of")
-        if not definition.container.ListFields():
-            definition.ClearField("container")
-        how = f"the service gets a network of its own, because {why}"
-        service.left_out(members["network_mode"], "network_mode", how, breaking=True)
+    options = definition.container
+    if options.network_mode or options.internal:
+        key = "networks" if options.internal else "network_mode"
+        remove_network_mode(definition)
+        how = f"the service gets an ordinary network with outbound access, because {why}"
+        service.left_out(members.get(key, service.fields), key, how, breaking=True)
     if isinstance(definition, LrpDefinition) and definition.published_ports:
         lost = [str(claim_of(e)) for e in definition.published_ports if not _reroute(definition, e)]
         del definition.published_ports[:]

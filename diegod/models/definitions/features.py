@@ -23,7 +23,7 @@ CLUSTER_NETWORK = "cluster-network"
 SCOPED_NAMES = "scoped-names"
 #: The cell applies `privileged`, `devices` and `sysctls`.
 HOST_OPTIONS = "host-options"
-#: The cell applies `network_mode`.
+#: The cell applies `network_mode` and `internal`.
 NETWORK_MODES = "network-modes"
 #: The cell applies `published_ports`.
 PUBLISHED_PORTS = "published-ports"
@@ -125,7 +125,9 @@ _OF_CONTENT: Mapping[str, Callable[[Definition], bool]] = {
     SEPARATE_LIMITS: _has_separate_limits,
     HOST_OPTIONS: _has_host_options,
     FILE_LAYERS: lambda definition: any(m.layer or m.seed_layer for m in definition.volume_mounts),
-    NETWORK_MODES: lambda definition: bool(definition.container.network_mode),
+    NETWORK_MODES: lambda definition: bool(
+        definition.container.network_mode or definition.container.internal
+    ),
     MOUNT_OPTIONS: _has_mount_options,
     "idle-input": lambda each: each.container.tty or each.container.keep_stdin_open,
     SUBPATHS: lambda definition: any(mount.subpath for mount in definition.volume_mounts),

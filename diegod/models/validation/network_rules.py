@@ -48,7 +48,7 @@ def needs_network_format(definition: Message) -> bool:
     if isinstance(definition, LrpDefinition) and definition.published_ports:
         return True
     if isinstance(definition, TaskDefinition | LrpDefinition):
-        return bool(definition.container.network_mode)
+        return bool(definition.container.network_mode or definition.container.internal)
     return False
 
 
@@ -66,8 +66,9 @@ def network_mode(definition: TaskDefinition | LrpDefinition) -> Iterator[Problem
     for name, why in _EXCLUDED.get(mode, {}).items():
         if getattr(definition, name, None):
             yield Problem(name, f"{conflict}: {why}")
-    if options.user_namespace and mode != ContainerOptions.BRIDGE:
-        yield Problem("container.user_namespace", f"{conflict}: it requires BRIDGE")
+    for name in ("user_namespace", "internal"):
+        if getattr(options, name) and mode != ContainerOptions.BRIDGE:
+            yield Problem(f"container.{name}", f"{conflict}: it requires BRIDGE")
     if mode == _HOST and isinstance(definition, LrpDefinition):
         for number, port in enumerate(definition.ports):
             if port.host_port not in (0, port.container_port):

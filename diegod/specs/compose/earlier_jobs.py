@@ -4,6 +4,7 @@ from copy import deepcopy
 from itertools import product
 
 from diegod.models.definitions.image_reference import without_digest
+from diegod.models.network.network_modes import remove_network_mode
 from diegod.models.validation.admission import fill_defaults
 from diegod.specs.compose.assembly import job_digest, without_scoped_names
 from diegod.specs.compose.earlier_lifecycle import remove_newer_fields
@@ -29,6 +30,7 @@ def earlier_names(job_name: str, wanted: TaskDefinition, image: str) -> set[str]
     names = set()
     earlier = deepcopy(wanted)
     remove_newer_fields(earlier)
+    remove_network_mode(earlier)
     sizes_mb = {earlier.memory_mb, wanted.memory_mb}  # a reservation alone was also the limit
     for definition in (earlier, without_scoped_names(earlier)):
         for rootfs, size_mb in product((image, without_digest(image)), sizes_mb):

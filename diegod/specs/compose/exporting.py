@@ -35,6 +35,7 @@ _SAID = (
     *("cpu_weight", "max_pids", "environment_variables", "check_definition.checks"),
     *("ports", "routes.tcp", "name", "aliases", "hostname", "extra_hosts", "networks"),
     *("resolve_to_self", "published_ports", "container.network_mode", "container.network_of"),
+    "container.internal",
     *("check_definition.status_check", "crash_policy.on_success", "update.max_crashes"),
     *("container.memory_limit_mb", "container.hard_ulimits", "container.oom_score_adj"),
     *("start_timeout_ms", "stop_signal", "stop_timeout_ms", "metric_tags", "depends_on"),
@@ -74,6 +75,14 @@ def exported(definitions: Iterable[LrpDefinition]) -> tuple[str, list[str]]:
         secrets |= service.secrets
         configs |= service.configs
         notes += [f"{name}: {each}" for each in service.notes]
+    internal = {name for each in given if each.container.internal for name in _networks(each)}
+    networks |= {name: {"internal": True} for name in sorted(internal)}
+    for each in given:
+        if (
+            not (each.container.internal or each.container.network_mode)
+            and _networks(each) <= internal
+        ):
+            notes.append(f"{names[each.process_guid]}: all its networks become internal")
     domains = {each.domain for each in given}
     project = domains.pop() if len(domains) == 1 else ""
     named = {} if project in ("", DEFAULT_DOMAIN) else {"name": project}
@@ -86,6 +95,10 @@ def exported(definitions: Iterable[LrpDefinition]) -> tuple[str, list[str]]:
         "configs": configs,
     }
     return dump(_escaped({key: value for key, value in whole.items() if value})), notes
+
+
+def _networks(definition: LrpDefinition) -> set[str]:
+    return set(definition.networks or [DEFAULT_NETWORK])
 
 
 def _name(definition: LrpDefinition) -> str:

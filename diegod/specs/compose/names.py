@@ -6,15 +6,16 @@ They are `container_name`, `hostname`, `domainname`, `networks`, `links` and `ex
 from collections.abc import Iterator, Mapping
 
 from diegod.models.network.reachability import DEFAULT_NETWORK
-from diegod.models.network.workload_names import aliases_of, guid_of
+from diegod.models.network.workload_names import HOST_GATEWAY, aliases_of, guid_of
 from diegod.models.validation import name_rules
 from diegod.specs.compose import values
 from diegod.specs.compose.conversion_report import Conversion, ConversionReport
 from diegod.specs.compose.named_volumes import is_external
+from diegod.specs.compose.network_modes import mode_of
 from diegod.specs.compose.parts import ComposeError, ComposeMap, ComposePart, listed, mapping
 from diegod.specs.compose.service import ComposeService, ServiceFieldReader
 from diegod.specs.extra_hosts import extra_host_entry
-from diegod.v1.definition_pb2 import LrpDefinition
+from diegod.v1.definition_pb2 import ContainerOptions, LrpDefinition
 
 _NO_DNS_NAME = "the service runs as a task, which has no DNS name"
 _ADDRESSES = "containers get their addresses from their cell: use the service's name"
@@ -23,7 +24,6 @@ _EXTERNAL = (
     "the network is not shared with other projects: their services are NAME.PROJECT.internal, on "
     "their declared ports"
 )
-_INTERNAL = "its services can still connect to the outside: use `egress_rules` to restrict that"
 #: Setting of a service's network, or of a top-level network -> why it is ignored.
 _IGNORED = dict.fromkeys(("ipv4_address", "ipv6_address", "link_local_ips", "ipam"), _ADDRESSES)
 #: Settings of a top-level network that make no difference to its services.
@@ -73,6 +73,13 @@ def _extra_hosts(service: ComposeService, part: ComposePart, path: str) -> None:
     else:
         texts = [values.text(each) for each in listed(part)]
     service.definition.extra_hosts.extend(dict.fromkeys(map(extra_host_entry, texts)))
+    uses_gateway = any(each.endswith(f":{HOST_GATEWAY}") for each in service.definition.extra_hosts)
+    if uses_gateway and mode_of(service.fields) == ContainerOptions.BRIDGE:
+        how = (
+            "host-gateway is the service's cell. To reach its host's own processes, set "
+            "host_access = true under [backends.runc] there"
+        )
+        service.changed(part, path, how)
 
 
 def _networks(service: ComposeService, part: ComposePart, path: str) -> None:
@@ -104,8 +111,8 @@ def report_networks(networks: ComposeMap, log: ConversionReport) -> None:
                 log.add(
                     settings.keys["external"], f"{path}.external", Conversion.CHANGED, _EXTERNAL
                 )
-            if (internal := settings.get("internal")) and values.truth(internal):
-                log.add(internal.place, f"{path}.internal", Conversion.LEFT_OUT, _INTERNAL)
+            if internal := settings.get("internal"):
+                values.truth(internal)  # `network_modes` applies it
             for key, place in settings.keys.items():
                 if key not in _HARMLESS and not key.startswith("x-"):
                     why = _IGNORED.get(key, _NO_EQUIVALENT)

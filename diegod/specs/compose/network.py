@@ -14,7 +14,7 @@ from diegod.models.definitions.image_reference import registry_image
 from diegod.models.network.network_modes import takes_image_ports
 from diegod.models.network.published_ports import claim_of
 from diegod.specs.compose import values
-from diegod.specs.compose.network_modes import mode_of
+from diegod.specs.compose.network_modes import is_internal, mode_of
 from diegod.specs.compose.parts import ComposeError, ComposeMap, ComposePart, listed
 from diegod.specs.compose.service import ComposeService, ServiceFieldReader
 from diegod.specs.port_syntax import (
@@ -78,6 +78,9 @@ def ports(service: ComposeService, part: ComposePart, path: str) -> None:
         service.changed(part, path, "as in Docker, nothing is published in this network_mode")
         for each in entries if mode == ContainerOptions.HOST else ():
             _declare(lrp, each)
+        return
+    if is_internal(service):
+        service.changed(part, path, "as in Docker, nothing is published from an internal network")
         return
     if len(entries) > limits.PORTS_MAX:
         entries = _joined(entries)

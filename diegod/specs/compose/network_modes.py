@@ -1,9 +1,10 @@
-"""Converts `network_mode`. Services refer to each other, so it runs after all of them are read."""
+"""Converts `network_mode`, and the `internal` setting of networks."""
 
 from collections.abc import Mapping
 
+from diegod.models.network.reachability import DEFAULT_NETWORK
 from diegod.specs.compose import values
-from diegod.specs.compose.parts import ComposeError, ComposeMap, ComposePart, ComposeText
+from diegod.specs.compose.parts import ComposeError, ComposeMap, ComposePart, ComposeText, listed
 from diegod.specs.compose.service import ComposeService, ServiceFieldReader
 from diegod.specs.compose.valid_names import valid_name
 from diegod.v1.definition_pb2 import ContainerOptions, LrpDefinition, UpdatePolicy
@@ -20,6 +21,24 @@ def mode_of(fields: ComposeMap) -> ContainerOptions.NetworkMode.ValueType:
     return _MODES.get(text, ContainerOptions.BRIDGE)
 
 
+def is_internal(service: ComposeService) -> bool:
+    """Whether all networks of the service are internal."""
+    if _text(service.fields, _KEY) not in ("", "default"):
+        return False
+    part = service.fields.get("networks")
+    if part is None or _is_empty(part):
+        names = [DEFAULT_NETWORK]
+    else:
+        names = (
+            list(part.members)
+            if isinstance(part, ComposeMap)
+            else [values.text(each) for each in listed(part)]
+        )
+    networks = (service.around.networks.get(name) for name in names)
+    flags = (each.get("internal") if isinstance(each, ComposeMap) else None for each in networks)
+    return all(each is not None and values.truth(each) for each in flags)
+
+
 def _network_mode(service: ComposeService, part: ComposePart, path: str) -> None:
     text, networks = values.text(part), service.fields.get("networks")
     if text and networks is not None and not _is_empty(networks):
@@ -33,9 +52,12 @@ def _network_mode(service: ComposeService, part: ComposePart, path: str) -> None
         service.changed(part, path, how)
 
 
-def share_networks(services: Mapping[str, ComposeService]) -> None:
-    """Resolve `service:NAME` and `container:NAME`."""
+def apply_network_modes(services: Mapping[str, ComposeService]) -> None:
+    """Resolve `service:NAME` and `container:NAME`, and mark the internal services."""
     for service in services.values():
+        with service.log.refusing(service.fields.place, f"{service.path}.networks"):
+            if is_internal(service):
+                service.definition.container.internal = True
         part = service.fields.get(_KEY)
         if part is not None and mode_of(service.fields) == ContainerOptions.SHARED:
             with service.log.refusing(part.place, f"{service.path}.{_KEY}"):

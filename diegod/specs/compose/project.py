@@ -21,7 +21,7 @@ from diegod.specs.compose.mounts import MOUNT_FIELDS
 from diegod.specs.compose.named_volumes import check_volume_names, convert_tmpfs_volumes
 from diegod.specs.compose.names import NAME_FIELDS, add_alias, add_links, report_networks
 from diegod.specs.compose.network import NETWORK_FIELDS, add_exposed_ports
-from diegod.specs.compose.network_modes import NETWORK_MODE_FIELDS, share_networks
+from diegod.specs.compose.network_modes import NETWORK_MODE_FIELDS, apply_network_modes
 from diegod.specs.compose.parts import (
     ComposeMap,
     ComposePart,
@@ -41,6 +41,7 @@ from diegod.specs.compose.service import (
     ServiceFieldReader,
 )
 from diegod.specs.compose.start_order import StartOrder
+from diegod.specs.compose.unreachable_hosts import report_unreachable_hosts
 from diegod.specs.compose.unsupported import (
     LEFT_OUT,
     READ_ELSEWHERE,
@@ -142,7 +143,8 @@ class _Project:
             name: self._service(name, each, order.job_reason(name)) for name, each in fields.items()
         }
         add_links(services)
-        share_networks(services)
+        apply_network_modes(services)
+        report_unreachable_hosts(services)
         mark_shared(services)
         convert_tmpfs_volumes(services.values())
         share_builds(services.values())

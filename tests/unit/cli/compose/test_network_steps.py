@@ -1,0 +1,87 @@
+"""What `deploy` reports about ports and network modes, once it knows the cluster."""
+
+from pathlib import Path
+
+import pytest
+
+from diegod.v1.cluster_pb2 import GetBbsStatusReply, GetNetworkReply
+from diegod.v1.lrp_pb2 import ListLrpsReply
+from diegod.v1.record_pb2 import NetworkNode
+from tests.unit.cli.compose import test_deploy
+from tests.unit.cli.conftest import Run
+from tests.unit.cli.records import an_lrp_row
+from tests.unit.client.fake_cluster import FakeCluster
+
+shop = test_deploy.shop
+
+
+def prepare(shop: FakeCluster, keys: str, *, machines: int = 1, routers: int = 1) -> None:
+    Path("compose.yaml").write_text(f"name: shop\nservices:\n  web: {{image: app, {keys}}}\n")
+    nodes = [
+        NetworkNode(
+            cell_id=f"cell-{n}",
+            host=f"192.0.2.{n}",
+            host_addresses=[f"192.0.2.{n}"],
+            first_host_port=61000,
+            last_host_port=62999,
+        )
+        for n in range(1, machines + 1)
+    ]
+    reply = GetNetworkReply(cluster_format=4, nodes=nodes, routers=routers)
+    shop.calls["ClusterService/GetNetwork"] = reply
+
+
+@pytest.mark.parametrize("routers", [0, 1])
+def test_a_missing_router_is_reported(shop: FakeCluster, run: Run, routers: int) -> None:
+    prepare(shop, "ports: ['8080:80']", routers=routers)
+    result = run("deploy", "--detach")
+    assert (result.status, "the cluster has no router" in result.err) == (0, not routers)
+
+
+def test_a_port_on_one_address_places_the_service_there(shop: FakeCluster, run: Run) -> None:
+    prepare(shop, "ports: ['192.0.2.2:81:80']", machines=2)
+    assert run("deploy", "--detach").status == 0
+    (request,) = shop.asked("LrpService/Desire")
+    assert request.definition.placement.constraints == ["cell in cell-2"]
+
+
+@pytest.mark.parametrize(
+    ("keys", "status"),
+    [
+        ("ports: ['192.0.2.9:81:80']", 2),
+        ("ports: ['53:53/udp'], scale: 2", 2),
+        ("ports: ['60000-61000:60000-61000/udp']", 4),
+    ],
+)
+def test_a_port_that_cannot_work_stores_nothing(
+    shop: FakeCluster, run: Run, keys: str, status: int
+) -> None:
+    prepare(shop, keys)
+    assert run("deploy", "--detach", "--strict").status == status
+    assert not shop.asked("LrpService/Desire")
+
+
+@pytest.mark.parametrize(("machines", "status"), [(1, 4), (2, 0)])
+def test_a_port_of_another_project_needs_another_machine(
+    shop: FakeCluster, run: Run, machines: int, status: int
+) -> None:
+    prepare(shop, "ports: ['53:53/udp']", machines=machines)
+    other = an_lrp_row("resolver")
+    other.instances = 1
+    other.needs.published_ports.add(host_port=53, container_port=53, udp=True)
+    shop.streams["LrpService/List"] = [ListLrpsReply(desired_lrps=[other])]
+    assert run("deploy", "--detach").status == status
+
+
+def test_during_an_upgrade_ports_are_deployed_as_before(shop: FakeCluster, run: Run) -> None:
+    prepare(shop, "ports: ['53:53', '53:53/udp', '127.0.0.1:81:80']")
+    shop.calls["ClusterService/GetBbsStatus"] = GetBbsStatusReply(cluster_format=3)
+    assert run("deploy", "--detach", "--strict").status == 2
+    assert run("deploy", "--detach").status == 0
+    (request,) = shop.asked("LrpService/Desire")
+    lrp = request.definition
+    assert [each.container_port for each in lrp.ports] == [53, 80]
+    assert ([each.external_port for each in lrp.routes.tcp], list(lrp.published_ports)) == (
+        [53],
+        [],
+    )
