@@ -39,7 +39,6 @@ def test_every_name_of_a_service_is_converted(tmp_path):
     assert client.extra_hosts == ["a:10.0.0.1", "b:::1", "cell:host-gateway"]
     assert client.resolve_to_self
     assert paths(found, Conversion.LEFT_OUT) == {
-        "networks.back.internal",
         "services.cache.networks.back.ipv4_address",
         "services.client.links",  # kv is a name of cache
     }
