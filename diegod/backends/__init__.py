@@ -1,4 +1,4 @@
-"""Public base classes for backend authors. They implement everything except the isolation itself.
+"""Public base classes and shared code for backend authors.
 
 Does not belong here: the interface (`diegod.contracts`), and backends that users select by name.
 """

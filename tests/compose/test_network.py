@@ -129,7 +129,7 @@ def wait_for_page(client: Namespace, address: str, port: int, text: str = "hello
 
 
 def test_each_port_is_where_the_file_puts_it_and_survives_an_update(site: Site) -> None:
-    last = 15999 if site.backend == "runc" else 15039  # Docker starts a process for each port
+    last = 15999
     ports = [
         *("8080:80", "127.0.0.1:13000:81", "[::1]:13001:81", f"{HOST}:13002:81"),
         *("5353:53/udp", "5353:80", f"15000-{last}:15000-{last}/udp", "17000-17039:18000-18039"),
@@ -147,6 +147,7 @@ def test_each_port_is_where_the_file_puts_it_and_survives_an_update(site: Site) 
             wait_for_page(site.host, address, port)
         for port in (13002, 5353, 17039):
             wait_for_page(site.outside, HOST, port)
+        wait_for_page(site.host, "127.0.0.1", 17039)
         (row,) = site.instances("ports", "web")
         until("a single UDP port", lambda: answers(sender, 5353, network_of(row), 53))
         until("a range of UDP ports", lambda: answers(sender, last, network_of(row), last))
@@ -211,11 +212,13 @@ def test_a_guest_follows_its_owner_and_keeps_its_isolation(site: Site) -> None:
 
     deploy("two")
     wait_for_page(site.host, "127.0.0.1", 14000)
-    site.terminal.run("cell", "drain", site.instances("shared", "vpn")[0]["cell_id"], "-y")
+    drained = site.instances("shared", "vpn")[0]["cell_id"]
     try:
+        site.terminal.run("cell", "drain", drained, timeout_s=120).succeeded()
         wait_for_page(site.host, "127.0.0.1", 14000)
         (vpn,), (app,) = site.instances("shared", "vpn"), site.instances("shared", "app")
-        assert (app["cell_id"], app["crash_count"]) == (vpn["cell_id"], 0)
+        assert app["cell_id"] == vpn["cell_id"] != drained
+        assert app["crash_count"] == 0
     finally:
         for cell in ("cell-1", "cell-2"):
             site.terminal.run("cell", "uncordon", cell).succeeded()
@@ -223,7 +226,9 @@ def test_a_guest_follows_its_owner_and_keeps_its_isolation(site: Site) -> None:
 
 def test_the_host_network_has_routes_names_and_checks(site: Site) -> None:
     cells = ("--cell", "cell-1", "--cell", "cell-2")
-    site.terminal.run("config", "set", "grants", "--domain", "home", *cells, "host-network")
+    site.terminal.run(
+        "config", "set", "grants", "--domain", "home", *cells, "host-network"
+    ).succeeded()
     check = {"test": ["CMD", "wget", "-qO-", "127.0.0.1:8123"], "interval": "1s"}
     services = {
         "hub": service(http=[8123], network_mode="host", expose=[8123], healthcheck=check),

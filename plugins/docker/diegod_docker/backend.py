@@ -8,7 +8,7 @@ import asyncio
 import shutil
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import fields, replace
+from dataclasses import astuple, fields, replace
 from ipaddress import IPv4Network
 from pathlib import Path
 from typing import Any
@@ -24,6 +24,7 @@ from diegod.contracts.backend import (
     ExecResult,
     NetworkMode,
     Owner,
+    PublishedRange,
     SecretFile,
     ServiceNetwork,
     ServicePorts,
@@ -231,17 +232,19 @@ class DockerBackend:
         if self._records.load(spec.handle) is not None:
             return
         image = await self._images.provide(spec.rootfs)
+        if spec.options.mounts:  # after `prepare`, the cell records that a new volume exists
+            root = self._images.folder_of(spec.rootfs)
+            await asyncio.to_thread(fill_mounts, root, spec.options.mounts)
         if (mode := spec.options.network_mode) is not NetworkMode.BRIDGE:
             address = "127.0.0.1" if mode is NetworkMode.HOST else ""
             record = DockerRecord(spec.handle, str(spec.directory), address, image)
             self._records.save(replace(record, is_off_bridge=True))
             return
-        if spec.options.mounts:  # after `prepare`, the cell records that a new volume exists
-            root = self._images.folder_of(spec.rootfs)
-            await asyncio.to_thread(fill_mounts, root, spec.options.mounts)
         # From here to the record nothing is awaited: no two containers get the same address.
         address = self._network.next_address(self._addresses())
-        self._records.save(DockerRecord(spec.handle, str(spec.directory), address, image))
+        ranges = list(map(astuple, self._cluster.long_ranges(spec.options.published_ports)))
+        record = DockerRecord(spec.handle, str(spec.directory), address, image, long_ranges=ranges)
+        self._records.save(record)
 
     def _addresses(self) -> set[str]:
         records = (self._records.load(handle) for handle in self._records.handles())
@@ -260,7 +263,9 @@ class DockerBackend:
         told = await asyncio.to_thread(furnish, spec, folder, _beside(record), private, name_server)
         pins = self._pins(spec.handle)
         mounts = await asyncio.to_thread(pinned_mounts.pin, pins, told.options.mounts)
-        told = replace(told, options=replace(told.options, mounts=mounts))
+        bypassing = [PublishedRange(*each) for each in record.long_ranges]
+        ports = [each for each in spec.options.published_ports if each not in bypassing]
+        told = replace(told, options=replace(told.options, mounts=mounts, published_ports=ports))
         image = await self._images.provide(spec.rootfs)
         dns = resolver.engine_settings(name_server) if name_server else self._services.resolver()
         place = description.ContainerParts(

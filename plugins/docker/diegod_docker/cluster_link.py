@@ -2,11 +2,12 @@
 
 import asyncio
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from ipaddress import ip_address
 
-from diegod.contracts.backend import BackendError
+from diegod.backends import published_ports
+from diegod.contracts.backend import BackendError, PublishedRange
 from diegod.contracts.network import ClusterNetwork
 
 from diegod_docker import links, resolver
@@ -17,6 +18,8 @@ from diegod_docker.network import DockerNetwork
 from diegod_docker.records import DockerRecord, DockerRecords
 
 _CHECK_EVERY_S = 5.0
+#: Docker starts a proxy process for each published port, so longer ranges bypass it.
+_DOCKER_RANGE_MAX = 32
 
 
 class ClusterLink:
@@ -35,6 +38,7 @@ class ClusterLink:
         self._cluster: ClusterNetwork | None = None
         self._connected: set[str] = set()  # handles
         self._ports_are_stale = False
+        self._ranges: published_ports.Published = {}
         self._reading_ports = asyncio.Lock()
 
     @property
@@ -47,6 +51,25 @@ class ClusterLink:
             self._connected.clear()
         self._cluster = cluster
         await self.update_rules()
+
+    def long_ranges(self, published: Sequence[PublishedRange]) -> list[PublishedRange]:
+        """Return the ranges to forward without Docker. Raises BackendError if a port is in use."""
+        if not published:
+            return []
+        others = (each for ranges in self._recorded_ranges().values() for each in ranges)
+        published_ports.require_free(published, list(map(published_ports.claim, others)))
+        if self._cluster is None:
+            return []
+        return [
+            each for each in published if each.count > _DOCKER_RANGE_MAX and ":" not in each.host_ip
+        ]
+
+    def _recorded_ranges(self) -> published_ports.Published:
+        return {
+            record.address: [PublishedRange(*each) for each in record.long_ranges]
+            for record in map(self._records.load, self._records.handles())
+            if record is not None and record.long_ranges
+        }
 
     async def update_rules(self) -> None:
         """Write the rules for the current bridge."""
@@ -101,7 +124,12 @@ class ClusterLink:
     async def _update_ports(self) -> None:
         async with self._reading_ports:
             self._ports_are_stale = True
-            await self._rules.set_ports(await self._published_ports())
+            before, ranges = self._ranges, self._recorded_ranges()
+            await self._rules.set_ports(await self._published_ports(), ranges)
+            self._ranges = ranges
+            for address in before.keys() ^ ranges.keys():
+                changed = ranges.get(address) or before[address]
+                await published_ports.forget_udp_flows(changed, self._network.gateway)
             self._ports_are_stale = False
 
     async def _published_ports(self) -> PublishedPorts:

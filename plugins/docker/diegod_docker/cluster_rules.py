@@ -11,6 +11,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from textwrap import dedent
 
+from diegod.backends import published_ports
 from diegod.contracts.backend import BackendError
 from diegod.contracts.network import BridgeNetwork
 from diegod.world import iptables
@@ -34,6 +35,7 @@ class ClusterRules:
         self._raw = iptables.OwnChain(names.chain, "PREROUTING", _is_dockers_drop)
         self._wanted: tuple[BridgeNetwork, Sequence[str]] | None = None
         self._ports: PublishedPorts = {}
+        self._ranges: published_ports.Published = {}
         self._listed = ""  # the nftables table, as nft printed it after it was written
         self._lock = asyncio.Lock()
 
@@ -43,12 +45,15 @@ class ClusterRules:
             self._wanted, self._listed = (network, sorted(set(interfaces))), ""
             await self._write(*self._wanted)
 
-    async def set_ports(self, ports: PublishedPorts) -> None:
-        """Forward these host ports for the containers on the bridge."""
+    async def set_ports(self, ports: PublishedPorts, ranges: published_ports.Published) -> None:
+        """Forward `ports` for the containers on the bridge, and `ranges` for all clients."""
         async with self._lock:
-            if ports != self._ports:
-                self._ports, self._listed = ports, ""
-            if self._wanted is not None and not self._listed:
+            has_new_ranges = ranges != self._ranges
+            if has_new_ranges or ports != self._ports:
+                self._ports, self._ranges, self._listed = ports, ranges, ""
+            if self._wanted is not None and has_new_ranges:
+                await self._write(*self._wanted)
+            elif self._wanted is not None and not self._listed:
                 await self._write_table(*self._wanted)
 
     async def repair(self) -> bool:
@@ -103,10 +108,23 @@ class ClusterRules:
             table {self._table} {{
               map tcp_ports {{ {self._port_map("tcp")} }}
               map udp_ports {{ {self._port_map("udp")} }}
+              chain ranges {{
+                {published_ports.rules(self._ranges, loopback=False)}
+              }}
               chain arriving {{
                 type nat hook prerouting priority -101;
                 {to_host} meta l4proto tcp dnat ip addr . port to th dport map @tcp_ports
                 {to_host} meta l4proto udp dnat ip addr . port to th dport map @udp_ports
+                fib daddr type local ip daddr != 127.0.0.0/8 jump ranges
+              }}
+              chain local {{
+                type nat hook output priority -101;
+                {published_ports.rules(self._ranges, loopback=True)}
+                fib daddr type local jump ranges
+              }}
+              chain leaving {{
+                type nat hook postrouting priority 99;
+                ip saddr 127.0.0.0/8 oifname "{bridge}" masquerade
               }}
               chain forward {{
                 type filter hook forward priority 0;
@@ -127,6 +145,10 @@ class ClusterRules:
     def _write_chains(self, network: BridgeNetwork, interfaces: Sequence[str]) -> bool:
         forward = [f"-i {each} -o {network.bridge} -j ACCEPT" for each in interfaces]
         forward += [f"-i {network.bridge} -o {each} -j ACCEPT" for each in interfaces]
+        forward += [  # Docker's filters do not know these ports
+            f"-d {address}/32 -o {network.bridge} -m conntrack --ctstate DNAT -j ACCEPT"
+            for address in sorted(self._ranges)
+        ]
         raw = [f"-d {network.subnet} -i {each} -j ACCEPT" for each in interfaces]
         changes = []
         for table in iptables.read_tables("filter"):

@@ -10,9 +10,12 @@ import re
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
+from typing import Any
 
 from diegod.contracts.backend import BackendError, Exit
 
+#: An earlier release cannot read a record that has these.
+_OMITTED_IF_EMPTY = ("is_off_bridge", "long_ranges")
 _HANDLE = re.compile(r"(?!\.+$)[A-Za-z0-9_.-]{1,128}")  # never `.` or `..`: it becomes a file name
 
 
@@ -32,6 +35,8 @@ class DockerRecord:
     #: How it ended, once an agent has seen that: a status, and whether memory ran out. [-1]: lost.
     ended: Sequence[int] = ()
     is_off_bridge: bool = False  # it has the host's network, another container's, or none
+    #: The fields of each `PublishedRange` that the backend's own rules forward, instead of Docker.
+    long_ranges: Sequence[Sequence[Any]] = ()
 
     @property
     def exit(self) -> Exit | None:
@@ -66,9 +71,7 @@ class DockerRecords:
         """Whole or not at all."""
         path = self._path(record.handle)
         aside = path.with_name(f"new{path.name}")
-        fields = asdict(record)
-        if not record.is_off_bridge:  # an earlier release cannot read a record that has it
-            del fields["is_off_bridge"]
+        fields = {k: v for k, v in asdict(record).items() if v or k not in _OMITTED_IF_EMPTY}
         aside.write_text(json.dumps(fields))
         aside.replace(path)
 

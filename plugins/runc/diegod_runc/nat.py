@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Network
 from textwrap import dedent
 
+from diegod.backends import published_ports as published
 from diegod.contracts.backend import (
     DNS_QUERIES_PER_S_MAX,
     BackendError,
@@ -22,7 +23,7 @@ from diegod.contracts.backend import (
 )
 from diegod.contracts.network import DOCKER_RESOLVER, ClusterNetwork
 
-from diegod_runc import processes, published
+from diegod_runc import processes
 
 Target = tuple[str, int]  # address and port of a container
 #: By the address of a container, for those that have any: all that it reaches outside.

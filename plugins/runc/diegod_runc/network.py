@@ -17,6 +17,7 @@ from ipaddress import IPv4Network
 from pathlib import Path
 from typing import TypeVar
 
+from diegod.backends import published_ports as published
 from diegod.contracts.backend import (
     BackendError,
     Destination,
@@ -28,7 +29,7 @@ from diegod.contracts.backend import (
 from diegod.contracts.network import BridgeNetwork, ClusterNetwork
 from diegod.models.network.published_ports import fixed_claims
 
-from diegod_runc import bridge, host, namespaces, nat, processes, published, uplinks
+from diegod_runc import bridge, host, namespaces, nat, processes, uplinks
 from diegod_runc.addresses import Subnet
 from diegod_runc.forwarding import Forwarding
 from diegod_runc.leases import Leases

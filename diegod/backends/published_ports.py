@@ -1,22 +1,24 @@
-"""Checks a container's published ports, and renders their nftables rules.
+"""For backends that publish ports with nftables: the checks, the rules and the conntrack cleanup.
 
-A range is one rule, so its size costs nothing. Ports on IPv6 addresses are relayed by `localhost`.
+A range is one rule, whatever its size. Ports on IPv6 addresses need a relay instead.
 """
 
+import asyncio
 import re
-import shutil
+import subprocess
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 
 from diegod.contracts.backend import BackendError, PublishedRange
 from diegod.models.network.published_ports import PortClaim, first_overlap, is_loopback
 from diegod.world import host_sockets
-
-from diegod_runc import processes
+from diegod.world.background import find_program
 
 #: By a container's address.
 Published = Mapping[str, Sequence[PublishedRange]]
 Target = tuple[str, int]
 
+_TIMEOUT_S = 30.0
 _FLOW = re.compile(r"src=\S+ dst=(\S+) sport=\d+ dport=(\d+)")
 
 
@@ -75,12 +77,22 @@ async def forget_udp_flows(ranges: Sequence[PublishedRange], gateway: str) -> No
     conntrack(8), that lasts until it has been silent for 2 min.
     """
     udp = [each for each in ranges if each.udp]
-    if not udp or (conntrack := shutil.which("conntrack")) is None:
-        return
-    listed = await processes.run([conntrack, "-L", "-f", "ipv4", "-p", "udp"])
-    flows = filter(None, map(_FLOW.search, listed.output.splitlines()))
+    if udp and (conntrack := find_program("conntrack")) is not None:
+        with suppress(OSError, subprocess.TimeoutExpired):  # the flows then expire as without it
+            await asyncio.to_thread(_forget_flows, conntrack, udp, gateway)
+
+
+def _forget_flows(conntrack: str, ranges: Sequence[PublishedRange], gateway: str) -> None:
+    """Queries to the cell's DNS server at `gateway` are not those of a published port 53."""
+
+    def run(*words: str) -> str:
+        command = [conntrack, *words, "-f", "ipv4", "-p", "udp"]
+        return subprocess.run(
+            command, capture_output=True, text=True, timeout=_TIMEOUT_S, check=False
+        ).stdout
+
+    flows = filter(None, map(_FLOW.search, run("-L").splitlines()))
     for host_ip, port in sorted({(flow[1], int(flow[2])) for flow in flows}):
-        is_published = any(port in e.host_ports and e.host_ip in ("", host_ip) for e in udp)
+        is_published = any(port in e.host_ports and e.host_ip in ("", host_ip) for e in ranges)
         if is_published and host_ip != gateway and host_sockets.is_own_address(host_ip):
-            words = ["-D", "-p", "udp", "--orig-dst", host_ip, "--orig-port-dst", str(port)]
-            await processes.run([conntrack, *words])  # it fails if the flow has just expired
+            run("-D", "--orig-dst", host_ip, "--orig-port-dst", str(port))
