@@ -17,6 +17,7 @@ from diegod.cli.compose.image_versions import ImagePolicy, choose_images, earlie
 from diegod.cli.compose.image_volumes import ImageVolumeReader
 from diegod.cli.compose.kept_routes import keep_routes, taken_routes
 from diegod.cli.compose.local_files import PackedLayers, prepare_local_files, upload_layers
+from diegod.cli.compose.localhost_group import pin_localhost_group
 from diegod.cli.compose.network_steps import complete_network
 from diegod.cli.compose.port_conflicts import port_conflicts
 from diegod.cli.compose.project_parts import (
@@ -181,6 +182,7 @@ class _Deployment:
             self.session, client, names, self.built, may_pull=not self.options.dry_run
         )
         await complete_mounts(client, project, reader, self.options.prefix)
+        await pin_localhost_group(client, project, self.options.prefix)
         return names
 
     async def prepare(self) -> list[Document]:

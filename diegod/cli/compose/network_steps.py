@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 from diegod.models import limits
 from diegod.models.definitions import features
 from diegod.models.network.name_support import format_obstacle
-from diegod.models.network.network_modes import remove_network_mode, uses_host_network
+from diegod.models.network.network_modes import remove_network_mode
 from diegod.models.network.published_ports import claim_of, is_loopback
 from diegod.specs.compose.project import PORTS_TAG, ComposeProject
 from diegod.specs.compose.service import ComposeService
@@ -37,7 +37,6 @@ async def complete_network(client: "Client", project: ComposeProject) -> None:
         _report_missing_router(service, lrp, network)
         _place_at_addresses(service, lrp, network)
         _report_replicas(service, lrp, network)
-    _report_separate_hosts(services, network)
 
 
 def machine_count(network: GetNetworkReply) -> int:
@@ -130,25 +129,3 @@ def _report_replicas(service: ComposeService, lrp: LrpDefinition, network: GetNe
             f"port {claim_of(lrp.published_ports[0])} only once"
         )
         service.changed(service.fields.members["ports"], "ports", how, breaking=True)
-
-
-def _report_separate_hosts(services: Sequence[ComposeService], network: GetNetworkReply) -> None:
-    """A service in the host's network reaches the others at localhost, which needs one machine."""
-    if machine_count(network) <= 1:
-        return
-    for service in (each for each in services if uses_host_network(each.definition)):
-        cell_id = service.definition.placement.cell_id
-        apart = [
-            other.name
-            for other, lrp in _lrps(services)
-            if other is not service
-            and (uses_host_network(lrp) or any(is_loopback(e.host_ip) for e in lrp.published_ports))
-            and not (cell_id and lrp.placement.cell_id == cell_id)
-        ]
-        if apart:
-            how = (
-                f"it reaches {', '.join(apart)} at localhost only on the same cell: give these "
-                "services the same constraint `node.hostname == CELL` under deploy.placement"
-            )
-            part = service.fields.members["network_mode"]
-            service.changed(part, "network_mode", how, breaking=True)

@@ -2,12 +2,14 @@
 
 from collections.abc import Mapping
 
+from diegod.models.network.network_modes import uses_host_network
+from diegod.models.network.published_ports import is_loopback
 from diegod.models.network.reachability import DEFAULT_NETWORK
 from diegod.specs.compose import values
 from diegod.specs.compose.parts import ComposeError, ComposeMap, ComposePart, ComposeText, listed
 from diegod.specs.compose.service import ComposeService, ServiceFieldReader
 from diegod.specs.compose.valid_names import valid_name
-from diegod.v1.definition_pb2 import ContainerOptions, LrpDefinition, UpdatePolicy
+from diegod.v1.definition_pb2 import ContainerOptions, LrpDefinition, TaskDefinition, UpdatePolicy
 
 _KEY = "network_mode"
 _MODES = {"host": ContainerOptions.HOST, "none": ContainerOptions.NONE}
@@ -62,6 +64,24 @@ def apply_network_modes(services: Mapping[str, ComposeService]) -> None:
         if part is not None and mode_of(service.fields) == ContainerOptions.SHARED:
             with service.log.refusing(part.place, f"{service.path}.{_KEY}"):
                 _join(service, _owner(service, services))
+    _mark_localhost_group(services)
+
+
+def _mark_localhost_group(services: Mapping[str, ComposeService]) -> None:
+    """A service in the host's network reaches the others at localhost, which needs one machine."""
+    group = [each for each in services.values() if _is_on_localhost(each.definition)]
+    if len(group) > 1 and any(uses_host_network(each.definition) for each in group):
+        for each in group:
+            each.shares_localhost = True
+
+
+def _is_on_localhost(definition: LrpDefinition | TaskDefinition) -> bool:
+    if not isinstance(definition, LrpDefinition):
+        return uses_host_network(definition)
+    if definition.mode == LrpDefinition.GLOBAL or definition.instances > 1:
+        return False
+    is_bound = any(is_loopback(each.host_ip) for each in definition.published_ports)
+    return is_bound or uses_host_network(definition)
 
 
 def _owner(guest: ComposeService, services: Mapping[str, ComposeService]) -> ComposeService:

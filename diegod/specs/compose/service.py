@@ -84,6 +84,8 @@ class ComposeService:
     host_mounts: list[HostMount] = field(default_factory=list)
     secrets: set[str] = field(default_factory=set)  # of the file, that it uses
     local_mounts: list[LocalMount] = field(default_factory=list)  # not in the definition yet
+    #: It must run on one machine with the project's other such services, to meet them at localhost.
+    shares_localhost: bool = False
 
     @property
     def path(self) -> str:

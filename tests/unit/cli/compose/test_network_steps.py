@@ -4,9 +4,12 @@ from pathlib import Path
 
 import pytest
 
+from diegod.models.definitions.features import CELL_FEATURES
+from diegod.models.errors import DomainError, Reason
+from diegod.v1.cell_pb2 import ListCellsReply
 from diegod.v1.cluster_pb2 import GetBbsStatusReply, GetNetworkReply
 from diegod.v1.lrp_pb2 import ListLrpsReply
-from diegod.v1.record_pb2 import NetworkNode
+from diegod.v1.record_pb2 import Cell, NetworkNode
 from tests.unit.cli.compose import test_deploy
 from tests.unit.cli.conftest import Run
 from tests.unit.cli.records import an_lrp_row
@@ -85,3 +88,17 @@ def test_during_an_upgrade_ports_are_deployed_as_before(shop: FakeCluster, run: 
         [53],
         [],
     )
+
+
+def test_services_that_meet_at_localhost_get_one_cell(shop: FakeCluster, run: Run) -> None:
+    prepare(shop, "network_mode: host", machines=2)
+    with Path("compose.yaml").open("a") as file:
+        file.write("  db: {image: app, ports: ['127.0.0.1:81:80', '192.0.2.2:82:80']}\n")
+        file.write("  other: {image: app}\n")
+    cells = [{"cell": Cell(cell_id=f"cell-{n}", features=CELL_FEATURES)} for n in (1, 2)]
+    shop.streams["CellService/List"] = [ListCellsReply(cells=cells)]
+    shop.calls["SettingService/List"] = DomainError(Reason.UNIMPLEMENTED, "no settings")
+    assert run("deploy", "--detach").status == 0
+    stored = (each.definition for each in shop.asked("LrpService/Desire"))
+    placed = {each.process_guid: each.placement.cell_id for each in stored}
+    assert placed == {"web": "cell-2", "db": "cell-2", "other": ""}
