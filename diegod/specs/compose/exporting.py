@@ -23,6 +23,7 @@ from diegod.v1.definition_pb2 import (
     ContainerOptions,
     Dependency,
     LrpDefinition,
+    PublishedPort,
     StatusCheck,
     UpdatePolicy,
     VolumeMount,
@@ -95,6 +96,13 @@ def exported(definitions: Iterable[LrpDefinition]) -> tuple[str, list[str]]:
         "configs": configs,
     }
     return dump(_escaped({key: value for key, value in whole.items() if value})), notes
+
+
+def _published(port: PublishedPort) -> str | dict[str, Any]:
+    """Without `mode: host`, a single TCP port would be deployed on the routers."""
+    if port.udp or port.host_ip or port.count > 1:
+        return port_text(port)
+    return {"target": port.container_port, "published": str(port.host_port), "mode": "host"}
 
 
 def _networks(definition: LrpDefinition) -> set[str]:
@@ -180,7 +188,7 @@ class _Exported:
         variables = {**self._given.environment_variables, **self._given.action.run.env}
         return {name: variables[name] for name in sorted(variables)}
 
-    def ports(self) -> list[str]:
+    def ports(self) -> list[str | dict[str, Any]]:
         given = self._given
         if given.container.network_mode == ContainerOptions.HOST:
             return []
@@ -201,7 +209,7 @@ class _Exported:
                 self.notes.append(
                     f"host_port {each.host_port} becomes a router port if this file is deployed"
                 )
-        return [*found, *map(port_text, given.published_ports)]
+        return [*found, *map(_published, given.published_ports)]
 
     def expose(self) -> list[str]:
         is_on_host = self._given.container.network_mode == ContainerOptions.HOST

@@ -560,7 +560,7 @@ class RuncBackend:
         else:
             return
         await self._end(handle, folder, self._records.load(handle))
-        if self._has_guests(handle):
+        if network_modes.is_any_joined(self._names.joined_network()):
             await self._network.disconnect(handle)
         await self._network.release(handle)
         network_modes.leave(self._names.joined_network(handle))
@@ -569,15 +569,6 @@ class RuncBackend:
         if folder is not None:
             await asyncio.to_thread(rootfs.take_down, folder)
         self._records.forget(handle)
-
-    def _has_guests(self, handle: str) -> bool:
-        """Whether another container shares this one's network, or is about to."""
-        try:
-            guests = os.listdir(self._names.joined_network())
-        except FileNotFoundError:
-            return False
-        records = map(self._records.load, guests)
-        return any(record is None or record.network_owner == handle for record in records)
 
     async def _end(self, handle: str, folder: Path | None, record: Record | None) -> None:
         """End every process of a container, and remove what runc and the kernel keep of it."""

@@ -73,6 +73,11 @@ def leave(directory: Path) -> None:
         directory.rmdir()
 
 
+def is_any_joined(parent: Path) -> bool:
+    """Whether a container may be holding another's namespace. `parent` has their directories."""
+    return parent.is_dir() and any(parent.iterdir())
+
+
 def with_hostname(spec: ContainerSpec, attachment: Attachment) -> ContainerSpec:
     is_own = spec.options.network_mode is NetworkMode.BRIDGE
     return spec if is_own else replace(spec, hostname=attachment.hostname)

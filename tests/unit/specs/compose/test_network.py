@@ -111,6 +111,7 @@ def test_a_chain_of_guests_joins_the_service_that_has_the_network(tmp_path: Path
 
 def test_an_exported_project_has_the_same_ports_and_modes(tmp_path: Path) -> None:
     text = f"{SHARED}  hub: {{image: app, network_mode: host, expose: [8123]}}\n"
+    text += "  edge: {image: app, ports: [{target: 80, published: 82, mode: host}]}\n"
     text += "  db: {image: app, networks: [back]}\nnetworks: {back: {internal: true}}"
     before = project(tmp_path, text)
     after = project(tmp_path, exported(lrp(before, each.name) for each in before.services)[0])
@@ -139,17 +140,21 @@ def test_a_service_is_internal_if_all_its_networks_are(
         ("environment: {URL: 'http://job:80/'}", True),
         ("environment: {DB_HOST: job}", True),
         ("environment: {MODE: job}, command: [run, job]", False),
+        ("environment: {TARGET: 's3://job/dump', DB_HOST: db}", False),
+        ("environment: {URL: 'postgres://app:pw@db/app'}, networks: [outer]", True),
+        ("environment: {A_HOST: resolver, B_HOST: db.other.internal}, networks: [outer]", False),
         ("dns: 10.5.0.2", True),
         ("environment: {UPSTREAM: '10.5.0.2#53'}", True),
         ("environment: {OTHER: 10.5.0.22}", False),
     ],
 )
-def test_a_task_name_or_a_static_address_is_breaking_only_if_it_is_used(
+def test_a_missing_name_or_a_static_address_is_breaking_only_if_it_is_used(
     tmp_path: Path, keys: str, breaks: bool
 ) -> None:
     text = (
         f"services:\n  web: {{image: app, {keys}}}\n"
         "  job: {image: app, deploy: {mode: replicated-job}}\n"
         "  resolver: {image: app, networks: {default: {ipv4_address: 10.5.0.2}}}\n"
+        "networks: {outer: {external: true}}\n"
     )
     assert bool(project(tmp_path, text).log.breaking) == breaks
