@@ -69,7 +69,7 @@ def _create(data: Path, digest: str, files: Path, index: LayerIndex) -> None:
         else:
             shutil.copyfile(files / name, staging / name, follow_symlinks=False)
     _mark(staging, digest)
-    for name, state in reversed(index.items()):
+    for name, state in reversed(list(index.items())):
         set_attributes(staging / name, state)
     _sync_file_system(staging)
     _write_record(data, digest, index or {ROOT: FileState(stat.S_IFDIR | 0o755, 0, 0)})

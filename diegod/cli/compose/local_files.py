@@ -131,18 +131,23 @@ async def _deployed_mounts(
             for mount in definition.volume_mounts:
                 mounts[definition.metric_tags.get(SERVICE_TAG, ""), place_of(mount.path)] = mount
     used = {each.name for each in volumes if each.folders}
-    return DeployedMounts({each.name for each in volumes}, used, mounts)
+    host_paths = {mount.host_folder for mount in mounts.values()} | {
+        offered.path
+        for status in await client.cells.list()
+        for offered in status.cell.host_folders
+        if not offered.domains or domain in offered.domains
+    }
+    return DeployedMounts({each.name for each in volumes}, used, mounts, host_paths)
 
 
 def _without_host_paths(
     services: Sequence[ComposeService], deployed: DeployedMounts
 ) -> list[ServiceMount]:
-    """An absolute path in the project stays a directory of the cell if it was deployed as one."""
-    on_cells = {mount.host_folder for mount in deployed.mounts.values() if mount.host_folder}
+    """An absolute path in the project stays on the cell if the project may have data there."""
     for service in services:
         for mount in list(service.local_mounts):
             path = service.around.files.path(mount.part.place.folder, mount.written)
-            if str(path) in on_cells and mount_host_path(
+            if str(path) in deployed.host_paths and mount_host_path(
                 service, mount.part, mount.field, mount.written, mount.target, mount.read_only
             ):
                 service.local_mounts.remove(mount)

@@ -17,6 +17,8 @@ from diegod.specs.compose.service import ComposeService
 from diegod.v1.definition_pb2 import MountedFile, VolumeMount
 
 _UPLOADED = "the files are uploaded: deploy again after changing them"
+_EMPTY_COPY = "the directory does not exist here, so no files are uploaded"
+_EMPTY_VOLUME = "the directory is not created here: its data is stored in a volume on one cell"
 _SEEDED = (
     "the files are copied into a volume on one cell. A later deployment copies local edits too, "
     "but never overwrites what containers wrote. Add :ro if the service only reads them"
@@ -41,7 +43,10 @@ def bind_mount(
     if kind is SourceKind.MISSING and _is_file_name(found) and _is_file_name(Path(target)):
         raise ComposeError(f"{found}: no such file", part.place)
     add_local_mount(service, part, path, source, target, read_only=read_only)
-    service.changed(part, path, _UPLOADED if read_only else _SEEDED)
+    if kind is SourceKind.MISSING:
+        service.changed(part, path, _EMPTY_COPY if read_only else _EMPTY_VOLUME)
+    else:
+        service.changed(part, path, _UPLOADED if read_only else _SEEDED)
 
 
 def add_local_mount(

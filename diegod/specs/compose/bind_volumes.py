@@ -32,6 +32,7 @@ class DeployedMounts:
     used_volumes: Collection[str] = ()  # those that a container has had
     #: The mounts of its LRPs, by service name and normalized mount point.
     mounts: Mapping[tuple[str, str], VolumeMount] = field(default_factory=dict)
+    host_paths: Collection[str] = ()  # that its LRPs mount, or that cells offer to its domain
 
     def mount_of(self, service: ComposeService, mount: LocalMount) -> VolumeMount:
         """Return an empty mount if the service has none at that target."""

@@ -37,7 +37,7 @@ class ComposeVolume:
 
     name: str  # in the cluster
     place: ComposePlace  # of the mount
-    origin: "Volume.Origin" = Volume.NAMED
+    origin: "Volume.Origin.ValueType" = Volume.NAMED
     is_external: bool = False  # it must exist, and the project neither creates nor deletes it
     driver: str = ""  # empty: a directory on the cell
     driver_options: Mapping[str, str] = field(default_factory=dict, repr=False)

@@ -140,6 +140,12 @@ def test_a_global_service_gets_read_only_copies(shop: Path) -> None:
     assert (found.errors, len(found.breaking)) == ("", 1)
 
 
+def test_an_absolute_path_that_is_on_a_cell_stays_there(shop: Path) -> None:
+    path = f"{shop}/media"
+    found = Planned(shop, compose(web=f"'{path}:/m'"), DeployedMounts(host_paths={path}))
+    assert (found.mounts["web", "/m"].host_folder, found.layers) == (path, {})
+
+
 def test_a_change_of_kind_is_reported(shop: Path) -> None:
     layer = Planned(shop, compose(web="'./x:/x:ro'"))
     volume = Planned(shop, compose(web="'./x:/x'"), layer.deployed)
