@@ -51,6 +51,9 @@ WITH_A_FEATURE |= dict.fromkeys(
     (f"ContainerOptions.{name}" for name in ("memory_limit_mb", "hard_ulimits", "oom_score_adj")),
     features.SEPARATE_LIMITS,
 )
+WITH_A_FEATURE |= dict.fromkeys(
+    ("VolumeMount.layer", "VolumeMount.seed_layer"), features.FILE_LAYERS
+)
 #: Fields since format 3 that an older cell may ignore, because the workload still works there.
 OPTIONAL_FOR_CELLS = {"LrpDefinition.resolve_to_self"}
 

@@ -8,6 +8,7 @@ from diegod.v1 import imported_image_pb2 as api
 from diegod.v1 import lrp_pb2
 from diegod.v1.image_pb2 import ResolveImageRequest
 from diegod.v1.record_pb2 import Cell
+from diegod.world import SystemClock
 from tests.unit.raftbbs.bbs import ANN, C1, C2, an_lrp, collected, refused, running, stream_of
 
 OLD, NEW = f"sha256:{'1' * 64}", f"sha256:{'2' * 64}"
@@ -28,7 +29,7 @@ async def service(bbs):
         row = Cell(cell_id=cell.id, address=f"{cell.id}:1801", rootfs_providers=["docker"])
         await bbs.done(cell, register_cell=RegisterCell(cell=row))
     bbs.dialer = Cells()
-    return ImportedImageService(bbs.handle, bbs.dialer)
+    return ImportedImageService(bbs.handle, bbs.dialer, SystemClock().wall)
 
 
 def keep(digest, name="app", cell_id="c1"):
