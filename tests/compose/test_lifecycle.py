@@ -2,6 +2,7 @@
 
 import shutil
 from collections.abc import Iterator
+from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -34,10 +35,12 @@ def dev(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Dev]:
         (binaries / name).symlink_to("busybox")
     archive = str(directory / "image.tar")
     run("tar", "--create", "--file", archive, "--directory", str(binaries.parent), ".")
-    with dev_cluster(new_terminal(directory / "home"), "runc", "--cells", "1") as cluster:
+    with ExitStack() as stack:
+        stack.callback(ready_program.close)
+        terminal = new_terminal(directory / "home")
+        cluster = stack.enter_context(dev_cluster(terminal, "runc", "--cells", "1"))
         cluster.run("image", "import", archive, "--name", "box:1", "--cmd", "/bin/sh").succeeded()
         yield cluster
-    ready_program.close()
 
 
 @dataclass(frozen=True)
@@ -125,7 +128,10 @@ def test_an_unhealthy_service_serves_but_does_not_replace_a_healthy_one(project:
     first = project.wait_for("web", health="UNHEALTHY", routable=True)
     assert "RUNNING (unhealthy)" in project.lrp("ps", "web").out
     assert project.shell("client", "wget -qO- http://web/") == "one\n"
-    project.shell("web", "touch /ok")
+    project.dev.run("dev", "kill", "cell-1").succeeded()  # the next agent must continue the check
+    project.dev.run("dev", "start", "cell-1").succeeded()
+    touch = ("exec", "-d", project.name, "web/0", "--", "touch", "/ok")
+    until("the agent is back", lambda: project.dev.run(*touch).status == 0, _WAIT_S)
     project.wait_for("web", health="HEALTHY", instance_guid=first["instance_guid"])
 
     failed = project.deploy(web=_web("two", "exit 1"), client=client)
@@ -153,6 +159,7 @@ def test_memory_has_no_limit_unless_the_domain_has_a_quota(project: Project) -> 
     assert "has a memory quota" in rejected.err
     assert "the limit is 512 MB" in project.deploy(app=idle).succeeded().err
     project.wait_for("app", state="RUNNING")
+    assert project.shell("app", "cat /proc/1/oom_score_adj") == "0\n"
     assert project.shell("app", hungry) != "600000000\n"
 
 
@@ -176,3 +183,14 @@ def test_a_limit_from_an_earlier_release_is_kept_until_the_file_removes_it(
         assert limits() == (512, None)
     project.deploy(app="scale: 0, mem_limit: 0").succeeded()
     assert limits() == (64, 0)
+
+
+def test_a_service_that_succeeded_as_a_task_is_not_repeated(project: Project) -> None:
+    """Earlier releases ran a service with `restart: "no"` and no ports as a task."""
+    as_task = "command: [sh, -c, 'exit 0'], deploy: {mode: replicated-job}"
+    project.deploy(seed=as_task).succeeded()
+    unchanged = project.deploy(seed="command: [sh, -c, 'exit 0'], restart: 'no'").succeeded()
+    assert "already succeeded" in unchanged.err
+    assert project.rows("seed") == []
+    project.deploy(seed="command: [sh, -c, 'true'], restart: 'no'").succeeded()
+    project.wait_for("seed", finished=True)

@@ -56,7 +56,8 @@ def _is_same(
     task: TaskDefinition, service: ComposeService, images: Mapping[ImageBuild, str]
 ) -> bool:
     definition = service.definition
-    rootfs = f"docker://{images[service.build]}" if service.build in images else definition.rootfs
+    built = images.get(service.build) if service.build else None
+    rootfs = f"docker://{built}" if built else definition.rootfs
     return (
         is_same_image(task.rootfs, rootfs)
         and task.action == definition.action

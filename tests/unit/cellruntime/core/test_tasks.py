@@ -386,3 +386,12 @@ def test_a_task_without_a_program_is_rejected_as_long_as_it_has_no_grant() -> No
     play.feed(e.StepFailed(T, e.ContainerStep.PREPARE, "says of no program", program_fault=fault))
     play.feed(e.Destroyed(T))
     assert play.commands[-1].reject_task.rejection_reason == "says of no program"
+
+
+def test_a_task_without_a_memory_limit_is_limited_by_its_cell() -> None:
+    play = Play(memory_mb=900)
+    definition = task().definition
+    definition.container.memory_limit_mb = 0
+    play.task_running(definition=definition)
+    play.feed(e.Ended(T, Exit(137, oom_killed=True)))
+    assert "its cell has only 900 MB" in play.commands[-1].complete_task.failure_reason

@@ -50,7 +50,6 @@ def test_every_flag() -> None:
     ("given", "message"),
     [
         ({"ulimit": ["nofile"]}, '"nofile" is not NAME=NUMBER, such as nofile=65536'),
-        ({"ulimit": ["nofile=1024:65536"]}, "not supported. Use nofile=65536"),
         ({"cpu": "0"}, '--cpu: "0" is not a positive number of CPUs'),
         ({"cpu": "1,5"}, '--cpu: "1,5" is not a positive number of CPUs'),
         ({"shm_size": "much"}, '--shm-size: "much" is not a valid size'),

@@ -31,6 +31,7 @@ CONSTANTS = {
     "CELL_CORDONED": "CORDONED",
     "SCHEDULE_PAUSED": "PAUSED",
     "SCHEDULE_ACTIVE": "ACTIVE",
+    "INSTANCE_FINISHED": "EXITED",
     "INSTANCE_STOPPING": "asked to stop",
     "CELL_LOSS_ACCEPTED": "loss accepted",
 }
