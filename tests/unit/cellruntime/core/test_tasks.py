@@ -392,6 +392,7 @@ def test_a_task_without_a_memory_limit_is_limited_by_its_cell() -> None:
     play = Play(memory_mb=900)
     definition = task().definition
     definition.container.memory_limit_mb = 0
+    play.see(task(definition=definition))
     play.task_running(definition=definition)
     play.feed(e.Ended(T, Exit(137, oom_killed=True)))
     assert "its cell has only 900 MB" in play.commands[-1].complete_task.failure_reason
