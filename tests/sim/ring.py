@@ -77,6 +77,7 @@ COUNTS = (
     "primaries replaced",
     *lifecycle_check.COUNTS,
     "cells drained",
+    "networks joined",
     "cells removed",
     "short of room",
     "addresses reported",
