@@ -283,6 +283,7 @@ class DockerBackend:
             is_terminal=spec.options.terminal,
             secret_files=[file.path for file in spec.secret_files],
             has_secret_variables=bool(spec.secret_variables),
+            udp_ranges=[astuple(each) for each in ports if each.udp],
         )
         self._records.save(record)
         await self._keep_log(record).ready()

@@ -93,6 +93,9 @@ class ClusterLink:
                 os.close(namespace_fd)
             await links.enable_hairpin(self._network.bridge)
             await self._update_ports()
+            # Docker leaves a sender that is already tracked to its proxy, which hides the source.
+            udp = [PublishedRange(*each) for each in record.udp_ranges]
+            await published_ports.forget_udp_flows(udp, self._network.gateway)
             self._connected.add(record.handle)
 
     async def disconnect(self, handle: str) -> None:

@@ -15,7 +15,7 @@ from typing import Any
 from diegod.contracts.backend import BackendError, Exit
 
 #: An earlier release cannot read a record that has these.
-_OMITTED_IF_EMPTY = ("is_off_bridge", "long_ranges")
+_OMITTED_IF_EMPTY = ("is_off_bridge", "long_ranges", "udp_ranges")
 _HANDLE = re.compile(r"(?!\.+$)[A-Za-z0-9_.-]{1,128}")  # never `.` or `..`: it becomes a file name
 
 
@@ -37,6 +37,7 @@ class DockerRecord:
     is_off_bridge: bool = False  # it has the host's network, another container's, or none
     #: The fields of each `PublishedRange` that the backend's own rules forward, instead of Docker.
     long_ranges: Sequence[Sequence[Any]] = ()
+    udp_ranges: Sequence[Sequence[Any]] = ()  # the same for the UDP ports that Docker forwards
 
     @property
     def exit(self) -> Exit | None:
