@@ -21,6 +21,7 @@ from diegod.testing.suite_environment import EnvironmentSuite
 from diegod.testing.suite_exec import ExecSuite
 from diegod.testing.suite_files import FileSuite
 from diegod.testing.suite_fixtures import BackendFactory
+from diegod.testing.suite_host_options import HostOptionsSuite
 from diegod.testing.suite_isolation import IsolationSuite
 from diegod.testing.suite_lifecycle import LifecycleSuite
 from diegod.testing.suite_mounts import MountsSuite
@@ -47,6 +48,12 @@ class PlainBackendSuite(
 
 
 class BackendSuite(
-    PlainBackendSuite, IsolationSuite, OptionsSuite, NetworkSuite, MountsSuite, SecretFilesSuite
+    PlainBackendSuite,
+    IsolationSuite,
+    OptionsSuite,
+    NetworkSuite,
+    MountsSuite,
+    HostOptionsSuite,
+    SecretFilesSuite,
 ):
     """The tests for a container backend. Add `backend_factory`, and override settings as needed."""

@@ -14,6 +14,12 @@ def require_supported(spec: ContainerSpec, can: Capabilities) -> None:
             options.user_namespace,
             "user_namespace: this cell's backend does not support user namespaces",
         ),
+        "privileged": (
+            options.privileged,
+            "privileged: this cell's backend does not support privileged containers",
+        ),
+        "devices": (options.devices, "devices: this cell's backend does not support devices"),
+        "sysctls": (options.sysctls, "sysctls: this cell's backend does not support sysctls"),
         "egress": (
             options.egress is not None,
             "egress_rules: this cell's backend cannot restrict network access",

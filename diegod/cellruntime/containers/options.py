@@ -9,11 +9,12 @@ from pathlib import Path
 from diegod.cellruntime.containers.egress import reachable
 from diegod.cellruntime.core.work import Definition
 from diegod.cellruntime.volumes.folders import VolumeDirectory
-from diegod.contracts.backend import BackendError, ContainerOptions, Mount
+from diegod.contracts.backend import BackendError, ContainerOptions, Device, Mount
 from diegod.models.definitions import host_folders
 from diegod.models.definitions.resource_limits import may_exceed_reservation, oom_score_adj
 from diegod.models.settings.grants import PRIVILEGED, Grant, GrantKind
 from diegod.models.validation.container_rules import ALL
+from diegod.models.validation.host_option_rules import ALL_PERMISSIONS, device_path
 from diegod.models.validation.mount_rules import DEFAULT_TMPFS_MODE, place_of
 from diegod.v1.definition_pb2 import EgressRule, TaskDefinition, VolumeMount
 from diegod.v1.record_pb2 import HostFolder, HostFolderUse
@@ -54,6 +55,12 @@ def container_options(
         add_capabilities=tuple(said.add_capabilities),
         granted_capabilities=_granted_capabilities(grants),
         drop_capabilities=tuple(said.drop_capabilities),
+        privileged=said.privileged,
+        devices=tuple(
+            Device(each.host_path, device_path(each), each.permissions or ALL_PERMISSIONS)
+            for each in said.devices
+        ),
+        sysctls=dict(said.sysctls),
         user_namespace=said.user_namespace,
         egress=reachable(definition.egress_rules, domain_egress),
         cpu_percent=said.cpu_percent,

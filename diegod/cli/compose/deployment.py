@@ -19,6 +19,7 @@ from diegod.cli.compose.kept_routes import keep_routes, taken_routes
 from diegod.cli.compose.local_files import PackedLayers, prepare_local_files, upload_layers
 from diegod.cli.compose.localhost_group import pin_localhost_group
 from diegod.cli.compose.network_steps import complete_network
+from diegod.cli.compose.newer_options import remove_unsupported_options
 from diegod.cli.compose.port_conflicts import port_conflicts
 from diegod.cli.compose.project_parts import (
     build_images,
@@ -183,6 +184,7 @@ class _Deployment:
         )
         await complete_mounts(client, project, reader, self.options.prefix)
         await pin_localhost_group(client, project, self.options.prefix)
+        await remove_unsupported_options(client, project)
         return names
 
     async def prepare(self) -> list[Document]:

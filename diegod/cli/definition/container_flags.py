@@ -13,7 +13,8 @@ from diegod.cli.terminal.quantities import memory_mb
 from diegod.models.definitions.actions import kind_of
 from diegod.models.validation import container_rules
 from diegod.models.validation.admission import Work
-from diegod.v1.definition_pb2 import ContainerOptions, RunAction
+from diegod.models.validation.host_option_rules import device_path, parse_device
+from diegod.v1.definition_pb2 import ContainerOptions, HostDevice, RunAction
 
 _ULIMIT = re.compile(r"([^=]+)=(-?[0-9]{1,18})(?::(-?[0-9]{1,18}))?")
 _CPUS = re.compile(r"[0-9]{1,6}(\.[0-9]{1,6})?|\.[0-9]{1,6}")
@@ -77,6 +78,31 @@ class ContainerFlags:
             help="Drop a Linux capability (repeatable). ALL drops all default capabilities.",
         ),
     ] = None
+    privileged: Annotated[
+        bool | None,
+        typer.Option(
+            "--privileged/--no-privileged",
+            help="Give the container all capabilities and all devices of its cell (default: off). "
+            "An admin must grant it.",
+        ),
+    ] = None
+    device: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--device",
+            metavar="HOST_PATH[:PATH][:rwm]",
+            help="Add a device of the cell, or a directory of devices such as /dev/dri "
+            "(repeatable). An admin must grant it.",
+        ),
+    ] = None
+    sysctl: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--sysctl",
+            metavar="NAME=VALUE",
+            help="Set a namespaced kernel parameter, such as net.core.somaxconn=1024 (repeatable).",
+        ),
+    ] = None
     group_add: Annotated[
         list[str] | None,
         typer.Option(
@@ -138,6 +164,10 @@ class ContainerFlags:
             options.ulimits[name] = soft
             if hard != soft:
                 options.hard_ulimits[name] = hard
+        if self.privileged is not None:
+            options.privileged = self.privileged
+        put_by_key(options.devices, [_device(each) for each in self.device or ()], device_path)
+        options.sysctls.update(dict(map(_sysctl, self.sysctl or ())))
         put_by_key(options.groups, self.group_add or (), str)
         _set_capabilities(options, self.cap_add or (), self.cap_drop or ())
 
@@ -149,6 +179,21 @@ def _set_capabilities(options: ContainerOptions, add: Sequence[str], drop: Seque
     remove_where(options.add_capabilities, lambda name: key(name) in map(key, drop))
     put_by_key(options.add_capabilities, add, key)
     put_by_key(options.drop_capabilities, drop, key)
+
+
+def _device(text: str) -> HostDevice:
+    try:
+        return parse_device(text)
+    except ValueError as error:
+        raise CliError(f"--device: {error}", USAGE) from None
+
+
+def _sysctl(text: str) -> tuple[str, str]:
+    name, equals, value = text.partition("=")
+    if not (name and equals):
+        form = "NAME=VALUE, such as net.core.somaxconn=1024"
+        raise CliError(f'--sysctl: "{text}" is not {form}', USAGE)
+    return name, value
 
 
 def _run_action(definition: Work, flag: str) -> RunAction:

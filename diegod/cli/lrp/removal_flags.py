@@ -12,9 +12,11 @@ from diegod.cli.lrp.route_flags import remove_routes
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.models.network.workload_names import split_extra_host
 from diegod.models.validation import container_rules
+from diegod.models.validation.host_option_rules import device_path
 from diegod.models.validation.mount_rules import place_of
 from diegod.v1.definition_pb2 import (
     Dependency,
+    HostDevice,
     LrpDefinition,
     MountedFile,
     PortMapping,
@@ -39,6 +41,10 @@ class RemovalFlags:
         _Names, _option("--secret-rm", "ENV|PATH", "the secret with this variable or path")
     ] = None
     ulimit_rm: Annotated[_Names, _option("--ulimit-rm", "NAME", "a ulimit")] = None
+    device_rm: Annotated[
+        _Names, _option("--device-rm", "PATH", "the device at this container path")
+    ] = None
+    sysctl_rm: Annotated[_Names, _option("--sysctl-rm", "NAME", "a kernel parameter")] = None
     group_rm: Annotated[_Names, _option("--group-rm", "GROUP", "a supplementary group")] = None
     mount_rm: Annotated[
         _Names, _option("--mount-rm", "PATH", "the mount or tmpfs at this container path")
@@ -62,6 +68,7 @@ class RemovalFlags:
 
         remove("--secret-rm", "secret at", self.secret_rm, lrp.secrets, _is_secret)
         remove("--group-rm", "group", self.group_rm, lrp.container.groups, str.__eq__)
+        remove("--device-rm", "device at", self.device_rm, lrp.container.devices, _is_device)
         remove("--mount-rm", "mount at", self.mount_rm, lrp.volume_mounts, _is_at)
         remove("--file-rm", "file at", self.file_rm, lrp.volume_mounted_files, _is_at)
         remove("--depends-on-rm", "dependency", self.depends_on_rm, lrp.depends_on, _is_dependency)
@@ -76,6 +83,10 @@ class RemovalFlags:
             if container_rules.ulimit(name) not in lrp.container.ulimits:
                 raise _missing("--ulimit-rm", lrp, "ulimit", name)
             del lrp.container.ulimits[container_rules.ulimit(name)]
+        for name in self.sysctl_rm or ():
+            if name not in lrp.container.sysctls:
+                raise _missing("--sysctl-rm", lrp, "sysctl", name)
+            del lrp.container.sysctls[name]
         remove_routes(lrp, self.route_rm, self.publish_rm)
 
     def remove_variables(self, lrp: LrpDefinition) -> None:
@@ -91,6 +102,10 @@ def _missing(flag: str, lrp: LrpDefinition, what: str, name: str) -> CliError:
     return CliError(
         f"{flag}: {guid} has no {what} {name}. See diegod lrp show {guid} -o yaml", USAGE
     )
+
+
+def _is_device(text: str, device: HostDevice) -> bool:
+    return place_of(text) == device_path(device)
 
 
 def _is_at(path: str, entry: MountedFile | SecretReference | VolumeMount) -> bool:

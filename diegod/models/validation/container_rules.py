@@ -12,6 +12,7 @@ from diegod.models.definitions.resource_limits import OOM_SCORE_ADJ_MAX
 from diegod.models.errors import Problem
 from diegod.models.hints.did_you_mean import closest
 from diegod.models.validation import field_rules as rules
+from diegod.models.validation.host_option_rules import host_options
 from diegod.v1.definition_pb2 import ContainerOptions
 
 ALL = "ALL"
@@ -42,6 +43,7 @@ def container_options(path: str, options: ContainerOptions) -> Iterator[Problem]
     yield from rules.between(
         f"{path}.oom_score_adj", options.oom_score_adj, -OOM_SCORE_ADJ_MAX, OOM_SCORE_ADJ_MAX
     )
+    yield from host_options(path, options)
     yield from _groups(f"{path}.groups", options.groups)
     yield from _capabilities(f"{path}.add_capabilities", options.add_capabilities)
     yield from _capabilities(f"{path}.drop_capabilities", options.drop_capabilities)

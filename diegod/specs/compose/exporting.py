@@ -22,6 +22,7 @@ from diegod.v1.definition_pb2 import (
     Check,
     ContainerOptions,
     Dependency,
+    HostDevice,
     LrpDefinition,
     PublishedPort,
     StatusCheck,
@@ -45,6 +46,7 @@ _SAID = (
     *("update.min_healthy_ms", "update.watch_ms", "update.max_unavailable"),
     *("container.init", "container.read_only_root", "container.shm_mb", "container.ulimits"),
     *("container.tty", "container.keep_stdin_open"),
+    *("container.privileged", "container.devices", "container.sysctls"),
     *("container.groups", "container.add_capabilities", "container.drop_capabilities"),
     *("container.cpu_percent", "secrets", "volume_mounts", "volume_mounted_files"),
 )
@@ -120,6 +122,11 @@ def _escaped(value: Any) -> Any:
     if isinstance(value, dict):
         return {name: _escaped(member) for name, member in value.items()}
     return [_escaped(item) for item in value] if isinstance(value, list) else value
+
+
+def _device_text(device: HostDevice) -> str:
+    text = f"{device.host_path}:{device.path or device.host_path}"
+    return f"{text}:{device.permissions}" if device.permissions else text
 
 
 def _needs_tmpfs_options(mount: VolumeMount) -> bool:
@@ -429,6 +436,9 @@ _FIELDS: dict[str, Callable[[_Exported], Any]] = {
     "ulimits": _Exported.ulimits,
     "cap_add": lambda each: list(each._given.container.add_capabilities),
     "cap_drop": lambda each: list(each._given.container.drop_capabilities),
+    "privileged": lambda each: each._given.container.privileged or None,
+    "devices": lambda each: [_device_text(device) for device in each._given.container.devices],
+    "sysctls": lambda each: dict(sorted(each._given.container.sysctls.items())),
     "group_add": lambda each: list(each._given.container.groups),
     "read_only": lambda each: each._given.container.read_only_root or None,
     "init": _Exported.init,

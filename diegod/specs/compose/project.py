@@ -15,6 +15,7 @@ from diegod.specs.compose.checks import CHECK_FIELDS, set_default_check
 from diegod.specs.compose.configs import CONFIG_FIELDS, secret_name, secret_value
 from diegod.specs.compose.conversion_report import Conversion, ConversionReport
 from diegod.specs.compose.docker_socket import report_proxy_routes
+from diegod.specs.compose.host_options import HOST_OPTION_FIELDS
 from diegod.specs.compose.memory import MEMORY_FIELDS, complete_memory
 from diegod.specs.compose.model import ComposeModel
 from diegod.specs.compose.mounts import MOUNT_FIELDS
@@ -74,6 +75,7 @@ SERVICE_FIELDS: dict[str, ServiceFieldReader] = {
     **NAME_FIELDS,
     **CHECK_FIELDS,
     **MOUNT_FIELDS,
+    **HOST_OPTION_FIELDS,
     **CONFIG_FIELDS,
 }
 _FIRST = ("image", "build")  # others ask what they said
@@ -301,6 +303,8 @@ _ORIGINS = {
     "container.ulimits": "ulimits",
     "container.add_capabilities": "cap_add",
     "container.drop_capabilities": "cap_drop",
+    "container.devices": "devices",
+    "container.sysctls": "sysctls",
     "container.groups": "group_add",
     "container.shm_mb": "shm_size",
 }

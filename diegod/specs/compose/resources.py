@@ -74,14 +74,6 @@ def init(service: ComposeService, part: ComposePart, path: str) -> None:
     service.definition.container.init = values.truth(part)
 
 
-def privileged(service: ComposeService, part: ComposePart, path: str) -> None:
-    if values.truth(part):
-        cure = (
-            "privileged containers are not supported: add the capabilities it needs with `cap_add`"
-        )
-        service.left_out(part, path, cure)
-
-
 def instances(service: ComposeService, part: ComposePart, path: str) -> None:
     given = values.count(part)
     if isinstance(service.definition, LrpDefinition):
@@ -237,7 +229,6 @@ RESOURCE_FIELDS: dict[str, ServiceFieldReader] = {
     "group_add": group_add,
     "read_only": read_only,
     "init": init,
-    "privileged": privileged,
     "scale": instances,
     "deploy": deploy,
 }

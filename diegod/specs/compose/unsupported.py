@@ -86,8 +86,6 @@ LEFT_OUT: dict[str, Ignored] = {
     "cpuset": _CPU,
     "credential_spec": Ignored("managed service accounts are not supported: use `secrets`", True),
     "develop": Ignored("there is no `compose watch`: deploy again after a change"),
-    "device_cgroup_rules": Ignored("list each device in `devices`", True),
-    "devices": Ignored("host devices are not supported", True),
     "dns": Ignored(_DNS, _has_private_server),
     "dns_opt": Ignored(_DNS),
     "dns_search": Ignored(
@@ -125,7 +123,6 @@ LEFT_OUT: dict[str, Ignored] = {
         same=("runc", "crun", "io.containerd.runc.v2"),
     ),
     "storage_opt": Ignored("use `disk_mb` in a spec to limit disk usage"),
-    "sysctls": Ignored("this is determined by the cell's backend and its settings"),
     "use_api_socket": Ignored("the Docker socket is not available to containers", True, _OFF),
     "userns_mode": Ignored(
         "use `user_namespace` in a spec to give the container a user namespace", same=("host",)

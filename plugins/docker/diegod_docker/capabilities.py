@@ -15,6 +15,8 @@ ALL = "ALL"
 
 def capabilities(options: ContainerOptions, settings: DockerSettings) -> dict[str, list[str]]:
     """As HostConfig has them: everything is dropped, and what remains is named."""
+    if options.privileged:
+        return {}
     allowed = {*DEFAULT_CAPABILITIES, *settings.allow_capabilities, *options.granted_capabilities}
     added = {*options.add_capabilities}
     if ALL not in allowed and (refused := sorted(added - allowed)):

@@ -77,7 +77,17 @@ def _host_config(
         "OomScoreAdj": options.oom_score_adj,
         "ShmSize": options.shm_mb * _MB,
         "GroupAdd": list(options.groups),
-        "SecurityOpt": ["no-new-privileges"],
+        "SecurityOpt": [] if options.privileged else ["no-new-privileges"],
+        "Privileged": options.privileged,
+        "Devices": [
+            {
+                "PathOnHost": device.host_path,
+                "PathInContainer": device.path,
+                "CgroupPermissions": device.permissions,
+            }
+            for device in options.devices
+        ],
+        "Sysctls": dict(options.sysctls),
         "Ulimits": capabilities.ulimits(options, settings),
         "Mounts": _mounts(options.mounts),
         "Tmpfs": {mount.path: _tmpfs(mount) for mount in options.mounts if mount.source is None},

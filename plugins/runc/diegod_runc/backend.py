@@ -42,6 +42,7 @@ from diegod.rootfs.program import check_program
 from diegod_runc import (
     bundle,
     config_file,
+    devices,
     etc,
     exec_process,
     execution,
@@ -340,6 +341,7 @@ class RuncBackend:
         place = ids.place(
             bundle.Place(root, network.namespace, cgroup, secrets, name_files=network.bound_files)
         )
+        place = replace(place, devices=devices.find_nodes(spec.options))
         config_file.write(folder, bundle.config(spec, identity, place, ready.host))
 
     def _attachment(self, spec: ContainerSpec, slot: int) -> Attachment:

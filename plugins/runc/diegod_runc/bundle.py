@@ -18,9 +18,10 @@ from diegod.contracts.backend import (
     Limits,
     NetworkMode,
 )
+from diegod.rootfs.devices import DeviceNode
 from diegod.rootfs.identity import ProcessUser
 
-from diegod_runc import capabilities, container_init, seccomp
+from diegod_runc import capabilities, container_init, devices, seccomp
 
 MASKED_PATHS = (
     "/proc/acpi",
@@ -75,6 +76,7 @@ class Place:
     secret_files: Sequence[Path] = ()  # of the spec, in its order
     userns: Path | None = None
     ids: Mapping[str, int] | None = None  # the mapping that it has
+    devices: Sequence[DeviceNode] = ()
     name_files: Mapping[str, Path] = field(
         default_factory=dict
     )  # to bind, by path in the container
@@ -82,15 +84,20 @@ class Place:
 
 def config(spec: ContainerSpec, identity: ProcessUser, place: Place, host: Host) -> dict[str, Any]:
     """The whole config.json."""
-    program = process(spec, identity, host)
+    program, privileged = process(spec, identity, host), spec.options.privileged
     linux: dict[str, Any] = {
         "cgroupsPath": place.cgroup,
         "namespaces": _namespaces(place, spec.options.network_mode),
         "resources": resources(_for_runc(spec.limits), host, spec.options),
-        "maskedPaths": list(MASKED_PATHS),
-        "readonlyPaths": list(READONLY_PATHS),
+        "maskedPaths": [] if privileged else list(MASKED_PATHS),
+        "readonlyPaths": [] if privileged else list(READONLY_PATHS),
     }
-    if host.seccomp is not None:
+    linux["resources"]["devices"] += devices.allow_rules(place.devices, privileged=privileged)
+    if place.devices:
+        linux["devices"] = devices.node_entries(place.devices)
+    if spec.options.sysctls:
+        linux["sysctl"] = dict(spec.options.sysctls)
+    if host.seccomp is not None and not privileged:
         bounds = program["capabilities"]["bounding"]
         linux["seccomp"] = host.filter_for(frozenset(bounds))
     if place.userns is not None:
@@ -117,7 +124,7 @@ def process(spec: ContainerSpec, identity: ProcessUser, host: Host) -> dict[str,
         "cwd": spec.working_dir or "/",
         "capabilities": capabilities.capabilities(spec.options, identity.uid, host.allowed),
         "rlimits": capabilities.rlimits(spec.options, host.allowed),
-        "noNewPrivileges": True,
+        "noNewPrivileges": not spec.options.privileged,
         **({"oomScoreAdj": oom_score_adj} if oom_score_adj or host.spares_agent else {}),
     }
 
@@ -212,6 +219,7 @@ def _name_files(spec: ContainerSpec, place: Place) -> Iterator[dict[str, Any]]:
 
 
 def _mounts(spec: ContainerSpec, host: Host) -> list[dict[str, Any]]:
+    access = "rw" if spec.options.privileged else "ro"
     shm_size = f"size={spec.options.shm_mb * 1024}k"
     mounts = [
         _mount("/proc", "proc", "nosuid", "noexec", "nodev"),
@@ -228,11 +236,12 @@ def _mounts(spec: ContainerSpec, host: Host) -> list[dict[str, Any]]:
         ),
         _mount("/dev/shm", "tmpfs", "nosuid", "noexec", "nodev", "mode=1777", shm_size),  # noqa: S108
         _mount("/dev/mqueue", "mqueue", "nosuid", "noexec", "nodev"),
-        _mount("/sys", "sysfs", "nosuid", "noexec", "nodev", "ro"),
+        _mount("/sys", "sysfs", "nosuid", "noexec", "nodev", access),
     ]
-    if host.cgroup_version == 2:  # version 1 would be a dozen mounts, and shows nothing of use
+    # Version 1 would be a dozen mounts, which only a nested container engine needs.
+    if host.cgroup_version == 2 or spec.options.privileged:
         mounts.append(
-            _mount("/sys/fs/cgroup", "cgroup", "nosuid", "noexec", "nodev", "relatime", "ro")
+            _mount("/sys/fs/cgroup", "cgroup", "nosuid", "noexec", "nodev", "relatime", access)
         )
     if _has_init(spec, host):
         options = ["bind", "ro", "nosuid", "nodev"]

@@ -45,6 +45,9 @@ def capabilities(options: ContainerOptions, uid: int, allowed: Allowed) -> dict[
     Another user than root has none after all that it is given here, except those that were asked
     for by name.
     """
+    if options.privileged:
+        every = [f"CAP_{name}" for name in sorted(allowed.own)]
+        return dict.fromkeys(("bounding", "effective", "permitted"), every)
     addable = {*DEFAULT_CAPABILITIES, *allowed.capabilities, *options.granted_capabilities}
     refused = [name for name in options.add_capabilities if addable.isdisjoint((name, ALL))]
     if refused:
