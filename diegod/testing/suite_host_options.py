@@ -43,13 +43,11 @@ class HostOptionsSuite(SuiteFixtures):
         node.chmod(0o660)
         (tmp_path / "dri/file").touch()
         options = ContainerOptions(devices=[Device(str(tmp_path / "dri"), "/dev/dri")])
-        script = (
-            "cd /dev/dri; ls; stat -c '%t:%T %a %g' below/card0; true >below/card0 && echo open"
-        )
+        script = "cd /dev/dri; ls; stat -c '%t:%T %a %g' below/card0; true >below/card0 && echo ok"
         assert await self._output(bench, backend, script, options) == [
             "below",
             "1:b 660 44",
-            "open",
+            "ok",
         ]
 
     async def test_a_device_allows_only_its_permissions(

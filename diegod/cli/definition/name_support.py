@@ -27,6 +27,9 @@ _OF_FORMAT_4 = {
     features.SEPARATE_LIMITS: "memory_limit_mb, hard_ulimits, oom_score_adj and max_pids: 0",
     features.PUBLISHED_PORTS: "published_ports",
     features.NETWORK_MODES: "network_mode and internal",
+    features.SUBPATHS: "subpaths",
+    features.MOUNT_OPTIONS: "no_copy, ephemeral mounts, and uid, gid and read_only of a tmpfs",
+    features.HOST_OPTIONS: "privileged, devices and sysctls",
 }
 
 

@@ -54,4 +54,9 @@ def explained(said: str) -> BackendError:
     if _IN_USE.search(said):
         port = f"port {match['port']}" if (match := _PORT.search(said)) else "a port"
         return BackendError(f"{port} is already in use on this host")
+    if "unable to apply caps" in said:
+        return BackendError(
+            "cannot give the container its capabilities, because dockerd lacks one of them. A "
+            "privileged container needs all: add only those that it uses, or use the runc backend"
+        )
     return BackendError(f"Docker rejected the request: {said}")
