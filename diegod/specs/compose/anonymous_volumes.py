@@ -55,7 +55,6 @@ def attach_volumes(service: ComposeService, image_paths: Iterable[str], prefix: 
     for entry in entries if keeps_anonymous_volumes(service) else ():
         if not _stays_ephemeral(service, entry):
             _attach(service, entry, prefix)
-    _drop_needless(definition)
 
 
 def anonymous_name(definition: Work, path: str, prefix: str = "") -> str:
@@ -80,7 +79,6 @@ def make_ephemeral(definition: Work) -> None:
     for mount in definition.volume_mounts:
         if mount.per_instance:
             mount.CopyFrom(VolumeMount(path=mount.path, ephemeral=True))
-    _drop_needless(definition)
 
 
 def _stays_ephemeral(service: ComposeService, entry: MountEntry) -> bool:
@@ -115,16 +113,3 @@ def _attach(service: ComposeService, entry: MountEntry, prefix: str) -> None:
         )
     )
     service.use_volume(ComposeVolume(name, entry.part.place, Volume.ANONYMOUS))
-
-
-def _drop_needless(definition: Work) -> None:
-    """An ephemeral mount only copies files, unless another mount hides them or they are
-    read-only."""
-    if definition.container.read_only_root:
-        return
-    mounts = definition.volume_mounts
-    outer = {PurePosixPath(place_of(each.path)) for each in mounts if not each.ephemeral}
-    for number in reversed(range(len(mounts))):
-        parents = PurePosixPath(place_of(mounts[number].path)).parents
-        if mounts[number].ephemeral and outer.isdisjoint(parents):
-            del mounts[number]

@@ -8,6 +8,7 @@ from diegod.models.network.network_modes import remove_network_mode
 from diegod.models.validation.admission import fill_defaults
 from diegod.specs.compose.assembly import job_digest, without_scoped_names
 from diegod.specs.compose.earlier_lifecycle import remove_newer_fields
+from diegod.specs.compose.earlier_options import remove_ignored_options
 from diegod.v1.definition_pb2 import TaskDefinition
 
 
@@ -31,6 +32,7 @@ def earlier_names(job_name: str, wanted: TaskDefinition, image: str) -> set[str]
     earlier = deepcopy(wanted)
     remove_newer_fields(earlier)
     remove_network_mode(earlier)
+    remove_ignored_options(earlier)
     sizes_mb = {earlier.memory_mb, wanted.memory_mb}  # a reservation alone was also the limit
     for definition in (earlier, without_scoped_names(earlier)):
         for rootfs, size_mb in product((image, without_digest(image)), sizes_mb):

@@ -10,7 +10,6 @@ from diegod.specs.compose.parts import (
     ComposeText,
 )
 from diegod.specs.compose.service import ComposeService, ServiceFieldReader
-from diegod.specs.compose.unsupported import security_opt
 from diegod.specs.expansion import size_of
 from diegod.v1.definition_pb2 import TaskDefinition
 
@@ -140,5 +139,4 @@ PROGRAM_FIELDS: dict[str, ServiceFieldReader] = {
     "label_file": labels,
     "cpu_quota": cpu_quota,
     "cpu_period": cpu_quota,
-    "security_opt": security_opt,
 }

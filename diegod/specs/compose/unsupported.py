@@ -14,7 +14,6 @@ from diegod.specs.compose.parts import (
     ComposePart,
     ComposeText,
     is_nothing,
-    listed,
 )
 from diegod.specs.compose.schema import Shape, keys_in
 from diegod.specs.compose.service import ComposeService
@@ -218,20 +217,3 @@ def report_static_addresses(services: Collection[ComposeService]) -> None:
                 owner, part, path = addresses[word]
                 why = f"{user.name} uses this address, which is not assigned: use a name instead"
                 owner.left_out(part, path, why, breaking=True)
-
-
-def security_opt(service: ComposeService, part: ComposePart, path: str) -> None:
-    """Containers have no-new-privileges, a seccomp filter like Docker's, and no SELinux label."""
-    for number, each in enumerate(listed(part)):
-        name, _, value = values.text(each).replace("=", ":", 1).partition(":")
-        here = f"{path}[{number}]"
-        if name == "no-new-privileges":
-            if value == "false":
-                why = "no-new-privileges is always set, so sudo and setuid programs do not work"
-                service.left_out(each, here, why, breaking=True)
-        elif name == "seccomp" and value == "unconfined":
-            why = "the default seccomp filter applies: use `cap_add` to allow more system calls"
-            service.left_out(each, here, why)
-        elif (name, value) != ("label", "disable"):
-            why = "the cell's backend chooses the security profiles"
-            service.left_out(each, here, why, breaking=(name, value) != ("apparmor", "unconfined"))

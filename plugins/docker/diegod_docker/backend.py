@@ -233,6 +233,8 @@ class DockerBackend:
         if self._records.load(spec.handle) is not None:
             return
         image = await self._images.provide(spec.rootfs)
+        if spec.options.devices:  # the engine would notice a missing one only at the start
+            await asyncio.to_thread(device_nodes, spec.options.devices)
         if spec.options.mounts:  # after `prepare`, the cell records that a new volume exists
             root = self._images.folder_of(spec.rootfs)
             await asyncio.to_thread(fill_mounts, root, spec.options.mounts)
@@ -241,11 +243,6 @@ class DockerBackend:
             record = DockerRecord(spec.handle, str(spec.directory), address, image)
             self._records.save(replace(record, is_off_bridge=True))
             return
-        if spec.options.devices:  # the engine would notice a missing one only at the start
-            await asyncio.to_thread(device_nodes, spec.options.devices)
-        if spec.options.mounts:  # after `prepare`, the cell records that a new volume exists
-            root = self._images.folder_of(spec.rootfs)
-            await asyncio.to_thread(fill_mounts, root, spec.options.mounts)
         # From here to the record nothing is awaited: no two containers get the same address.
         address = self._network.next_address(self._addresses())
         ranges = list(map(astuple, self._cluster.long_ranges(spec.options.published_ports)))

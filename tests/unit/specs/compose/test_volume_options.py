@@ -6,6 +6,7 @@ import pytest
 
 from diegod.specs.compose.anonymous_volumes import attach_volumes, make_ephemeral
 from diegod.specs.compose.conversion_report import Conversion
+from diegod.specs.compose.earlier_options import remove_ignored_options
 from diegod.specs.compose.exporting import exported
 from diegod.specs.compose.service import ComposeService
 from diegod.specs.compose.volumes_from import copy_mounts
@@ -90,6 +91,7 @@ def test_what_a_build_installs_comes_from_each_new_image(tmp_path: Path) -> None
         "/app": "volume",
         "/app/node_modules": "ephemeral",
         "/app/uploads": "volume",
+        "/other/node_modules": "ephemeral",
     }
     assert set(kinds(attached(tmp_path, web(volumes))).values()) == {"volume"}
 
@@ -99,7 +101,8 @@ def test_jobs_and_one_off_containers_do_not_use_the_data_of_a_replica(tmp_path: 
     job = attached(tmp_path, web(f"deploy: {{mode: replicated-job}}, {volumes}"), "/db")
     one_off = attached(tmp_path, web(volumes), "/db")
     make_ephemeral(one_off.definition)
-    assert kinds(job) == kinds(one_off) == {"/app": "volume", "/app/cache": "ephemeral"}
+    assert kinds(job) == {"/app": "volume", "/app/cache": "ephemeral", "/scratch": "ephemeral"}
+    assert kinds(one_off) == {**kinds(job), "/db": "ephemeral"}
 
 
 def test_a_global_service_reports_that_it_loses_the_data(tmp_path: Path) -> None:
@@ -138,3 +141,14 @@ def test_a_tmpfs_volume_is_in_memory_unless_it_is_shared(tmp_path: Path) -> None
     shared = project(tmp_path, web("volumes: ['v:/d'], scale: 2", more))
     assert lrp(shared).volume_mounts[0].volume == "shop_v"
     assert [each.path for each in shared.log.breaking] == ["services.web.volumes[0]"]
+
+
+def test_an_earlier_release_made_the_definition_without_the_new_options(tmp_path: Path) -> None:
+    fields = (
+        "privileged: true, devices: [/dev/dri], sysctls: {net.core.somaxconn: 9}, "
+        "tmpfs: '/run:exec,mode=700,uid=1,ro', "
+        "volumes: [/cache, {source: data, target: /a, volume: {subpath: x, nocopy: true}}]"
+    )
+    new = lrp(project(tmp_path, web(fields)))
+    remove_ignored_options(new)
+    assert new == lrp(project(tmp_path, web("tmpfs: /run, volumes: ['data:/a']")))
