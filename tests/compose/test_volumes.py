@@ -138,3 +138,33 @@ def test_a_missing_external_volume_and_an_nfs_volume_are_reported(dev: Dev, tmp_
     nfs = project.deploy(text + "{driver_opts: {type: nfs, device: ':/export'}}", "--strict")
     assert (nfs.status, "nfs" in nfs.err) == (2, True)
     assert project.volumes() == []
+
+
+def test_volumes_are_placed_together_or_the_move_is_printed(dev: Dev, tmp_path: Path) -> None:
+    project = Project(dev, tmp_path, "split")
+    text = f"""
+        volumes: {{a: , b: }}
+        services:
+          one: {{image: 'plain:1', volumes: ['a:/a'], {SLEEP}}}
+          two: {{image: 'plain:1', volumes: ['b:/b'], {SLEEP}}}
+          both: {{image: 'plain:1', volumes: ['a:/a', 'b:/b'], depends_on: [one, two], {SLEEP}}}
+    """
+    project.deploy(text).succeeded()
+    (cell_id,) = {each["folders"][0]["cell_id"] for each in project.volumes()}
+    other = "cell-2" if cell_id == "cell-1" else "cell-1"
+    project.run("volume", "create", "split_c", "--size-mb", "1", "--cell", other)
+    apart = project.deploy(
+        text.replace("b: }", "b: , c: }").replace("'a:/a', ", "'a:/a', 'c:/c', ")
+    )
+    assert (apart.status, f"diegod volume move split_c {cell_id}" in apart.err) == (4, True)
+
+
+def test_a_granted_device_and_a_sysctl_reach_the_container(dev: Dev, tmp_path: Path) -> None:
+    project = Project(dev, tmp_path, "devices")
+    options = "devices: ['/dev/zero:/dev/mine:r'], sysctls: {net.core.somaxconn: 1234}"
+    text = f"services: {{web: {{image: 'plain:1', {options}, {SLEEP}}}}}"
+    assert project.deploy(text).status == 4
+    grant = ("config", "set", "grants", "-d", "devices", "--cell", "cell-2", "device=/dev/zero")
+    dev.run(*grant).succeeded()
+    project.deploy(text, "--strict").succeeded()
+    assert project.sh("web/0", "test -c /dev/mine && cat /proc/sys/net/core/somaxconn") == "1234\n"

@@ -116,3 +116,12 @@ def test_what_is_no_file_of_text(
     (tmp_path / "binary").write_bytes(b"\xff\0")
     with pytest.raises(CliError, match=re.escape(why)):
         MountFlags(file=[text]).apply(TaskDefinition())
+
+
+def test_subpath_nocopy_and_the_owner_of_a_tmpfs() -> None:
+    assert made(mount="src=data,dst=/d,volume-subpath=a/b,volume-nocopy") == VolumeMount(
+        path="/d", volume="data", subpath="a/b", no_copy=True
+    )
+    assert made(tmpfs="/run:uid=1,gid=2,ro") == VolumeMount(
+        path="/run", tmpfs=Tmpfs(uid=1, gid=2), read_only=True
+    )

@@ -240,3 +240,17 @@ def test_one_lost_folder_is_given_up_alone(board: ReplicaBoard) -> None:
     assert [each.folder_id for each in volume.folders] == ["f1"]
     assert (volume.given_up_indexes, volume.removing) == ([0], False)
     assert not use(board, "c1", "f3").reason, "the volume is not tied to the missing cell"
+
+
+@pytest.mark.parametrize(
+    ("cluster_format", "stored"), [(3, (Volume.NAMED, "")), (4, (Volume.BIND_MOUNT, "other"))]
+)
+def test_origin_and_partner_are_recorded_from_format_4(
+    tmp_path: Path, cluster_format: int, stored: tuple[int, str]
+) -> None:
+    board = ReplicaBoard.open(tmp_path, cluster_format=cluster_format)
+    create(board, name="old")
+    for name in ("new", "old"):
+        volume = create(board, name=name, origin=Volume.BIND_MOUNT, placed_with="other").volume
+        assert (volume.origin, volume.placed_with) == stored
+        assert create(board, name=name, origin=Volume.ANONYMOUS).unchanged
