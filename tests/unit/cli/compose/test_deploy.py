@@ -13,7 +13,7 @@ from diegod.specs.compose.project import PORTS_TAG, PROJECT_TAG, SERVICE_TAG
 from diegod.v1.cell_pb2 import ListCellsReply
 from diegod.v1.cluster_pb2 import GetBbsStatusReply, GetNetworkReply
 from diegod.v1.domain_pb2 import ListDomainsReply, UpsertDomainReply
-from diegod.v1.image_pb2 import PullImageReply
+from diegod.v1.image_pb2 import PullImageReply, ResolveImageReply
 from diegod.v1.imported_image_pb2 import ImportedImage, ListImportedImagesReply
 from diegod.v1.lrp_pb2 import DesireLrpReply, GetLrpReply, ListLrpsReply, RemoveLrpReply
 from diegod.v1.record_pb2 import Task
@@ -51,6 +51,7 @@ def shop(cluster: FakeCluster, home: Path) -> FakeCluster:
         "DomainService/Upsert": UpsertDomainReply(),
         "VolumeService/List": ListVolumesReply(),
         "VolumeService/Create": CreateVolumeReply(),
+        "ImageService/Resolve": lambda r: ResolveImageReply(image=f"{r.image}@sha256:{'a' * 64}"),
         "SecretService/Set": SetSecretReply(),
         "ImportedImageService/List": ListImportedImagesReply(),
         "LrpService/Desire": lambda r: DesireLrpReply(
@@ -63,7 +64,7 @@ def shop(cluster: FakeCluster, home: Path) -> FakeCluster:
         "LrpService/List": [ListLrpsReply()],
         "TaskService/List": [ListTasksReply()],
         "CellService/List": [ListCellsReply()],
-        "ImageService/Pull": [PullImageReply(ended=True)],
+        "ImageService/Pull": [PullImageReply(ended=True, volumes={})],
     }
     return cluster
 
@@ -87,7 +88,7 @@ def test_all_that_the_file_needs_is_stored(shop: FakeCluster, run: Run) -> None:
     ("reply", "ports", "said"),
     [
         (
-            PullImageReply(ended=True, exposed_ports=[80, 443]),
+            PullImageReply(ended=True, exposed_ports=[80, 443], volumes={}),
             [80, 443],
             "exposes port 80, 443",
         ),
@@ -100,7 +101,7 @@ def test_only_a_service_without_ports_has_those_of_its_image(shop, run, reply, p
     assert shop.asked("ImageService/Pull") == []
     result = run("deploy", "--detach")
     assert (result.status, said in result.err) == (0, True), result.err
-    assert [each.image for each in shop.asked("ImageService/Pull")] == ["docker://app"]
+    assert "db: pulling the image to find its exposed ports" not in result.err
     stored = [each.definition.ports for each in shop.asked("LrpService/Desire")]
     assert [[port.container_port for port in each] for each in stored] == [[6379], ports]
 
@@ -115,7 +116,8 @@ def test_a_dry_run_stores_nothing(shop: FakeCluster, run: Run) -> None:
         ("lrp", "create"),
         ("task", "create"),
     ]
-    stored = [name for name, _ in shop.requests if not name.endswith(("/Get", "/List", "Status"))]
+    reads = ("/Get", "/List", "Status", "/Resolve")
+    stored = [name for name, _ in shop.requests if not name.endswith(reads)]
     assert stored == []
 
 
@@ -271,6 +273,8 @@ def test_the_override_is_put_over_it(shop: FakeCluster, run: Run) -> None:
 BUILDER = """\
 #!/bin/sh
 echo "$0 $@" >> "$HOME/asked"
+[ "$1" = image ] && echo '[{"Config": {"Volumes": {"/db": {}}}}]'
+[ "$1" = inspect ] && echo '{"Docker": {"config": {"Volumes": {"/db": {}}}}}'
 while [ $# -gt 0 ]; do
   [ "$1" = --iidfile ] && echo sha256:0123456789abcdef > "$2"
   shift
@@ -294,7 +298,9 @@ def test_what_is_built_is_imported_unless_it_is_there(
     assert result.status == 0, result.err
     (web,) = shop.asked("LrpService/Desire")
     assert web.definition.rootfs == "docker://shop-web:0123456789ab"
-    (asked,) = (home / "asked").read_text().splitlines()  # nothing is saved, nothing sent
+    assert [each.path for each in web.definition.volume_mounts] == ["/db"]
+    asked, inspected = (home / "asked").read_text().splitlines()  # nothing is saved, nothing sent
+    assert " inspect " in inspected
     assert f"/{builder} build --iidfile " in asked
     assert asked.endswith(f" {home}")
 
