@@ -196,7 +196,7 @@ def _running(row: ActualLrp, facts: StatusFacts) -> RecordStatus:
     limit = facts.drain_deadline(row.cell_id)
     if limit is not None:
         then = "so it will be moved"
-        if row.needs.volumes:
+        if row.needs.volumes or row.needs.host_folders:
             then = "so it will be moved, or stopped if its data exists only there"
         return moving(f"running; {row.cell_id} is draining, {then}", limit)
     if row.routable:

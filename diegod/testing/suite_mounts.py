@@ -3,6 +3,7 @@
 Each test is skipped unless the backend lists its feature in `Capabilities.mounts`.
 """
 
+import os
 from pathlib import Path
 
 import pytest
@@ -50,6 +51,36 @@ class MountsSuite(SuiteFixtures):
         assert [each.name for each in (volume / "public").iterdir()] == ["file"]
         assert (volume / "public/file").read_text() == "page\n2\n"
         assert (volume / "a/b/yes").exists()
+
+    async def test_a_descriptor_is_mounted_without_its_hidden_paths(
+        self, bench: Bench, backend: ContainerBackend, tmp_path: Path
+    ) -> None:
+        self._needs_mounts(backend, "descriptor")
+        volume = _volume(tmp_path)
+        (volume / "disk").mkdir()
+        opened = [
+            os.open(each, os.O_RDONLY) for each in (volume, tmp_path / "host", volume / "file")
+        ]
+        top, disk, file = (Path(f"/proc/self/fd/{each}") for each in opened)
+        moved = volume.rename(tmp_path / "moved")
+        volume.symlink_to(tmp_path / "host")
+        inner = [Mount("disk", disk, True), Mount("file", None, True), Mount("public", None, True)]
+        mounts = [
+            Mount("/tree", top, is_descriptor=True, inner=inner),
+            Mount("/name", file, read_only=True, is_descriptor=True),
+        ]
+        script = "cd /tree; cat file public/file disk/file /name; touch public/no disk/no yes"
+        spec = bench.spec("/bin/sh", "-c", script, options=ContainerOptions(mounts=mounts))
+        try:
+            await bench.run(backend, spec)
+            assert (moved / "public/file").exists()  # nothing is hidden on the host
+            await backend.destroy(spec.handle)
+        finally:
+            for each in opened:
+                os.close(each)
+        assert output(spec) == b"host\nprivate\n"
+        assert [each.name for each in (tmp_path / "host").iterdir()] == ["file"]
+        assert (moved / "yes").exists()
 
     async def test_a_subpath_that_is_missing_or_leaves_its_source_is_rejected(
         self, bench: Bench, backend: ContainerBackend, tmp_path: Path

@@ -10,6 +10,7 @@ from diegod.cli.record.views import instance_ref
 from diegod.cli.terminal.errors import DONE, FAILED
 from diegod.cli.terminal.quantities import age
 from diegod.cli.terminal.verdict import WaitResult
+from diegod.models.settings.grants import TIME_ZONE_FILES
 from diegod.models.timestamps import seconds
 from diegod.v1.cell_pb2 import CellStatus
 from diegod.v1.imported_image_pb2 import ListImportedImagesReply
@@ -113,6 +114,12 @@ def blocker(row: ActualLrp, others: Sequence[ActualLrp], shared: Collection[str]
         return (
             f"cannot move because its data is on this cell (volume {names}). It will be stopped "
             "at the deadline unless you move the data with diegod volume move"
+        )
+    paths = [use.folder for use in row.needs.host_folders if use.folder.startswith("/")]
+    if row.presence != ActualLrp.EVACUATING and set(paths) - set(TIME_ZONE_FILES):
+        return (
+            "queued to be moved, unless its host paths have their data only on this cell. In that "
+            "case it will be stopped at the deadline: see diegod config get path-locations"
         )
     if row.presence != ActualLrp.EVACUATING:
         return "queued to be moved"

@@ -60,6 +60,13 @@ class SettingsTable:
         located = self.by_cell(PATH_LOCATIONS, domain).values()
         return any(is_within(path, each) for paths in located for each in paths)
 
+    def has_choice(self, domain: str, path: Grant) -> bool:
+        """Whether several cells could get the data of this path."""
+        cells = (
+            covering(self.granted(domain, each), path) for each in self.by_cell(GRANTS, domain)
+        )
+        return sum(bool(found) and not any(each.shared for each in found) for found in cells) > 1
+
     def location_refusal(self, cell_id: str, needed: NeededGrants) -> str:
         """Return which of the workload's data is on another cell, or "" if none is."""
         for path in needed.paths:

@@ -13,7 +13,6 @@ from diegod.specs.compose.earlier_mounts import small_text
 from diegod.specs.compose.parts import ComposePart
 from diegod.specs.compose.service import ComposeService, HostMount
 
-_ENGINE_SOCKETS = ("docker.sock", "podman.sock")
 _SHARED_MEMORY = "/dev/shm"  # noqa: S108
 #: Browsers mount the host's /dev/shm because the default size is too small for them.
 _SHARED_MEMORY_MB = 2048
@@ -26,13 +25,7 @@ def mount_host_path(
     if not source.startswith(("/", "~")):
         return False
     found = service.around.files.path(part.place.folder, source)
-    if found.name in _ENGINE_SOCKETS:
-        why = (
-            "the Docker socket is not available: a container cannot list or control other "
-            "containers. For a reverse proxy, use diegod's router instead"
-        )
-        service.left_out(part, path, why, breaking=True)
-    elif any(is_within(target, each) for each in ("/dev", "/sys", "/proc")):
+    if any(is_within(target, each) for each in ("/dev", "/sys", "/proc")):
         _of_kernel(service, part, path, str(found), place_of(target), read_only)
     else:
         _mount(service, part, path, found, target, read_only)

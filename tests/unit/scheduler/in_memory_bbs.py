@@ -21,6 +21,7 @@ from diegod.models.network.workload_names import name_of
 from diegod.models.timestamps import NS_PER_S, stamp
 from diegod.raftbbs import core
 from diegod.raftbbs.core.decision import Changed, Refused
+from diegod.raftbbs.core.kinds import key_of
 from diegod.raftbbs.core.view import Claimant, CommandContext
 from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 from diegod.v1 import record_pb2 as r
@@ -42,6 +43,7 @@ _TABLES = {
     r.TaskSchedule: ("task_schedule", "name"),
     r.Lock: ("lock", "name"),
     r.Volume: ("volume", "name"),
+    r.Setting: ("setting", "key"),
 }
 
 
@@ -64,8 +66,9 @@ class BrainTestBbs:
     def get(self, kind: type[Row], key: str) -> Row | None:
         return self._copy(_TABLES[kind][0], key) if kind in _TABLES else None
 
-    def scan(self, kind: type[Row]) -> list[Row]:
-        return [deepcopy(row) for row in self.all(kind)] if kind in _TABLES else []
+    def scan(self, kind: type[Row], prefix: str = "") -> list[Row]:
+        rows = self.all(kind) if kind in _TABLES else []
+        return [deepcopy(row) for row in rows if key_of(row).startswith(prefix)]
 
     def task(self, guid: str) -> r.Task | None:
         return self._copy("task", guid)
@@ -206,7 +209,7 @@ class BrainTestBbs:
                 )
             )
             table, key = _TABLES[type(row)]
-            guid = getattr(row, key)
+            guid = key_of(row) if isinstance(row, r.Setting) else getattr(row, key)
             if isinstance(row, r.DesiredLrp) and row_change.definition is not None:
                 self._definitions[guid, row.definition_revision] = row_change.definition
             if isinstance(row, r.TaskSchedule) and row_change.definition is not None:

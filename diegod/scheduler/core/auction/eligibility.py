@@ -28,7 +28,9 @@ _FILTERS = (
 )
 
 
-def eligible_cells(snapshot: ClusterSnapshot, needs: PlacementNeeds) -> Sequence[str]:
+def eligible_cells(
+    snapshot: ClusterSnapshot, needs: PlacementNeeds, *, is_global: bool = False
+) -> Sequence[str]:
     """The ids of the present cells that the work fits, by cell id."""
     cells = snapshot.present_cells()
     if needs.cell_id:
@@ -44,7 +46,7 @@ def eligible_cells(snapshot: ClusterSnapshot, needs: PlacementNeeds) -> Sequence
     work = _work(needs)
     columns = table.columns(work)
     admitted = np.ones(len(cells), dtype=np.bool_)
-    for name in _FILTERS:
+    for name in _FILTERS if is_global or needs.cell_id else (*_FILTERS, "path-locations"):
         admitted &= BUILTIN[name].admits(columns, work)
     return [cells[row].cell_id for row in np.flatnonzero(admitted)]
 

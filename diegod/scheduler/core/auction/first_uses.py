@@ -8,18 +8,17 @@ goes to a cell on which all of the group's workloads can run.
 """
 
 from collections import deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import NamedTuple
 
 from diegod.contracts.strategy import Work
 from diegod.models.definitions.volume_places import VolumeNeed, directory_cell, volume_needs
+from diegod.scheduler.core.auction.first_paths import EligibleCells, cell_of_group, unused_paths
 from diegod.scheduler.core.snapshot import ClusterSnapshot
 from diegod.scheduler.core.volume_users import VolumeUser, needs_of
 from diegod.v1.record_pb2 import PlacementNeeds, Task
-
-EligibleCells = Callable[[ClusterSnapshot, PlacementNeeds], Sequence[str]]
 
 
 class CellRestriction(NamedTuple):
@@ -57,7 +56,17 @@ class FirstUses:
         local = [need for need in work.volumes if self._is_local(need)]
         return bool(local) and not any(map(self._cell_of, local))
 
+    def has_unused_path(self, work: Work) -> bool:
+        return bool(unused_paths(self._snapshot, work))
+
     def restriction(self, work: Work, eligible_cells: EligibleCells) -> CellRestriction | None:
+        only = self._for_volumes(work, eligible_cells)
+        cell_id = cell_of_group(self._snapshot, work, eligible_cells)
+        if not cell_id or (only is not None and cell_id not in only.cell_ids):
+            return only
+        return CellRestriction([cell_id], f"the workloads that share its host paths use {cell_id}")
+
+    def _for_volumes(self, work: Work, eligible_cells: EligibleCells) -> CellRestriction | None:
         if not work.volumes or not self.has_first_use(work):
             return None
         own = sorted(filter(self._is_local, work.volumes))

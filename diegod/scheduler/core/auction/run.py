@@ -160,12 +160,14 @@ class Auction:
         first_uses = self.cells.first_uses
         if first.work.volumes and first_uses is not None and first_uses.has_first_use(first.work):
             return (), ()
+        if first.work.grants and first_uses is not None and first_uses.has_unused_path(first.work):
+            return (), ()
         rankings = self._rankings_of(first.strategy or self.rules.default_strategy)
         return ((), ()) if rankings is None else rankings.place_alike(works)
 
     def place(self, work_item: PendingWork) -> Placement | PlacementRefusal:
         work, first_uses = work_item.work, self.cells.first_uses
-        if not work.volumes or first_uses is None or work_item.waits_for:
+        if not (work.volumes or work.grants) or first_uses is None or work_item.waits_for:
             return self._place_as_given(work_item)
         if (only := first_uses.restriction(work, eligible_cells)) is None:
             return self._place_as_given(work_item)

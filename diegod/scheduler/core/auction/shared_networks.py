@@ -13,7 +13,7 @@ from diegod.models.network.workload_names import name_of
 from diegod.scheduler.core.auction.eligibility import eligible_cells
 from diegod.scheduler.core.auction.work_item import PendingWork
 from diegod.scheduler.core.snapshot import PROCESS, ClusterSnapshot
-from diegod.v1.definition_pb2 import Dependency
+from diegod.v1.definition_pb2 import Dependency, LrpDefinition
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp
 
 
@@ -35,9 +35,12 @@ def near_guests(
     guests = [snapshot.desired[key.guid] for key in keys if key.kind == PROCESS]
     if not guests:
         return work_items
-    eligible = set(eligible_cells(snapshot, snapshot.desired[process_guid].needs))
+    is_global = snapshot.desired[process_guid].mode == LrpDefinition.GLOBAL
+    eligible = set(
+        eligible_cells(snapshot, snapshot.desired[process_guid].needs, is_global=is_global)
+    )
     for guest in guests:
-        eligible.intersection_update(eligible_cells(snapshot, guest.needs))
+        eligible.intersection_update(eligible_cells(snapshot, guest.needs, is_global=is_global))
     found = []
     for each in work_items:
         cell_ids = set(eligible)

@@ -19,7 +19,7 @@ def global_process(
     planner: RepairPlanner, desired: DesiredLrp, rows: Collection[ActualLrp]
 ) -> Steps[ProcessInstances]:
     snapshot = planner.snapshot
-    able = dict.fromkeys(eligible_cells(snapshot, desired.needs))
+    able = dict.fromkeys(eligible_cells(snapshot, desired.needs, is_global=True))
     yield
     home: dict[str, list[ActualLrp]] = {}
     extra: list[ActualLrp] = []
