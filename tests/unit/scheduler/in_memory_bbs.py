@@ -389,6 +389,7 @@ class People:
         fields.setdefault("update", UpdatePolicy(min_healthy_ms=0))
         needed = needs(fields.pop("memory_mb", 128), fields.pop("tags", ()))
         needed.volumes.extend(fields.pop("volumes", ()))
+        needed.MergeFrom(fields.pop("more_needs", r.PlacementNeeds()))
         needed.max_per_cell = fields.pop("max_per_cell", 0)
         row = r.DesiredLrp(
             process_guid=guid, domain="default", instances=instances, needs=needed, **fields

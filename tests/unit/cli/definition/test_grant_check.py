@@ -4,7 +4,6 @@ import shlex
 
 import pytest
 
-from diegod.models.definitions.features import CELL_FEATURES
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.cell_pb2 import ListCellsReply
 from diegod.v1.cluster_pb2 import GetBbsStatusReply
@@ -27,8 +26,9 @@ NEEDED = ["capability=BPF", "path=/srv/it's $HOME:ro"]
 
 @pytest.fixture
 def cells(cluster):
-    new = {"features": sorted(CELL_FEATURES), "allowed_capabilities": ["CHOWN"]}
-    statuses = [a_cell(f"cell-{n}", cordoned=n == 1, **new) for n in (1, 2, 3)]
+    statuses = [
+        a_cell(f"cell-{n}", cordoned=n == 1, allowed_capabilities=["CHOWN"]) for n in (1, 2, 3)
+    ]
     cluster.streams["CellService/List"] = [ListCellsReply(cells=statuses)]
     cluster.calls["ClusterService/GetBbsStatus"] = GetBbsStatusReply(cluster_format=4)
     return cluster

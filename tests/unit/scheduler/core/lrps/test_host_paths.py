@@ -7,7 +7,7 @@ import pytest
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.definitions.features import CELL_FEATURES
 from diegod.scheduler.core.rebalancing.moves import movable_rows
-from diegod.v1.record_pb2 import HostFolderUse
+from diegod.v1.record_pb2 import HostFolderUse, PlacementNeeds
 from tests.unit.scheduler.core.worlds import BrainWorld
 
 
@@ -29,10 +29,10 @@ def granted_world(value: str = "path=/srv") -> BrainWorld:
     return world
 
 
-def desire(world: BrainWorld, names: str, instances: int = 1, **needs: object) -> None:
+def desire(world: BrainWorld, names: str, **needs: object) -> None:
     """The LRP is named after its directories."""
     uses = [HostFolderUse(folder=f"/srv/{each}", domain="default") for each in names]
-    world.people.lrp(names, instances, host_folders=uses, **needs)
+    world.people.lrp(names, 1, more_needs=PlacementNeeds(host_folders=uses, **needs))
 
 
 def cells(world: BrainWorld, *guids: str) -> set[str]:
@@ -59,7 +59,9 @@ def test_a_first_use_goes_where_the_other_users_have_their_grants() -> None:
 @pytest.mark.parametrize(("value", "count"), [("path=/srv", 1), ("path=/srv:shared", 2)])
 def test_only_a_shared_path_lets_instances_spread_and_move(value: str, count: int) -> None:
     world = granted_world(value)
-    desire(world, "a", instances=2)
+    desire(world, "a")
+    world.settle()
+    world.people.scale("a", 2)
     found = cells(world, "a")
     assert (len(found), found <= {"cell-2", "cell-3"}) == (count, True)
     assert bool(movable_rows(world.snapshot(), "a")) == (count == 2)
