@@ -1,5 +1,7 @@
 """Computes an LRP's status: from its removal, its stop, its rollout and its instance count."""
 
+from dataclasses import replace
+
 from diegod.models.lifecycle.rollout_lifecycle import watched_until
 from diegod.models.lifecycle.standbys import are_all_standbys, is_ready_or_standby
 from diegod.status.facts import RecordStatus, StatusFacts, at_rest, in_next_pass
@@ -13,12 +15,18 @@ def of_lrp(lrp: DesiredLrp, facts: StatusFacts, now: float) -> RecordStatus:
         return _ending(lrp, facts, "will be removed once its last instance has stopped", now)
     if lrp.stopped:
         return _stopped(lrp, facts, now)
+    status = _of_current_version(lrp, facts, now)
+    if not lrp.HasField("waiting"):
+        return status
+    waiting = (
+        "a new version waits for its dependencies (to discard it: diegod lrp rollback "
+        f"{lrp.process_guid})"
+    )
+    return replace(status, reason=f"{waiting}; {status.reason}")
+
+
+def _of_current_version(lrp: DesiredLrp, facts: StatusFacts, now: float) -> RecordStatus:
     guid, rollout = lrp.process_guid, lrp.rollout
-    if lrp.HasField("waiting") and rollout.state != Rollout.ROLLING:
-        return at_rest(
-            f"a new version waits for its dependencies, and version {lrp.version} stays until they "
-            f"are met. To discard the new version: diegod lrp rollback {guid}"
-        )
     if rollout.state == Rollout.CANARIES:
         return at_rest(f"the canaries are healthy. To continue: diegod lrp promote {guid}")
     if rollout.state == Rollout.PAUSED:

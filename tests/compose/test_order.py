@@ -222,7 +222,7 @@ domain: %(domain)s
 rootfs: docker://box:1
 action: {run: {path: sleep, args: ["999"]}}
 stop_timeout_ms: 1000
-environment_variables: [{name: V, value: "%(web)s"}]
+environment_variables: {V: "%(web)s"}
 update: {strategy: RECREATE}
 depends_on: [{task: schema-%(job)s}]
 """
