@@ -58,6 +58,7 @@ async def _use(mixed, name):
         await blog.lrps.desire(_service(name, "blog", f"{name}.test", "/login"))
         moved = _service(name, "blog", f"other-{name}.test")
         moved.memory_mb = 99
+        moved.depends_on.add(task="missing")  # from format 4 on, this version would wait
         await blog.lrps.desire(moved, by_name=True)
         await blog.lrps.control(name, ControlLrpRequest.ROLLBACK, to_version=1)
         await _import(shop, name, "1")

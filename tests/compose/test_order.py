@@ -1,5 +1,6 @@
 """`depends_on` and jobs on real containers: updates wait, and the command reports the outcome."""
 
+import re
 import shutil
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -9,6 +10,7 @@ from typing import Any
 import pytest
 
 from tests.cluster.dev import Dev, dev_cluster
+from tests.cluster.mixed import unpack_release
 from tests.cluster.terminal import Done, Terminal
 from tests.cluster.waiting import until
 from tests.images.packing import run
@@ -94,7 +96,7 @@ class Stack:
 
 @pytest.fixture
 def stack(cluster: Dev, tmp_path: Path, request: pytest.FixtureRequest) -> Stack:
-    name = request.node.name.removeprefix("test_").replace("_", "-")[:24].strip("-")
+    name = re.sub("[^a-z]+", "-", request.node.name.removeprefix("test_"))[:24].strip("-")
     return Stack(cluster, name, tmp_path / "compose.yaml")
 
 
@@ -141,6 +143,7 @@ _CONDITIONS = """\
     <<: *box
     command: [sleep, "999"]
     environment: {V: "%(db)s"}
+    deploy: {update_config: {order: stop-first}}
     healthcheck: {test: [CMD, test, -e, /dev/shm/up], interval: 200ms, retries: 1000}
   early: {<<: *box, command: [sleep, "999"], depends_on: [db, none]}
   none: {<<: *box, scale: 0}
@@ -160,12 +163,7 @@ _CONDITIONS = """\
 
 def test_conditions_mean_what_they_do_in_docker(stack: Stack) -> None:
     def make_healthy(version: int) -> bool:
-        rows = stack.run("lrp", "ps", "db", "-o", "json").succeeded().records
-        line = f'[ "$V" = {version} ] && touch /dev/shm/up'
-        return any(
-            stack.run("exec", row["instance_guid"], "--", "sh", "-c", line).status == 0
-            for row in rows
-        )
+        return stack.shell("db", f'[ "$V" = {version} ] && touch /dev/shm/up').status == 0
 
     stack.deploy(_CONDITIONS % {"db": 1}, "--detach").succeeded()
     early = until("early to start", lambda: stack.instance("early"), 60)
@@ -207,6 +205,43 @@ def test_new_image_runs_a_job_again(stack: Stack, tmp_path: Path) -> None:
     assert [task_count(), task_count()] == [1, 1]
     _import_box(stack.dev, tmp_path, marker="new")
     assert [task_count(), task_count()] == [2, 2]
+
+
+@pytest.mark.parametrize("is_deleted", [False, True], ids=["kept", "deleted"])
+def test_upgrade(stack: Stack, tmp_path: Path, is_deleted: bool) -> None:
+    """A job that an earlier release has deployed runs again only when its file changes."""
+    services = """\
+  job: {image: "box:1", command: [cat, /up.sql], volumes: ["./up.sql:/up.sql:ro"]}
+  web:
+    <<: *box
+    command: [sleep, "999"]
+    deploy: {update_config: {monitor: 0s}}
+    depends_on: {job: {condition: service_completed_successfully}}
+"""
+
+    def tasks() -> list[str]:
+        return [each["task_guid"] for each in stack.run("task", "ls", "-o", "json").records]
+
+    def is_stable() -> bool:
+        rollout = stack.run("lrp", "ls", "-o", "json").record.get("rollout", {})
+        return bool(int(rollout.get("stable_definition_revision", 0)))
+
+    (tmp_path / "up.sql").write_text("create table a")
+    unpack_release(3, tmp_path / "release")
+    earlier = stack.dev.terminal.with_environ(PYTHONPATH=str(tmp_path / "release"))
+    stack.file.write_text(f"name: {stack.name}\n{_COMMON}{services}")
+    earlier.run("deploy", str(stack.file), "--detach", "--prefix", stack.name).succeeded()
+    until("a stable version", is_stable, 60)
+    if is_deleted:
+        stack.run("task", "rm", *tasks()).succeeded()
+    before = tasks()
+
+    for _ in range(2):
+        stack.deploy(services, "--prefix", stack.name).succeeded()
+        assert tasks() == before
+    (tmp_path / "up.sql").write_text("create table b")
+    stack.deploy(services, "--prefix", stack.name).succeeded()
+    assert len(tasks()) == len(before) + 1
 
 
 _SPEC = """\

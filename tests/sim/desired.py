@@ -114,6 +114,8 @@ def _of_lrp(ring: "Ring", lrp: DesiredLrp, running: Running) -> Iterator[str]:
         waits = (is_short or _starts_first(lrp)) and _excused(ring, lrp, indexes)
     if is_rolling and not waits:
         yield f"{guid} still rolls out version {lrp.version}"
+    if lrp.HasField("waiting") and _is_rolled_out(ring, lrp.waiting.depends_on[0].lrp):
+        yield f"the new version of {guid} still waits"
     if lrp.stopped or lrp.removing:
         if running:
             yield f"{guid} is stopped, and runs {indexes}"
@@ -163,6 +165,12 @@ def _excused(ring: "Ring", lrp: DesiredLrp, indexes: list[int]) -> bool:
         return False
     ring.counts["short of room"] += 1
     return True
+
+
+def _is_rolled_out(ring: "Ring", process_guid: str) -> bool:
+    if not _is_whole(ring, process_guid):
+        return False
+    return ring.history.rows.lrps[process_guid].rollout.state == Rollout.DONE
 
 
 def _is_whole(ring: "Ring", process_guid: str) -> bool:

@@ -2,7 +2,7 @@
 
 One in two seeds has an LRP that runs on every cell, and the others have a primary with standbys.
 Some versions finish when they exit, and one LRP has a status check that fails in some versions.
-One LRP waits for another; one is in a domain that is fresh only now and then.
+One LRP waits for another, and often for a job; one is in a domain that is fresh only now and then.
 """
 
 import asyncio
@@ -12,10 +12,11 @@ from typing import TYPE_CHECKING, Any
 
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.store.state import StateView
-from diegod.v1 import domain_pb2, lrp_pb2
+from diegod.v1 import domain_pb2, lrp_pb2, task_pb2
 from diegod.v1.definition_pb2 import LrpDefinition, UpdatePolicy
+from diegod.v1.record_pb2 import Job
 from tests.sim import network_mode_check
-from tests.sim.people_tasks import importance
+from tests.sim.people_tasks import START_DEADLINE_MS, importance, task_definition
 
 if TYPE_CHECKING:
     from tests.sim.ring import Ring
@@ -46,6 +47,7 @@ class PeopleOfLrps:
         self._ring = ring
         self._workload = workload
         self._chance: random.Random = ring.chance("LRPs")
+        self._job_chance: random.Random = ring.chance("jobs")
         self.processes: dict[str, DesiredProcess] = {}
 
     async def run(self, until_s: float) -> None:
@@ -71,6 +73,8 @@ class PeopleOfLrps:
         for guid, process in self.processes.items():
             desired = state.desired_lrp(guid)
             is_there = desired is not None and not desired.removing
+            if desired is not None and desired.HasField("waiting"):
+                desired = desired.waiting.desired
             instances = desired.instances if desired is not None and is_there else None
             if instances not in (process.acknowledged, *process.possible):
                 self._ring.complain(
@@ -132,8 +136,22 @@ class PeopleOfLrps:
             definition.update.progress_deadline_ms = PATIENCE_MS
             if definition.check_definition.HasField("status_check"):
                 definition.check_definition.status_check.command[1] = "pass"
+        elif definition.depends_on and self._job_chance.random() < 0.6:
+            definition.depends_on.add(task=await self._submit_job(f"job-{guid}-{process.versions}"))
         request = lrp_pb2.DesireLrpRequest(definition=definition)
         await self._write(process, "Desire", request, definition.instances)
+
+    async def _submit_job(self, name: str) -> str:
+        """The job may fail, and its record expires soon after it completes."""
+        chance = self._job_chance
+        runs_s, status = chance.choice((0.5, 2.0, 6.0)), chance.choice((0, 0, 0, 3))
+        task = task_definition(name, f"runs={runs_s}", f"status={status}")
+        task.start_deadline_ms, task.retention_ms = START_DEADLINE_MS, chance.choice((1000, 60_000))
+        jobs = [Job(name=name, task=name, digest="1")]
+        record = domain_pb2.UpsertDomainRequest(domain="default", keep_freshness=True, jobs=jobs)
+        await self._workload.call("Domain", "Upsert", record)
+        await self._workload.call("Task", "Desire", task_pb2.DesireTaskRequest(definition=task))
+        return name
 
     async def _write(
         self, process: DesiredProcess, verb: str, request: Any, instances: int | None

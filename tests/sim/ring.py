@@ -27,6 +27,7 @@ from tests.sim.history import FORMAT, History
 from tests.sim.host import EPOCH_S, Machine
 from tests.sim.loop import VirtualLoop
 from tests.sim.nemesis import Weather
+from tests.sim.order_check import OrderCheck
 from tests.sim.ring_faults import COMMON, RingNemesis
 from tests.sim.roles import Build, SimBrain, SimCell, SimMember, voter
 from tests.sim.rows import Row
@@ -69,6 +70,8 @@ COUNTS = (
     "rollouts done",
     "rollouts failed",
     "rollouts rolled back",
+    "versions that waited",
+    "versions released",
     "promotions",
     "instances evacuated",
     "instances reinstated",
@@ -111,6 +114,7 @@ class Ring(SimulatedSystem):
         self.starts = StartChecks(self)
         self.availability = AvailabilityCheck(self)
         self.lifecycle = lifecycle_check.LifecycleCheck(self)
+        self.order = OrderCheck(self)
         self.elections = Elections()
         self.slots = SlotBook(self.complain, self.history.rows)
         self.retries = RetryBook(self.complain, self.history.rows)
@@ -134,6 +138,7 @@ class Ring(SimulatedSystem):
     def _judge(self, command: Command, before: Row | None, change: Change) -> None:
         self.availability.judge(command, before, change)
         self.lifecycle.judge(command, before, change)
+        self.order.judge(command, before, change)
         self.slots.judge(command, before, change)
         self.retries.judge(command, before, change)
         self.starts.judge(command, before, change)
@@ -320,6 +325,7 @@ class Ring(SimulatedSystem):
 
 _COUNTED = {
     "finish_rollout": "rollouts done",
+    "release_version": "versions released",
     "fail_rollout": "rollouts failed",
     "evacuate_instance": "instances evacuated",
     "reinstate_instance": "instances reinstated",

@@ -11,14 +11,16 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from diegod.cli.record.workloads import or_none, stored_lrp
+from diegod.models.definitions.features import FILE_LAYERS, used_by
 from diegod.models.definitions.image_reference import is_same_image, needs_resolving, without_digest
 from diegod.models.errors import DomainError, Reason
 from diegod.models.lifecycle.dependencies import first_gates, has_completed
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.admission import fill_defaults
 from diegod.specs.apply_order import Document
-from diegod.specs.compose.earlier_jobs import earlier_names, is_same_job
+from diegod.specs.compose.earlier_jobs import earlier_digests, is_same_job
 from diegod.specs.compose.project import SERVICE_TAG, ComposeProject
+from diegod.specs.compose.service import ComposeService
 from diegod.specs.compose.valid_names import valid_name
 from diegod.v1.definition_pb2 import Dependency, LrpDefinition, TaskDefinition
 from diegod.v1.record_pb2 import Domain, Job, Task
@@ -28,6 +30,9 @@ if TYPE_CHECKING:
 
 #: A job's name, the digest of its definition, and the domain's revision when the run was planned.
 _RUN_NAME = re.compile(r"(?P<job>.+)-(?P<digest>[0-9a-f]{8})(?:-r[0-9]+)?")
+
+#: Marks the digest of a run whose local files are not in layers, as during an upgrade.
+_INLINE = "+inline"
 
 
 @dataclass(frozen=True)
@@ -101,13 +106,14 @@ class _JobPlanner:
         """Return the job's run, and the definition of its task unless that was deleted."""
         name, _, digest = wanted.task_guid.rpartition("-")
         wanted.rootfs = await self._image(wanted)
-        job = Job(name=name, digest=digest, image=wanted.rootfs)
+        is_inline = self._service(wanted).local_mounts and FILE_LAYERS not in used_by(wanted)
+        job = Job(name=name, digest=digest + (_INLINE if is_inline else ""), image=wanted.rootfs)
         recorded = (
             next((e for e in self.domain.jobs if e.name == name), None) if self.domain else None
         )
         if recorded is not None:
             task = await or_none(self.client.tasks.get(recorded.task, in_domain=wanted.domain))
-            is_same = recorded.digest == digest and _is_same_image(recorded.image, wanted.rootfs)
+            is_same = self._is_same_recorded(recorded, job, wanted)
             succeeded = recorded.task if is_same and recorded.succeeded else ""
             if is_same and not needs_resolving(recorded.image):
                 job.image = recorded.image
@@ -141,8 +147,7 @@ class _JobPlanner:
                 image = found.desired_lrp.definition.rootfs if found else lrp.rootfs
                 if is_same_image(image, job.rootfs) and not needs_resolving(image):
                     return image
-        tag = job.metric_tags[SERVICE_TAG]
-        if any(each.name == tag and each.build for each in self.project.services):
+        if self._service(job).build:
             return job.rootfs  # its tag is a digest, and it may not be imported yet
         try:
             return await self.client.images.resolve(job.rootfs, domain=job.domain)
@@ -161,6 +166,11 @@ class _JobPlanner:
         latest = max(runs, key=lambda task: task.created_at.ToNanoseconds(), default=None)
         return await or_none(self.client.tasks.get(latest.task_guid)) if latest else None
 
+    def _is_same_recorded(self, recorded: Job, job: Job, wanted: TaskDefinition) -> bool:
+        earlier = earlier_digests(self._as_earlier(wanted), wanted.rootfs)
+        digests = {job.digest, *(each + _INLINE for each in earlier)}
+        return recorded.digest in digests and _is_same_image(recorded.image, wanted.rootfs)
+
     def _is_same_unrecorded(self, task: Task, wanted: TaskDefinition, digest: str) -> bool:
         if not _is_same_image(task.definition.rootfs, wanted.rootfs):
             return False
@@ -171,7 +181,8 @@ class _JobPlanner:
 
     async def _deleted_earlier_run(self, job_name: str, wanted: TaskDefinition) -> str:
         """Return the name of an identical run that a stable service depends on, or ""."""
-        names = earlier_names(job_name, self._as_earlier(wanted), wanted.rootfs)
+        digests = earlier_digests(self._as_earlier(wanted), wanted.rootfs)
+        names = {f"{job_name}-{digest}" for digest in digests}
         lrps = await self.client.lrps.list(domain=self.project.name)
         tag = without_digest(wanted.rootfs)
         deployed = {each.needs.image for each in lrps if is_same_image(each.needs.image, tag)}
@@ -186,10 +197,13 @@ class _JobPlanner:
 
     def _as_earlier(self, wanted: TaskDefinition) -> TaskDefinition:
         """Return the job with the mounts and files that an earlier release would give it."""
-        name = wanted.metric_tags[SERVICE_TAG]
-        service = next(each for each in self.project.services if each.name == name)
+        service = self._service(wanted)
         assert isinstance(service.definition, TaskDefinition)
         return service.earlier_definition or service.definition
+
+    def _service(self, job: TaskDefinition) -> ComposeService:
+        name = job.metric_tags[SERVICE_TAG]
+        return next(each for each in self.project.services if each.name == name)
 
 
 def _waits_wrongly(task: Task, wanted: TaskDefinition) -> bool:

@@ -17,13 +17,15 @@ from diegod.cli.terminal.session import Session
 from diegod.models.errors import DomainError
 from diegod.models.lifecycle.dependencies import DependencyState
 from diegod.v1.lrp_pb2 import GetLrpReply
-from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, Task
+from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, Rollout, Task
 
 if TYPE_CHECKING:
     from diegod.client import Client
 
 _T = TypeVar("_T")
 _POLL_FIRST_S, _POLL_LAST_S = 0.25, 2.0
+#: Rollouts that only a user can continue.
+_HALTED = (Rollout.PAUSED, Rollout.CANARIES)
 _LOG_LINES = 10
 _LOG_LINE_CHARS = 500
 
@@ -138,6 +140,10 @@ def _own_obstacle(awaited: AwaitedDependency) -> _Obstacle | None:
         hint = f". For details: diegod explain {_guid(found)}" if found is not None else ""
         status = FAILED if state is DependencyState.FAILED else NOT_PLACED
         return _Obstacle(f"it waits for {awaited}{hint}", status, awaited)
+    lrp = found.desired_lrp if isinstance(found, GetLrpReply) else None
+    if lrp is not None and lrp.rollout.state in _HALTED and not lrp.HasField("waiting"):
+        hint = f"For details: diegod explain {lrp.process_guid}"
+        return _Obstacle(f"the rollout of {label} is halted. {hint}", NOT_PLACED, awaited)
     rows: list[Task | ActualLrp] = []
     if found is not None:
         rows += [found] if isinstance(found, Task) else found.instances

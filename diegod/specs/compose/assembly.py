@@ -83,7 +83,10 @@ def _task(task: TaskDefinition, prefix: str, *, scoped_names: bool) -> TaskDefin
 
 
 def job_digest(task: TaskDefinition) -> str:
-    encoded = task.SerializeToString(deterministic=True)
+    """The default limits vary with the release and the domain's quota, so they do not count."""
+    plain = deepcopy(task)
+    remove_newer_fields(plain)
+    encoded = plain.SerializeToString(deterministic=True)
     return hashlib.blake2b(encoded, digest_size=_DIGEST_BYTES).hexdigest()
 
 

@@ -26,9 +26,9 @@ def is_same_job(stored: TaskDefinition, wanted: TaskDefinition) -> bool:
     return _sources(one) <= _sources(other)  # an image's VOLUME is now a mount, too
 
 
-def earlier_names(job_name: str, wanted: TaskDefinition, image: str) -> set[str]:
-    """Return the names that earlier releases gave the task of this job."""
-    names = set()
+def earlier_digests(wanted: TaskDefinition, image: str) -> set[str]:
+    """Return the digests that earlier releases put in the name of this job's task."""
+    digests = set()
     earlier = deepcopy(wanted)
     remove_newer_fields(earlier)
     remove_network_mode(earlier)
@@ -37,8 +37,8 @@ def earlier_names(job_name: str, wanted: TaskDefinition, image: str) -> set[str]
     for definition in (earlier, without_scoped_names(earlier)):
         for rootfs, size_mb in product((image, without_digest(image)), sizes_mb):
             definition.rootfs, definition.memory_mb = rootfs, size_mb
-            names.add(f"{job_name}-{job_digest(definition)}")
-    return names
+            digests.add(job_digest(definition))
+    return digests
 
 
 def _sources(task: TaskDefinition) -> set[tuple[str, str, str]]:

@@ -12,7 +12,7 @@ from diegod.cli.lrp.progress import (
 from diegod.cli.terminal.errors import DONE, FAILED, NOT_PLACED
 from diegod.cli.terminal.verdict import WaitResult
 from diegod.v1.definition_pb2 import LrpDefinition
-from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, Rollout
+from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, PlacementObstacle, Rollout
 from tests.unit.cli.records import an_instance, an_lrp_row
 
 
@@ -420,3 +420,31 @@ def test_standbys_are_up_once_one_instance_is_ready() -> None:
     assert status(progress, now=60.0) is None
     seen(progress, an_instance(0))
     assert message(progress) == "web is running: 2 of 2, 1 ready"
+
+
+def test_waiting_for_a_dependency_is_no_placement_failure() -> None:
+    progress = a_progress(1)
+    obstacle = PlacementObstacle.WAITS_FOR_DEPENDENCY
+    seen(progress, unclaimed(error="waits for lrp db", placement_obstacle=obstacle))
+    assert status(progress, now=10 * PLACEMENT_PATIENCE_S) is None
+
+
+def test_the_wait_lasts_until_the_last_old_instance_has_stopped() -> None:
+    progress = a_progress(1)
+    old = an_instance(0, definition_revision=1, instance_guid="old", stopping=True)
+    seen(progress, old, an_instance(0))
+    assert status(progress) is None
+    progress.observe(Change(verb=Change.REMOVED, actual_lrp=old), 0.0)
+    assert status(progress) == DONE
+
+
+@pytest.mark.parametrize(("versions", "expected"), [(1, DONE), (0, FAILED)])
+def test_a_waiting_version_is_up_only_after_its_release(versions: int, expected: int) -> None:
+    waiting, later = an_lrp_row(instances=1), an_lrp_row(instances=1)
+    waiting.waiting.definition_revision = 77
+    progress = RolloutProgress(waiting, began_at=0.0, awaited_revision=77)
+    seen(progress, an_instance(0))
+    assert status(progress) is None
+    later.version += versions
+    progress.observe(Change(verb=Change.CHANGED, desired_lrp=later), 0.0)
+    assert status(progress) == expected
