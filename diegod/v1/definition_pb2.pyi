@@ -2489,7 +2489,7 @@ class LrpDefinition(_message.Message):
 
     @_builtins.property
     def depends_on(self) -> _containers.RepeatedCompositeFieldContainer[Global___Dependency]:
-        """Conditions that must all be met before the LRP is placed for the first time"""
+        """Conditions that must all be met before a new version starts. Until then, the current version stays"""
 
     @_builtins.property
     def container(self) -> Global___ContainerOptions:

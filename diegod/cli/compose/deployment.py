@@ -101,7 +101,7 @@ async def deploy_project(session: Session, project: ComposeProject, options: Dep
         deployment = _Deployment(session, client, project, options, built)
         order = await plan_order(client, project, await deployment.prepare())
         changes = await deployment.check(order.documents)
-        order.report_unordered(changes.plans)
+        await order.report_unordered(client, changes.plans)
         differences.report()
         deployment.print_plan(changes)
         if options.dry_run:

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from diegod.cli.compose.jobs import JobRun, cancel_replaced_runs, plan_jobs
-from diegod.cli.documents.job_records import has_job_records
+from diegod.cli.documents.job_records import has_job_records, order_obstacle
 from diegod.cli.terminal.session import Session
 from diegod.models.network.workload_names import name_of
 from diegod.specs.apply_order import Document
@@ -19,10 +19,6 @@ if TYPE_CHECKING:
     from diegod.client import Client
 
 _REPLACED = (PlanStep.REPLACED_START_FIRST, PlanStep.REPLACED_STOP_FIRST, PlanStep.REPLACED_AT_ONCE)
-_UNORDERED = (
-    "the new version does not wait for its jobs, because that needs cluster format 4: upgrade "
-    "every BBS member first"
-)
 
 
 @dataclass(frozen=True)
@@ -32,17 +28,22 @@ class DeploymentOrder:
     project: ComposeProject
     documents: list[Document]
     runs: Sequence[JobRun]
-    is_supported: bool  # the cluster orders updates, and retains the results of jobs
+    is_supported: bool  # the cluster has format 4
 
-    def report_unordered(self, plans: Sequence[Plan]) -> None:
-        """Report each update that a cluster of format 3 would start before its jobs complete."""
+    async def report_unordered(self, client: "Client", plans: Sequence[Plan]) -> None:
+        """Report each update that old nodes would start before its jobs complete."""
         new_runs = self._new_runs()
-        services = {each.name: each for each in self.project.services}
-        for lrp, plan in () if self.is_supported else self._lrps(plans):
-            if _is_replaced(plan) and any(each.task in new_runs for each in lrp.depends_on):
-                service = services[lrp.metric_tags[SERVICE_TAG]]
-                part = service.fields.get("depends_on") or service.fields
-                service.changed(part, "depends_on", _UNORDERED, breaking=True)
+        updated = {
+            lrp.metric_tags[SERVICE_TAG]
+            for lrp, plan in self._lrps(plans)
+            if _is_replaced(plan) and any(each.task in new_runs for each in lrp.depends_on)
+        }
+        if not updated or not (obstacle := await order_obstacle(client)):
+            return
+        for service in (each for each in self.project.services if each.name in updated):
+            part = service.fields.get("depends_on") or service.fields
+            why = f"the new version does not wait for its jobs, because {obstacle}"
+            service.changed(part, "depends_on", why, breaking=True)
 
     async def store_jobs(self, client: "Client", cause: str) -> None:
         """Record the jobs in the domain, before their tasks are stored."""

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from diegod.cli.lrp.job_wait import jobs_of
 from diegod.cli.terminal.session import Session
-from diegod.models.lifecycle.dependencies import job_of
+from diegod.models.lifecycle.dependencies import WAITING_VERSIONS, job_of
 from diegod.models.network.name_support import format_obstacle
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
@@ -21,8 +21,18 @@ _DIGEST_BYTES = 8
 
 
 async def has_job_records(client: "Client") -> bool:
-    """Return whether the cluster retains job results, and orders the updates of LRPs."""
+    """Return whether the cluster retains the results of jobs."""
     return not format_obstacle((await client.bbs_status()).cluster_format)
+
+
+async def order_obstacle(client: "Client") -> str:
+    """Return why a new version would not wait for its dependencies, or "" if it would."""
+    if why := format_obstacle((await client.bbs_status()).cluster_format):
+        return why
+    lock = await client.brains.lock()
+    if lock.owner.startswith("brain/") and WAITING_VERSIONS not in lock.brain.features:
+        return f"{lock.owner} runs an earlier release: upgrade every brain"
+    return ""
 
 
 async def without_succeeded(
