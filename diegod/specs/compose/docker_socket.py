@@ -81,7 +81,7 @@ def report_proxy_routes(services: Mapping[str, ComposeService]) -> None:
         lost = found.lost + [each.host + each.path for each, flag in flags if not flag]
         sentences = ["a proxy that reads its routes from Docker does not see this service"]
         if lost:
-            sentences.append(f"A route does not apply {'; '.join(lost)}")
+            sentences.append(f"A route cannot express {'; '.join(lost)}")
         if lrp is not None and (usable := {each: flag for each, flag in flags if flag}):
             _declare_ports(lrp, [each.port for each in usable])
             words = ["diegod", "lrp", "update", lrp.process_guid, "-d", lrp.domain]

@@ -152,10 +152,10 @@ SERVICE = _keys(
     "volumes": [_MOUNT],
 }
 
-_RESOURCE = {**_keys(string="name", pairs="labels"), "external": _EXTERNAL}
+_RESOURCE: dict[str, Shape] = {**_keys(string="name", pairs="labels"), "external": _EXTERNAL}
 _DRIVER = _keys(string="driver", pairs="driver_opts")
 _FILE = _RESOURCE | _keys(string="environment template_driver", path="file")
-_IPAM = {
+_IPAM: Shape = {
     **_keys(string="driver", pairs="options"),
     "config": [_keys(string="subnet ip_range gateway", pairs="aux_addresses")],
 }

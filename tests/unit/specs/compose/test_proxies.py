@@ -94,7 +94,7 @@ def test_the_proxy_and_its_routes_are_breaking(tmp_path: Path) -> None:
     paths = [each.path for each in found.log.breaking]
     assert paths == ["services.proxy.volumes[0]", "services.web.labels"]
     assert "router replaces it" in explanation(found, "proxy")
-    assert "does not apply the middlewares auth" in explanation(found)
+    assert "cannot express the middlewares auth" in explanation(found)
 
 
 def test_a_route_goes_to_the_owner_of_the_network(tmp_path: Path) -> None:
@@ -111,7 +111,7 @@ def test_a_route_goes_to_the_owner_of_the_network(tmp_path: Path) -> None:
 @pytest.mark.parametrize("host", ["a.test; rm -rf x", "$$(id)", "a.test=1", ""])
 def test_an_invalid_host_gets_no_command(tmp_path: Path, host: str) -> None:
     found = converted(tmp_path, web={"image": "app", "labels": {RULE: f"Host(`{host}`)"}})
-    assert "A route does not apply" in explanation(found)
+    assert "A route cannot express" in explanation(found)
     assert "lrp update" not in explanation(found)
 
 
