@@ -99,6 +99,7 @@ NEVER_STORED = {
     "diegod.v1.AllowedAccess",  # a part of that document
     "diegod.v1.PeerProblem",  # only in the memory of the leader
     "diegod.v1.CellPort",  # only in the service feed
+    "diegod.v1.CellPublishedPort",  # the same
 }
 
 _TEXT = (FieldDescriptor.TYPE_STRING, FieldDescriptor.TYPE_BYTES)
