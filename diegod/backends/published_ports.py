@@ -85,8 +85,8 @@ async def forget_udp_flows(ranges: Sequence[PublishedRange], gateway: str) -> No
 def _forget_flows(conntrack: str, ranges: Sequence[PublishedRange], gateway: str) -> None:
     """Queries to the cell's DNS server at `gateway` are not those of a published port 53."""
 
-    def run(*words: str) -> str:
-        command = [conntrack, *words, "-f", "ipv4", "-p", "udp"]
+    def run(verb: str, *filters: str) -> str:
+        command = [conntrack, verb, "-f", "ipv4", "-p", "udp", *filters]  # ports must follow -p
         return subprocess.run(
             command, capture_output=True, text=True, timeout=_TIMEOUT_S, check=False
         ).stdout
