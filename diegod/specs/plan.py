@@ -12,6 +12,7 @@ from enum import StrEnum
 
 from diegod.models.definitions import in_place
 from diegod.models.definitions.rows import lrp_row
+from diegod.models.lifecycle.dependencies import latest_instances
 from diegod.models.lifecycle.instance_health import state_name
 from diegod.models.lifecycle.retirement import max_unavailable, starts_first
 from diegod.models.network.workload_names import name_of
@@ -129,8 +130,7 @@ def _as_scaled(current: DesiredLrp) -> LrpDefinition:
     """The stored definition; the number of instances belongs to the row."""
     definition = LrpDefinition()
     definition.CopyFrom(current.definition)
-    latest = current.waiting.desired if current.HasField("waiting") else current
-    definition.instances = latest.instances
+    definition.instances = latest_instances(current)
     return definition
 
 

@@ -14,6 +14,7 @@ from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.models.definitions.image_reference import is_same_image, without_digest
 from diegod.models.errors import DomainError, Reason
+from diegod.models.lifecycle.dependencies import latest_instances
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import DesiredLrp
 
@@ -85,7 +86,7 @@ async def _record(session: Session, client: "Client", lrp: DesiredLrp, version: 
         image = without_digest(version).removeprefix("docker://")
         session.say(f"{image} has a new version. Run diegod compose up to deploy it")
     if definition != lrp.definition:
-        definition.instances = lrp.instances
+        definition.instances = latest_instances(lrp)
         await client.lrps.desire(
             definition, expected_revision=lrp.provenance.revision, cause=_CAUSE
         )

@@ -8,6 +8,7 @@ from diegod.cli.record.workloads import find_lrp
 from diegod.cli.terminal.errors import NOT_FOUND, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import DomainOption, command_group, verb
+from diegod.models.lifecycle.dependencies import latest_instances
 from diegod.specs.compose.exporting import exported
 
 app = command_group("Export LRPs in the format of another tool.")
@@ -39,7 +40,7 @@ async def compose(
     if not found:
         raise CliError("no LRPs to export", NOT_FOUND)
     for lrp in found:
-        lrp.definition.instances = lrp.instances  # as it was scaled
+        lrp.definition.instances = latest_instances(lrp)  # as it was scaled
     text, notes = exported([lrp.definition for lrp in found])
     for note in notes:
         session.say(note)

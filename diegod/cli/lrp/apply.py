@@ -19,6 +19,7 @@ from diegod.cli.record.workloads import find_lrp
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import WorkDomainOption, verb
+from diegod.models.lifecycle.dependencies import latest_instances
 from diegod.v1.definition_pb2 import LrpDefinition
 
 AtOption = Annotated[
@@ -149,6 +150,7 @@ async def update(
         before = (await find_lrp(client, name, "diegod lrp update")).desired_lrp
         new = LrpDefinition()
         new.CopyFrom(before.definition)
+        new.instances = latest_instances(before)
         removals.apply(new)
         flags.apply(new, session)
         removals.remove_variables(new)

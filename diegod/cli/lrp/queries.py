@@ -20,6 +20,7 @@ from diegod.cli.record.workloads import find_lrp
 from diegod.cli.terminal.render import print_fields, print_json, print_row, print_rows, print_yaml
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import CellOption, DomainOption, verb
+from diegod.models.lifecycle.dependencies import latest_instances
 from diegod.models.network.workload_names import name_of
 from diegod.specs.json_form import json_form, spec_form
 from diegod.v1.record_pb2 import ActualLrp
@@ -102,7 +103,7 @@ async def show(session: Session, name: RefArgument) -> None:
         reply = await find_lrp(client, name)
     desired = reply.desired_lrp
     if session.output is Output.YAML:
-        desired.definition.instances = desired.instances  # as scaled since
+        desired.definition.instances = latest_instances(desired)  # as scaled since
         print_yaml(spec_form(desired.definition))
     elif session.output is Output.JSON:
         print_json(json_form(reply, secrets=True))

@@ -26,6 +26,7 @@ from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
 from diegod.models.definitions.image_reference import registry_image, without_digest
+from diegod.models.lifecycle.dependencies import latest_instances
 from diegod.specs.json_form import json_form
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.lrp_pb2 import ControlLrpReply, ControlLrpRequest
@@ -120,6 +121,7 @@ async def _run_newer_image(session: Session, name: str, *, detach: bool) -> bool
         if definition.rootfs == before.definition.rootfs:
             session.say(f"{without_digest(definition.rootfs)} is up to date")
             return False
+        definition.instances = latest_instances(before)
         revision = before.provenance.revision
         stored = [await store(session, client, definition, at=revision, cause=command)]
         await watched(session, client, stored, detach=detach)

@@ -50,6 +50,11 @@ def first_gates(desired: DesiredLrp) -> Collection[Dependency]:
     return () if has_been_up else desired.depends_on
 
 
+def latest_instances(desired: DesiredLrp) -> int:
+    """Return the number of instances of the version that was stored last."""
+    return (desired.waiting.desired if desired.HasField("waiting") else desired).instances
+
+
 def job_of(domain: Domain | None, task_name: str) -> Job | None:
     """Return the domain's job whose latest run has this name."""
     jobs = domain.jobs if domain is not None else ()

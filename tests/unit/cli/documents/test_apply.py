@@ -7,6 +7,7 @@ import pytest
 
 from diegod.cli.terminal import session
 from diegod.models.errors import DomainError, Reason
+from diegod.v1.cluster_pb2 import GetBbsStatusReply
 from diegod.v1.domain_pb2 import ListDomainsReply, UpsertDomainReply
 from diegod.v1.event_pb2 import WatchReply
 from diegod.v1.lrp_pb2 import DesireLrpReply
@@ -50,6 +51,7 @@ def storing(cluster: FakeCluster) -> FakeCluster:
         "LrpService/Get": NOT_FOUND,
         "TaskService/Get": NOT_FOUND,
         "TaskScheduleService/Get": NOT_FOUND,
+        "ClusterService/GetBbsStatus": GetBbsStatusReply(cluster_format=4),
         "DomainService/List": ListDomainsReply(),
         "DomainService/Upsert": UpsertDomainReply(),
         "LrpService/Desire": lambda r: DesireLrpReply(
@@ -73,7 +75,9 @@ def test_what_is_waited_for_is_stored_first(storing: FakeCluster, run: Run) -> N
     result = run("apply", "--detach", *files(WEB + "---\n" + NIGHTLY, SCHEMA, DB, SHOP))
     assert result.status == 0, result.err
     writes = [name for name, _ in storing.requests if name.endswith(("/Desire", "/Upsert"))]
+    assert [job.task for job in storing.asked("DomainService/Upsert")[0].jobs] == ["schema"]
     assert writes == [
+        "DomainService/Upsert",
         "DomainService/Upsert",
         "LrpService/Desire",
         "TaskService/Desire",
