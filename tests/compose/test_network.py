@@ -51,6 +51,12 @@ class Site:
     def shell(self, project: str, service: str, script: str) -> Done:
         return self.terminal.run("exec", "-d", project, f"{service}/0", "--", "sh", "-c", script)
 
+    def wait_for_page(self, project: str, client: str, url: str, text: str) -> None:
+        def is_served() -> bool:
+            return self.shell(project, client, f"wget -qO- {url}").out.strip() == text
+
+        until(f"{client} gets {text} from {url}", is_served, WAIT_S)
+
     def instances(self, project: str, service: str) -> list[dict[str, str]]:
         return self.terminal.run("lrp", "ps", "-d", project, service, "-o", "json").records
 
@@ -197,15 +203,14 @@ def test_a_guest_follows_its_owner_and_keeps_its_isolation(site: Site) -> None:
 
     deploy("one")
     wait_for_page(site.host, "127.0.0.1", 14000)
-    assert (page("db", "vpn"), page("app", "db"), page("vpn", "127.0.0.1")) == (
-        "hello",
-        "data",
-        "hello",
-    )
+    for client, url, text in (
+        *(("db", "vpn", "hello"), ("app", "db", "data"), ("vpn", "127.0.0.1", "hello")),
+        *(("other", "127.0.0.1", "hello"), ("visitor", "127.0.0.1", "alone")),
+    ):
+        site.wait_for_page("shared", client, url, text)
     (vpn,), (other,) = site.instances("shared", "vpn"), site.instances("shared", "other")
     assert not page("other", vpn["net_info"]["instance_address"])
     assert not page("app", other["net_info"]["instance_address"])
-    assert page("visitor", "127.0.0.1") == "alone"
     assert "eth0" not in site.shell("shared", "visitor", "ip link").succeeded().out
     attached = ("task", "run", "-d", "shared", "--network", "container:vpn")
     assert site.terminal.run(*attached, "--", "wget", "-qO-", "127.0.0.1").out == "hello\n"
@@ -236,8 +241,8 @@ def test_the_host_network_has_routes_names_and_checks(site: Site) -> None:
     }
     site.deploy("home", services).succeeded()
     wait_for_page(site.outside, HOST, 8123)
-    assert site.shell("home", "hub", "wget -qO- localhost:15432").out == "data\n"
-    assert site.shell("home", "db", "wget -qO- hub:8123").out == "hello\n"
+    site.wait_for_page("home", "hub", "localhost:15432", "data")
+    site.wait_for_page("home", "db", "hub:8123", "hello")
     assert site.shell("home", "hub", "hostname").out.strip() == socket.gethostname()
     route = ("lrp", "update", "-d", "home", "hub", "--publish", "18123")
     site.terminal.run(*route).succeeded()
@@ -269,4 +274,4 @@ def test_an_internal_network_has_no_way_out(site: Site) -> None:
         connect = f"nc -w 5 {OUTSIDE} 9000 -e /bin/busybox true"
         assert site.shell("inner", "web", connect).status == 0
         assert "refused" in site.shell("inner", "db", connect).err
-    assert site.shell("inner", "db", "wget -qO- web").out == "hello\n"
+    site.wait_for_page("inner", "db", "web", "hello")
