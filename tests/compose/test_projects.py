@@ -156,3 +156,21 @@ def test_the_options_of_a_build(dev: Dev, tmp_path: Path, served: str) -> None:
     for service in ("web", "worker"):
         assert sh(dev, "built", service, "cat /built") == "default hush\n"
     assert sh(dev, "built", "remote", "cat /bin/Other").startswith("FROM scratch")
+
+
+def test_up_builds_only_the_image_that_it_cannot_pull(
+    dev: Dev, tmp_path: Path, served: str
+) -> None:
+    """The test's web server is a registry that has no images."""
+    missing = served.removeprefix("http://") + "/app"
+    compose = (
+        f"name: pulled\nservices:\n  has: {{image: 'shell:1', build: ., {SLEEP}}}\n"
+        f"  lacks: {{image: '{missing}', build: ., {SLEEP}}}\n"
+    )
+    dockerfile = "FROM scratch\nCOPY busybox Dockerfile /bin/\n"
+    written(tmp_path, {"compose.yaml": compose, "Dockerfile": dockerfile})
+    shutil.copy(str(shutil.which("busybox")), tmp_path / "busybox")
+    up = ("compose", "-f", str(tmp_path / "compose.yaml"), "up", "-d")
+    _builder(dev, tmp_path).run(*up, timeout_s=180).succeeded()
+    assert "Dockerfile" not in sh(dev, "pulled", "has", "ls /bin")
+    assert "Dockerfile" in sh(dev, "pulled", "lacks", "ls /bin")

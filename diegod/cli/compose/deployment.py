@@ -27,6 +27,7 @@ from diegod.cli.compose.project_parts import (
     orphans,
     set_secrets,
 )
+from diegod.cli.compose.published_images import prefer_published
 from diegod.cli.compose.running_data import keep_running_data
 from diegod.cli.compose.service_mounts import complete_mounts
 from diegod.cli.compose.start_order import DeploymentOrder, plan_order
@@ -71,6 +72,7 @@ class DeployOptions:
     detach: bool = False
     yes: bool = False
     build: bool = True  # if False, a service with `build` uses the image that was built last
+    pull_first: bool = False  # a service with `image` and `build` uses that image if it can
     build_missing: bool = False  # without `build`: build the images that were never built
     newer_images: ImagePolicy = ImagePolicy.DEPLOYED
     start_stopped: bool = False  # also start the services that a user has stopped
@@ -97,7 +99,7 @@ async def deploy_project(session: Session, project: ComposeProject, options: Dep
     differences = DifferencePrinter(session, project.log, strict=options.strict)
     differences.report()
     async with session.client() as client:
-        built = build_images(await _needed_builds(client, project, options))
+        built = build_images(await _needed_builds(session, client, project, options))
         deployment = _Deployment(session, client, project, options, built)
         order = await plan_order(client, project, await deployment.prepare())
         changes = await deployment.check(order.documents)
@@ -130,7 +132,7 @@ async def prepare_one_off(
     differences = DifferencePrinter(session, project.log, strict=options.strict, only_breaking=True)
     differences.report()
     async with session.client() as client:
-        built = build_images(await _needed_builds(client, project, options))
+        built = build_images(await _needed_builds(session, client, project, options))
         deployment = _Deployment(session, client, project, options, built)
         images = await deployment.complete_services()
         (service,) = project.services
@@ -144,8 +146,10 @@ async def prepare_one_off(
 
 
 async def _needed_builds(
-    client: "Client", project: ComposeProject, options: DeployOptions
+    session: Session, client: "Client", project: ComposeProject, options: DeployOptions
 ) -> list[ImageBuild]:
+    if options.pull_first:
+        await prefer_published(session, client, project)
     if options.build:
         return project.builds
     earlier = await earlier_builds(client, project) if options.build_missing else project.builds

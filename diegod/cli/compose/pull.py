@@ -7,6 +7,7 @@ import typer
 from diegod.cli.compose.deployed import deployed_project
 from diegod.cli.compose.group import ProjectFlags, ServicesArgument, app
 from diegod.cli.compose.image_versions import PULLED_TAG
+from diegod.cli.compose.published_images import prefer_published
 from diegod.cli.compose.selected_project import check_errors, loaded_model, selected_project
 from diegod.cli.image.pulling import pull_on_cells
 from diegod.cli.terminal.errors import FAILED, CliError, one_line
@@ -41,14 +42,16 @@ async def pull(
     """Pull the newest images of the project's services.
 
     The cells fetch the images, and the containers keep running. The next `up` replaces the
-    containers whose images have changed. Images with a `build` section are skipped.
+    containers whose images have changed. Images that `up` builds are skipped.
     """
     model = await loaded_model(session, project.options(services, with_dependencies=include_deps))
     selected = selected_project(model)
     check_errors(selected.log, "nothing was pulled")
-    images = dict.fromkeys(each.definition.rootfs for each in selected.services if not each.build)
     failures = []
     async with session.client() as client:
+        if not ignore_buildable:
+            await prefer_published(session, client, selected)
+        images = dict.fromkeys(x.definition.rootfs for x in selected.services if not x.build)
         deployed = (await deployed_project(client, model.name)).only(model.selected)
         client = session.patient(client)
         for image in images:

@@ -104,6 +104,7 @@ async def run(
         strict=flags.strict,
         yes=True,
         build=flags.build,
+        pull_first=not flags.build,
         build_missing=True,
         newer_images=ImagePolicy.PULLED,
         start_stopped=True,

@@ -48,12 +48,13 @@ class PullPolicy(StrEnum):
 @dataclass(frozen=True)
 class UpFlags:
     build: Annotated[
-        bool,
+        bool | None,
         typer.Option(
             "--build/--no-build",
-            help="Build the images that have a `build` section, or use those that were built last.",
+            help="Build the images that have a `build` section, or use those that were built last "
+            "(default: build, unless the service's `image` can be pulled).",
         ),
-    ] = True
+    ] = None
     pull: Annotated[
         PullPolicy,
         typer.Option("--pull", help="With `always`, use the newest image of each tag."),
@@ -128,7 +129,8 @@ async def up(
         remove_orphans=flags.remove_orphans,
         dry_run=flags.dry_run,
         yes=True,
-        build=flags.build,
+        build=flags.build is not False,
+        pull_first=flags.build is None,
         newer_images=ImagePolicy.LATEST if flags.pull is PullPolicy.ALWAYS else ImagePolicy.PULLED,
         start_stopped=True,
         force_recreate=(services or model.selected) if flags.force_recreate else (),

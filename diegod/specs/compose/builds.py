@@ -63,9 +63,6 @@ def _build(service: ComposeService, part: ComposePart, path: str) -> None:
         pulls=bool((pull := settings.get("pull")) and values.truth(pull)),
     )
     service.definition.rootfs = f"{_SCHEME}{complete}"
-    if image and pull_policy(service) not in ("build", "never"):
-        why = "the image is built; Compose would first try to pull it: remove `build` to pull it"
-        service.changed(part, path, why)
 
 
 def _context(service: ComposeService, part: ComposePart) -> Path | str:

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 import pytest
-from diegod.contracts.backend import BackendError, ContainerBackend
+from diegod.contracts.backend import BackendError, ContainerBackend, ContainerOptions
 from diegod.testing.backend_bench import Bench
 from diegod.testing.backend_suite import BackendSuite
 from diegod.testing.suite_concurrency import ConcurrencySuite
@@ -39,3 +39,11 @@ class TestDocker(
 def _has_every_capability() -> bool:
     last = int(Path("/proc/sys/kernel/cap_last_cap").read_text())
     return f"CapBnd:\t{(2 << last) - 1:016x}" in Path("/proc/self/status").read_text()
+
+    @pytest.mark.parametrize("option", ["terminal", "standard_input"])
+    async def test_input_stays_open_without_a_client(self, bench, backend, option) -> None:
+        """At end-of-file, `cat` would exit and stop the container during the command."""
+        spec = bench.spec("/bin/sh", "-c", "cat", options=ContainerOptions(**{option: True}))
+        await bench.start(backend, spec)
+        result = await backend.exec(spec.handle, ("/bin/sh", "-c", "sleep 0.5; exit 3"), {}, 10)
+        assert result.status == 3
