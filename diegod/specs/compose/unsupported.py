@@ -157,7 +157,7 @@ LEFT_OUT_BELOW: Mapping[str, Ignored] = {
     ),
     "volumes.bind.propagation": Ignored(
         "mounts are not propagated between the cell and the container",
-        True,
+        lambda part: "shared" in values.text(part),
         same=("private", "rprivate"),
     ),
     "volumes.bind.recursive": Ignored("the cell's backend decides whether submounts are included"),

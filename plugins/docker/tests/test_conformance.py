@@ -35,11 +35,6 @@ class TestDocker(
             if _has_every_capability() or "dockerd lacks" not in str(error):
                 raise
 
-
-def _has_every_capability() -> bool:
-    last = int(Path("/proc/sys/kernel/cap_last_cap").read_text())
-    return f"CapBnd:\t{(2 << last) - 1:016x}" in Path("/proc/self/status").read_text()
-
     @pytest.mark.parametrize("option", ["terminal", "standard_input"])
     async def test_input_stays_open_without_a_client(self, bench, backend, option) -> None:
         """At end-of-file, `cat` would exit and stop the container during the command."""
@@ -47,3 +42,8 @@ def _has_every_capability() -> bool:
         await bench.start(backend, spec)
         result = await backend.exec(spec.handle, ("/bin/sh", "-c", "sleep 0.5; exit 3"), {}, 10)
         assert result.status == 3
+
+
+def _has_every_capability() -> bool:
+    last = int(Path("/proc/sys/kernel/cap_last_cap").read_text())
+    return f"CapBnd:\t{(2 << last) - 1:016x}" in Path("/proc/self/status").read_text()
