@@ -137,6 +137,8 @@ def test_a_tree_does_not_include_the_directories_of_diegod(dev: Dev) -> None:
     assert (done.err.count("Read-only"), done.err.count("busy")) == (1, 2), done.shown
     done = task(dev, "tree", f"cd /h{dev.directory} && {listing}", "-v", "/:/h:ro")
     assert done.out == "cluster.json\n", done.shown
+    done = task(dev, "tree", f"cd /h/{inside} && {listing}", "--userns", "-v", f"{home}:/h")
+    assert done.out == "cluster.json\n", done.shown
     done = task(dev, "tree", "ls /h", "-v", f"{dev.directory}/ca:/h")
     assert done.status == 125
     assert "no grant includes" in done.err

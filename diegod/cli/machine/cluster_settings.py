@@ -16,7 +16,7 @@ from diegod.models.settings.keys import GRANTS, change_problems
 from diegod.models.settings.needed_grants import missing_grants, needed_grants
 from diegod.models.settings.table import SettingsTable, setting_key
 from diegod.specs.json_form import json_form
-from diegod.v1.record_pb2 import Setting, Task
+from diegod.v1.record_pb2 import ActualLrp, Setting, Task
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -157,13 +157,11 @@ async def _still_running(client: "Client", domain: str) -> list[str]:
     settings = SettingsTable(await client.settings.list(GRANTS))
     cells = {status.cell.cell_id: status.cell for status in await client.cells.list()}
     tasks = await client.tasks.list(domain=domain, state=Task.RUNNING)
-    rows = [(row, f"task {name_of(row)}") for row in tasks]
-    instances = [
-        (row, f"{row.process_guid}/{row.index}")
-        for row in await client.lrps.instances(domain=domain)
-    ]
+    instances = await client.lrps.instances(domain=domain)
+    rows: list[tuple[Task | ActualLrp, str]] = [(row, f"task {name_of(row)}") for row in tasks]
+    rows += ((row, f"{row.process_guid}/{row.index}") for row in instances)
     lines = []
-    for row, name in (*rows, *instances):
+    for row, name in rows:
         cell, needed = cells.get(row.cell_id), needed_grants(row.needs)
         if cell is None or needed is None:
             continue

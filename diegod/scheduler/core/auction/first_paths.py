@@ -14,7 +14,7 @@ from diegod.models.settings.needed_grants import needed_grants
 from diegod.scheduler.core.snapshot import ClusterSnapshot
 from diegod.scheduler.core.volume_users import needs_of
 from diegod.v1.definition_pb2 import LrpDefinition
-from diegod.v1.record_pb2 import PlacementNeeds
+from diegod.v1.record_pb2 import DesiredLrp, PlacementNeeds, Task
 
 EligibleCells = Callable[[ClusterSnapshot, PlacementNeeds], Sequence[str]]
 
@@ -53,7 +53,8 @@ def cell_of_group(snapshot: ClusterSnapshot, work: Work, eligible_cells: Eligibl
 
 def _users(snapshot: ClusterSnapshot, domain: str) -> Iterator[tuple[PlacementNeeds, list[str]]]:
     lrps = (row for row in snapshot.desired.values() if row.mode != LrpDefinition.GLOBAL)
-    for row in (*lrps, *snapshot.pending.values()):
+    rows: list[DesiredLrp | Task] = [*lrps, *snapshot.pending.values()]
+    for row in rows:
         for needs in needs_of(row) if row.domain == domain else ():
             if (needed := needed_grants(needs)) and needed.paths:
                 yield needs, [path.subject for path in needed.paths]
