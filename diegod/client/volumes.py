@@ -27,7 +27,7 @@ class Volumes:
         domain: str = "",
         driver: str = "",
         driver_options: Mapping[str, str] | None = None,
-        origin: "record_pb2.Volume.Origin" = record_pb2.Volume.NAMED,
+        origin: "record_pb2.Volume.Origin.ValueType" = record_pb2.Volume.NAMED,
         placed_with: str = "",
         cause: str = "",
     ) -> record_pb2.Volume:

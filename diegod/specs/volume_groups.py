@@ -20,7 +20,7 @@ _Directory = tuple[str, int]
 
 def partners(definitions: Iterable[Work], volumes: Mapping[str, Volume]) -> dict[str, str]:
     """Return, for each volume that has no cell yet, the volume to place it with."""
-    found = {}
+    found: dict[str, str] = {}
     for group, _ in _groups(definitions, volumes):
         names = sorted(name for name, index in group if index == 0)
         placed = [name for name in names if directory_cell(volumes[name], 0)]

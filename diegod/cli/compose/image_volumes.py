@@ -45,7 +45,7 @@ class ImageVolumeReader:
         return stored is not None and is_same_image(stored.rootfs, self.image_of(service))
 
     async def read(self, service: ComposeService, stored: LrpDefinition | None) -> ImageVolumes:
-        if service.build in self.built:
+        if service.build is not None and service.build in self.built:
             return ImageVolumes(await asyncio.to_thread(self.built[service.build][1].volumes))
         image = self.image_of(service)
         if not is_image(image):

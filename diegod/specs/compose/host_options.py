@@ -51,7 +51,9 @@ def sysctls(service: ComposeService, part: ComposePart, path: str) -> None:
     `sysctls`, so such a file is still deployed, with a report."""
     mode = service.fields.get("network_mode")
     is_host = mode is not None and values.text(mode) == "host"
-    network = ContainerOptions(network_mode=ContainerOptions.HOST if is_host else None)
+    network = (
+        ContainerOptions(network_mode=ContainerOptions.HOST) if is_host else ContainerOptions()
+    )
     for name, value in named(part):
         if why := host_sysctl_problem(name.strip(), network):
             service.left_out(value, path, f"{name[:80]} {why}", breaking=True)

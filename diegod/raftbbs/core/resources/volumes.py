@@ -57,7 +57,7 @@ def create(view: View, command: c.CreateVolume, context: CommandContext) -> Deci
     return created(volume)
 
 
-def _complete(volume: Volume, origin: "Volume.Origin", placed_with: str) -> Decision:
+def _complete(volume: Volume, origin: "Volume.Origin.ValueType", placed_with: str) -> Decision:
     """A volume that was created before format 4 has the origin NAMED, whatever it is used for."""
     wanted = volume.origin or origin, placed_with or volume.placed_with
     if wanted == (volume.origin, volume.placed_with):

@@ -128,7 +128,8 @@ class FirstUses:
     def _placed(self, is_task: bool, guid: str) -> dict[VolumeNeed, str]:
         """Return the cell of each directory that a placed container of the workload mounts."""
         if (is_task, guid) not in self._placed_by_user:
-            snapshot, found = self._snapshot, {}
+            snapshot = self._snapshot
+            found: dict[VolumeNeed, str] = {}
             for row in [snapshot.tasks[guid]] if is_task else snapshot.instances_of(guid):
                 if snapshot.is_present(cell_id := row.cell_id or row.placed_cell_id):
                     index = 0 if isinstance(row, Task) else row.index
