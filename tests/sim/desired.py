@@ -155,7 +155,8 @@ def _excused(ring: "Ring", lrp: DesiredLrp, indexes: list[int]) -> bool:
     """Some may be missing, none may be there twice or be too many."""
     if len(set(indexes)) < len(indexes) or indexes[-1:] > [lrp.instances - 1]:
         return False
-    if lrp.depends_on and not _is_whole(ring, lrp.depends_on[0].lrp):
+    is_up = _is_whole if indexes else _is_rolled_out
+    if lrp.depends_on and not is_up(ring, lrp.depends_on[0].lrp):
         return True
     cells = open_cells(ring)
     if lrp.needs.network_of or lrp.needs.published_ports:

@@ -4,7 +4,7 @@ The BBS state machine depends on `DependencyStatus.is_met`, so a change to it ne
 format. The details are never stored by a rule.
 """
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from enum import Enum, auto
 from typing import NamedTuple
 
@@ -48,6 +48,11 @@ def first_gates(desired: DesiredLrp) -> Collection[Dependency]:
     rollout = desired.rollout
     has_been_up = rollout.state == Rollout.DONE or rollout.stable_definition_revision
     return () if has_been_up else desired.depends_on
+
+
+def has_started(rows: Iterable[ActualLrp]) -> bool:
+    """Return whether a cell has claimed any of an LRP's instances."""
+    return any(row.state != ActualLrp.UNCLAIMED or row.crash_count for row in rows)
 
 
 def latest_instances(desired: DesiredLrp) -> int:

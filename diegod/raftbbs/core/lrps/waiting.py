@@ -11,6 +11,7 @@ from diegod.models.cluster.brain_lock import BRAIN_LOCK
 from diegod.models.lifecycle.dependencies import (
     WAITING_VERSIONS,
     first_gates,
+    has_started,
     job_of,
     lrp_status,
     task_status,
@@ -21,7 +22,7 @@ from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.core.resources.scoped_names import lrp_in, task_in
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.definition_pb2 import Dependency
-from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, Task
+from diegod.v1.record_pb2 import Change, DesiredLrp, Task
 
 
 def postponed(
@@ -66,10 +67,7 @@ def _is_supported(view: View) -> bool:
 
 def _has_started(view: View, desired: DesiredLrp) -> bool:
     """A first version that still waits serves nothing, so the next one replaces it at once."""
-    if not first_gates(desired):
-        return True
-    rows = view.instances(desired.process_guid)
-    return any(row.state != ActualLrp.UNCLAIMED or row.crash_count for row in rows)
+    return not first_gates(desired) or has_started(view.instances(desired.process_guid))
 
 
 def _is_settled(view: View, old: DesiredLrp, dependency: Dependency) -> bool:

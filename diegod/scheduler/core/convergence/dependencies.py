@@ -12,6 +12,7 @@ from diegod.models.lifecycle.dependencies import (
     DependencyStatus,
     failure_suffix,
     first_gates,
+    has_started,
     job_of,
     lrp_status,
     needs_latest,
@@ -54,10 +55,14 @@ def task_waits_for(snapshot: ClusterSnapshot, task: Task) -> str:
 
 
 def instances_wait_for(snapshot: ClusterSnapshot, desired: DesiredLrp | None) -> str:
-    """Describe what holds back the instances of an LRP that has never been stable."""
-    if desired is None:
+    """Describe what holds back the instances of an LRP that has never been stable.
+
+    Once it has started, an update of a dependency does not delay its restarts.
+    """
+    if desired is None or not (gates := first_gates(desired)):
         return ""
-    return unmet(snapshot, first_gates(desired), desired.domain, latest=True)
+    latest = not has_started(snapshot.rows_of(desired.process_guid))
+    return unmet(snapshot, gates, desired.domain, latest=latest)
 
 
 def version_waits_for(snapshot: ClusterSnapshot, desired: DesiredLrp) -> str:
