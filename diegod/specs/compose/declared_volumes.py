@@ -23,7 +23,7 @@ class DeclaredVolumes:
 
 def declared_volumes(model: ComposeModel) -> DeclaredVolumes:
     """An invalid declaration is left out, and the model's log reports it."""
-    section, own, external = model.section("volumes"), set(), set()
+    section, own, external = model.section("volumes"), set[str](), set[str]()
     for key, settings in section.members.items():
         with model.log.refusing(section.keys[key], f"volumes.{key}"):
             (external if is_external(settings) else own).add(volume_name(model.name, section, key))

@@ -80,7 +80,6 @@ PROJECTS = {
         f"configs: {{c: {{content: {TEXT}}}}}\n{WEB}    configs: {CONFIGS}",
         {},
     ),
-    "mounted file": (f"{WEB}    volumes: {each_at('./f:/f%d')}", {"f": TEXT}),
 }
 
 

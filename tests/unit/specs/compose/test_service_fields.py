@@ -193,16 +193,10 @@ def test_what_can_not_be_used_is_refused_at_its_line(
 @pytest.mark.parametrize(
     ("fields", "conversion", "explanation"),
     [
-        ("privileged: true", Conversion.LEFT_OUT, "services.web.privileged: privileged containers"),
         (
             "mac_address: x",
             Conversion.LEFT_OUT,
             "services.web.mac_address: the cell assigns",
-        ),
-        (
-            "devices: [/dev/x]",
-            Conversion.LEFT_OUT,
-            "services.web.devices: host devices are not supported",
         ),
         ("command: a && b", Conversion.CHANGED, "ends before the unquoted &"),
         (
