@@ -4,7 +4,7 @@ import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
-from diegod.rootfs.busybox import build_busybox
+from diegod.rootfs.busybox import TEMPLATE, build_busybox
 from tests.images.packing import flags, pack, run
 
 #: Runs its arguments as a script. As process 1 it exits on SIGTERM, so that stopping is quick.
@@ -14,6 +14,7 @@ trap 'exit 143' TERM
 sh -c "$*" &
 wait $!
 """
+_COMMON = ("--config.entrypoint=/start", "--config.env=PATH=/usr/sbin:/usr/bin:/sbin:/bin")
 _DEFAULTS = {
     "shell:1": flags("cmd", ["sleep 1000000"]),
     "web:1": [*flags("cmd", ["httpd -f -p 80 -h /www"]), "--config.exposedports=80/tcp"],
@@ -29,14 +30,14 @@ def archives(directory: Path) -> Iterator[tuple[Path, str]]:
     """Build each image, and yield its archive and its name."""
     root, layout = directory / "root", directory / "layout"
     build_busybox(root, Path(str(shutil.which("busybox"))))
-    for name in ("www", "data"):
-        (root / name).mkdir(exist_ok=True)
+    (root / TEMPLATE).unlink()  # or a cell would write its demo page
+    (root / "data").mkdir()
     (root / "www/index.html").write_text("the image's page\n")
     (root / "start").write_text(_START)
     (root / "start").chmod(0o755)
     for image, defaults in _DEFAULTS.items():
         tag = image.partition(":")[0]
-        pack(layout, tag, root, "--config.entrypoint=/start", "--config.env=PATH=/bin", *defaults)
+        pack(layout, tag, root, *_COMMON, *defaults)
         archive = directory / f"{tag}.tar"
         run("skopeo", "copy", "-q", f"oci:{layout}:{tag}", f"docker-archive:{archive}:{image}")
         yield archive, image
