@@ -1,0 +1,85 @@
+"""What the Compose files of self-hosted applications commonly rely on."""
+
+import os
+
+import pytest
+
+from tests.compose.cases.comparison import Comparison, Observations
+from tests.compose.cases.project import Project
+
+pytestmark = [pytest.mark.root, pytest.mark.timeout(400)]
+
+
+def test_a_proxy_gets_ports_80_and_443_for_its_own_certificates(compare: Comparison) -> None:
+    """Plain HTTP on port 443 shows that nothing terminates TLS before the container."""
+    file = "services: {proxy: {image: 'web:1', ports: ['80:80', '443:80'], volumes: [./www:/www]}}"
+    challenge = "/.well-known/acme-challenge/token"
+
+    def scenario(project: Project) -> Observations:
+        project.write("compose.yaml", file)
+        project.write(f"www{challenge}", "proof")
+        project.up()
+        return {
+            str(port): project.await_page(port, challenge, other_than="404") for port in (80, 443)
+        }
+
+    compare(scenario, {"80": "proof", "443": "proof"})
+
+
+def test_a_user_can_write_to_the_directory_that_was_prepared_for_it(compare: Comparison) -> None:
+    file = """
+        services:
+          app:
+            image: shell:1
+            user: "2000:2000"
+            read_only: true
+            tmpfs: ["/run:size=16M,mode=1777,exec", /tmp]
+            volumes: ["./data:/v/data", "./config:/v/config"]
+            secrets: [password]
+        secrets: {password: {file: password.txt}}
+    """
+
+    def scenario(project: Project) -> Observations:
+        project.write("compose.yaml", file)
+        project.write("password.txt", "salt")
+        settings = project.write("config/settings", "a", 0o600)
+        (project.directory / "data").mkdir()
+        for path in (settings, settings.parent, project.directory / "data"):
+            os.chown(path, 2000, 2000)
+        project.up()
+        project.shell("app", "touch /v/data/row /tmp/row /run/pid; echo b >> /v/config/settings")
+        return {
+            "written": project.shell("app", "ls /v/data/row /tmp/row /run/pid").split(),
+            "settings": project.shell("app", "cat /v/config/settings"),
+            "secret": project.shell("app", "cat /run/secrets/password"),
+        }
+
+    written = ["/run/pid", "/tmp/row", "/v/data/row"]
+    compare(scenario, {"written": written, "settings": "ab", "secret": "salt"})
+
+
+def test_a_container_sees_its_host_name_and_limits(compare: Comparison) -> None:
+    file = """
+        services:
+          mail:
+            image: shell:1
+            hostname: mail.example.com
+            shm_size: 128m
+            command: ["ulimit -Sn > /tmp/limits; ulimit -Hn >> /tmp/limits; sleep 1000000"]
+            ulimits: {nofile: {soft: 2048, hard: 4096}}
+            sysctls: {net.core.somaxconn: 1234}
+    """
+    scripts = {
+        "name": "hostname -f",
+        "shm": "df -m /dev/shm | awk 'NR == 2 { print $2 }'",
+        "files": "[ $(wc -l < /tmp/limits) = 2 ] && cat /tmp/limits",
+        "sysctl": "cat /proc/sys/net/core/somaxconn",
+    }
+
+    def scenario(project: Project) -> Observations:
+        project.write("compose.yaml", file)
+        project.up()
+        return {name: project.await_output("mail", script) for name, script in scripts.items()}
+
+    expected = {"name": "mail.example.com", "shm": "128", "files": "2048\n4096", "sysctl": "1234"}
+    compare(scenario, expected)
