@@ -5,6 +5,7 @@ local image. `compose pull` records the tag's new digest in the service's tags, 
 container, and the next `compose up` uses it.
 """
 
+import re
 from enum import Enum
 from typing import TYPE_CHECKING
 
@@ -29,6 +30,8 @@ if TYPE_CHECKING:
 #: The image, with its digest, that `compose pull` has fetched for a service.
 PULLED_TAG = "compose.pulled"
 _SCHEME = f"{DOCKER}://"
+#: The tag of a build is the start of its digest.
+_BUILD_TAG = re.compile(r"[0-9a-f]{12}")
 
 
 class ImagePolicy(Enum):
@@ -79,24 +82,35 @@ async def _newer_versions(
 
 
 async def earlier_builds(client: "Client", project: ComposeProject) -> dict[ImageBuild, str]:
-    """Return the name of the image that was imported last for each build that has one."""
+    """Return the image to use instead of building, for each build that has one in the cluster.
+
+    It is the newer of the last build and an image that was imported under the name in the file.
+    """
     if not project.builds:
         return {}
     images = sorted(await client.imported_images.list(), key=lambda e: e.since.ToNanoseconds())
-    tags = {
-        repository: tag
-        for image in images
-        for repository, _, tag in (e.rpartition(":") for e in visible_names(image, [project.name]))
-    }
-    found = {
-        build: f"{build.name}:{tag}"
-        for build in project.builds
-        if (tag := tags.get(full_name(build.name).rpartition(":")[0]))
-    }
+    named = [(name, each.digest) for each in images for name in visible_names(each, [project.name])]
+    found = {}
+    for service in project.services:
+        if service.build is None:
+            continue
+        for name, digest in named:
+            if _SCHEME + name == service.definition.rootfs:
+                found[service.build] = f"{name}@{digest}"
+            elif built := _built_name(service.build, name):
+                found[service.build] = built
     for service in project.services:  # after a change was undone, an earlier image runs again
-        if service.build in found and isinstance(service.definition, LrpDefinition):
-            stored = await stored_lrp(client, service.definition)
-            rootfs = stored.desired_lrp.definition.rootfs if stored else ""
-            if rootfs.startswith(f"{_SCHEME}{service.build.name}:"):
-                found[service.build] = rootfs.removeprefix(_SCHEME).partition("@")[0]
+        build, definition = service.build, service.definition
+        if build is None or build not in found or "@" in found[build]:
+            continue
+        if isinstance(definition, LrpDefinition) and (lrp := await stored_lrp(client, definition)):
+            name = lrp.desired_lrp.definition.rootfs.removeprefix(_SCHEME).partition("@")[0]
+            found[build] = _built_name(build, name) or found[build]
     return found
+
+
+def _built_name(build: ImageBuild, name: str) -> str:
+    """Return the name as `build_images` writes it, or "" if it is not the name of such a build."""
+    repository, _, tag = full_name(name).rpartition(":")
+    is_built = repository == full_name(build.name).rpartition(":")[0] and _BUILD_TAG.fullmatch(tag)
+    return f"{build.name}:{tag}" if is_built else ""

@@ -21,7 +21,15 @@ Engines = tuple[Docker, Diegod, Machine]
 
 
 @pytest.fixture(scope="package")
-def engines(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Engines]:
+def archives(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
+    """The archive of each image, by its name."""
+    return {image: archive for archive, image in images.archives(tmp_path_factory.mktemp("i"))}
+
+
+@pytest.fixture(scope="package")
+def engines(
+    tmp_path_factory: pytest.TempPathFactory, archives: dict[str, Path]
+) -> Iterator[Engines]:
     """Both engines with the images of the cases, and a client's machine."""
     directory = tmp_path_factory.mktemp("e")
     with (
@@ -29,7 +37,7 @@ def engines(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Engines]:
         docker_on(host, directory / "d") as docker,
         diegod_on(cells, new_terminal(directory / "h")) as diegod,
     ):
-        for archive, image in images.archives(directory):
+        for image, archive in archives.items():
             docker.load(archive, image)
             diegod.load(archive, image)
         yield docker, diegod, client

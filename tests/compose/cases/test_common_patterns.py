@@ -1,6 +1,7 @@
 """What the Compose files of self-hosted applications commonly rely on."""
 
 import os
+from pathlib import Path
 
 import pytest
 
@@ -83,3 +84,25 @@ def test_a_container_sees_its_host_name_and_limits(compare: Comparison) -> None:
 
     expected = {"name": "mail.example.com", "shm": "128", "files": "2048\n4096", "sysctl": "1234"}
     compare(scenario, expected)
+
+
+def test_up_without_a_build_uses_the_image_that_was_imported_last(
+    compare: Comparison, archives: dict[str, Path]
+) -> None:
+    """CI builds the image. Only `database:1` runs a server on port 5432."""
+    file = "services: {app: {build: ., image: 'ci/app:${TAG:-1}'}}"
+
+    def scenario(project: Project) -> Observations:
+        def port_after_up(**environ: str) -> str:
+            project.run("up", "-d", "--no-build", **environ)
+            return project.await_output("app", "netstat -ltn | grep -oE ':(80|5432) '")
+
+        project.write("compose.yaml", file)
+        project.write("Dockerfile", "FROM web:1")
+        project.engine.load(archives["web:1"], "ci/app:1")
+        project.engine.load(archives["web:1"], "ci/app:2")
+        first = port_after_up()
+        project.engine.load(archives["database:1"], "ci/app:1")
+        return {"first": first, "imported": port_after_up(), "other tag": port_after_up(TAG="2")}
+
+    compare(scenario, {"first": ":80", "imported": ":5432", "other tag": ":80"})
