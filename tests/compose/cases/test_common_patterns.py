@@ -34,7 +34,7 @@ def test_a_user_can_write_to_the_directory_that_was_prepared_for_it(compare: Com
             image: shell:1
             user: "2000:2000"
             read_only: true
-            tmpfs: ["/run:size=16M,mode=1777,exec", /tmp]
+            tmpfs: ["/pids:size=16M,mode=1777,exec", /tmp]
             volumes: ["./data:/v/data", "./config:/v/config"]
             secrets: [password]
         secrets: {password: {file: password.txt}}
@@ -48,14 +48,14 @@ def test_a_user_can_write_to_the_directory_that_was_prepared_for_it(compare: Com
         for path in (settings, settings.parent, project.directory / "data"):
             os.chown(path, 2000, 2000)
         project.up()
-        project.shell("app", "touch /v/data/row /tmp/row /run/pid; echo b >> /v/config/settings")
+        project.shell("app", "touch /v/data/row /tmp/row /pids/app; echo b >> /v/config/settings")
         return {
-            "written": project.shell("app", "ls /v/data/row /tmp/row /run/pid").split(),
+            "written": project.shell("app", "ls /v/data/row /tmp/row /pids/app").split(),
             "settings": project.shell("app", "cat /v/config/settings"),
             "secret": project.shell("app", "cat /run/secrets/password"),
         }
 
-    written = ["/run/pid", "/tmp/row", "/v/data/row"]
+    written = ["/pids/app", "/tmp/row", "/v/data/row"]
     compare(scenario, {"written": written, "settings": "ab", "secret": "salt"})
 
 
