@@ -3,7 +3,7 @@
 import ctypes
 import os
 import stat
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -15,16 +15,25 @@ _MS_RDONLY, _MS_NOSUID, _MS_NODEV, _MS_NOEXEC, _MS_REMOUNT = 1, 2, 4, 8, 32
 _RETAINED_FLAGS = _MS_NOSUID | _MS_NODEV | _MS_NOEXEC
 
 
-def attach_inner(top: Path, inner: Sequence[Mount]) -> None:
-    """`top` must be a private mount, or the new mounts would appear on the host. Raises OSError."""
+def _bind(source: Path, target: Path) -> None:
+    mount(source, target, MS_BIND)
+
+
+def attach_inner(
+    top: Path, inner: Sequence[Mount], bind: Callable[[Path, Path], None] = _bind
+) -> None:
+    """`top` must be a private mount, or the new mounts would appear on the host. Raises OSError.
+
+    `bind` makes a bind mount that is not recursive, with the same ID mapping as `top`.
+    """
     for each in inner:
         with _opened(top, each.path) as target:
             if each.source is not None:
-                mount(each.source, target, MS_BIND)
+                bind(each.source, target)
             elif stat.S_ISDIR(target.stat().st_mode):
                 mount(Path("tmpfs"), target, _MS_RDONLY | _RETAINED_FLAGS, "tmpfs", "mode=755")
             else:
-                mount(Path(os.devnull), target, MS_BIND)
+                _bind(Path(os.devnull), target)
         with _opened(top, each.path) as mounted:
             mount(None, mounted, MS_PRIVATE)
             if each.read_only:

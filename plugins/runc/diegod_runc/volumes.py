@@ -100,7 +100,7 @@ def _attach_source(mount: Mount, source: Path, rootfs: Path, ids: IdMapping) -> 
         if not os.path.samestat(wanted, os.fstat(mounted)):
             raise BackendError(f"cannot mount {mount.path}: the mount point was moved")
         syscalls.make_private(_path_of(mounted))  # or a nested mount would appear in the source
-        attach_inner(_path_of(mounted), mount.inner)
+        attach_inner(_path_of(mounted), mount.inner, ids.bind)
         if mount.read_only:
             syscalls.make_read_only(_path_of(mounted))
 
