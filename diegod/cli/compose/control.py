@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -15,7 +16,8 @@ from diegod.cli.compose.deployed import (
     service_of,
 )
 from diegod.cli.compose.group import ProjectFlags, ServicesArgument, app
-from diegod.cli.lrp.store import all_up
+from diegod.cli.compose.ordered_start import start_in_order
+from diegod.cli.compose.service_graph import ServiceGraph
 from diegod.cli.lrp.watch import wait_until_gone
 from diegod.cli.terminal.errors import NOT_FOUND, CliError
 from diegod.cli.terminal.session import Session
@@ -24,6 +26,7 @@ from diegod.models.errors import DomainError, Reason
 from diegod.models.network.workload_names import name_of
 from diegod.specs.compose.model import ComposeModel
 from diegod.specs.compose.project import convert_project
+from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.lrp_pb2 import ControlLrpRequest
 from diegod.v1.record_pb2 import DesiredLrp, Task
 
@@ -48,9 +51,10 @@ async def stop(session: Session, project: ProjectFlags, services: ServicesArgume
 
 @verb(app, "start")
 async def start(session: Session, project: ProjectFlags, services: ServicesArgument = None) -> None:
-    """Start stopped services.
+    """Start stopped services, after the services that they depend on.
 
-    Changes to the Compose file do not take effect: use `up` for that. Jobs do not run again.
+    Changes to the Compose file or to mounted files do not take effect: use `up` for that. Jobs do
+    not run again.
     """
     await _start(session, project, services, restart=False)
 
@@ -67,7 +71,8 @@ async def restart(
 ) -> None:
     """Replace the containers of services with new ones.
 
-    Changes to the Compose file do not take effect: use `up` for that. Jobs do not run again.
+    Changes to the Compose file or to mounted files do not take effect: use `up` for that. Jobs do
+    not run again.
     """
     await _start(session, project, services, restart=True, with_dependants=not no_deps)
 
@@ -76,7 +81,7 @@ async def stop_services(
     session: Session, client: "Client", deployed: DeployedProject, cause: str
 ) -> None:
     await cancel_tasks(session, client, [e for e in deployed.tasks if not is_one_off(e)], cause)
-    for group in reversed([*deployed.in_start_order()]):
+    for group in reversed([*deployed.graph.groups()]):
         stopping = [
             (await client.lrps.control(lrp.process_guid, ControlLrpRequest.STOP, cause=cause))
             for lrp in group
@@ -111,15 +116,41 @@ async def _start(
     model = await model_of(session, project)
     cause = f"diegod compose {'restart' if restart else 'start'}"
     async with session.client() as client:
-        deployed = await find_project(session, client, model, services)
-        _check_deployed(deployed, services or ())
-        if restart and services and with_dependants:
-            everything = await find_project(session, client, model, None)
-            deployed = everything.only(_with_dependants(model, services, everything))
-        client = session.patient(client)
-        for group in deployed.in_start_order():
-            started = [await _started(client, lrp, cause, restart=restart) for lrp in group]
-            await all_up(session, client, started)
+        _check_deployed(await find_project(session, client, model, services), services or ())
+        deployed = await find_project(session, client, model, None)
+        names = [*(services or deployed.services)]
+        if services and with_dependants:
+            names = _with_dependants(model, services, deployed)
+        graph = _with_dependencies(deployed, names, of_stopped_only=restart)
+        _report_copies(session, [each for each in graph.lrps if service_of(each) in names])
+        await start_in_order(
+            session, session.patient(client), graph, cause, restart=names if restart else ()
+        )
+
+
+def _report_copies(session: Session, lrps: Sequence[DesiredLrp]) -> None:
+    """Under Docker, a restart is the usual way to apply an edit of a mounted file."""
+    if names := sorted(service_of(each) for each in lrps if _has_copies(each.definition)):
+        session.say(
+            f"{', '.join(names)}: local edits of mounted files and secrets are not applied. "
+            "To apply them, run diegod compose up -d"
+        )
+
+
+def _has_copies(definition: LrpDefinition) -> bool:
+    has_layers = any(each.layer or each.seed_layer for each in definition.volume_mounts)
+    return bool(has_layers or definition.volume_mounted_files or definition.secrets)
+
+
+def _with_dependencies(
+    deployed: DeployedProject, services: Sequence[str], *, of_stopped_only: bool
+) -> ServiceGraph:
+    """Return the graph of these services and of the services that they need to start."""
+    chosen = deployed.only(services).graph.lrps
+    starting = [name_of(each) for each in chosen if each.stopped or not of_stopped_only]
+    names = {*deployed.graph.needed_by(starting), *map(name_of, chosen)}
+    lrps = [each for each in deployed.lrps if name_of(each.desired_lrp) in names]
+    return replace(deployed, lrps=lrps).graph
 
 
 def _with_dependants(
@@ -132,11 +163,6 @@ def _with_dependants(
     for name in names:  # it grows
         names += [e for e in running if e not in names and name in restarts_with.get(e, ())]
     return names
-
-
-async def _started(client: "Client", lrp: DesiredLrp, cause: str, *, restart: bool) -> DesiredLrp:
-    action = ControlLrpRequest.RESTART if restart and not lrp.stopped else ControlLrpRequest.START
-    return (await client.lrps.control(lrp.process_guid, action, cause=cause)).desired_lrp
 
 
 def _check_deployed(deployed: DeployedProject, services: Sequence[str]) -> None:

@@ -1,18 +1,17 @@
 """Finds the LRPs and tasks of a Compose project in the cluster, by their domain and their tags."""
 
 import asyncio
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
-from graphlib import CycleError, TopologicalSorter
 from typing import TYPE_CHECKING
 
 from diegod.cli.compose.group import ProjectFlags
 from diegod.cli.compose.selected_project import loaded_model
+from diegod.cli.compose.service_graph import ServiceGraph
 from diegod.cli.record.workloads import or_none
 from diegod.cli.terminal.errors import NOT_FOUND, USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.models.hints.did_you_mean import unknown
-from diegod.models.network.workload_names import name_of
 from diegod.specs.compose.conversion_report import Conversion
 from diegod.specs.compose.model import ComposeModel
 from diegod.specs.compose.one_off import ONE_OFF_TAG
@@ -59,23 +58,10 @@ class DeployedProject:
         tasks = [each for each in self.tasks if service_of(each) in services]
         return DeployedProject(self.name, lrps, tasks)
 
-    def in_start_order(self) -> Iterator[list[DesiredLrp]]:
-        """Yield groups of LRPs. Each LRP depends only on LRPs of earlier groups."""
-        lrps = {name_of(each.desired_lrp): each.desired_lrp for each in self.lrps}
-        names = {lrp.process_guid: name for name, lrp in lrps.items()} | {n: n for n in lrps}
-        graph = {
-            name: [names[each.lrp] for each in lrp.depends_on if each.lrp in names]
-            for name, lrp in lrps.items()
-        }
-        sorter = TopologicalSorter(graph)
-        try:
-            sorter.prepare()
-        except CycleError:  # services of different deployments can depend on each other
-            yield [*lrps.values()]
-            return
-        while ready := sorter.get_ready():
-            yield [lrps[name] for name in sorted(ready)]
-            sorter.done(*ready)
+    @property
+    def graph(self) -> ServiceGraph:
+        lrps = [each.desired_lrp for each in self.lrps]
+        return ServiceGraph(lrps, (each.definition for each in self.tasks))
 
 
 async def deployed_project(client: "Client", name: str) -> DeployedProject:

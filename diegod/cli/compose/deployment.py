@@ -114,7 +114,13 @@ async def deploy_project(session: Session, project: ComposeProject, options: Dep
         lrps = await deployment.store(changes, order)
         if options.start_stopped:
             lrps = await start_unchanged(
-                client, lrps, changes.plans, options.force_recreate, options.command
+                session,
+                client,
+                lrps,
+                changes.plans,
+                order.documents,
+                options.force_recreate,
+                options.command,
             )
         await watched(session, client, lrps, detach=options.detach, jobs=jobs_of(order.documents))
         if not options.detach:
@@ -207,7 +213,7 @@ class _Deployment:
     async def check(self, documents: Sequence[Document]) -> _Changes:
         """Raises CliError with every reason for which the cluster would reject the documents."""
         client = self.client
-        plans = await plans_of(self.session, client, documents)
+        plans = await plans_of(self.session, client, documents, starts=self.options.start_stopped)
         obstacles = [each.refusal for each in plans if each.refusal]
         obstacles += await taken_routes(client, documents)
         leaving = (
@@ -227,7 +233,7 @@ class _Deployment:
         session = self.session
         for volume in changes.volumes:
             session.say(f"volume {volume.name}: create")
-        for name in self.project.secrets:
+        for name in self.project.secrets if self.options.dry_run else ():
             session.say(f"secret {name}: store if its value has changed")
         hint = "not in the file; use --remove-orphans to remove it"
         for lrp in changes.orphans:
@@ -236,6 +242,8 @@ class _Deployment:
             print_plans(session, changes.plans, self.options.command, can_name_revision=False)
             return
         for plan in changes.plans:
+            if plan.kind == "domain" and not plan.changes_something:
+                continue
             headline, *lines = plan_lines(plan)
             session.say(headline)
             for line in lines if plan.action is not Action.CREATE else ():
@@ -262,7 +270,12 @@ class _Deployment:
         await self.store_resources(changes)
         await ask_images(session, client, with_image_ports(changes.changed))
         await order.store_jobs(client, cause)
-        lrps = await stored(session, client, order.without_existing_tasks(), cause)
+        lrps = await stored(session, client, order.without_existing_tasks(), cause, quiet=True)
+        for lrp in lrps:
+            if lrp.process_guid != name_of(lrp):
+                session.say(
+                    f"{name_of(lrp)} in domain {lrp.domain} has the guid {lrp.process_guid}"
+                )
         lrps = await order.restart_dependants(session, client, lrps, changes.plans, cause)
         for lrp in changes.orphans if self.options.remove_orphans else ():
             await client.lrps.remove(lrp.process_guid, cause=cause)

@@ -106,7 +106,7 @@ async def _remove(
     session: Session, client: "Client", deployed: DeployedProject, services: Sequence[str]
 ) -> None:
     await cancel_tasks(session, client, deployed.tasks, _CAUSE)
-    for group in reversed([*deployed.in_start_order()]):
+    for group in reversed([*deployed.graph.groups()]):
         for lrp in group:
             await client.lrps.remove(lrp.process_guid, cause=_CAUSE)
             for route in lrp.routes.http:

@@ -9,7 +9,7 @@ from diegod.cli.image.builders import BuiltImage
 from diegod.cli.terminal.errors import one_line
 from diegod.cli.terminal.session import Session
 from diegod.models.definitions.image_reference import is_image, is_same_image
-from diegod.models.errors import DomainError
+from diegod.models.errors import DomainError, Reason
 from diegod.specs.compose.service import ComposeService, ImageBuild
 from diegod.v1.definition_pb2 import LrpDefinition
 
@@ -61,6 +61,8 @@ class ImageVolumeReader:
                 domain = service.definition.domain
                 return ImageVolumes(await self.client.images.volumes(image, domain=domain))
             except DomainError as error:
+                if error.reason is Reason.PERMISSION_DENIED and stored is None:
+                    raise
                 return ImageVolumes(is_known=False, problem=one_line(error.message))
             finally:
                 timer.cancel()

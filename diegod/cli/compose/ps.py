@@ -10,6 +10,7 @@ from diegod.cli.compose.deployed import (
     DeployedProject,
     find_project,
     is_active,
+    is_one_off,
     model_of,
     service_of,
 )
@@ -72,7 +73,12 @@ def _rows(deployed: DeployedProject, now: float, *, finished_too: bool) -> list[
         rows += [(service_of(lrp), _instance_row(each, lrp, now)) for each in shown]
         if finished_too and lrp.stopped and not instances:
             rows.append((service_of(lrp), _stopped_row(lrp, now)))
-    tasks = [each for each in deployed.tasks if finished_too or is_active(each)]
+    latest = {each.task_guid for each in deployed.jobs}
+    tasks = [
+        each
+        for each in deployed.tasks
+        if is_active(each) or (finished_too and (is_one_off(each) or each.task_guid in latest))
+    ]
     rows += [(service_of(each), task_row(each, now)) for each in tasks]
     return sorted(rows, key=lambda row: row[0])
 
@@ -81,6 +87,8 @@ def _instance_row(instance: ActualLrp, lrp: DesiredLrp, now: float) -> Container
     """Users look for the published ports here, which are open on the routers."""
     row = instance_row(instance, lrp, now)
     published = [f"router:{each.external_port}→{each.port}" for each in lrp.routes.tcp]
+    if lrp.HasField("waiting") and not row.note:
+        row = replace(row, note="a new version waits for its dependencies")
     return replace(row, ports=" ".join(filter(None, [*published, row.ports])))
 
 

@@ -99,8 +99,8 @@ class _Completion:
             service.changed(service.fields, "image", why)
         elif image.problem:
             why = (
-                "the image cannot be read, so data in a VOLUME that it adds would be deleted with "
-                f"the container: {image.problem}"
+                f"the image cannot be pulled: {image.problem}. If the service starts later, data "
+                "in a VOLUME of the image is deleted with the container"
             )
             service.changed(service.fields, "image", why, breaking=True)
         elif not (keeps_image and stored and stored.resolve_to_self):

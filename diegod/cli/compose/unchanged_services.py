@@ -3,9 +3,12 @@
 from collections.abc import Collection, Sequence
 from typing import TYPE_CHECKING
 
-from diegod.cli.compose.deployed import service_of
+from diegod.cli.compose.ordered_start import start_in_order
+from diegod.cli.compose.service_graph import ServiceGraph
+from diegod.cli.terminal.session import Session
+from diegod.specs.apply_order import Document
 from diegod.specs.plan import Plan, PlanStep
-from diegod.v1.lrp_pb2 import ControlLrpRequest
+from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.v1.record_pb2 import DesiredLrp
 
 if TYPE_CHECKING:
@@ -15,25 +18,24 @@ _NO_REPLACEMENT = (PlanStep.CREATED, PlanStep.STOPPED)
 
 
 async def start_unchanged(
+    session: Session,
     client: "Client",
     lrps: Sequence[DesiredLrp],
     plans: Sequence[Plan],
+    documents: Sequence[Document],
     recreate: Collection[str],
     cause: str,
 ) -> list[DesiredLrp]:
-    """Start the LRPs that are stopped or have exited, and restart those in `recreate`.
+    """Start the LRPs that are stopped, have exited or have crashed. Restart those in `recreate`.
 
     `plans` has the plans of these LRPs in the same order, and those of other documents.
     """
-    started = []
+    unchanged = []
     for lrp, plan in zip(lrps, (each for each in plans if each.kind == "lrp"), strict=True):
         is_new = not plan.revision or any(each.step not in _NO_REPLACEMENT for each in plan.steps)
-        restarts = service_of(lrp) in recreate and not is_new and not lrp.stopped
-        action = ControlLrpRequest.RESTART if restarts else ControlLrpRequest.START
-        if is_new and not lrp.stopped:
-            started.append(lrp)
-            continue
-        current = (await client.lrps.control(lrp.process_guid, action, cause=cause)).desired_lrp
-        current.definition.CopyFrom(lrp.definition)
-        started.append(current)
-    return started
+        if lrp.stopped or not is_new:
+            unchanged.append(lrp)
+    graph = ServiceGraph(unchanged, (e for e in documents if isinstance(e, TaskDefinition)))
+    started = await start_in_order(session, client, graph, cause, restart=recreate, deploying=True)
+    current = {each.process_guid: each for each in started}
+    return [current.get(each.process_guid, each) for each in lrps]

@@ -33,6 +33,8 @@ from diegod.v1.record_pb2 import Task
 _OUTPUT_SILENCE_S = 10.0
 #: A task that was placed at once need not hear that it wasn't.
 _PLACEMENT_NOTE_S = 3.0
+#: A short program can exit before its input is attached, which is no failure.
+_ATTACH_FAILURE_S = 3.0
 #: What people, `timeout` and service managers end a program with.
 _ENDING = (signal.SIGINT, signal.SIGTERM)
 #: Signals so close together are one: timeout(1) sends its own to the program, and to its group.
@@ -160,6 +162,7 @@ class _Attachment:
                 async for _ in program:
                     pass
         if program.end is not None and program.end.failure:
+            await asyncio.sleep(_ATTACH_FAILURE_S)  # cancelled when the task ends
             self._session.say(f"diegod: {one_line(program.end.failure)}")
 
     async def _drained(self, output: asyncio.Task[None]) -> None:

@@ -1,5 +1,6 @@
 """`diegod apply FILE...`: stores documents of any kind, in the order of their dependencies."""
 
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from diegod.cli.definition.files import SpecFilesArgument, read_documents
@@ -64,14 +65,20 @@ async def apply(
 
 
 async def stored(
-    session: Session, client: "Client", documents: list[Document], cause: str = "diegod apply"
+    session: Session,
+    client: "Client",
+    documents: list[Document],
+    cause: str = "diegod apply",
+    *,
+    quiet: bool = False,
 ) -> list[DesiredLrp]:
-    """One after the other; the LRPs, to be seen coming up."""
+    """Store the documents in order, and return the LRPs. `quiet`: report only a failure."""
+    reporting = replace(session, quiet=True) if quiet else session
     lrps, client = [], session.patient(client)
     await place_volumes_together(client, documents, cause)
     for number, document in enumerate(documents):
         try:
-            lrp = await apply_one(session, client, document, cause)
+            lrp = await apply_one(reporting, client, document, cause)
         except DomainError as error:
             if error.reason in _OF_THE_DOCUMENT:
                 raise refused(error, document, number, len(documents)) from error

@@ -64,16 +64,23 @@ def _waiting_for_schedules(documents: Sequence[Document]) -> Iterator[str]:
                 )
 
 
-async def plans_of(session: Session, client: "Client", documents: Sequence[Document]) -> list[Plan]:
-    """The first call finds out quickly whether the cluster answers at all."""
+async def plans_of(
+    session: Session, client: "Client", documents: Sequence[Document], *, starts: bool = False
+) -> list[Plan]:
+    """The first call finds out quickly whether the cluster answers at all.
+
+    `starts`: the command also starts the LRPs that are stopped.
+    """
     patient = session.patient(client)
-    return [await _plan_of(patient if n else client, each) for n, each in enumerate(documents)]
+    return [
+        await _plan_of(patient if n else client, each, starts) for n, each in enumerate(documents)
+    ]
 
 
-async def _plan_of(client: "Client", document: Document) -> Plan:
+async def _plan_of(client: "Client", document: Document, starts: bool) -> Plan:
     """What `apply` would make of it as things are now."""
     if isinstance(document, LrpDefinition):
-        return await lrp_plan_of(client, document)
+        return await lrp_plan_of(client, document, starts=starts)
     if isinstance(document, TaskDefinition):
         return await _task_plan(client, document)
     if isinstance(document, TaskScheduleDefinition):

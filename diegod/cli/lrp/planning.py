@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from diegod.cli.definition.name_support import check_format, name_conflict
 from diegod.cli.record.workloads import stored_lrp
+from diegod.models.definitions.image_reference import is_same_image
 from diegod.models.definitions.in_place import changed_in_place
 from diegod.models.network.workload_names import distinct_name, set_identity
 from diegod.models.validation.admission import fill_defaults
@@ -17,8 +18,11 @@ if TYPE_CHECKING:
     from diegod.client import Client
 
 
-async def lrp_plan_of(client: "Client", definition: LrpDefinition) -> Plan:
-    """What `lrp apply` of this definition would do to the LRP as it is now."""
+async def lrp_plan_of(client: "Client", definition: LrpDefinition, *, starts: bool = False) -> Plan:
+    """What `lrp apply` of this definition would do to the LRP as it is now.
+
+    `starts`: the command also starts the LRP if it is stopped.
+    """
     await check_format(client, [definition])
     found = await stored_lrp(client, definition)
     definition = deepcopy(definition)
@@ -29,6 +33,10 @@ async def lrp_plan_of(client: "Client", definition: LrpDefinition) -> Plan:
     if found is None:
         return replace(plan(None, (), new), refusal=await name_conflict(client, new))
     stored = found.desired_lrp.definition
+    if is_same_image(stored.rootfs, new.rootfs):  # the BBS keeps the digest
+        new.rootfs = stored.rootfs
+    if starts:
+        found.desired_lrp.stopped = False
     if is_same_document(stored, definition):
         instances = new.instances
         new.CopyFrom(stored)

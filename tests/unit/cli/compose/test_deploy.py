@@ -106,6 +106,20 @@ def test_only_a_service_without_ports_has_those_of_its_image(shop, run, reply, p
     assert [[port.container_port for port in each] for each in stored] == [[6379], ports]
 
 
+@pytest.mark.parametrize(
+    ("reason", "status", "text"),
+    [
+        (Reason.PERMISSION_DENIED, 4, "diegod: it failed"),
+        (Reason.INVALID_REQUEST, 2, "services.web.image (and db): the image cannot be pulled: it"),
+    ],
+)
+def test_a_failed_pull_is_reported_with_its_cause(shop, run, reason, status, text):
+    shop.streams["ImageService/Pull"] = [DomainError(reason, "it failed")]
+    result = run("deploy", "--strict")
+    assert (result.status, text in result.err) == (status, True), result.err
+    assert not shop.asked("LrpService/Desire")
+
+
 def test_a_dry_run_stores_nothing(shop: FakeCluster, run: Run) -> None:
     result = run("deploy", "--dry-run", "-o", "json")
     assert result.status == 0
