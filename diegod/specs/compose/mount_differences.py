@@ -41,12 +41,21 @@ def _changes(
     """Yield how the mount differs from the deployed one, and whether that is breaking."""
     before, name = deployed.mount_of(service, mount), volume.name if volume else ""
     other_kind = bind_volume_name(service.around, mount.source, is_file=not mount.is_file)
-    if other_kind in deployed.used_volumes and name not in deployed.volumes:
+    is_new = name not in deployed.volumes
+    had_data = before.seed_layer and before.volume in deployed.used_volumes
+    if other_kind in deployed.used_volumes and is_new:
         was = "a directory" if mount.is_file else "a file"
         why = (
             f"{mount.written} was {was} when it was last deployed, so the data in volume "
             f"{other_kind} is no longer mounted. Restore the path, or remove the service and that "
             "volume"
+        )
+        yield why, True
+    elif is_new and had_data and not mount.is_file:
+        why = (
+            f"the source has changed to {mount.written}, which lacks what containers wrote to "
+            f"volume {before.volume}. Restore the earlier path, or first copy the data with "
+            "diegod cp"
         )
         yield why, True
     elif before.volume and before.volume != name:

@@ -146,6 +146,13 @@ def test_an_absolute_path_that_is_on_a_cell_stays_there(shop: Path) -> None:
     assert (found.mounts["web", "/m"].host_folder, found.layers) == (path, {})
 
 
+def test_a_renamed_directory_is_breaking_because_its_data_stays_behind(shop: Path) -> None:
+    written(shop, {"a.conf": "", "b.conf": ""})
+    first = Planned(shop, compose(web="'./data:/d', './a.conf:/c'"))
+    (why,) = Planned(shop, compose(web="'./store:/d', './b.conf:/c'"), first.deployed).breaking
+    assert f"lacks what containers wrote to volume {first.mounts['web', '/d'].volume}" in why
+
+
 def test_a_change_of_kind_is_reported(shop: Path) -> None:
     layer = Planned(shop, compose(web="'./x:/x:ro'"))
     volume = Planned(shop, compose(web="'./x:/x'"), layer.deployed)
