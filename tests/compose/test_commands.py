@@ -123,6 +123,8 @@ def test_start_also_starts_the_service_whose_network_is_shared(project: Project)
   vpn: {<<: *box, command: [sleep, "999"]}
   app: {<<: *box, command: [sleep, "999"], network_mode: "service:vpn"}
 """
+    rejected = project.up(services, "--no-deps", "app")
+    assert (rejected.status, "Start vpn first" in rejected.err) == (4, True), rejected.shown
     project.up(services).succeeded()
     for command in ("start", "restart"):
         project.compose("stop").succeeded()

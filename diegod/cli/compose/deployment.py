@@ -18,6 +18,7 @@ from diegod.cli.compose.image_volumes import ImageVolumeReader
 from diegod.cli.compose.kept_routes import keep_routes, taken_routes
 from diegod.cli.compose.local_files import PackedLayers, prepare_local_files, upload_layers
 from diegod.cli.compose.localhost_group import pin_localhost_group
+from diegod.cli.compose.network_owners import absent_network_owners
 from diegod.cli.compose.network_steps import complete_network
 from diegod.cli.compose.newer_options import remove_unsupported_options
 from diegod.cli.compose.port_conflicts import port_conflicts
@@ -216,6 +217,7 @@ class _Deployment:
         plans = await plans_of(self.session, client, documents, starts=self.options.start_stopped)
         obstacles = [each.refusal for each in plans if each.refusal]
         obstacles += await taken_routes(client, documents)
+        obstacles += await absent_network_owners(client, documents)
         leaving = (
             await orphans(client, self.project, documents) if self.options.remove_orphans else ()
         )
