@@ -69,7 +69,8 @@ async def _roll(
     """A verb after which instances come up."""
     is_rollback = asked == ControlLrpRequest.ROLLBACK
     async with session.client() as client:
-        before = (await find_lrp(client, name)).desired_lrp if is_rollback else None
+        found = await find_lrp(client, name, "diegod lrp rollback") if is_rollback else None
+        before = found.desired_lrp if found else None
         reply = await _control(client, name, asked, to_version)
         desired = reply.desired_lrp
         if before is not None and before.HasField("waiting") and before.version == desired.version:
