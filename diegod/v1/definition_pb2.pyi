@@ -836,7 +836,7 @@ Global___Tmpfs: _TypeAlias = Tmpfs  # noqa: Y015
 
 @_typing.final
 class VolumeMount(_message.Message):
-    """Mounts a directory into the container. Set exactly one of `tmpfs`, `host_folder`, `volume` and `ephemeral`."""
+    """Mounts a directory into the container. Set exactly one of `tmpfs`, `host_folder`, `volume`, `ephemeral` and `layer`."""
 
     DESCRIPTOR: _descriptor.Descriptor
 
