@@ -22,7 +22,7 @@ from diegod.client.registries import Registries
 from diegod.client.remote_program import RemoteProgram
 from diegod.client.schedules import Schedules
 from diegod.client.secrets import Secrets
-from diegod.client.settings import ClusterSettings
+from diegod.client.settings import ClusterWideSettings
 from diegod.client.stories import Stories
 from diegod.client.tasks import Tasks
 from diegod.client.users import Users
@@ -109,7 +109,7 @@ class Client:
         self.cells = Cells(connection.cluster, ids, timeout_s)
         self.images = ClusterImages(connection.cluster, timeout_s)
         self.registries = Registries(connection.cluster, ids, timeout_s)
-        self.settings = ClusterSettings(connection.cluster, ids, timeout_s)
+        self.settings = ClusterWideSettings(connection.cluster, ids, timeout_s)
         self.users = Users(connection.cluster, ids, timeout_s)
         self.audit = Audit(connection.cluster, timeout_s)
         self.secrets = Secrets(connection.cluster, ids, timeout_s)

@@ -11,7 +11,7 @@ from diegod.world import Ids
 _SERVICE = "diegod.v1.SettingService"
 
 
-class ClusterSettings:
+class ClusterWideSettings:
     """Operations on cluster-wide settings, available as `Client.settings`."""
 
     def __init__(self, cluster: Cluster, ids: Ids, timeout_s: float) -> None:

@@ -20,9 +20,10 @@ def page(name: str) -> str:
     return (pages.ROOT / "docs" / name).read_text(encoding="utf-8")
 
 
-def row(name: str, begins: str) -> list[str]:
+def row(name: str, begins: str, below: str = "") -> list[str]:
     """The cells of the one row of a page that begins so."""
-    (found,) = [line for line in page(name).splitlines() if line.startswith(f"| {begins} |")]
+    text = page(name).partition(f"# {below}\n")[2].partition("\n#")[0] if below else page(name)
+    (found,) = [line for line in text.splitlines() if line.startswith(f"| {begins} |")]
     return [cell.strip() for cell in re.split(r"(?<!\\)\|", found)[1:-1]]
 
 
@@ -58,7 +59,7 @@ def test_defaults_and_bounds_are_those_of_admission() -> None:
     _, _, default, allowed, meaning = row("reference/specs.md", "`min_healthy_ms`")
     assert (default, allowed) == ("`5000` (5 s)", "0–86400000 (1 day)")
     assert meaning == "How long a new instance must be healthy before its replacement is complete"
-    assert row("reference/specs.md", "`interval_ms`")[2] == (
+    assert row("reference/specs.md", "`interval_ms`", below="Check")[2] == (
         "`10000` (10 s); in `startup_checks` `500`"
     )
 

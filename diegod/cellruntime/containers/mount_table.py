@@ -12,29 +12,31 @@ _NOT_DATA = frozenset({"proc", "nsfs", "overlay", "autofs", "binfmt_misc"})
 _ESCAPE = re.compile(rb"\\([0-7]{3})")
 
 
-class HostMount(NamedTuple):
+class MountTableEntry(NamedTuple):
     device: str
     root: Path  # the directory of the file system that is mounted
     point: Path
     file_system: str
 
 
-def read() -> list[HostMount]:
+def read() -> list[MountTableEntry]:
     mounts = []
     for line in Path("/proc/self/mountinfo").read_bytes().split(b"\n")[:-1]:
         words = line.split(b" ")
         file_system = words[words.index(b"-", 6) + 1].decode(errors="replace")
-        mounts.append(HostMount(words[2].decode(), _path(words[3]), _path(words[4]), file_system))
+        mounts.append(
+            MountTableEntry(words[2].decode(), _path(words[3]), _path(words[4]), file_system)
+        )
     return mounts
 
 
-def data_mounts_below(mounts: Sequence[HostMount], top: Path) -> list[Path]:
+def data_mounts_below(mounts: Sequence[MountTableEntry], top: Path) -> list[Path]:
     visible = {mount.point: mount for mount in mounts if top in mount.point.parents}
     others = {point for point, mount in visible.items() if mount.file_system in _NOT_DATA}
     return [point for point in visible if others.isdisjoint((point, *point.parents))]
 
 
-def aliases(mounts: Sequence[HostMount], paths: Iterable[Path]) -> Iterator[Path]:
+def aliases(mounts: Sequence[MountTableEntry], paths: Iterable[Path]) -> Iterator[Path]:
     """Yield the other places at which bind mounts show these real paths, or a part of them."""
     for path in paths:
         holders = [mount for mount in mounts if path.is_relative_to(mount.point)]

@@ -37,7 +37,7 @@ class LogStyle:
 
 
 @dataclass
-class LogLines:
+class PrefixedLines:
     """Splits the chunks of one container into complete lines."""
 
     name: str

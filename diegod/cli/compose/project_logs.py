@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from diegod.cli.compose.deployed import DeployedProject, service_of
-from diegod.cli.compose.log_lines import LogLines, LogStyle
+from diegod.cli.compose.log_lines import LogStyle, PrefixedLines
 from diegod.cli.record.views import instances_in_order
 from diegod.cli.terminal.session import Session
 from diegod.models.errors import DomainError, Reason
@@ -83,7 +83,7 @@ class ProjectLogs:
     ) -> None:
         """`is_new`: it started after this command, so --tail does not apply."""
         number = container.index + 1 if isinstance(container, ActualLrp) else 1
-        lines = LogLines(f"{service}-{number}", self.style)
+        lines = PrefixedLines(f"{service}-{number}", self.style)
         tail = None if is_new else self.tail
         if tail == 0 and not follow:
             return

@@ -39,8 +39,8 @@ async def volume_removal(
     declared = declared_volumes(model)
     if model.file_names:
         check_errors(model.log, "nothing was removed")
-    records = (*(each.desired_lrp for each in removed.lrps), *removed.tasks)
-    mounted = {use.volume for each in records for use in each.needs.volumes}
+    needs = [*(e.desired_lrp.needs for e in removed.lrps), *(e.needs for e in removed.tasks)]
+    mounted = {use.volume for each in needs for use in each.volumes}
     lrps = {each.desired_lrp.process_guid for each in removed.lrps}
     tasks = {each.task_guid for each in removed.tasks}
     removal = VolumeRemoval()

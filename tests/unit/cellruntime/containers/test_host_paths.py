@@ -91,9 +91,9 @@ async def test_a_special_file_is_rejected(mount, tmp_path):
 
 def test_another_mount_of_a_part_of_a_directory_is_found():
     mounts = [
-        mount_table.HostMount("8:1", Path("/"), Path("/"), "ext4"),
-        mount_table.HostMount("8:1", Path("/var/lib/diegod/volumes"), Path("/mnt/v"), "ext4"),
-        mount_table.HostMount("8:2", Path("/var/lib/diegod"), Path("/mnt/other"), "ext4"),
+        mount_table.MountTableEntry("8:1", Path("/"), Path("/"), "ext4"),
+        mount_table.MountTableEntry("8:1", Path("/var/lib/diegod/volumes"), Path("/mnt/v"), "ext4"),
+        mount_table.MountTableEntry("8:2", Path("/var/lib/diegod"), Path("/mnt/other"), "ext4"),
     ]
     assert [*mount_table.aliases(mounts, [Path("/var/lib/diegod")])] == [Path("/mnt/v")]
 

@@ -61,7 +61,9 @@ async def test_a_pull_tells_how_far_it_is_until_its_end():
     replies = ImageService("c1", images).pull(api.PullImageRequest(image=APP), MEMBER)
     assert await anext(replies) == api.PullImageReply(cell_id="c1", bytes_done=1, bytes_total=4)
     images.arrived.set_result(Image("sha256:1", Path("/"), ImageConfig()))
-    assert await anext(replies) == api.PullImageReply(cell_id="c1", ended=True, digest="sha256:1")
+    assert await anext(replies) == api.PullImageReply(
+        cell_id="c1", ended=True, digest="sha256:1", volumes={}
+    )
     assert images.released == ["pull-1"]  # whatever becomes of the call from here on
     assert [each async for each in replies] == []
 

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from diegod.cli.compose.log_lines import LogLines, LogStyle, parse_moment
+from diegod.cli.compose.log_lines import LogStyle, PrefixedLines, parse_moment
 from diegod.v1.stream_pb2 import LogChunk
 
 NOW = 1_800_000_000.0
@@ -15,7 +15,7 @@ def chunk(data, at=0, stream=LogChunk.STDOUT):
 
 
 def printed(style, *chunks):
-    lines = LogLines("db-1", style)
+    lines = PrefixedLines("db-1", style)
     return b"".join([*map(lines.feed, chunks), *lines.finish()])
 
 

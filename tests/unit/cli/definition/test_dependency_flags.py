@@ -19,5 +19,5 @@ def test_each_form() -> None:
 
 @pytest.mark.parametrize("text", ["db", "cell/c1", "task/", "task/load:soon", "lrp/a/b"])
 def test_anything_else_is_refused(text: str) -> None:
-    with pytest.raises(CliError, match="is not lrp/NAME, task/NAME"):
+    with pytest.raises(CliError, match="is not lrp/NAME"):
         DependencyFlags([text]).apply(TaskDefinition())

@@ -42,18 +42,31 @@ cell:
   - action-trees
   - container-options
   - egress-rules
+  - exec-overrides
+  - exit-success
+  - file-layers
+  - grants
   - grpc-and-plugin-checks
   - host-access
+  - host-options
+  - idle-input
+  - mount-options
   - mounts
+  - network-modes
   - port-options
+  - published-ports
   - run-before
   - scoped-names
   - secrets
+  - separate-limits
   - standard-input
+  - status-checks
+  - subpaths
   rootfs_paths: []
   exec_rootfs_providers: []
   exec_domains: []
   blocked_by_isolation: false
+  allowed_capabilities: []
 used:
   memory_mb: 512
   disk_mb: 1024

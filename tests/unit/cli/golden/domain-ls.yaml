@@ -13,6 +13,7 @@ domain:
   hostnames: []
   isolated:
   allow_rules: []
+  jobs: []
 fresh: true
 lrps: 1
 tasks: 2

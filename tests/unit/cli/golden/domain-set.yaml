@@ -12,3 +12,4 @@ quota:
 hostnames: []
 isolated:
 allow_rules: []
+jobs: []

@@ -33,6 +33,14 @@ task:
     - container-options
     restricted_domain: ""
     rootfs_path: ""
+    published_ports: []
+    network_of: ""
+    host_network: false
+    may_exceed_memory: false
+    grants:
+    - "capability=NET_BIND_SERVICE"
+    grant_domain: shop
+    writes_host_path: false
   placed_cell_id: cell-1
   attempt: 40
   placed_at:
@@ -116,9 +124,11 @@ task:
     - lrp: db
       task: ""
       condition: HEALTHY
+      optional: false
     - lrp: ""
       task: schema-17
       condition: COMPLETED
+      optional: false
     stop_signal: INT
     stop_timeout_ms: 0
     container:
@@ -138,6 +148,17 @@ task:
       user_namespace: false
       cpu_percent: 0
       swap_mb: 0
+      privileged: false
+      devices: []
+      sysctls: {}
+      network_mode: BRIDGE
+      network_of: ""
+      memory_limit_mb:
+      hard_ulimits: {}
+      oom_score_adj: 0
+      tty: false
+      keep_stdin_open: false
+      internal: false
     run_before:
     standard_input: false
     terminal: false
@@ -170,9 +191,11 @@ task:
   - lrp: db
     task: ""
     condition: HEALTHY
+    optional: false
   - lrp: ""
     task: schema-17
     condition: COMPLETED
+    optional: false
   schedule_name: ""
   slot:
   since:
@@ -181,6 +204,8 @@ task:
   name: ""
   networks: []
   container_address: ""
+  domain_memory_mb: 0
+  grants: []
 desired_lrp:
 actual_lrp:
 cell:
@@ -189,6 +214,7 @@ lock:
 task_schedule:
 volume:
 network_node:
+setting:
 by: cell/cell-1
 cause: ended
 left_cell_id: ""

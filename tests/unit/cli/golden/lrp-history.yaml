@@ -51,6 +51,7 @@ definition:
       failure_threshold: 3
     startup_checks: []
     readiness_checks: []
+    status_check:
   start_timeout_ms: 60000
   stop_signal: TERM
   stop_timeout_ms: 10000
@@ -60,6 +61,7 @@ definition:
     max_backoff_ms: 960000
     max_restarts: 200
     reset_after_ms: 300000
+    on_success: CRASH
   placement_tags: []
   placement:
   metric_tags: {}
@@ -76,6 +78,7 @@ definition:
     on_failure: ROLLBACK
     watch_ms: 60000
     allow_standbys: false
+    max_crashes: 0
   depends_on: []
   container:
   secrets: []
@@ -99,4 +102,5 @@ definition:
   extra_hosts: []
   networks: []
   resolve_to_self: false
+  published_ports: []
 scheduling:

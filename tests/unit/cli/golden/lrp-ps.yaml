@@ -41,6 +41,11 @@ domain_egress_rules: []
 makes_way_for: ""
 for_balance: false
 crashed_on_cell_ids: []
+finished: false
+health: UNCHECKED
+health_reason: ""
+domain_memory_mb: 0
+grants: []
 ---
 process_guid: web
 index: 1
@@ -78,6 +83,11 @@ domain_egress_rules: []
 makes_way_for: ""
 for_balance: false
 crashed_on_cell_ids: []
+finished: false
+health: UNCHECKED
+health_reason: ""
+domain_memory_mb: 0
+grants: []
 ---
 process_guid: web
 index: 2
@@ -121,3 +131,8 @@ domain_egress_rules: []
 makes_way_for: ""
 for_balance: false
 crashed_on_cell_ids: []
+finished: false
+health: UNCHECKED
+health_reason: ""
+domain_memory_mb: 0
+grants: []

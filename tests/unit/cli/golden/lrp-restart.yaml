@@ -27,12 +27,20 @@ needs:
   features: []
   restricted_domain: ""
   rootfs_path: ""
+  published_ports: []
+  network_of: ""
+  host_network: false
+  may_exceed_memory: false
+  grants: []
+  grant_domain: ""
+  writes_host_path: false
 crash_policy:
   immediate_restarts: 2
   backoff_ms: 30000
   max_backoff_ms: 960000
   max_restarts: 200
   reset_after_ms: 300000
+  on_success: CRASH
 created_at: "2026-11-22T10:00:00Z"
 provenance:
   revision: 11
@@ -83,6 +91,7 @@ definition:
       failure_threshold: 3
     startup_checks: []
     readiness_checks: []
+    status_check:
   start_timeout_ms: 60000
   stop_signal: TERM
   stop_timeout_ms: 10000
@@ -92,6 +101,7 @@ definition:
     max_backoff_ms: 960000
     max_restarts: 200
     reset_after_ms: 300000
+    on_success: CRASH
   placement_tags: []
   placement:
   metric_tags: {}
@@ -108,6 +118,7 @@ definition:
     on_failure: ROLLBACK
     watch_ms: 60000
     allow_standbys: false
+    max_crashes: 0
   depends_on: []
   container:
   secrets: []
@@ -131,6 +142,7 @@ definition:
   extra_hosts: []
   networks: []
   resolve_to_self: false
+  published_ports: []
 counts:
   unclaimed: 0
   claimed: 0
@@ -138,6 +150,8 @@ counts:
   crashed: 1
   suspect: 0
   evacuating: 0
+  finished: 0
+  unhealthy: 0
 mode: REPLICATED
 update:
   strategy: ROLLING
@@ -150,6 +164,7 @@ update:
   on_failure: ROLLBACK
   watch_ms: 60000
   allow_standbys: false
+  max_crashes: 0
 rollout:
 version: 0
 stopped: false
@@ -171,3 +186,4 @@ routes:
 name: ""
 aliases: []
 networks: []
+waiting:

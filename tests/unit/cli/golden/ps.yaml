@@ -43,6 +43,11 @@ domain_egress_rules: []
 makes_way_for: ""
 for_balance: false
 crashed_on_cell_ids: []
+finished: false
+health: UNCHECKED
+health_reason: ""
+domain_memory_mb: 0
+grants: []
 ---
 kind: instance
 name: web/1
@@ -82,6 +87,11 @@ domain_egress_rules: []
 makes_way_for: ""
 for_balance: false
 crashed_on_cell_ids: []
+finished: false
+health: UNCHECKED
+health_reason: ""
+domain_memory_mb: 0
+grants: []
 ---
 kind: instance
 name: web/2
@@ -127,6 +137,11 @@ domain_egress_rules: []
 makes_way_for: ""
 for_balance: false
 crashed_on_cell_ids: []
+finished: false
+health: UNCHECKED
+health_reason: ""
+domain_memory_mb: 0
+grants: []
 ---
 kind: task
 name: failed-one
@@ -160,6 +175,14 @@ needs:
   - container-options
   restricted_domain: ""
   rootfs_path: ""
+  published_ports: []
+  network_of: ""
+  host_network: false
+  may_exceed_memory: false
+  grants:
+  - "capability=NET_BIND_SERVICE"
+  grant_domain: shop
+  writes_host_path: false
 placed_cell_id: cell-1
 attempt: 40
 placed_at:
@@ -205,9 +228,11 @@ depends_on:
 - lrp: db
   task: ""
   condition: HEALTHY
+  optional: false
 - lrp: ""
   task: schema-17
   condition: COMPLETED
+  optional: false
 schedule_name: ""
 slot:
 since:
@@ -215,6 +240,8 @@ placement_obstacle: NO_OBSTACLE
 domain_egress_rules: []
 networks: []
 container_address: ""
+domain_memory_mb: 0
+grants: []
 ---
 kind: task
 name: nightly-report
@@ -248,6 +275,14 @@ needs:
   - container-options
   restricted_domain: ""
   rootfs_path: ""
+  published_ports: []
+  network_of: ""
+  host_network: false
+  may_exceed_memory: false
+  grants:
+  - "capability=NET_BIND_SERVICE"
+  grant_domain: shop
+  writes_host_path: false
 placed_cell_id: cell-1
 attempt: 40
 placed_at:
@@ -293,9 +328,11 @@ depends_on:
 - lrp: db
   task: ""
   condition: HEALTHY
+  optional: false
 - lrp: ""
   task: schema-17
   condition: COMPLETED
+  optional: false
 schedule_name: ""
 slot:
 since:
@@ -303,6 +340,8 @@ placement_obstacle: NO_OBSTACLE
 domain_egress_rules: []
 networks: []
 container_address: ""
+domain_memory_mb: 0
+grants: []
 ---
 kind: task
 name: waiting-one
@@ -336,6 +375,14 @@ needs:
   - container-options
   restricted_domain: ""
   rootfs_path: ""
+  published_ports: []
+  network_of: ""
+  host_network: false
+  may_exceed_memory: false
+  grants:
+  - "capability=NET_BIND_SERVICE"
+  grant_domain: shop
+  writes_host_path: false
 placed_cell_id: ""
 attempt: 0
 placed_at:
@@ -381,9 +428,11 @@ depends_on:
 - lrp: db
   task: ""
   condition: HEALTHY
+  optional: false
 - lrp: ""
   task: schema-17
   condition: COMPLETED
+  optional: false
 schedule_name: ""
 slot:
 since:
@@ -391,3 +440,5 @@ placement_obstacle: NO_OBSTACLE
 domain_egress_rules: []
 networks: []
 container_address: ""
+domain_memory_mb: 0
+grants: []

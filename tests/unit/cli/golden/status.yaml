@@ -144,7 +144,9 @@ network:
       - from_domain: wiki
         service: ""
         port: 0
+      jobs: []
     closed_host_ports: []
+    closed_published_ports: []
   problems:
   - cell_id: cell-1
     peer_cell_id: cell-2
@@ -155,6 +157,8 @@ network:
   isolating_members: []
   has_restricted_users: false
   cluster_format: 4
+  routers:
+  router_http_ports: []
   findings:
   - about: network
     kind: vxlan_blocked

@@ -29,6 +29,14 @@ needs:
   - container-options
   restricted_domain: ""
   rootfs_path: ""
+  published_ports: []
+  network_of: ""
+  host_network: false
+  may_exceed_memory: false
+  grants:
+  - "capability=NET_BIND_SERVICE"
+  grant_domain: shop
+  writes_host_path: false
 placed_cell_id: cell-1
 attempt: 40
 placed_at:
@@ -74,9 +82,11 @@ depends_on:
 - lrp: db
   task: ""
   condition: HEALTHY
+  optional: false
 - lrp: ""
   task: schema-17
   condition: COMPLETED
+  optional: false
 schedule_name: ""
 slot:
 since:
@@ -85,3 +95,5 @@ domain_egress_rules: []
 name: ""
 networks: []
 container_address: ""
+domain_memory_mb: 0
+grants: []

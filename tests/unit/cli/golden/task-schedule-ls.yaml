@@ -93,9 +93,11 @@ definition:
     - lrp: db
       task: ""
       condition: HEALTHY
+      optional: false
     - lrp: ""
       task: schema-17
       condition: COMPLETED
+      optional: false
     stop_signal: INT
     stop_timeout_ms: 0
     container:
@@ -115,6 +117,17 @@ definition:
       user_namespace: false
       cpu_percent: 0
       swap_mb: 0
+      privileged: false
+      devices: []
+      sysctls: {}
+      network_mode: BRIDGE
+      network_of: ""
+      memory_limit_mb:
+      hard_ulimits: {}
+      oom_score_adj: 0
+      tty: false
+      keep_stdin_open: false
+      internal: false
     run_before:
     standard_input: false
     terminal: false

@@ -29,6 +29,14 @@ needs:
   - container-options
   restricted_domain: ""
   rootfs_path: ""
+  published_ports: []
+  network_of: ""
+  host_network: false
+  may_exceed_memory: false
+  grants:
+  - "capability=NET_BIND_SERVICE"
+  grant_domain: shop
+  writes_host_path: false
 placed_cell_id: cell-1
 attempt: 40
 placed_at:
@@ -112,9 +120,11 @@ definition:
   - lrp: db
     task: ""
     condition: HEALTHY
+    optional: false
   - lrp: ""
     task: schema-17
     condition: COMPLETED
+    optional: false
   stop_signal: INT
   stop_timeout_ms: 0
   container:
@@ -134,6 +144,17 @@ definition:
     user_namespace: false
     cpu_percent: 0
     swap_mb: 0
+    privileged: false
+    devices: []
+    sysctls: {}
+    network_mode: BRIDGE
+    network_of: ""
+    memory_limit_mb:
+    hard_ulimits: {}
+    oom_score_adj: 0
+    tty: false
+    keep_stdin_open: false
+    internal: false
   run_before:
   standard_input: false
   terminal: false
@@ -166,9 +187,11 @@ depends_on:
 - lrp: db
   task: ""
   condition: HEALTHY
+  optional: false
 - lrp: ""
   task: schema-17
   condition: COMPLETED
+  optional: false
 schedule_name: ""
 slot:
 since:
@@ -177,3 +200,5 @@ domain_egress_rules: []
 name: ""
 networks: []
 container_address: ""
+domain_memory_mb: 0
+grants: []

@@ -15,6 +15,7 @@ from diegod.models.validation.admission import fill_defaults, lrp_row
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.lrp_pb2 import DesireLrpReply, GetLrpReply
 from tests.unit.cli.conftest import Result, Run
+from tests.unit.cli.no_grants import answer_grant_check
 from tests.unit.client.fake_cluster import FakeCluster
 
 RUN = {"path": "/bin/web", "args": ["-v"], "user": "app", "dir": "/srv"}
@@ -72,6 +73,7 @@ def action(**changes: Any) -> dict[str, Any]:
 def update(cluster: FakeCluster, run: Run) -> Update:
     """Runs `lrp update web` with these flags, against STORED with these changes."""
     Path("a.conf").write_text("new")
+    answer_grant_check(cluster)
 
     def command(flags: str, **stored: Any) -> Result:
         row = lrp_row(definition(**stored))

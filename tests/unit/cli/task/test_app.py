@@ -23,6 +23,7 @@ from diegod.v1.task_pb2 import (
     ListTasksReply,
 )
 from tests.unit.cli.conftest import Run
+from tests.unit.cli.no_grants import answer_grant_check
 from tests.unit.cli.records import a_task, shown
 from tests.unit.client.fake_cluster import FakeCluster
 
@@ -68,6 +69,7 @@ def storing(cluster: FakeCluster, bulk: Bulk) -> FakeCluster:
         "TaskService/Cancel": CancelTaskReply(task=a_task()),
         "TaskService/Delete": DeleteTaskReply(),
     }
+    answer_grant_check(cluster)
     return cluster
 
 

@@ -20,6 +20,7 @@ from diegod.v1.task_pb2 import (
     ListSchedulesReply,
 )
 from tests.unit.cli.conftest import Run
+from tests.unit.cli.no_grants import answer_grant_check
 from tests.unit.cli.records import a_schedule, a_task
 from tests.unit.client.fake_cluster import FakeCluster
 
@@ -42,6 +43,7 @@ def scheduling(cluster: FakeCluster) -> FakeCluster:
         ),
     }
     cluster.streams = {"TaskScheduleService/List": [ListSchedulesReply(schedules=[schedule])]}
+    answer_grant_check(cluster)
     return cluster
 
 

@@ -14,7 +14,7 @@ RELEASES = Path(__file__).parents[3] / "releases"
 #: Fields since format 3 on which no cell and no router acts.
 OF_THE_CONTROL_PLANE = {
     *("DomainQuota.max_priority", "UpdatePolicy.max_crashes"),
-    "UpdatePolicy.allow_standbys",
+    *("UpdatePolicy.allow_standbys", "Dependency.optional"),
     # Cells enforce these, but a cell that cannot do that gets no workloads at all.
     *("DomainDefinition.isolated", "DomainDefinition.allow_rules"),
     *("AllowedAccess.from_domain", "AllowedAccess.service", "AllowedAccess.port"),
@@ -38,7 +38,24 @@ WITH_A_FEATURE |= dict.fromkeys(
 WITH_A_FEATURE |= dict.fromkeys(
     ("ContainerOptions.network_mode", "ContainerOptions.network_of"), features.NETWORK_MODES
 )
-WITH_A_FEATURE["VolumeMount.subpath"] = features.SUBPATHS
+WITH_A_FEATURE["ContainerOptions.internal"] = features.NETWORK_MODES
+WITH_A_FEATURE |= dict.fromkeys(
+    (
+        "LrpDefinition.published_ports",
+        *(f"PublishedPort.{each.name}" for each in definition_pb2.PublishedPort.DESCRIPTOR.fields),
+    ),
+    features.PUBLISHED_PORTS,
+)
+WITH_A_FEATURE |= dict.fromkeys(
+    ("VolumeMount.subpath", "VolumeMount.create_subpath"), features.SUBPATHS
+)
+WITH_A_FEATURE |= dict.fromkeys(
+    ("VolumeMount.no_copy", "VolumeMount.ephemeral", "Tmpfs.uid", "Tmpfs.gid"),
+    features.MOUNT_OPTIONS,
+)
+WITH_A_FEATURE |= dict.fromkeys(
+    ("ContainerOptions.tty", "ContainerOptions.keep_stdin_open"), "idle-input"
+)
 WITH_A_FEATURE["CrashPolicy.on_success"] = features.EXIT_SUCCESS
 WITH_A_FEATURE |= dict.fromkeys(
     (

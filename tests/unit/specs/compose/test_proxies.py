@@ -29,43 +29,48 @@ def explanation(found: ComposeProject, service: str = "web") -> str:
 @pytest.mark.parametrize(
     ("fields", "flags"),
     [
-        ({"labels": {RULE: "Host(`a.test`)"}, "expose": [80]}, "--route a.test"),
+        ({"labels": {RULE: "Host(`a.example`)"}, "expose": [80]}, "--route a.example"),
         (
-            {"labels": {RULE: "Host(`a.test`, `B.test`)", PORT: 3000}},
-            "--route a.test=3000 --route b.test=3000",
+            {"labels": {RULE: "Host(`a.example`, `B.example`)", PORT: 3000}},
+            "--route a.example=3000 --route b.example=3000",
         ),
         (
             {
                 "labels": [
-                    f"{RULE}=(Host(`a.test`) || Host(`b.test`)) && PathPrefix(`/x/`)",
+                    f"{RULE}=(Host(`a.example`) || Host(`b.example`)) && PathPrefix(`/x/`)",
                     f"{PORT}=81",
                 ]
             },
-            "--route a.test/x=81 --route b.test/x=81",
+            "--route a.example/x=81 --route b.example/x=81",
         ),
         (
             {
                 "labels": {
-                    RULE: "Host(`a.test`)",
+                    RULE: "Host(`a.example`)",
                     "traefik.http.routers.web.service": "admin",
                     "traefik.http.services.admin.loadBalancer.server.port": 82,
                     PORT: 81,
                 }
             },
-            "--route a.test=82",
+            "--route a.example=82",
         ),
         ({"labels": {RULE: "PathPrefix(`/`)", PORT: 81}}, "--publish 80:81"),
         (
-            {"labels": {"traefik.frontend.rule": "Host:a.test", "traefik.port": 81}},
-            "--route a.test=81",
+            {"labels": {"traefik.frontend.rule": "Host:a.example", "traefik.port": 81}},
+            "--route a.example=81",
         ),
         (
-            {"environment": {"VIRTUAL_HOST": "a.test, *.b.test", "VIRTUAL_PORT": 81}},
-            "--route a.test=81 --route '*.b.test=81'",
+            {"environment": {"VIRTUAL_HOST": "a.example, *.b.example", "VIRTUAL_PORT": 81}},
+            "--route a.example=81 --route '*.b.example=81'",
         ),
         (
-            {"labels": {"caddy": "https://a.test", "caddy.reverse_proxy": "/x/* {{upstreams 81}}"}},
-            "--route a.test/x=81",
+            {
+                "labels": {
+                    "caddy": "https://a.example",
+                    "caddy.reverse_proxy": "/x/* {{upstreams 81}}",
+                }
+            },
+            "--route a.example/x=81",
         ),
     ],
 )
@@ -84,7 +89,7 @@ def test_the_command_gives_valid_routes(
 
 
 def test_the_proxy_and_its_routes_are_breaking(tmp_path: Path) -> None:
-    labels = {RULE: "Host(`a.test`)", "traefik.http.routers.web.middlewares": "auth"}
+    labels = {RULE: "Host(`a.example`)", "traefik.http.routers.web.middlewares": "auth"}
     found = converted(
         tmp_path,
         proxy={"image": "traefik:v3", "volumes": SOCKET},
@@ -101,14 +106,14 @@ def test_a_route_goes_to_the_owner_of_the_network(tmp_path: Path) -> None:
     web = {
         "image": "app",
         "network_mode": "service:vpn",
-        "labels": {RULE: "Host(`a.test`)", PORT: 81},
+        "labels": {RULE: "Host(`a.example`)", PORT: 81},
     }
     found = converted(tmp_path, vpn={"image": "vpn"}, web=web)
-    assert "lrp update vpn -d shop --route a.test=81" in explanation(found)
+    assert "lrp update vpn -d shop --route a.example=81" in explanation(found)
     assert [each.container_port for each in lrp(found, "vpn").ports] == [81]
 
 
-@pytest.mark.parametrize("host", ["a.test; rm -rf x", "$$(id)", "a.test=1", ""])
+@pytest.mark.parametrize("host", ["a.example; rm -rf x", "$$(id)", "a.example=1", ""])
 def test_an_invalid_host_gets_no_command(tmp_path: Path, host: str) -> None:
     found = converted(tmp_path, web={"image": "app", "labels": {RULE: f"Host(`{host}`)"}})
     assert "A route cannot express" in explanation(found)

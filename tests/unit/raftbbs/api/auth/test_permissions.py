@@ -250,6 +250,7 @@ ADMINS = {
     "AuditService/List",
     *("ClusterService/Compact", "MachineService/CreateToken", "MachineService/ListTokens"),
     *("MachineService/RevokeToken", "MachineService/KeepAuthority", "MachineService/Remove"),
+    *("SettingService/Set", "SettingService/Unset"),
 }
 
 
