@@ -206,6 +206,8 @@ class ContainerOptions:
     #: Give the container all capabilities and all devices, a writable /sys, and no seccomp filter.
     #: The cell has checked the permission. Never set for a backend that does not support it.
     privileged: bool = False
+    #: Do not set `no_new_privs`, so that setuid files and file capabilities take effect.
+    allow_new_privileges: bool = False
     #: The cell has checked the permission. Never set for a backend that does not support it.
     devices: Sequence[Device] = ()
     #: Kernel parameters of the container's own namespaces, by their names with dots. Never set for

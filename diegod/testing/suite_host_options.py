@@ -78,6 +78,14 @@ class HostOptionsSuite(SuiteFixtures):
         assert await self._output(bench, backend, script, options) == ["1234", "4321"]
         assert [each.read_text() for each in files] == before
 
+    async def test_new_privileges_can_be_allowed(
+        self, bench: Bench, backend: ContainerBackend
+    ) -> None:
+        self._needs_option(backend, "allow_new_privileges")
+        script = "awk '/^NoNewPrivs:/ {print $2}' /proc/self/status"
+        options = ContainerOptions(allow_new_privileges=True)
+        assert await self._output(bench, backend, script, options) == ["0"]
+
     async def test_a_privileged_container_has_no_restrictions(
         self, bench: Bench, backend: ContainerBackend
     ) -> None:

@@ -627,6 +627,7 @@ class ContainerOptions(_message.Message):
     TTY_FIELD_NUMBER: _builtins.int
     KEEP_STDIN_OPEN_FIELD_NUMBER: _builtins.int
     INTERNAL_FIELD_NUMBER: _builtins.int
+    ALLOW_NEW_PRIVILEGES_FIELD_NUMBER: _builtins.int
     init: _builtins.bool
     """Run a small init process as PID 1, which forwards signals and reaps orphaned processes; default true"""
     read_only_root: _builtins.bool
@@ -657,6 +658,8 @@ class ContainerOptions(_message.Message):
     """Keep standard input open without data, as `docker run -di` does. Otherwise the process reads end-of-file"""
     internal: _builtins.bool
     """Reject the container's connections to addresses outside the cluster, as Docker's internal networks do"""
+    allow_new_privileges: _builtins.bool
+    """Let sudo, setuid files and file capabilities raise a process's privileges, up to those of the container's root user, as in Docker"""
     @_builtins.property
     def ulimits(self) -> _containers.ScalarMap[_builtins.str, _builtins.int]:
         """Resource limits by their setrlimit names, such as "nofile": 65536. -1: no limit"""
@@ -709,10 +712,11 @@ class ContainerOptions(_message.Message):
         tty: _builtins.bool = ...,
         keep_stdin_open: _builtins.bool = ...,
         internal: _builtins.bool = ...,
+        allow_new_privileges: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_init", b"_init", "_memory_limit_mb", b"_memory_limit_mb", "_shm_mb", b"_shm_mb", "init", b"init", "memory_limit_mb", b"memory_limit_mb", "shm_mb", b"shm_mb"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_init", b"_init", "_memory_limit_mb", b"_memory_limit_mb", "_shm_mb", b"_shm_mb", "add_capabilities", b"add_capabilities", "cpu_percent", b"cpu_percent", "devices", b"devices", "drop_capabilities", b"drop_capabilities", "groups", b"groups", "hard_ulimits", b"hard_ulimits", "init", b"init", "internal", b"internal", "keep_stdin_open", b"keep_stdin_open", "memory_limit_mb", b"memory_limit_mb", "network_mode", b"network_mode", "network_of", b"network_of", "oom_score_adj", b"oom_score_adj", "privileged", b"privileged", "read_only_root", b"read_only_root", "shm_mb", b"shm_mb", "swap_mb", b"swap_mb", "sysctls", b"sysctls", "tty", b"tty", "ulimits", b"ulimits", "user_namespace", b"user_namespace"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_init", b"_init", "_memory_limit_mb", b"_memory_limit_mb", "_shm_mb", b"_shm_mb", "add_capabilities", b"add_capabilities", "allow_new_privileges", b"allow_new_privileges", "cpu_percent", b"cpu_percent", "devices", b"devices", "drop_capabilities", b"drop_capabilities", "groups", b"groups", "hard_ulimits", b"hard_ulimits", "init", b"init", "internal", b"internal", "keep_stdin_open", b"keep_stdin_open", "memory_limit_mb", b"memory_limit_mb", "network_mode", b"network_mode", "network_of", b"network_of", "oom_score_adj", b"oom_score_adj", "privileged", b"privileged", "read_only_root", b"read_only_root", "shm_mb", b"shm_mb", "swap_mb", b"swap_mb", "sysctls", b"sysctls", "tty", b"tty", "ulimits", b"ulimits", "user_namespace", b"user_namespace"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__init: _TypeAlias = _typing.Literal["init"]  # noqa: Y015
     _WhichOneofArgType__init: _TypeAlias = _typing.Literal["_init", b"_init"]  # noqa: Y015

@@ -56,6 +56,7 @@ def container_options(
         granted_capabilities=_granted_capabilities(grants),
         drop_capabilities=tuple(said.drop_capabilities),
         privileged=said.privileged,
+        allow_new_privileges=said.allow_new_privileges,
         devices=tuple(
             Device(each.host_path, device_path(each), each.permissions or ALL_PERMISSIONS)
             for each in said.devices

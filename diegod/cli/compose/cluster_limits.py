@@ -20,7 +20,12 @@ from diegod.v1.definition_pb2 import LrpDefinition
 if TYPE_CHECKING:
     from diegod.client import Client
 
-_FEATURES = (features.EXIT_SUCCESS, features.STATUS_CHECKS, features.SEPARATE_LIMITS)
+_FEATURES = (
+    features.EXIT_SUCCESS,
+    features.STATUS_CHECKS,
+    features.SEPARATE_LIMITS,
+    features.NEW_PRIVILEGES,
+)
 
 
 async def upgrade_obstacle(client: "Client") -> str:

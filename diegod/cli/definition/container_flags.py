@@ -78,6 +78,13 @@ class ContainerFlags:
             help="Drop a Linux capability (repeatable). ALL drops all default capabilities.",
         ),
     ] = None
+    new_privileges: Annotated[
+        bool | None,
+        typer.Option(
+            "--new-privileges/--no-new-privileges",
+            help="Let sudo, setuid files and file capabilities raise privileges (default: off).",
+        ),
+    ] = None
     privileged: Annotated[
         bool | None,
         typer.Option(
@@ -164,6 +171,8 @@ class ContainerFlags:
             options.ulimits[name] = soft
             if hard != soft:
                 options.hard_ulimits[name] = hard
+        if self.new_privileges is not None:
+            options.allow_new_privileges = self.new_privileges
         if self.privileged is not None:
             options.privileged = self.privileged
         put_by_key(options.devices, [_device(each) for each in self.device or ()], device_path)

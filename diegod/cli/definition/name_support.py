@@ -24,6 +24,7 @@ _OF_FORMAT_4 = {
     features.SCOPED_NAMES: "name, aliases, hostname, extra_hosts and networks",
     features.EXIT_SUCCESS: "--restart and crash_policy.on_success",
     features.STATUS_CHECKS: "status checks",
+    features.NEW_PRIVILEGES: "allow_new_privileges",
     features.SEPARATE_LIMITS: "memory_limit_mb, hard_ulimits, oom_score_adj and max_pids: 0",
     features.PUBLISHED_PORTS: "published_ports",
     features.NETWORK_MODES: "network_mode and internal",

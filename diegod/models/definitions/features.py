@@ -42,6 +42,8 @@ EXIT_SUCCESS = "exit-success"
 STATUS_CHECKS = "status-checks"
 #: The cell applies `memory_limit_mb`, `hard_ulimits`, `oom_score_adj` and `max_pids: 0`.
 SEPARATE_LIMITS = "separate-limits"
+#: The cell applies `allow_new_privileges`.
+NEW_PRIVILEGES = "new-privileges"
 
 #: Field of a task or LRP definition -> the feature that it needs whenever it is set.
 _OF_FIELD: Mapping[str, str] = {
@@ -123,6 +125,7 @@ _OF_CONTENT: Mapping[str, Callable[[Definition], bool]] = {
     EXIT_SUCCESS: _handles_success,
     STATUS_CHECKS: _has_status_check,
     SEPARATE_LIMITS: _has_separate_limits,
+    NEW_PRIVILEGES: lambda definition: definition.container.allow_new_privileges,
     HOST_OPTIONS: _has_host_options,
     FILE_LAYERS: lambda definition: any(m.layer or m.seed_layer for m in definition.volume_mounts),
     NETWORK_MODES: lambda definition: bool(

@@ -19,6 +19,7 @@ def remove_newer_fields(definition: LrpDefinition | TaskDefinition) -> None:
     if definition.HasField("container"):
         definition.container.ClearField("hard_ulimits")
         definition.container.ClearField("oom_score_adj")
+        definition.container.ClearField("allow_new_privileges")
         set_fixed_limit(definition, fallback_limit_mb(definition))
     if not definition.max_pids:
         definition.ClearField("max_pids")

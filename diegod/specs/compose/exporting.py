@@ -47,6 +47,7 @@ _SAID = (
     *("container.init", "container.read_only_root", "container.shm_mb", "container.ulimits"),
     *("container.tty", "container.keep_stdin_open"),
     *("container.privileged", "container.devices", "container.sysctls"),
+    "container.allow_new_privileges",
     *("container.groups", "container.add_capabilities", "container.drop_capabilities"),
     *("container.cpu_percent", "secrets", "volume_mounts", "volume_mounted_files"),
 )
@@ -437,6 +438,9 @@ _FIELDS: dict[str, Callable[[_Exported], Any]] = {
     "cap_add": lambda each: list(each._given.container.add_capabilities),
     "cap_drop": lambda each: list(each._given.container.drop_capabilities),
     "privileged": lambda each: each._given.container.privileged or None,
+    "security_opt": lambda each: (
+        [] if each._given.container.allow_new_privileges else ["no-new-privileges:true"]
+    ),
     "devices": lambda each: [_device_text(device) for device in each._given.container.devices],
     "sysctls": lambda each: dict(sorted(each._given.container.sysctls.items())),
     "group_add": lambda each: list(each._given.container.groups),

@@ -13,6 +13,7 @@ from diegod.specs.compose.service import ComposeService, ServiceFieldReader
 from diegod.v1.definition_pb2 import ContainerOptions, HostDevice
 
 _CDI_NAME = re.compile(r"[^/=]+/[^/=]+=.+")  # such as nvidia.com/gpu=all
+_FALSE = ("false", "f", "0")  # as Docker reads a boolean
 _USE_PRIVILEGED = "if the service needs it, set `privileged: true`"
 
 
@@ -66,6 +67,8 @@ def security_opt(service: ComposeService, part: ComposePart, path: str) -> None:
     is_privileged = given is not None and values.truth(given)
     for number, each in enumerate(listed(part)):
         name, _, value = re.sub("[:=]", "=", values.text(each), count=1).partition("=")
+        if name == "no-new-privileges" and value.strip().lower() not in _FALSE:
+            service.definition.container.allow_new_privileges = False
         if difference := _difference(name, value.strip(), is_privileged=is_privileged):
             why, breaking = difference
             service.left_out(each, f"{path}[{number}]", why, breaking=breaking)
@@ -76,12 +79,11 @@ def _difference(name: str, value: str, *, is_privileged: bool) -> tuple[str, boo
     match name, value:
         case ("label", "disable") | ("disable", ""):
             return None
-        case "no-new-privileges", "" | "true":
-            return ("a privileged container can gain privileges", False) if is_privileged else None
-        case ("no-new-privileges", _) | (_, "unconfined") if is_privileged:
-            return None
         case "no-new-privileges", _:
-            return f"sudo and setuid files give no privileges: {_USE_PRIVILEGED}", True
+            is_ignored = is_privileged and value.lower() not in _FALSE
+            return ("a privileged container can gain privileges", False) if is_ignored else None
+        case _, "unconfined" if is_privileged:
+            return None
         case "apparmor", "unconfined":
             return (
                 "only the docker backend applies an AppArmor profile, and keeps it",

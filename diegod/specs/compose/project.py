@@ -199,6 +199,7 @@ class _Project:
             also = f", and {name} is its DNS alias" if resolves else ""
             self._log.add(place, service.path, Conversion.CHANGED, f"is renamed to {guid}{also}")
         definition.action.run.SetInParent()
+        definition.container.allow_new_privileges = True  # unless `security_opt` forbids it
         set_default_restart(service)
         set_default_check(service)
         if not fields.get("image") and not fields.get("build"):

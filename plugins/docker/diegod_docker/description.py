@@ -77,7 +77,9 @@ def _host_config(
         "OomScoreAdj": options.oom_score_adj,
         "ShmSize": options.shm_mb * _MB,
         "GroupAdd": list(options.groups),
-        "SecurityOpt": [] if options.privileged else ["no-new-privileges"],
+        "SecurityOpt": []
+        if options.privileged or options.allow_new_privileges
+        else ["no-new-privileges"],
         "Privileged": options.privileged,
         "Devices": [
             {

@@ -124,7 +124,7 @@ def process(spec: ContainerSpec, identity: ProcessUser, host: Host) -> dict[str,
         "cwd": spec.working_dir or "/",
         "capabilities": capabilities.capabilities(spec.options, identity.uid, host.allowed),
         "rlimits": capabilities.rlimits(spec.options, host.allowed),
-        "noNewPrivileges": not spec.options.privileged,
+        "noNewPrivileges": not (spec.options.privileged or spec.options.allow_new_privileges),
         **({"oomScoreAdj": oom_score_adj} if oom_score_adj or host.spares_agent else {}),
     }
 

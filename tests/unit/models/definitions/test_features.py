@@ -56,6 +56,7 @@ WITH_A_FEATURE |= dict.fromkeys(
 WITH_A_FEATURE |= dict.fromkeys(
     ("ContainerOptions.tty", "ContainerOptions.keep_stdin_open"), "idle-input"
 )
+WITH_A_FEATURE["ContainerOptions.allow_new_privileges"] = features.NEW_PRIVILEGES
 WITH_A_FEATURE["CrashPolicy.on_success"] = features.EXIT_SUCCESS
 WITH_A_FEATURE |= dict.fromkeys(
     (

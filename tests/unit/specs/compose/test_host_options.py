@@ -43,7 +43,6 @@ def test_host_options_reach_the_definition_and_survive_an_export(tmp_path: Path)
         ("sysctls: {net.ipv4.ip_forward: 1}, network_mode: host", True),
         ("devices: [nvidia.com/gpu=all]", True),
         ("device_cgroup_rules: ['c 188:* rmw']", True),
-        ("security_opt: ['no-new-privileges:false']", True),
         ("security_opt: ['seccomp:unconfined']", False),
     ],
 )
@@ -63,6 +62,21 @@ def test_an_option_without_effect_is_reported(tmp_path: Path, fields: str, break
 )
 def test_an_option_that_already_holds_is_not_reported(tmp_path: Path, fields: str) -> None:
     assert told(web(tmp_path, fields), Conversion.LEFT_OUT) == []
+
+
+@pytest.mark.parametrize(
+    ("options", "is_allowed"),
+    [
+        ("", True),
+        ("'no-new-privileges:false'", True),
+        ("no-new-privileges", False),
+        ("no-new-privileges=True", False),
+    ],
+)
+def test_setuid_files_work_unless_the_file_forbids_it(tmp_path, options, is_allowed) -> None:
+    found = web(tmp_path, f"security_opt: [{options}]")
+    assert lrp(found).container.allow_new_privileges == is_allowed
+    assert told(found, Conversion.LEFT_OUT) == []
 
 
 @pytest.mark.parametrize(
