@@ -172,7 +172,11 @@ def test_run_starts_the_dependencies_and_pull_updates_at_the_next_up(library: Li
     compose("up", "-d").succeeded()
     library.images.push(f"oci:{library.layout}:two", "library:1")
     before = library.instances()
+    assert compose("run", "--rm", "web", "cat", "/version").succeeded().out == "one"
+    assert compose("run", "--rm", "tools", "cat", "/version").succeeded().out == "one"
+    compose("up", "-d", "seed").succeeded()
     compose("up", "-d").succeeded()
+    assert library.read("db", "/data/seeded") == "run\n"
     compose("pull").succeeded()
     assert library.instances() == before
     compose("up", "-d").succeeded()

@@ -118,6 +118,26 @@ def test_restart_reports_that_edited_files_are_not_applied(project: Project) -> 
     assert project.compose("restart").succeeded().err.startswith("proxy: local edits")
 
 
+@pytest.mark.skipif(not shutil.which("buildah"), reason="needs buildah")
+def test_run_does_not_repeat_a_job_with_a_build_that_was_undone(project: Project) -> None:
+    directory = project.file.parent / "image"
+    directory.mkdir()
+    shutil.copy(str(shutil.which("busybox")), directory / "busybox")
+    (directory / "Dockerfile").write_text("FROM scratch\nCOPY busybox version /\n")
+    services = """\
+  migrate: {build: image, command: /busybox cp /version /data/schema, volumes: ["data:/data"]}
+  web:
+    <<: *box
+    command: [sleep, "999"]
+    volumes: ["data:/data"]
+    depends_on: {migrate: {condition: service_completed_successfully}}
+"""
+    for version in ("one", "two", "one"):
+        (directory / "version").write_text(version)
+        project.up(services).succeeded()
+    assert project.compose("run", "--rm", "web", "cat", "/data/schema").succeeded().out == "one"
+
+
 def test_start_also_starts_the_service_whose_network_is_shared(project: Project) -> None:
     services = """\
   vpn: {<<: *box, command: [sleep, "999"]}

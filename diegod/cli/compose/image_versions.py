@@ -6,9 +6,12 @@ container, and the next `compose up` uses it.
 """
 
 import re
+from collections.abc import Collection, Iterable
 from enum import Enum
 from typing import TYPE_CHECKING
 
+from diegod.cli.compose.deployed import deployed_project, service_of
+from diegod.cli.compose.jobs import last_job_image
 from diegod.cli.record.workloads import stored_lrp
 from diegod.cli.terminal.session import Session
 from diegod.models.definitions.image_owners import digest_of, visible_names
@@ -23,6 +26,7 @@ from diegod.specs.compose.builds import pull_policy
 from diegod.specs.compose.project import ComposeProject
 from diegod.specs.compose.service import ComposeService, ImageBuild
 from diegod.v1.definition_pb2 import LrpDefinition
+from diegod.v1.record_pb2 import DesiredLrp
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -48,37 +52,45 @@ def has_tag(service: ComposeService) -> bool:
 async def choose_images(
     session: Session, client: "Client", project: ComposeProject, policy: ImagePolicy
 ) -> None:
-    """Add a digest to the image of each service that must not keep its deployed version."""
+    """Add a digest to the image of each service whose tag is deployed or must be resolved again.
+
+    As with Docker's local image, a job, a one-off container and a new service run the version that
+    the project's services run. Otherwise a migration could be newer than the app.
+    """
     services = [each for each in project.services if has_tag(each)]
-    versions = {}
-    if policy is ImagePolicy.PULLED and services:
-        versions = await _newer_versions(client, project.name, services)
     latest = [x for x in services if policy is ImagePolicy.LATEST or pull_policy(x) == "always"]
-    for tag in sorted({each.definition.rootfs for each in latest}):
-        versions[tag] = await session.patient(client).images.resolve(tag, domain=project.name)
-    for each in services:
-        each.definition.rootfs = versions.get(each.definition.rootfs, each.definition.rootfs)
-
-
-async def _newer_versions(
-    client: "Client", domain: str, services: list[ComposeService]
-) -> dict[str, str]:
-    imported = await client.imported_images.list()
-    versions = {}
+    versions = {
+        tag: await session.patient(client).images.resolve(tag, domain=project.name)
+        for tag in sorted({each.definition.rootfs for each in latest})
+    }
+    if not services:
+        return
+    deployed = [each.desired_lrp for each in (await deployed_project(client, project.name)).lrps]
+    imported = await client.imported_images.list() if policy is ImagePolicy.PULLED else []
+    selected = {each.name for each in services}
     for service in services:
         tag = service.definition.rootfs
-        definition = service.definition
-        found = (
-            await stored_lrp(client, definition) if isinstance(definition, LrpDefinition) else None
-        )
-        if found is None:
-            continue
-        deployed = found.desired_lrp.definition
-        digest = digest_of(imported, full_name(tag.removeprefix(_SCHEME)), [domain])
-        newer = with_digest(tag, digest) if digest else deployed.metric_tags.get(PULLED_TAG, "")
-        if newer != deployed.rootfs and is_same_image(newer, tag):
-            versions[tag] = newer
-    return versions
+        if tag in versions:
+            service.definition.rootfs = versions[tag]
+        elif digest := digest_of(imported, full_name(tag.removeprefix(_SCHEME)), [project.name]):
+            service.definition.rootfs = with_digest(tag, digest)
+        elif lrp := _closest(service, selected, deployed):
+            pulled = lrp.definition.metric_tags.get(PULLED_TAG, "")
+            is_newer = policy is ImagePolicy.PULLED and is_same_image(pulled, tag)
+            service.definition.rootfs = pulled if is_newer else lrp.definition.rootfs
+
+
+def _closest(
+    service: ComposeService, selected: Collection[str], deployed: Iterable[DesiredLrp]
+) -> DesiredLrp | None:
+    """Return an LRP with the service's tag: its own, or a selected one, or the last updated."""
+
+    def rank(lrp: DesiredLrp) -> tuple[bool, bool, int]:
+        return service_of(lrp) == service.name, service_of(lrp) in selected, lrp.definition_revision
+
+    tag = service.definition.rootfs
+    same = (e for e in deployed if not e.removing and is_same_image(e.definition.rootfs, tag))
+    return max(same, key=rank, default=None)
 
 
 async def earlier_builds(client: "Client", project: ComposeProject) -> dict[ImageBuild, str]:
@@ -103,8 +115,12 @@ async def earlier_builds(client: "Client", project: ComposeProject) -> dict[Imag
         build, definition = service.build, service.definition
         if build is None or build not in found or "@" in found[build]:
             continue
-        if isinstance(definition, LrpDefinition) and (lrp := await stored_lrp(client, definition)):
-            name = lrp.desired_lrp.definition.rootfs.removeprefix(_SCHEME).partition("@")[0]
+        if isinstance(definition, LrpDefinition):
+            lrp = await stored_lrp(client, definition)
+            rootfs = lrp.desired_lrp.definition.rootfs if lrp else ""
+        else:
+            rootfs = await last_job_image(client, project.name, service.name)
+        if name := rootfs.removeprefix(_SCHEME).partition("@")[0]:
             found[build] = _built_name(build, name) or found[build]
     return found
 

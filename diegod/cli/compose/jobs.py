@@ -90,6 +90,13 @@ async def forget_jobs(
         await client.domains.set_jobs(project_name, forgotten, cause)
 
 
+async def last_job_image(client: "Client", project_name: str, service: str) -> str:
+    """Return the image of the job's latest run, or "" if the domain has no record of one."""
+    domain = await _domain(client, project_name)
+    jobs = domain.jobs if domain else ()
+    return next((job.image for job in jobs if job.name == valid_name(service)), "")
+
+
 async def _domain(client: "Client", name: str) -> Domain | None:
     rows = (status.domain for status in await client.domains.list())
     return next((row for row in rows if row.domain == name and row.provenance.revision), None)

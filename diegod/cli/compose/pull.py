@@ -4,7 +4,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from diegod.cli.compose.deployed import deployed_project
+from diegod.cli.compose.deployed import deployed_project, service_of
 from diegod.cli.compose.group import ProjectFlags, ServicesArgument, app
 from diegod.cli.compose.image_versions import PULLED_TAG
 from diegod.cli.compose.published_images import prefer_published
@@ -17,12 +17,12 @@ from diegod.models.definitions.image_reference import is_same_image, without_dig
 from diegod.models.errors import DomainError, Reason
 from diegod.models.lifecycle.dependencies import latest_instances
 from diegod.v1.definition_pb2 import LrpDefinition
-from diegod.v1.record_pb2 import DesiredLrp
 
 if TYPE_CHECKING:
     from diegod.client import Client
 
 _CAUSE = "diegod compose pull"
+_ATTEMPTS = 3
 
 
 @verb(app, "pull")
@@ -64,7 +64,10 @@ async def pull(
                 continue
             for lrp in (each.desired_lrp for each in deployed.lrps):
                 if is_same_image(lrp.definition.rootfs, image):
-                    await _record(session, client, lrp, version)
+                    await _record(client, lrp.process_guid, version)
+                    if version != lrp.definition.rootfs:
+                        name = service_of(lrp)
+                        session.say(f"{name} has a new image. Run diegod compose up to deploy it")
     if failures and not ignore_failures:
         raise CliError(f"{len(failures)} of {len(images)} pulls failed", FAILED, failures)
     for line in failures:
@@ -80,16 +83,26 @@ async def _pull(session: Session, client: "Client", image: str, domain: str) -> 
     return version
 
 
-async def _record(session: Session, client: "Client", lrp: DesiredLrp, version: str) -> None:
-    definition = LrpDefinition()
-    definition.CopyFrom(lrp.definition)
-    definition.metric_tags.pop(PULLED_TAG, None)
-    if version != definition.rootfs:
-        definition.metric_tags[PULLED_TAG] = version
-        image = without_digest(version).removeprefix("docker://")
-        session.say(f"{image} has a new version. Run diegod compose up to deploy it")
-    if definition != lrp.definition:
+async def _record(client: "Client", guid: str, version: str) -> None:
+    """The brain also changes an LRP's revision, for example when it finishes a rollout."""
+    for attempts_left in reversed(range(_ATTEMPTS)):
+        lrp = (await client.lrps.get(guid)).desired_lrp
+        if lrp.removing or not is_same_image(lrp.definition.rootfs, without_digest(version)):
+            return
+        definition = LrpDefinition()
+        definition.CopyFrom(lrp.definition)
+        definition.metric_tags.pop(PULLED_TAG, None)
+        if version != definition.rootfs:
+            definition.metric_tags[PULLED_TAG] = version
+        if definition == lrp.definition:
+            return
         definition.instances = latest_instances(lrp)
-        await client.lrps.desire(
-            definition, expected_revision=lrp.provenance.revision, cause=_CAUSE
-        )
+        try:
+            await client.lrps.desire(
+                definition, expected_revision=lrp.provenance.revision, cause=_CAUSE
+            )
+        except DomainError as error:
+            if error.reason is not Reason.RESOURCE_CONFLICT or not attempts_left:
+                raise
+        else:
+            return
