@@ -15,9 +15,10 @@ from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 from diegod.raftbbs.store.quarantine import MARK_FILE
 from diegod.raftbbs.store.state import COMPARED_EVERY
-from diegod.v1.definition_pb2 import DomainQuota, LrpDefinition, TaskScheduleDefinition
+from diegod.v1.definition_pb2 import CrashPolicy, DomainQuota, LrpDefinition, TaskScheduleDefinition
 from diegod.v1.imported_image_pb2 import KeepImageRequest
 from diegod.v1.lrp_pb2 import ControlLrpRequest
+from diegod.v1.record_pb2 import Volume
 from tests.cluster.mixed import MEMBERS, NEW, OLD, founded_by
 
 OTHERS = {"brain-1": "brain", "cell-old": "cell", "cell-new": "cell"}
@@ -89,6 +90,44 @@ async def _start_worker(client, name):
             await asyncio.sleep(0.1)
 
 
+async def _use_compose_commands(client, name):
+    """A current client and cell send fields that format 3 does not store."""
+    for origin in (Volume.ANONYMOUS, Volume.BIND_MOUNT):
+        await client.volumes.create(name, 1, origin=origin, placed_with="other")
+    lrp = _service(f"{name}-host", "default", f"{name}-host.test")
+    lrp.volume_mounts.add(path="/data", host_folder="/srv/data")
+    lrp.container.add_capabilities.append("NET_ADMIN")
+    lrp.depends_on.add(task="missing")
+    await client.lrps.desire(lrp)
+    await client.lrps.control(lrp.process_guid, ControlLrpRequest.RESTART, after_dependencies=True)
+    once = LrpDefinition(process_guid=f"{name}-once", rootfs=BUSYBOX, instances=1)
+    once.action.run.path, once.placement.cell_id = "true", "cell-new"
+    once.crash_policy.max_restarts = 1
+    await client.lrps.desire(once)
+    async with asyncio.timeout(30):
+        while not any(
+            each.crash_count for each in await client.lrps.instances(process_guid=once.process_guid)
+        ):
+            await asyncio.sleep(0.1)
+    await client.lrps.control(once.process_guid, ControlLrpRequest.START)
+
+
+async def _check_newer_fields_are_rejected(client):
+    """The old brain would place them on the old cell, which ignores them."""
+    lrps = [_service("db", "default", "db.test") for _ in range(4)]
+    lrps[0].crash_policy.on_success = CrashPolicy.FINISH
+    lrps[1].container.sysctls["net.core.somaxconn"] = "1024"
+    lrps[2].depends_on.add(lrp="other", optional=True)
+    lrps[3].update.max_crashes = 5
+    for lrp in lrps:
+        with pytest.raises(DomainError, match="need cluster format 4"):
+            await client.lrps.desire(lrp)
+    task = task_definition("", rootfs=BUSYBOX, argv=["true"])
+    task.volume_mounts.add(path="/data", volume="first", subpath="part")
+    with pytest.raises(DomainError, match="subpaths need cluster format 4"):
+        await client.schedules.desire(TaskScheduleDefinition(name="late", task=task))
+
+
 async def _virtual_addresses(client):
     return [row.virtual_address for row in await client.lrps.list() if not row.ports]
 
@@ -154,6 +193,7 @@ async def test_an_upgrade_from_format_3(mixed):
         await _use(mixed, name)
         async with mixed.site.client(timeout_s=30.0) as admin:
             await _start_worker(admin, name)
+            await _use_compose_commands(admin, name)
             assert not any(await _virtual_addresses(admin))
     async with mixed.site.client(mixed.site.nodes[NEW[0]].address) as admin:
         with pytest.raises(DomainError) as too_new:
@@ -161,6 +201,7 @@ async def test_an_upgrade_from_format_3(mixed):
         await _check_isolation_is_rejected(admin, "upgrade every BBS member")
         await _check_standbys_are_rejected(admin, "upgrade every BBS member")
         await _check_names_are_rejected(admin, "upgrade every BBS member")
+        await _check_newer_fields_are_rejected(admin)
     assert too_new.value.reason is Reason.INVALID_REQUEST
     await _compare_states(mixed)
     assert {await mixed.cluster_format(id_) for id_ in MEMBERS} == {3}

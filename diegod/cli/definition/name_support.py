@@ -1,4 +1,4 @@
-"""Checks whether a cluster that is being upgraded supports the names in a definition.
+"""Checks whether a cluster that is being upgraded supports the names and fields of a definition.
 
 A BBS of an earlier release would store the new fields and ignore them, so the CLI checks first.
 """
@@ -8,30 +8,15 @@ from typing import TYPE_CHECKING
 
 from diegod.cli.record.workloads import or_none
 from diegod.cli.terminal.errors import REFUSED, CliError
-from diegod.models.definitions import features
+from diegod.models.definitions.format_4_fields import format_4_fields
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.name_support import cell_obstacle, format_obstacle
 from diegod.models.network.workload_names import guid_of
-from diegod.models.validation.admission import Work
+from diegod.models.validation.admission import Definition, Work
 from diegod.v1.definition_pb2 import LrpDefinition
 
 if TYPE_CHECKING:
     from diegod.client import Client
-
-
-#: Feature -> the fields that need it, for the error.
-_OF_FORMAT_4 = {
-    features.SCOPED_NAMES: "name, aliases, hostname, extra_hosts and networks",
-    features.EXIT_SUCCESS: "--restart and crash_policy.on_success",
-    features.STATUS_CHECKS: "status checks",
-    features.NEW_PRIVILEGES: "allow_new_privileges",
-    features.SEPARATE_LIMITS: "memory_limit_mb, hard_ulimits, oom_score_adj and max_pids: 0",
-    features.PUBLISHED_PORTS: "published_ports",
-    features.NETWORK_MODES: "network_mode and internal",
-    features.SUBPATHS: "subpaths",
-    features.MOUNT_OPTIONS: "no_copy, ephemeral mounts, and uid, gid and read_only of a tmpfs",
-    features.HOST_OPTIONS: "privileged, devices and sysctls",
-}
 
 
 async def names_obstacle(client: "Client") -> str:
@@ -40,10 +25,9 @@ async def names_obstacle(client: "Client") -> str:
     return why or cell_obstacle(status.cell for status in await client.cells.list())
 
 
-async def check_format(client: "Client", definitions: Iterable[Work]) -> None:
+async def check_format(client: "Client", definitions: Iterable[Definition]) -> None:
     """Raise CliError if the BBS would ignore a field of these definitions."""
-    used = {feature for each in definitions for feature in features.used_by(each)}
-    fields = next((fields for feature, fields in _OF_FORMAT_4.items() if feature in used), "")
+    fields = next(filter(None, map(format_4_fields, definitions)), "")
     if fields and (why := format_obstacle((await client.bbs_status()).cluster_format)):
         raise CliError(f"{fields} are not available yet, because {why}", REFUSED)
 

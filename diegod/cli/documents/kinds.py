@@ -84,6 +84,7 @@ async def _plan_of(client: "Client", document: Document, starts: bool) -> Plan:
     if isinstance(document, TaskDefinition):
         return await _task_plan(client, document)
     if isinstance(document, TaskScheduleDefinition):
+        await check_format(client, [document])
         return plan_schedule(await _schedule(client, document.name), _filled(document))
     domains = {each.domain.domain: each.domain for each in await client.domains.list()}
     current = domains.get(document.domain)

@@ -8,6 +8,7 @@ import typer
 from diegod.cli.definition.files import read_schedule
 from diegod.cli.definition.flags import admitted
 from diegod.cli.definition.grant_check import require_grants
+from diegod.cli.definition.name_support import check_format
 from diegod.cli.record.refs import by_ref
 from diegod.cli.record.views import task_view
 from diegod.cli.task.group import app
@@ -146,6 +147,7 @@ async def define(
     definition.domain = definition.domain or session.domain(None)
     admitted(definition)
     async with session.client() as client:
+        await check_format(client, [definition])
         await require_grants(client, [definition])
         reply = await client.schedules.desire(definition, cause="diegod task schedule")
     there = "no change" if reply.already_there else _stored(reply.schedule)

@@ -35,6 +35,8 @@ SUBPATHS = "subpaths"
 MOUNT_OPTIONS = "mount-options"
 #: The cell mounts file layers, and seeds volumes from them.
 FILE_LAYERS = "file-layers"
+#: The cell applies `container.tty` and `container.keep_stdin_open`.
+IDLE_INPUT = "idle-input"
 
 #: The cell reports that an instance exited with status 0 (`crash_policy.on_success`).
 EXIT_SUCCESS = "exit-success"
@@ -132,7 +134,7 @@ _OF_CONTENT: Mapping[str, Callable[[Definition], bool]] = {
         definition.container.network_mode or definition.container.internal
     ),
     MOUNT_OPTIONS: _has_mount_options,
-    "idle-input": lambda each: each.container.tty or each.container.keep_stdin_open,
+    IDLE_INPUT: lambda each: each.container.tty or each.container.keep_stdin_open,
     SUBPATHS: lambda definition: any(mount.subpath for mount in definition.volume_mounts),
 }
 

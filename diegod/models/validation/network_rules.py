@@ -2,8 +2,6 @@
 
 from collections.abc import Iterator
 
-from google.protobuf.message import Message
-
 from diegod.models import limits
 from diegod.models.errors import Problem
 from diegod.models.network.published_ports import (
@@ -19,7 +17,6 @@ from diegod.v1.definition_pb2 import (
     LrpDefinition,
     PublishedPort,
     TaskDefinition,
-    TaskScheduleDefinition,
 )
 
 _HOST, _NONE, _SHARED = ContainerOptions.HOST, ContainerOptions.NONE, ContainerOptions.SHARED
@@ -38,18 +35,6 @@ _EXCLUDED = {
         _OF_OWNER,
     ),
 }
-
-
-def needs_network_format(definition: Message) -> bool:
-    """Whether it has fields that BBS members and brains of cluster format 3 would ignore."""
-    if isinstance(definition, TaskScheduleDefinition):
-        tasks = (definition.task, *(step.task for step in definition.steps))
-        return any(map(needs_network_format, tasks))
-    if isinstance(definition, LrpDefinition) and definition.published_ports:
-        return True
-    if isinstance(definition, TaskDefinition | LrpDefinition):
-        return bool(definition.container.network_mode or definition.container.internal)
-    return False
 
 
 def network_mode(definition: TaskDefinition | LrpDefinition) -> Iterator[Problem]:

@@ -11,11 +11,11 @@ from google.protobuf.message import Message
 
 from diegod.internal.v1.command_pb2 import Command, Outcome
 from diegod.models.definitions.file_layers import layer_references
+from diegod.models.definitions.format_4_fields import format_4_fields
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.validation import admission
 from diegod.models.validation.constraint_rules import asks_of_cells
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
-from diegod.models.validation.network_rules import needs_network_format
 from diegod.raftbbs.api.resources.secret_references import has_secrets, unresolved
 from diegod.raftbbs.api.workloads.quota_admission import QuotaAdmission
 from diegod.raftbbs.core import FROM_FORMAT
@@ -104,9 +104,9 @@ class MemberHandle:
         """Raises InvalidRequest with every problem at once, also of secrets that are not there."""
         found = admission.problems(definition)
         found += self._too_new(definition)
-        if needs_network_format(definition) and not self.has_format(FORMAT_4):
-            why = "published ports and network modes need cluster format 4"
-            found.append(Problem("", f"{why}: upgrade every BBS member first"))
+        if (fields := format_4_fields(definition)) and not self.has_format(FORMAT_4):
+            why = f"{fields} need cluster format 4: upgrade every BBS member first"
+            found.append(Problem("", why))
         if has_secrets(definition) and [*self._unresolved(definition)]:
             await self.read(stale=False)  # one of them may have been set a moment ago
             found += self._unresolved(definition)

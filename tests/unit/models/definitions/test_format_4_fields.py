@@ -1,0 +1,11 @@
+"""The fields that are rejected while the cluster has format 3."""
+
+from diegod.models.definitions import features
+from diegod.models.definitions.format_4_fields import FIELDS_OF_FEATURE
+from diegod.v1.record_pb2 import Cell
+
+
+def test_every_feature_that_a_cell_of_format_3_lacks_is_listed() -> None:
+    newer = features.CELL_FEATURES - features.of_cell(Cell(os="linux"))
+    without_fields = {features.EXEC_OVERRIDES, features.HOST_ACCESS, features.GRANTS}
+    assert FIELDS_OF_FEATURE.keys() == newer - without_fields
