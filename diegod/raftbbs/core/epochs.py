@@ -9,9 +9,9 @@ current. Each record kind declares what happens to its rows (`RecordKind.on_new_
 * A cell is MISSING until it registers, which it does within a second or two of reaching the BBS.
 * The BBS itself holds every lock and renews none, so each is free after one lease TTL. That gives
   cells time to register and report their containers before a brain decides anything.
-* A domain must be marked fresh again. Its row is dropped unless it has a quota, egress rules or
-  host names.
-* Desired LRPs, instances and volumes are retained.
+* A domain must be marked fresh again. Its row is dropped unless it has a quota, rules, host
+  names, isolation or jobs.
+* Desired LRPs with their waiting versions, instances, volumes and settings are retained.
 * A rollout or a drain that is in progress gets its full time again.
 
 Every row gets a revision of the new epoch, so a client that compares revisions sees it as changed.

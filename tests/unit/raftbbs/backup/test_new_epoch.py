@@ -17,12 +17,14 @@ from diegod.raftbbs.raft.engine import Engine
 from diegod.raftbbs.raft.journal import LOG_TABLE, last_index, read_hard_state
 from diegod.raftbbs.replica import Replica
 from diegod.raftbbs.store import identity
+from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 from diegod.raftbbs.store.environment import Environment
 from diegod.raftbbs.store.identity import META_TABLE, Voter
 from diegod.raftbbs.store.tables import Tables
 from diegod.raftbbs.tick import Inbox, Ticking
-from diegod.v1.definition_pb2 import EgressRule
-from diegod.v1.record_pb2 import Cell, Change, Domain, Task, TaskSchedule
+from diegod.v1.definition_pb2 import Dependency, EgressRule
+from diegod.v1.imported_image_pb2 import ImportedImage
+from diegod.v1.record_pb2 import Cell, Change, DesiredLrp, Domain, Job, Setting, Task, TaskSchedule
 from diegod.world.ids import SeededIds
 from tests.unit.raftbbs.backup.stores import (
     BEGIN,
@@ -251,3 +253,44 @@ def test_what_the_new_epoch_made_of_a_row_is_told_in_its_story(store: Environmen
         assert row.last_slot.seconds == NOW // SECOND
         assert state.schedule_task_definition("nightly") == b"t"
     assert check(store).problems == []
+
+
+def test_settings_jobs_waiting_versions_and_layers_are_retained(store: Environment) -> None:
+    digest = "sha256:" + "1" * 64
+    job = Job(name="migrate", task="migrate-1", digest="1", succeeded=True)
+    waiting = DesiredLrp(process_guid="web", domain="d", depends_on=[Dependency(lrp="db")])
+    layer = ImportedImage(digest=digest, layer_domain="d", cell_ids=["c1"])
+    grant = c.SetSetting(key="grants", domain="d", cell_ids=["c1"], values=["privileged"])
+    with state_of(store) as state:
+        lock = state.lock("brain")
+        formats = range(state.cluster_format() + 1, CLUSTER_FORMAT + 1)
+    assert lock is not None
+    commands = [
+        *(command("bbs/m1", raise_format=c.RaiseFormat(cluster_format=each)) for each in formats),
+        command("brain/b1", release_lock=c.ReleaseLock(name="brain", token=lock.token)),
+        command("user/ann", set_setting=grant),
+        command("user/ann", upsert_domain=c.UpsertDomain(domain="d", jobs=[job])),
+        command("user/ann", desire_lrp=c.DesireLrp(desired_lrp=waiting, definition=b"next")),
+        command("user/ann", keep_image=c.KeepImage(image=layer)),
+    ]
+    replica = Replica(Tables.open(store))
+    with store.begin_write() as transaction:
+        for index, each in enumerate(commands, len(COMMANDS) + 2):
+            payload = c.Batch(at_ns=BEGIN + index, commands=[each]).SerializeToString()
+            outcome = replica.apply_entry(transaction, index, payload).outcomes[0]
+            assert not outcome.reason, outcome.message
+    assert check(store).problems == []
+
+    _begin(store)
+    assert check(store).problems == []
+    with state_of(store) as state:
+        desired, domain = state.desired_lrp("web"), state.domain("d")
+        stored_layer = state.imported_image(digest)
+        assert desired is not None
+        assert domain is not None
+        assert stored_layer is not None
+        assert state.lrp_definition("web", desired.definition_revision) == b"lrp"
+        assert state.lrp_definition("web", desired.waiting.definition_revision) == b"next"
+        assert list(domain.jobs) == [job]
+        assert [list(each.values) for each in state.scan(Setting)] == [["privileged"]]
+        assert stored_layer.layer_domain == "d"
