@@ -7,9 +7,9 @@ deployed it. During an upgrade, the fields that old nodes ignore are replaced.
 from typing import TYPE_CHECKING
 
 from diegod.cli.compose.deployed import deployed_project, service_of
+from diegod.cli.documents.job_records import order_obstacle
 from diegod.models.definitions import features
 from diegod.models.definitions.resource_limits import may_exceed_reservation
-from diegod.models.network.name_support import format_obstacle
 from diegod.specs.compose.conversion_report import Conversion
 from diegod.specs.compose.earlier_lifecycle import fallback_limit_mb, remove_newer_fields
 from diegod.specs.compose.memory import KEPT_LIMIT_TAG, limit_part, set_fixed_limit
@@ -29,8 +29,11 @@ _FEATURES = (
 
 
 async def upgrade_obstacle(client: "Client") -> str:
-    """Return why the cluster cannot run services as Docker does yet, or "" if it can."""
-    if why := format_obstacle((await client.bbs_status()).cluster_format):
+    """Return why the cluster cannot run services as Docker does yet, or "" if it can.
+
+    A brain of an earlier release treats a finished instance as crashed, and fails its update.
+    """
+    if why := await order_obstacle(client):
         return why
     for status in await client.cells.list():
         if why := features.lacking(features.of_cell(status.cell), _FEATURES):

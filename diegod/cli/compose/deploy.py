@@ -5,6 +5,7 @@ from typing import Annotated
 import typer
 
 from diegod.cli.compose.deployment import DeployOptions, deploy_project
+from diegod.cli.compose.former_tasks import keep_tasks_during_upgrade
 from diegod.cli.compose.group import (
     EnvFileOption,
     ProfileOption,
@@ -83,7 +84,8 @@ async def deploy(
         diegod deploy --yes --remove-orphans
     """
     flags = ProjectFlags(file, project_name, project_directory, profile, env_file)
-    project = selected_project(await loaded_model(session, flags.options()))
+    model = await loaded_model(session, flags.options())
+    project = selected_project(await keep_tasks_during_upgrade(session, model))
     options = DeployOptions(
         prefix=prefix,
         strict=strict,

@@ -1,15 +1,21 @@
 """Handles services with `restart: "no"` that an earlier release ran as tasks. They are LRPs now.
 
 A task that has succeeded is not repeated, and one that still runs gets no second container.
+During an upgrade they remain tasks, because an old node would restart an LRP after it exits.
 """
 
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from diegod.cli.compose.cluster_limits import upgrade_obstacle
 from diegod.cli.compose.deployed import deployed_project, is_active, service_of
 from diegod.cli.terminal.errors import REFUSED, CliError
+from diegod.cli.terminal.session import Session
 from diegod.models.definitions.image_reference import is_same_image
+from diegod.specs.compose.conversion_report import Conversion
+from diegod.specs.compose.model import ComposeModel
+from diegod.specs.compose.parts import ComposeMap
 from diegod.specs.compose.project import ComposeProject
 from diegod.specs.compose.restarts import was_task_in_earlier_releases
 from diegod.specs.compose.service import ComposeService, ImageBuild
@@ -19,13 +25,34 @@ if TYPE_CHECKING:
     from diegod.client import Client
 
 
+async def keep_tasks_during_upgrade(session: Session, model: ComposeModel) -> ComposeModel:
+    """Return the model to convert. Queries the cluster only if the project has such a service."""
+    names = {
+        name
+        for name, fields in model.active.items()
+        if isinstance(fields, ComposeMap) and was_task_in_earlier_releases(fields)
+    }
+    if not names or model.log.of(Conversion.REFUSED):
+        return model
+    async with session.client() as client:
+        if not await upgrade_obstacle(client):
+            return model
+        deployed = await deployed_project(client, model.name)
+    lrps = {service_of(each.desired_lrp) for each in deployed.lrps}
+    return replace(model, earlier_tasks=frozenset(names - lrps))
+
+
 async def adopt_former_tasks(
     client: "Client",
     project: ComposeProject,
     images: Mapping[ImageBuild, str],
 ) -> None:
     """Raises CliError if such a service cannot be deployed yet."""
-    services = [*filter(was_task_in_earlier_releases, project.services)]
+    services = [
+        each
+        for each in project.services
+        if isinstance(each.definition, LrpDefinition) and was_task_in_earlier_releases(each.fields)
+    ]
     if not services:
         return
     deployed = await deployed_project(client, project.name)

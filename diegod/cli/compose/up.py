@@ -12,6 +12,7 @@ import typer
 from diegod.cli.compose.control import stop_services
 from diegod.cli.compose.deployed import deployed_project
 from diegod.cli.compose.deployment import DeployOptions, deploy_project
+from diegod.cli.compose.former_tasks import keep_tasks_during_upgrade
 from diegod.cli.compose.group import ProjectFlags, ServicesArgument, app
 from diegod.cli.compose.health_wait import wait_until_healthy
 from diegod.cli.compose.image_versions import ImagePolicy
@@ -121,7 +122,7 @@ async def up(
         diegod compose pull && diegod compose up -d
     """
     model = await loaded_model(session, project.options(services, with_dependencies=not no_deps))
-    selected = selected_project(model)
+    selected = selected_project(await keep_tasks_during_upgrade(session, model))
     _scale(selected, scale or [])
     options = DeployOptions(
         command=_COMMAND,

@@ -18,8 +18,8 @@ class LifecycleFlags:
         typer.Option(
             "--restart",
             metavar="POLICY",
-            help="Restart with Docker's short delays: always, or on-failure[:N], with which exit "
-            "status 0 is final (default: after any exit, with delays of 30 s to 16 min).",
+            help="Restart with Docker's short delays: no, always, or on-failure[:N], with which "
+            "exit status 0 is final (default: after any exit, with delays of 30 s to 16 min).",
         ),
     ] = ""
     health_cmd: Annotated[

@@ -21,16 +21,17 @@ def parse_restart(text: str) -> tuple[str, int]:
 def set_restart(definition: LrpDefinition, policy: str, restarts: int = 0) -> None:
     """Docker's delay doubles from 100 ms to a minute, and is reset after a run of 10 s.
 
-    Docker never resets the count that `restarts` limits. Unlike in Docker, `no` restarts after a
-    crash.
+    Docker never resets the count that `restarts` limits. An instance whose cell is lost is
+    replaced under every policy.
     """
     is_always = policy in ("always", "unless-stopped")
+    crashes = 1 if policy == "no" else restarts and min(restarts + 1, limits.RESTARTS_MAX)
     definition.crash_policy.CopyFrom(
         CrashPolicy(
             on_success=CrashPolicy.RESTART if is_always else CrashPolicy.FINISH,
             backoff_ms=400,  # the third delay; the first two restarts are immediate
             max_backoff_ms=limits.MINUTE_MS,
-            max_restarts=restarts and min(restarts + 1, limits.RESTARTS_MAX),
+            max_restarts=crashes,
             reset_after_ms=limits.RESET_AFTER_MS_MAX if restarts else 10_000,
         )
     )

@@ -25,9 +25,9 @@ def remove_newer_fields(definition: LrpDefinition | TaskDefinition) -> None:
         definition.ClearField("max_pids")
     if isinstance(definition, LrpDefinition):
         definition.metric_tags.pop(KEPT_LIMIT_TAG, None)
-        definition.crash_policy.CopyFrom(
-            CrashPolicy(max_restarts=definition.crash_policy.max_restarts)
-        )
+        # With `restart: "no"`, one failed liveness check would stop the service permanently.
+        crashes = definition.crash_policy.max_restarts
+        definition.crash_policy.CopyFrom(CrashPolicy(max_restarts=0 if crashes == 1 else crashes))
         definition.update.ClearField("max_crashes")
         _use_liveness_check(definition)
 

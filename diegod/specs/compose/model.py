@@ -43,6 +43,8 @@ class ComposeModel:
     selected: tuple[str, ...] = ()  # of `active`: the named services and their dependencies
     #: Releases before 0.3 derived another name or `${COMPOSE_PROJECT_NAME}` from these files.
     had_other_names: bool = False
+    #: Services that still run as tasks, as in earlier releases, because of an incomplete upgrade.
+    earlier_tasks: frozenset[str] = frozenset()
     #: The Compose files by name, because standard input cannot be read twice.
     texts: dict[str, str] = field(default_factory=dict, repr=False)
 

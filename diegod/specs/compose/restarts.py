@@ -5,7 +5,7 @@ from diegod.models.lifecycle.docker_restarts import parse_restart, set_restart
 from diegod.specs.compose import values
 from diegod.specs.compose.parts import ComposeError, ComposeMap, ComposePart, ComposeText, mapping
 from diegod.specs.compose.service import ComposeService, ServiceFieldReader
-from diegod.v1.definition_pb2 import LrpDefinition
+from diegod.v1.definition_pb2 import LrpDefinition, UpdatePolicy
 
 _CONDITIONS = {"none": "no", "no": "no", "any": "always", "on-failure": "on-failure"}
 _CONDITIONS |= {"always": "always", "unless-stopped": "unless-stopped"}
@@ -16,13 +16,15 @@ _NEVER = ("no", "false")
 def set_default_restart(service: ComposeService) -> None:
     """Call it before the fields are read."""
     if isinstance(service.definition, LrpDefinition):
-        set_restart(service.definition, "no")
+        set_restart(service.definition, "on-failure")
 
 
 def restart(service: ComposeService, part: ComposePart, path: str) -> None:
     text = values.text(part)
+    if not text:
+        return
     try:
-        policy, restarts = parse_restart("no" if text in (*_NEVER, "") else text)
+        policy, restarts = parse_restart("no" if text in _NEVER else text)
     except ValueError as error:
         raise ComposeError(str(error), part.place) from None
     deploy = service.fields.get("deploy")
@@ -58,16 +60,22 @@ def _apply(
             service.left_out(part, path, "a task runs once: `diegod task rerun` runs it again")
         return
     set_restart(service.definition, policy, restarts)
-    if policy == "no":
-        service.changed(part, path, "exit status 0 is final, but a crashed container is restarted")
+    if was_task_in_earlier_releases(service.fields) and not _has_failure_action(service.fields):
+        service.definition.update.on_failure = UpdatePolicy.PAUSE  # a rollback would repeat a run
 
 
-def was_task_in_earlier_releases(service: ComposeService) -> bool:
-    """Releases without finished instances ran such a service as a task."""
-    given = service.fields.get("restart")
+def _has_failure_action(fields: ComposeMap) -> bool:
+    part: ComposePart | None = fields
+    for key in ("deploy", "update_config", "failure_action"):
+        part = part.get(key) if isinstance(part, ComposeMap) else None
+    return part is not None
+
+
+def was_task_in_earlier_releases(fields: ComposeMap) -> bool:
+    """Releases without finished instances ran a service with these fields as a task."""
+    given = fields.get("restart")
     is_never = isinstance(given, ComposeText) and given.text in _NEVER
-    has_ports_or_check = {"ports", "expose", "healthcheck"} & set(service.fields.members)
-    return is_never and not has_ports_or_check and isinstance(service.definition, LrpDefinition)
+    return is_never and not {"ports", "expose", "healthcheck"} & set(fields.members)
 
 
 RESTART_FIELDS: dict[str, ServiceFieldReader] = {"restart": restart}

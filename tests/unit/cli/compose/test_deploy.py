@@ -13,6 +13,7 @@ from diegod.specs.compose.project import PORTS_TAG, PROJECT_TAG, SERVICE_TAG
 from diegod.v1.cell_pb2 import ListCellsReply
 from diegod.v1.cluster_pb2 import GetBbsStatusReply, GetNetworkReply
 from diegod.v1.domain_pb2 import ListDomainsReply, UpsertDomainReply
+from diegod.v1.event_pb2 import WatchReply
 from diegod.v1.image_pb2 import PullImageReply, ResolveImageReply
 from diegod.v1.imported_image_pb2 import ImportedImage, ListImportedImagesReply
 from diegod.v1.lrp_pb2 import DesireLrpReply, GetLrpReply, ListLrpsReply, RemoveLrpReply
@@ -66,6 +67,7 @@ def shop(cluster: FakeCluster, home: Path) -> FakeCluster:
         "CellService/List": [ListCellsReply()],
         "ImageService/Pull": [PullImageReply(ended=True, volumes={})],
     }
+    cluster.watched = [WatchReply(rows_end=True)]  # no brain holds the lock
     return cluster
 
 
@@ -130,7 +132,7 @@ def test_a_dry_run_stores_nothing(shop: FakeCluster, run: Run) -> None:
         ("lrp", "create"),
         ("task", "create"),
     ]
-    reads = ("/Get", "/List", "Status", "/Resolve")
+    reads = ("/Get", "/List", "Status", "/Resolve", "watch")
     stored = [name for name, _ in shop.requests if not name.endswith(reads)]
     assert stored == []
 

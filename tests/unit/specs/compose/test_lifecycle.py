@@ -9,7 +9,7 @@ from diegod.models.definitions.resource_limits import memory_limit_mb
 from diegod.models.lifecycle.restart import NeverAgain, backoff_s, restart
 from diegod.specs.compose.conversion_report import Conversion
 from diegod.specs.compose.earlier_lifecycle import remove_newer_fields
-from diegod.v1.definition_pb2 import CrashPolicy
+from diegod.v1.definition_pb2 import CrashPolicy, UpdatePolicy
 from tests.unit.specs.compose.projects import project, told
 from tests.unit.specs.compose.test_service_fields import made
 
@@ -20,12 +20,13 @@ CELL_MB = 8000
     ("fields", "on_success", "restarts"),
     [
         ("user: me", CrashPolicy.FINISH, None),
-        ("restart: 'no'", CrashPolicy.FINISH, None),
+        ("restart: ''", CrashPolicy.FINISH, None),
+        ("restart: 'no'", CrashPolicy.FINISH, 0),
         ("restart: on-failure", CrashPolicy.FINISH, None),
         ("restart: on-failure:3", CrashPolicy.FINISH, 3),
         ("restart: always", CrashPolicy.RESTART, None),
         ("restart: unless-stopped", CrashPolicy.RESTART, None),
-        ("deploy: {restart_policy: {condition: none}}", CrashPolicy.FINISH, None),
+        ("deploy: {restart_policy: {condition: none}}", CrashPolicy.FINISH, 0),
         (
             "deploy: {restart_policy: {condition: on-failure, max_attempts: 2}}\n"
             "    restart: always",
@@ -40,8 +41,28 @@ def test_restart_policies(
     policy = made(tmp_path, fields).crash_policy
     assert policy.on_success == on_success
     final = (n for n in range(1, 300) if restart(policy, n, 0, 0) == NeverAgain())
-    assert next(final, None) == (restarts and restarts + 1)
+    assert next(final, None) == (None if restarts is None else restarts + 1)
     assert [backoff_s(policy, n) for n in (2, 3, 4, 250)] == [0, 0.4, 0.8, 60]
+
+
+@pytest.mark.parametrize(
+    ("more", "on_failure"),
+    [
+        ("user: me", UpdatePolicy.PAUSE),
+        ("expose: [80]", UpdatePolicy.ROLLBACK),
+        ("deploy: {update_config: {failure_action: rollback}}", UpdatePolicy.ROLLBACK),
+    ],
+)
+def test_a_failed_run_does_not_repeat_the_previous_version(
+    tmp_path: Path, more: str, on_failure: int
+) -> None:
+    assert made(tmp_path, f"{more}\n    restart: 'no'").update.on_failure == on_failure
+
+
+def test_a_liveness_check_during_an_upgrade_stops_no_service_permanently(tmp_path: Path) -> None:
+    definition = made(tmp_path, "restart: 'no'\n    healthcheck: {test: x}")
+    remove_newer_fields(definition)
+    assert restart(definition.crash_policy, 1, 0, 0) != NeverAgain()
 
 
 @pytest.mark.parametrize(
