@@ -30,6 +30,7 @@ _PORT_NAME = re.compile(r"[a-z0-9_]+")
 _NO_OTHERS = "only TCP and UDP can reach a container: run this service directly on the host"
 #: Routers serve these themselves, so they stay there even next to a UDP port (HTTP/3).
 _HTTP_PORTS = (80, 443)
+_SMTP_PORT = 25
 #: For a port that the file binds to an address without a number. Linux uses none of these for
 #: outgoing connections.
 _CHOSEN_PORTS = range(10_000, 20_000)
@@ -179,8 +180,14 @@ def _publish_on_routers(service: ComposeService, lrp: LrpDefinition, entry: _Ent
         if external not in known:
             lrp.routes.tcp.add(external_port=external, port=port)
     claim = claim_of(entry.request.published_at(entry.request.outside[0]))
-    why = f"port {claim} is published on the cluster's routers, not on each machine"
-    service.changed(entry.part, entry.path, why)
+    why = f"port {claim} is published on the cluster's routers, which hide the client's address"
+    is_smtp = entry.request.outside[0] == _SMTP_PORT
+    if is_smtp:
+        why += (
+            ". Spam filters and relay rules need it: "
+            f"write {{target: {inside[0]}, published: {_SMTP_PORT}, mode: host}}"
+        )
+    service.changed(entry.part, entry.path, why, breaking=is_smtp)
 
 
 def _publish_on_cell(service: ComposeService, lrp: LrpDefinition, entry: _Entry) -> None:

@@ -52,6 +52,17 @@ def test_where_a_port_is_published(
     assert places(web(tmp_path, f"ports: [{ports}]")) == (routers, cell, declared)
 
 
+@pytest.mark.parametrize(
+    ("port", "is_breaking"),
+    [("'25:25'", True), ("'587:587'", False), ("{target: 25, published: 25, mode: host}", False)],
+)
+def test_a_mail_server_needs_the_address_of_its_clients(
+    tmp_path: Path, port: str, is_breaking: bool
+) -> None:
+    found = project(tmp_path, f"services: {{mail: {{image: postfix, ports: [{port}]}}}}")
+    assert any(each.is_breaking for each in found.log.conversions) == is_breaking
+
+
 def test_a_bound_port_without_a_number_gets_the_same_one_each_time(tmp_path: Path) -> None:
     first, second = (web(tmp_path, "ports: ['127.0.0.1::80']") for _ in range(2))
     (port,) = first.published_ports
