@@ -48,8 +48,12 @@ class Docker:
     name: str = "docker"
 
     def load(self, archive: Path, image: str) -> None:
-        host = f"--dest-daemon-host=unix://{self.daemon.socket}"
-        run("skopeo", "copy", "-q", host, f"docker-archive:{archive}", f"docker-daemon:{image}")
+        """Old versions of skopeo use an API that new engines reject, so it only names the image."""
+        named = self.home / "image.tar"
+        named.unlink(missing_ok=True)
+        run("skopeo", "copy", "-q", f"docker-archive:{archive}", f"docker-archive:{named}:{image}")
+        response = self._request("POST /images/load", named.read_bytes())
+        assert b"Loaded image" in response, response
 
     def compose(self, directory: Path, words: Sequence[str], environ: Mapping[str, str]) -> Done:
         own = {"PATH": os.environ["PATH"], "HOME": str(self.home)}
@@ -70,12 +74,15 @@ class Docker:
 
     @property
     def api_version(self) -> tuple[int, ...]:
+        return tuple(map(int, json.loads(self._request("GET /version"))["ApiVersion"].split(".")))
+
+    def _request(self, line: str, body: bytes = b"") -> bytes:
         with socket.socket(socket.AF_UNIX) as connection:
             connection.connect(str(self.daemon.socket))
-            connection.sendall(b"GET /version HTTP/1.0\r\n\r\n")
+            connection.sendall(f"{line} HTTP/1.0\r\nContent-Length: {len(body)}\r\n\r\n".encode())
+            connection.sendall(body)
             with connection.makefile("rb") as response:
-                body = response.read().partition(b"\r\n\r\n")[2]
-        return tuple(map(int, json.loads(body)["ApiVersion"].split(".")))
+                return response.read().partition(b"\r\n\r\n")[2]
 
 
 @dataclass(frozen=True)

@@ -106,3 +106,20 @@ def test_up_without_a_build_uses_the_image_that_was_imported_last(
         return {"first": first, "imported": port_after_up(), "other tag": port_after_up(TAG="2")}
 
     compare(scenario, {"first": ":80", "imported": ":5432", "other tag": ":80"})
+
+
+def test_setuid_programs_work_unless_the_file_forbids_it(compare: Comparison) -> None:
+    """busybox drops the user that setuid gives it, so the case reads the kernel's flag."""
+    file = """
+        services:
+          usual: {image: "shell:1", command: &report ["cp /proc/self/status /tmp; sleep 1000000"]}
+          strict: {image: "shell:1", command: *report, security_opt: ["no-new-privileges:true"]}
+    """
+    flag = "awk '/NoNewPrivs/ { print $2 }' /tmp/status"
+
+    def scenario(project: Project) -> Observations:
+        project.write("compose.yaml", file)
+        project.up()
+        return {name: project.await_output(name, flag) for name in ("usual", "strict")}
+
+    compare(scenario, {"usual": "0", "strict": "1"})
