@@ -88,11 +88,11 @@ def secrets(service: ComposeService, part: ComposePart, path: str) -> None:
             if isinstance(service.definition, LrpDefinition):  # another value is another version
                 service.definition.secrets[-1].on_change = SecretReference.RESTART
             if is_external(declared):
-                cure = (
+                hint = (
                     f"needs a secret {called} with the key {SECRET_KEY}: create it "
                     "with `diegod secret set`"
                 )
-                service.changed(each, here, cure)
+                service.changed(each, here, hint)
             else:
                 service.secrets.add(name)
 

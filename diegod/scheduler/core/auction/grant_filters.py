@@ -1,5 +1,6 @@
 """Placement filters that read cluster-wide settings: grants, and the locations of host paths."""
 
+from abc import ABC, abstractmethod
 from collections.abc import Hashable
 
 import numpy as np
@@ -10,7 +11,7 @@ from diegod.models.settings.needed_grants import missing_grants
 from diegod.models.settings.table import set_command
 
 
-class _SettingsFilter:
+class _SettingsFilter(ABC):
     def fixed_for(self, work: Work) -> Hashable:
         return work.grants and (work.grants, work.cell_id)
 
@@ -23,8 +24,9 @@ class _SettingsFilter:
     def shortage(self, cells: CellColumns, row: int, work: Work) -> float:
         return 1.0
 
+    @abstractmethod
     def _refusal(self, cells: CellColumns, row: int, work: Work) -> str:
-        raise NotImplementedError
+        """Return why the cell is excluded, or "" if it is not."""
 
 
 class GrantsFilter(_SettingsFilter):
