@@ -53,6 +53,7 @@ cell:
   - mount-options
   - mounts
   - network-modes
+  - new-privileges
   - port-options
   - published-ports
   - run-before

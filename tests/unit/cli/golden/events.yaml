@@ -159,6 +159,7 @@ task:
       tty: false
       keep_stdin_open: false
       internal: false
+      allow_new_privileges: false
     run_before:
     standard_input: false
     terminal: false

@@ -128,6 +128,7 @@ definition:
       tty: false
       keep_stdin_open: false
       internal: false
+      allow_new_privileges: false
     run_before:
     standard_input: false
     terminal: false
