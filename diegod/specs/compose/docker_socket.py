@@ -13,6 +13,8 @@ from diegod.v1.definition_pb2 import LrpDefinition
 
 _SOCKETS = ("docker.sock", "docker.sock.raw", "podman.sock")
 _PROXIES = ("traefik", "nginx-proxy", "docker-gen", "caddy-docker-proxy")
+_DATA_DIRECTORIES = ("/var/lib/docker", "/var/lib/docker/containers")
+_NO_SOCKET = "the Docker socket is not available to containers"
 _PROXY = (
     "the proxy cannot find containers without the Docker socket. diegod's router replaces it: "
     "remove this service, and add routes with `diegod lrp update NAME --route HOST`"
@@ -34,16 +36,19 @@ _ALTERNATIVES = {
 def report_docker_socket(
     service: ComposeService, part: ComposePart, path: str, source: str
 ) -> bool:
-    """If a bind mount's source is the Docker socket, report it and return True."""
+    """If a bind mount's source is Docker's socket or data directory, report it and return True."""
+    if posixpath.normpath(source) in _DATA_DIRECTORIES:
+        why = "Docker's data directory has none of diegod's containers and logs"
+        service.left_out(part, path, _with_hint(why, _image_name(service)), breaking=True)
+        return True
     if posixpath.basename(source) not in _SOCKETS:
         return False
-    why = _PROXY if _is_proxy(service) else _without_socket(_image_name(service))
+    why = _PROXY if _is_proxy(service) else _with_hint(_NO_SOCKET, _image_name(service))
     service.left_out(part, path, why, breaking=True)
     return True
 
 
-def _without_socket(image: str) -> str:
-    why = "the Docker socket is not available to containers"
+def _with_hint(why: str, image: str) -> str:
     for names, alternative in _ALTERNATIVES.items():
         if any(name in image for name in names):
             return f"{why}, so remove this service: {alternative}"

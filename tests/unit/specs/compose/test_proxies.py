@@ -153,3 +153,9 @@ def test_a_rule_is_never_widened(rule: str) -> None:
 def test_each_user_of_the_socket_gets_its_own_hint(tmp_path: Path, image: str, hint: str) -> None:
     [entry] = converted(tmp_path, web={"image": image, "volumes": SOCKET}).log.breaking
     assert hint in entry.explanation
+
+
+def test_a_monitor_that_reads_the_data_directory_of_docker_is_reported(tmp_path: Path) -> None:
+    volumes = ["/var/lib/docker/:/var/lib/docker:ro", "/var/lib/docker-data/app:/data"]
+    [entry] = converted(tmp_path, web={"image": "cadvisor", "volumes": volumes}).log.breaking
+    assert (entry.path, "metrics" in entry.explanation) == ("services.web.volumes[0]", True)
