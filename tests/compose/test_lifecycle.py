@@ -146,9 +146,9 @@ def test_an_unhealthy_service_serves_but_does_not_replace_a_healthy_one(project:
 
 def test_memory_has_no_limit_unless_the_domain_has_a_quota(project: Project) -> None:
     idle = f"command: [sleep, '1000'], ulimits: {{nofile: {{soft: 100, hard: 200}}}}, {_QUICK}"
-    hungry = "head -c 600000000 /dev/zero | tail -c 600000000 | wc -c"
+    hungry = "dd if=/dev/zero of=/dev/null bs=600M count=1 2>/dev/null; echo $?"
     project.deploy(app=idle).succeeded()
-    assert project.shell("app", hungry) == "600000000\n"
+    assert project.shell("app", hungry) == "0\n"
     assert project.shell("app", "cat /proc/1/oom_score_adj; ulimit -Sn; ulimit -Hn").split() == [
         *("900", "100", "200")
     ]
@@ -160,7 +160,7 @@ def test_memory_has_no_limit_unless_the_domain_has_a_quota(project: Project) -> 
     assert "the limit is 512 MB" in project.deploy(app=idle).succeeded().err
     project.wait_for("app", state="RUNNING")
     assert project.shell("app", "cat /proc/1/oom_score_adj") == "0\n"
-    assert project.shell("app", hungry) != "600000000\n"
+    assert project.shell("app", hungry) == "137\n"
 
 
 def test_a_limit_from_an_earlier_release_is_kept_until_the_file_removes_it(

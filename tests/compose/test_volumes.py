@@ -83,7 +83,7 @@ def test_each_replica_keeps_the_data_of_its_image_volume(dev: Dev, tmp_path: Pat
     )
     assert one_off.succeeded().out == ""
     missing = project.deploy(text.replace("db:1", "127.0.0.1:1/missing"), "--strict")
-    assert (missing.status, "cannot be read" in missing.err) == (2, True)
+    assert (missing.status, "cannot be pulled" in missing.err) == (2, True)
     assert "no longer mounted" in project.deploy(text.replace("db:1", "plain:1")).succeeded().err
     project.deploy(text).succeeded()
     assert project.sh("db/1", "cat /db/data") == "1\n"

@@ -5,8 +5,11 @@ from pathlib import Path
 
 import pytest
 
+from diegod.cli.compose.image_versions import PULLED_TAG
+from diegod.models.errors import DomainError, Reason
 from diegod.specs.compose.project import PROJECT_TAG, SERVICE_TAG
-from diegod.v1.lrp_pb2 import GetLrpReply, ListLrpsReply
+from diegod.v1.image_pb2 import ResolveImageReply
+from diegod.v1.lrp_pb2 import DesireLrpReply, GetLrpReply, ListLrpsReply
 from diegod.v1.record_pb2 import DesiredLrp, Volume
 from diegod.v1.volume_pb2 import ListVolumesReply
 from tests.unit.cli.compose.test_deploy import shop  # noqa: F401 - a fixture
@@ -143,3 +146,18 @@ def test_config_prints_a_project_that_reads_the_same(cluster, run):
     assert run("compose", "config", "-q").text == ""
     Path("compose.yaml").write_text("services: {web: {imag: app}}\n")
     assert run("compose", "config", "-q").status == 2
+
+
+def test_pull_records_the_version_although_the_brain_changes_the_lrp(cluster, run):
+    Path("compose.yaml").write_text("name: shop\nservices: {web: {image: app}}\n")
+    old, new = (f"docker://app@sha256:{digit * 64}" for digit in "ab")
+    definition = {"rootfs": old, "metric_tags": {PROJECT_TAG: "shop", SERVICE_TAG: "web"}}
+    lrp = DesiredLrp(process_guid="web", domain="shop", definition=definition)
+    replies = iter([DomainError(Reason.RESOURCE_CONFLICT, "changed"), DesireLrpReply()])
+    cluster.streams["LrpService/List"] = [ListLrpsReply(desired_lrps=[lrp])]
+    cluster.calls["LrpService/Get"] = GetLrpReply(desired_lrp=lrp)
+    cluster.calls["LrpService/Desire"] = lambda _: next(replies)
+    cluster.calls["ImageService/Resolve"] = ResolveImageReply(image=new)
+    assert run("compose", "pull").status == 0
+    _, stored = (each.definition for each in cluster.asked("LrpService/Desire"))
+    assert (stored.rootfs, stored.metric_tags[PULLED_TAG]) == (old, new)
