@@ -63,9 +63,13 @@ def _waits(ring: "Ring", task: Task) -> bool:
 
 
 def _is_just_made(rows: Rows, task: Task) -> bool:
-    """By the clock, which does not stop for the end of a story."""
-    made_s = task.created_at.ToNanoseconds() / 1e9
-    runs_s = SLOW_S if task.schedule_name == SLOW else 0.0
+    """By the clock, which does not stop for the end of a story.
+
+    A slow task needs its full time from its start, which a fault can delay.
+    """
+    is_slow = task.schedule_name == SLOW
+    since = task.started_at if is_slow and task.state == Task.RUNNING else task.created_at
+    made_s, runs_s = since.ToNanoseconds() / 1e9, SLOW_S if is_slow else 0.0
     return bool(task.schedule_name) and made_s > rows.at_s - JUST_S - runs_s
 
 

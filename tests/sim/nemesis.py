@@ -27,6 +27,7 @@ class Weather:
     weights: Mapping[str, int]
     pause_s: tuple[float, float] = (0.3, 4.5)
     faults_min: int = 0  # it goes on until so many took place
+    armed: tuple[str, ...] = ()  # the ring's ambushes that are armed from the start
 
 
 class Nemesis:

@@ -159,6 +159,8 @@ class RingNemesis(Nemesis):
         self._count(kind, took_place=True)
 
     async def strike_until(self, end_s: float, weather: Weather) -> None:
+        for kind in weather.armed:
+            self._ambush.arm(kind)
         if self._chance.random() < _EARLY_LOSS:
             early_s = self._chance.uniform(*_EARLY_S)
             self._later(early_s, lambda: self.when(self._missed, AWAY_S, self._lose_machine))

@@ -8,10 +8,12 @@ import subprocess
 import sys
 from collections import Counter
 from collections.abc import Sequence
+from dataclasses import replace
 
 import pytest
 
 from tests.sim.__main__ import main
+from tests.sim.ambush import BRAIN_HELD
 from tests.sim.nemesis import Weather
 from tests.sim.ring import simulate
 from tests.sim.ring_faults import COMMON, KINDS
@@ -36,7 +38,9 @@ def test_the_ring_keeps_its_promises(seeds: Sequence[int]) -> None:
 def test_it_keeps_them_when_every_kind_of_fault_comes_in_quick_succession() -> None:
     faults: Counter[str] = Counter()
     for seed in range(1, 9):
-        report = simulate(seed, weather=DENSE)
+        # Later in such a story, a brain rarely holds the lock long enough for this fault.
+        weather = replace(DENSE, armed=(BRAIN_HELD,)) if seed == 8 else DENSE
+        report = simulate(seed, weather=weather)
         assert report.violations == [], f"seed {seed}, dense"
         faults.update(report.faults)
     assert [kind for kind in KINDS if not faults[kind]] == []
