@@ -15,7 +15,7 @@ from diegod.testing.capability_skips import declared
 from diegod.testing.suite_fixtures import SuiteFixtures
 
 #: Every kernel has /dev/kmsg, no container gets it by default, and opening it has no effect.
-_KMSG = os.makedev(1, 11)
+_KMSG = (1, 11)
 _NET_ADMIN, _SYS_ADMIN = 1 << 12, 1 << 21
 
 
@@ -38,7 +38,7 @@ class HostOptionsSuite(SuiteFixtures):
         self._needs_option(backend, "devices")
         node = tmp_path / "dri/below/card0"
         node.parent.mkdir(parents=True)
-        os.mknod(node, stat.S_IFCHR, _KMSG)
+        os.mknod(node, stat.S_IFCHR, os.makedev(*_KMSG))
         os.chown(node, 0, 44)
         node.chmod(0o660)
         (tmp_path / "dri/file").touch()
@@ -54,7 +54,7 @@ class HostOptionsSuite(SuiteFixtures):
         self, bench: Bench, backend: ContainerBackend, tmp_path: Path
     ) -> None:
         self._needs_option(backend, "devices")
-        os.mknod(tmp_path / "node", stat.S_IFCHR | 0o600, _KMSG)
+        os.mknod(tmp_path / "node", stat.S_IFCHR | 0o600, os.makedev(*_KMSG))
         options = ContainerOptions(devices=[Device(str(tmp_path / "node"), "/dev/one", "r")])
         script = "test -c /dev/one && echo exists; true >/dev/one || echo denied"
         assert await self._output(bench, backend, script, options) == ["exists", "denied"]
