@@ -51,7 +51,7 @@ async def stop(session: Session, project: ProjectFlags, services: ServicesArgume
 
 @verb(app, "start")
 async def start(session: Session, project: ProjectFlags, services: ServicesArgument = None) -> None:
-    """Start stopped services, after the services that they depend on.
+    """Start stopped services and their dependencies.
 
     Changes to the Compose file or to mounted files do not take effect: use `up` for that. Jobs do
     not run again.
