@@ -50,6 +50,10 @@ class Files:
     def pid(self) -> Path:
         return self.bundle / "conmon.pid"
 
+    @cached_property
+    def container_pid(self) -> Path:
+        return self.bundle / "pid"
+
     @property
     def control(self) -> Path:
         """A fifo that conmon reads."""
@@ -67,6 +71,16 @@ class Files:
     def begun(self) -> bool:
         """Whether conmon was ever started here."""
         return self.said.exists()
+
+    def remove_results(self, handle: str) -> None:
+        """Remove what an interrupted attempt to create the container wrote.
+
+        runc writes the pid to a hidden file and then renames it. It fails if that file exists.
+        """
+        unfinished_pid = self.container_pid.with_name(f".{self.container_pid.name}")
+        results = (self.exits / handle, self.pid, self.container_pid, unfinished_pid, self.runc_log)
+        for path in results:
+            path.unlink(missing_ok=True)
 
     def exit_status(self, handle: str) -> int | None:
         """conmon renames a complete file into place, so what is there can be read."""
@@ -99,7 +113,7 @@ class Conmon:
         try:
             files.exits.mkdir()
         except FileExistsError:
-            (files.exits / handle).unlink(missing_ok=True)
+            files.remove_results(handle)
         said = os.open(files.said, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
         answer, ours = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
         try:
@@ -143,7 +157,7 @@ class Conmon:
         return [
             *(self.path, "--api-version", "1", "--cid", handle, "--cuuid", socket),
             *("--bundle", str(files.bundle), "--runtime", self.runc.path, *runc_options),
-            *("--container-pidfile", f"{files.bundle}/pid", "--conmon-pidfile", str(files.pid)),
+            *("--container-pidfile", str(files.container_pid), "--conmon-pidfile", str(files.pid)),
             *("--exit-dir", str(files.exits), "--socket-dir-path", str(self.sockets)),
             *("--log-path", f"k8s-file:{log}", "--log-size-max", "-1", "--no-sync-log"),
             *("--log-level", "error"),

@@ -9,12 +9,13 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from diegod.contracts.backend import BackendError, ContainerState, Exit
-from diegod.testing.backend_bench import OWNER, WITNESS, Bench
+from diegod.contracts.backend import BackendError, ContainerSpec, ContainerState, Exit
+from diegod.testing.backend_bench import OWNER, WITNESS, Bench, killer
 
 from diegod_runc import procfs
 from diegod_runc.names import Names
 from diegod_runc.record import bundle_of
+from diegod_runc.runc import last_error
 
 pytestmark = pytest.mark.root
 
@@ -91,6 +92,35 @@ async def test_what_has_ended_before_its_start_is_not_started(bench: Bench) -> N
     with pytest.raises(BackendError, match="exited before its command started"):
         await bench.in_time(backend.start(spec.handle))
     assert (await bench.in_time(backend.wait(spec.handle))).state is not ContainerState.RUNNING
+
+
+async def interrupted_create(bench: Bench, spec: ContainerSpec) -> Path:
+    """Crash the agent in `create`, and wait until runc has finished. Return the bundle."""
+    agent, bundle = await bench.agent(), bundle_of(spec.directory)
+    await agent.prepare(spec)
+    with killer() as hand:
+        assert not await hand.survived(agent.create(spec), 0)
+        await bench.until((bundle / "pid").exists, "runc writes the pid file")
+    return bundle
+
+
+async def test_create_works_after_runc_was_killed_while_it_wrote_the_pid_file(bench: Bench) -> None:
+    spec = bench.spec("/bin/sh", "-c", "exit 6")
+    bundle = await interrupted_create(bench, spec)
+    (bundle / "pid").rename(bundle / ".pid")  # undo the last step of runc
+    heir = await bench.agent()
+    await heir.create(spec)
+    await heir.start(spec.handle)
+    assert (await bench.in_time(heir.wait(spec.handle))).exit == Exit(6)
+
+
+async def test_create_does_not_keep_the_errors_of_an_interrupted_attempt(bench: Bench) -> None:
+    """A failure reports the last error in runc's log, which must be from the same attempt."""
+    spec = bench.spec("true")
+    log = await interrupted_create(bench, spec) / "runc.log"
+    log.write_text('{"level": "error", "msg": "from the first attempt"}\n')
+    await (await bench.agent()).create(spec)
+    assert last_error(log) == ""
 
 
 async def test_program_without_conmon_runs_on(bench: Bench) -> None:
