@@ -249,6 +249,35 @@ def test_the_host_network_has_routes_names_and_checks(site: Site) -> None:
     wait_for_page(site.host, "127.0.0.1", 18123)
 
 
+def test_explain_agrees_with_real_connections_in_every_network_mode(site: Site) -> None:
+    grant = ("--domain", "modes", "--cell", "cell-1", "host-network")
+    site.terminal.run("config", "set", "grants", *grant).succeeded()
+    services = {
+        "plain": service(http=[8201]),
+        "owner": service(http=[8202], networks=["default", "back"]),
+        "guest": service(http=[8203], network_mode="service:owner"),
+        "hidden": service(http=[8204], networks=["back"]),
+        "offline": service(http=[8205], network_mode="none"),
+        "host": service(http=[8206, 8207], network_mode="host", expose=[8206]),
+    }
+    site.deploy("modes", services, networks={"back": None}).succeeded()
+    reachable = [("plain", "owner:8203"), ("guest", "hidden:8204"), ("plain", "host:8206")]
+    unreachable = [
+        *(("plain", "guest:8203"), ("plain", "offline:8205"), ("plain", "host:8207")),
+        *(("offline", "plain:8201"), ("host", "plain:8201"), ("plain", "hidden:8204")),
+    ]
+
+    def explained(source: str, to: str) -> Done:
+        return site.terminal.run("explain", "-d", "modes", source, "--to", to)
+
+    for source, to in reachable:
+        site.wait_for_page("modes", source, to, "hello")
+        explained(source, to).succeeded()
+    for source, to in unreachable:
+        assert site.shell("modes", source, f"wget -qO- {to}").status != 0, (source, to)
+        assert "cannot reach" in explained(source, to).out, (source, to)
+
+
 def test_other_domains_do_not_reach_the_published_port_of_an_isolated_domain(site: Site) -> None:
     long_syntax = {"target": 80, "published": 16000, "mode": "host"}
     services = {"web": service(http=[80], ports=[long_syntax]), "peer": service()}

@@ -16,16 +16,19 @@ from diegod.cli.observe.reach_checks import (
     reach_checks,
     result_of,
 )
+from diegod.cli.observe.reach_network_modes import NetworkInUse, network_mode_check
 from diegod.cli.record.network_findings import read_network
 from diegod.cli.record.refs import not_found
 from diegod.cli.record.subject import Subject
 from diegod.cli.terminal.errors import DONE, FAILED, NOT_FOUND, USAGE, CliError, one_line
 from diegod.cli.terminal.render import RecordView, print_fields, print_row
 from diegod.cli.terminal.session import Output, Session
+from diegod.models.errors import DomainError, Reason
 from diegod.models.limits import PORT_MAX, PORT_MIN
 from diegod.models.network.reachability import TCP, Callee, NetworkPort, Scope, declared_ports
 from diegod.models.network.services import ZONE, instance_address
 from diegod.models.network.workload_names import guid_of, name_of
+from diegod.v1.definition_pb2 import ContainerOptions
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, Task
 
 if TYPE_CHECKING:
@@ -53,11 +56,17 @@ async def explain_reach(session: Session, client: "Client", subject: Subject, to
     port = NetworkPort(target["protocol"] or TCP, int(target["port"])) if target["port"] else None
     if port is not None and not PORT_MIN <= port.number <= PORT_MAX:
         raise CliError(f"--to: port {port.number} is not within {PORT_MIN}–{PORT_MAX}", USAGE)
-    source = await _source(client, subject)
-    destination = await _destination(client, source.scope.domain, target)
+    row = _row_of(subject)
+    own = await _network_owner(client, row)
+    source = await _source(client, subject, own)
+    other, destination = await _destination(client, source.scope.domain, target)
+    theirs = await _network_owner(client, other)
     network, cells = await asyncio.gather(read_network(client), client.cells.list())
     connection = ReachQuestion(source, destination, port)
-    checks = reach_checks(connection, network, {each.cell.cell_id: each.cell for each in cells})
+    if by_mode := network_mode_check(connection, _network(own), _network(theirs)):
+        checks = [by_mode]
+    else:
+        checks = reach_checks(connection, network, {each.cell.cell_id: each.cell for each in cells})
     _print(session, connection, checks)
     return DONE if result_of(checks) is ReachResult.OK else FAILED
 
@@ -88,14 +97,47 @@ def _print(session: Session, connection: ReachQuestion, checks: Sequence[ReachCh
     print_fields(fields)
 
 
-async def _source(client: "Client", subject: Subject) -> ReachSource:
-    row: Task | DesiredLrp
+def _row_of(subject: Subject) -> Task | DesiredLrp:
     if subject.task is not None:
-        row = subject.task
+        return subject.task
+    assert subject.lrp is not None
+    return subject.lrp.desired_lrp
+
+
+async def _network_owner(client: "Client", row: Task | DesiredLrp) -> Task | DesiredLrp:
+    """Return the workload whose network `row` uses, with its definition if the user may read it."""
+    seen = set()
+    try:
+        while (owner := row.needs.network_of) and owner not in seen:
+            seen.add(owner)
+            row = (await client.lrps.find(owner, row.domain)).desired_lrp
+        if row.HasField("definition"):
+            return row
+        if isinstance(row, Task):
+            return await client.tasks.get(row.task_guid)
+        return (await client.lrps.get(row.process_guid)).desired_lrp
+    except DomainError as error:
+        if error.reason not in (Reason.RESOURCE_NOT_FOUND, Reason.PERMISSION_DENIED):
+            raise
+        return row
+
+
+def _network(owner: Task | DesiredLrp) -> NetworkInUse:
+    needs = owner.needs
+    if needs.network_of:  # its own owner does not exist, or is hidden from the user
+        guid = f"{owner.domain}/{needs.network_of}"
+        return NetworkInUse(needs.network_of, guid, ContainerOptions.BRIDGE)
+    mode = ContainerOptions.HOST if needs.host_network else owner.definition.container.network_mode
+    is_published = bool(needs.published_ports or needs.host_ports)
+    return NetworkInUse(name_of(owner), guid_of(owner), mode, is_published)
+
+
+async def _source(client: "Client", subject: Subject, owner: Task | DesiredLrp) -> ReachSource:
+    """The networks and egress rules are those of the workload whose network it uses."""
+    row = _row_of(subject)
+    if isinstance(row, Task):
         cell_ids = {row.cell_id} if row.state == Task.RUNNING else set()
     else:
-        assert subject.lrp is not None
-        row = subject.lrp.desired_lrp
         if subject.index is not None and not subject.instances:
             raise CliError(f"instance {subject.ref} not found", NOT_FOUND)
         cell_ids = {each.cell_id for each in subject.instances if _has_container(each)}
@@ -104,24 +146,27 @@ async def _source(client: "Client", subject: Subject) -> ReachSource:
         name_of(row) + ("" if subject.index is None else f"/{subject.index}"),
         guid_of(row),
         isinstance(row, Task),
-        Scope.of(row.domain, row.networks),
+        Scope.of(row.domain, owner.networks),
         frozenset(cell_ids),
-        row.definition.egress_rules,
+        owner.definition.egress_rules,
         domains[row.domain].egress_rules if row.domain in domains else (),
     )
 
 
-async def _destination(client: "Client", own_domain: str, target: re.Match[str]) -> ReachTarget:
+async def _destination(
+    client: "Client", own_domain: str, target: re.Match[str]
+) -> tuple[Task | DesiredLrp, ReachTarget]:
     """Use lists: they show the other domains' workloads also to a user who is restricted."""
     name, index = target["name"], int(target["index"]) if target["index"] else None
     lrps = [] if target["task"] else await client.lrps.list()
     if lrp := _resolve(name, own_domain, lrps):
-        return _of_lrp(lrp, index, await client.lrps.instances(process_guid=lrp.process_guid))
+        instances = await client.lrps.instances(process_guid=lrp.process_guid)
+        return lrp, _of_lrp(lrp, index, instances)
     tasks = await client.tasks.list() if index is None else []
     if task := _resolve(name, own_domain, tasks):
         cell_ids = [task.cell_id] if task.state == Task.RUNNING else []
         callee = Callee(Scope.of(task.domain, task.networks))
-        return ReachTarget(
+        return task, ReachTarget(
             name_of(task), task.task_guid, callee, task.container_address, cell_ids, False
         )
     rows: list[DesiredLrp | Task] = [*lrps, *tasks]

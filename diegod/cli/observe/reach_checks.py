@@ -34,7 +34,7 @@ class ReachResult(StrEnum):
 
 @dataclass(frozen=True)
 class ReachCheck:
-    check: str  # access, egress, instances or path
+    check: str  # network, access, egress, instances or path
     result: ReachResult
     rule: str  # for scripts, such as isolated or vxlan_blocked
     text: str

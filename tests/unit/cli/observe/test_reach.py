@@ -8,7 +8,7 @@ import pytest
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.cell_pb2 import ListCellsReply
 from diegod.v1.cluster_pb2 import GetNetworkReply
-from diegod.v1.definition_pb2 import PortMapping
+from diegod.v1.definition_pb2 import ContainerOptions, PortMapping
 from diegod.v1.domain_pb2 import DomainStatus, ListDomainsReply
 from diegod.v1.lrp_pb2 import GetLrpReply, ListInstancesReply, ListLrpsReply
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, Domain, PeerProblem, Task
@@ -113,6 +113,35 @@ def test_a_name_means_what_it_means_to_the_source(
 def test_a_bad_destination(site: Site, to: str, status: int) -> None:
     result = site.run("explain", "web", "--to", to)
     assert (result.status, result.text) == (status, "")
+
+
+def test_a_workload_without_a_network_reaches_nothing_and_is_not_reached(site: Site) -> None:
+    site.lrps["db"].definition.container.network_mode = ContainerOptions.NONE
+    assert site.stops("db") == {"no_network": "remove the network mode of db"}
+    assert [*site.stops("web", source="db")] == ["no_network"]
+
+
+def test_a_guest_has_the_network_of_its_owner(site: Site) -> None:
+    site.lrps["web"].needs.network_of = "db"
+    assert site.stops("db:9") == site.stops("web:9", source="db") == {}
+    assert site.stops("blog/web", source="job") == {"network_of_other": "connect to db instead"}
+    assert site.stops("shop/db:5432") == {}
+    site.lrps["db"].definition.egress_rules.add(destinations=["192.0.2.1"])
+    assert [*site.stops("shop/db:5432")] == ["egress_rules"]
+
+
+def test_a_guest_without_its_owner_is_not_reached(site: Site) -> None:
+    site.lrps["db"].needs.network_of = "vpn"
+    assert site.stops("db") == {"network_of_other": "connect to vpn instead"}
+
+
+def test_the_host_network_has_only_declared_and_published_ports(site: Site) -> None:
+    site.lrps["db"].needs.host_network = True
+    assert site.stops("db:5432") == {}
+    assert [*site.stops("db:9")] == ["undeclared_port"]
+    assert "publish a port of web" in site.stops("web", source="db")["host_network"]
+    site.lrps["web"].needs.published_ports.add(host_port=15432, container_port=5432)
+    assert "at the cell's address" in site.stops("web", source="db")["host_network"]
 
 
 def test_other_domains_reach_declared_ports_unless_isolated(site: Site) -> None:
