@@ -178,3 +178,13 @@ def test_the_debian_package_asks_for_what_the_lock_has_for_each_python() -> None
     asked = runtime.pins(tree.ROOT / "requirements.lock", several)
     for name in several:
         assert len(re.findall(rf"^{re.escape(name)}==", asked, re.MULTILINE)) == len(pins()[name])
+
+
+def test_the_virtual_machine_has_every_dependency_of_the_debian_package() -> None:
+    """`make test-vm` installs the package without a mirror."""
+    control = (tree.ROOT / "packaging/deb/control").read_text()
+    script = (tree.ROOT / "tools/vm.sh").read_text()
+    installed = set(",".join(re.findall(r"^PACKAGES=(.*)$", script, re.MULTILINE)).split(","))
+    needed = ", ".join(re.findall(r"^(?:Depends|Recommends): (.*)$", control, re.MULTILINE))
+    first_choices = {each.split()[0] for each in needed.replace("@PYTHON@", "python3").split(", ")}
+    assert first_choices - installed == set()
