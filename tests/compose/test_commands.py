@@ -87,6 +87,22 @@ def test_stopped_services_start_after_their_dependencies_are_healthy(project: Pr
         assert project.shell("web", "cat /db-status") == "0"
 
 
+def test_up_prints_progress_only_for_the_services_that_it_starts(project: Project) -> None:
+    services = _ORDERED % {"status": 0}
+    project.up(services).succeeded()
+    until("the rollouts are done", lambda: "rollout" not in project.up(services, "--dry-run").out)
+    again = project.up(services).succeeded().err
+    assert "web: no change" in again
+    assert "job migrate has already succeeded" in again
+    assert "is running" not in again
+
+    project.compose("stop", "web").succeeded()
+    started = project.up(services).succeeded().err
+    assert ("web is running" in started, "db is running" in started) == (True, False)
+    recreated = project.up(services, "--force-recreate", "--no-deps", "db").succeeded().err
+    assert "db is running" in recreated
+
+
 def test_a_failed_job_does_not_fail_a_restart_of_the_current_version(project: Project) -> None:
     project.up(_ORDERED % {"status": 0}).succeeded()
     failed = project.up(_ORDERED % {"status": 1})

@@ -198,13 +198,13 @@ def test_unhealthy_dependency_fails_the_deployment(stack: Stack) -> None:
 def test_new_image_runs_a_job_again(stack: Stack, tmp_path: Path) -> None:
     services = "  job: {<<: *box, command: [cat, /marker], deploy: {mode: replicated-job}}\n"
 
-    def task_count() -> int:
-        assert "job job succeeded" in stack.deploy(services).succeeded().err
+    def task_count(result: str) -> int:
+        assert f"job job {result}" in stack.deploy(services).succeeded().err
         return len(stack.run("task", "ls", "-o", "json").succeeded().records)
 
-    assert [task_count(), task_count()] == [1, 1]
+    assert [task_count("succeeded"), task_count("has already succeeded")] == [1, 1]
     _import_box(stack.dev, tmp_path, marker="new")
-    assert [task_count(), task_count()] == [2, 2]
+    assert [task_count("succeeded"), task_count("has already succeeded")] == [2, 2]
 
 
 @pytest.mark.parametrize("is_deleted", [False, True], ids=["kept", "deleted"])

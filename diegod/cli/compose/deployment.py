@@ -31,6 +31,7 @@ from diegod.cli.compose.project_parts import (
 from diegod.cli.compose.published_images import prefer_published
 from diegod.cli.compose.running_data import keep_running_data
 from diegod.cli.compose.service_mounts import complete_mounts
+from diegod.cli.compose.settled_services import settled_guids
 from diegod.cli.compose.start_order import DeploymentOrder, plan_order
 from diegod.cli.compose.terminals import drop_unsupported_terminals
 from diegod.cli.compose.unapplied_files import print_unapplied
@@ -42,7 +43,6 @@ from diegod.cli.definition.plans import plan_lines, print_plans
 from diegod.cli.documents.apply import stored
 from diegod.cli.documents.kinds import ordered, plans_of
 from diegod.cli.image.builders import BuiltImage
-from diegod.cli.lrp.job_wait import jobs_of
 from diegod.cli.lrp.store import watched
 from diegod.cli.terminal.asking import is_agreed
 from diegod.cli.terminal.errors import FAILED, REFUSED, CliError
@@ -123,9 +123,12 @@ async def deploy_project(session: Session, project: ComposeProject, options: Dep
                 options.force_recreate,
                 options.command,
             )
-        await watched(session, client, lrps, detach=options.detach, jobs=jobs_of(order.documents))
-        if not options.detach:
-            await print_unapplied(session, client, changes.changed)
+        if options.detach:
+            await watched(session, client, lrps, detach=True)
+            return 0
+        settled = await settled_guids(session.patient(client), lrps, changes.plans)
+        await watched(session, client, lrps, detach=False, jobs=order.jobs(), settled=settled)
+        await print_unapplied(session, client, changes.changed)
     return 0
 
 
@@ -273,8 +276,9 @@ class _Deployment:
         await ask_images(session, client, with_image_ports(changes.changed))
         await order.store_jobs(client, cause)
         lrps = await stored(session, client, order.without_existing_tasks(), cause, quiet=True)
+        created = {e.name for e in changes.plans if e.kind == "lrp" and e.action is Action.CREATE}
         for lrp in lrps:
-            if lrp.process_guid != name_of(lrp):
+            if lrp.process_guid != name_of(lrp) and name_of(lrp) in created:
                 session.say(
                     f"{name_of(lrp)} in domain {lrp.domain} has the guid {lrp.process_guid}"
                 )

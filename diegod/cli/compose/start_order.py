@@ -1,11 +1,12 @@
 """The deployment steps for `depends_on`: jobs, `restart: true`, and clusters of format 3."""
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from diegod.cli.compose.jobs import JobRun, cancel_replaced_runs, plan_jobs
 from diegod.cli.documents.job_records import has_job_records, order_obstacle
+from diegod.cli.lrp.job_wait import DeployedJob, jobs_of
 from diegod.cli.terminal.session import Session
 from diegod.models.network.workload_names import name_of
 from diegod.specs.apply_order import Document
@@ -50,6 +51,10 @@ class DeploymentOrder:
         await cancel_replaced_runs(client, self.runs, cause)
         if self.runs and self.is_supported:
             await client.domains.set_jobs(self.project.name, [e.job for e in self.runs], cause)
+
+    def jobs(self) -> list[DeployedJob]:
+        new_runs = self._new_runs()
+        return [replace(job, is_new=job.task in new_runs) for job in jobs_of(self.documents)]
 
     def without_existing_tasks(self) -> list[Document]:
         new_runs = self._new_runs()

@@ -31,6 +31,7 @@ class DeployedJob:
     domain: str
     must_complete: bool  # a dependency waits for its completion
     may_fail: bool  # every dependency on it accepts a failure
+    is_new: bool = True  # False: an earlier command started it
 
 
 def jobs_of(documents: Sequence[Document]) -> list[DeployedJob]:
@@ -60,14 +61,16 @@ async def wait_for_job(
             return
         raise CliError(f"{awaited.label} was deleted during the wait", FAILED)
     progress = _JobProgress(session, awaited.label, awaited.found)
-    if not has_completed(progress.task):
+    had_completed = has_completed(progress.task)
+    if not had_completed:
         waiting = progress.follow(client, must_complete=job.must_complete)
         await dependencies.during(waiting, awaited.label, lambda: progress.task)
     task, label = progress.task, awaited.label
     if not has_completed(task):
         session.say(f"{label} is still running. To wait for it: diegod task wait {task.task_guid}")
     elif not task.failed:
-        session.say(f"{label} succeeded")
+        is_earlier = had_completed and not job.is_new
+        session.say(f"{label} has already succeeded" if is_earlier else f"{label} succeeded")
     else:
         await dependencies.print_logs(label, task)
         if not job.may_fail:

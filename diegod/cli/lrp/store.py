@@ -4,7 +4,7 @@ Does not belong here: building the definition (`apply.py`), and the wait itself 
 """
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import TYPE_CHECKING
 
 from diegod.cli.definition.name_support import check_format
@@ -88,12 +88,17 @@ async def watched(
     *,
     detach: bool,
     jobs: Sequence[DeployedJob] = (),
+    settled: Collection[str] = (),
 ) -> None:
-    """Wait for the LRPs and jobs concurrently, and then print the records of the LRPs."""
+    """Wait for the LRPs and jobs concurrently, and then print the records of the LRPs.
+
+    `settled`: the guids of LRPs that need no wait.
+    """
     if not detach:
-        async with pulls_told(session, client, [each.definition.rootfs for each in stored]):
+        awaited = [each for each in stored if each.process_guid not in settled]
+        async with pulls_told(session, client, [each.definition.rootfs for each in awaited]):
             try:
-                await all_up(session, session.patient(client), stored, jobs)
+                await all_up(session, session.patient(client), awaited, jobs)
             except DomainError:
                 what = stored[0].process_guid if len(stored) == 1 else f"all {len(stored)} LRPs"
                 session.say(f"{what}: stored; only the wait failed. Check with: diegod lrp ls")
