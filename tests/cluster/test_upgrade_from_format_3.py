@@ -15,7 +15,13 @@ from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 from diegod.raftbbs.store.quarantine import MARK_FILE
 from diegod.raftbbs.store.state import COMPARED_EVERY
-from diegod.v1.definition_pb2 import CrashPolicy, DomainQuota, LrpDefinition, TaskScheduleDefinition
+from diegod.v1.definition_pb2 import (
+    ContainerOptions,
+    CrashPolicy,
+    DomainQuota,
+    LrpDefinition,
+    TaskScheduleDefinition,
+)
 from diegod.v1.imported_image_pb2 import KeepImageRequest
 from diegod.v1.lrp_pb2 import ControlLrpRequest
 from diegod.v1.record_pb2 import Volume
@@ -141,6 +147,24 @@ async def _check_standbys_are_rejected(client, cause):
     assert (problem.path, cause in problem.message) == ("update.allow_standbys", True)
 
 
+async def _check_fields_of_the_brain_are_rejected(client):
+    """The old brain would restart a finished instance, and ignore the others when it places one."""
+    lrps = {
+        path: _service("db", "default", "db.test")
+        for path in ("crash_policy.on_success", "container.network_of", "published_ports")
+    }
+    finishing, guest, published = lrps.values()
+    finishing.crash_policy.on_success = CrashPolicy.FINISH
+    guest.container.network_mode, guest.container.network_of = ContainerOptions.SHARED, "vpn"
+    guest.ClearField("ports")
+    guest.ClearField("routes")
+    published.published_ports.add(host_port=15432, container_port=5432)
+    for path, lrp in lrps.items():
+        with pytest.raises(DomainError, match="upgrade every brain") as rejected:
+            await client.lrps.desire(lrp)
+        assert [problem.path for problem in rejected.value.problems] == [path]
+
+
 async def _check_isolation_is_rejected(client, obstacle):
     with pytest.raises(DomainError, match=obstacle) as rejected:
         await client.domains.isolate("shop")
@@ -225,6 +249,7 @@ async def test_an_upgrade_from_format_3(mixed):
         assert not (await admin.tasks.wait(job.task_guid)).failed
         await _check_isolation_is_rejected(admin, "cell-old")
         await _check_standbys_are_rejected(admin, "upgrade every brain")
+        await _check_fields_of_the_brain_are_rejected(admin)
         await _check_names_are_rejected(admin, "cell cell-old runs")
         async with asyncio.timeout(30):
             while not all(await _virtual_addresses(admin)):

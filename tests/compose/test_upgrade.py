@@ -54,6 +54,12 @@ services:
     stop_grace_period: 1s
     volumes: [/cache]
 """
+#: Needs a new cell to open the port, and a new brain to find a cell on which it is free.
+_PUBLISHED = """\
+name: other
+services:
+  db: {image: "box:1", ports: ["127.0.0.1:15432:5432"]}
+"""
 _ORDERS = {
     "member last": ("cell-1", "brain-1", "bbs-1"),
     "member first": ("bbs-1", "cell-1", "brain-1"),
@@ -82,6 +88,8 @@ def test_a_project_survives_an_upgrade(site: SiteOnMachines, tmp_path: Path, ord
     limit_mb = _memory(site, "app")
     volumes = _volumes(site)
     assert volumes == {"shop_db", "shop_data"}
+    published = str(tmp_path / "published.yaml")
+    Path(published).write_text(_PUBLISHED)
 
     for node in _ORDERS[order]:
         _upgrade(site, node)
@@ -89,6 +97,8 @@ def test_a_project_survives_an_upgrade(site: SiteOnMachines, tmp_path: Path, ord
         assert done.status == 0, (node, done.shown)
         is_complete = node == _ORDERS[order][-1]
         assert site.attempt("lrp", "show", "seed").status == (0 if is_complete else 3), node
+        new = site.attempt("compose", "-f", published, "up", "--dry-run")
+        assert ("is not published" in new.err) != is_complete, (node, new.shown)
         read = "cat /db/runs /db/seeds /db/file /data/file /etc/app.conf"
         assert _shell(site, "app", read).split() == ["migrate", "seed", "named", "bound", "a=1"]
         assert _shell(site, "cache", "cat /cache/file") == "anonymous\n", node

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from diegod.cli.documents.job_records import order_obstacle
 from diegod.models import limits
 from diegod.models.definitions import features
 from diegod.models.network.name_support import format_obstacle
@@ -29,7 +30,7 @@ async def complete_network(client: "Client", project: ComposeProject) -> None:
         for service in services:
             _downgrade(service, format_why)
         return
-    if is_newer and (why := await _old_cell(client, project)):
+    if is_newer and (why := await _old_node(client, project)):
         for service in services:
             _downgrade(service, why)
     network = await client.network()
@@ -47,13 +48,18 @@ def _lrps(services: Sequence[ComposeService]) -> list[tuple[ComposeService, LrpD
     return [(s, s.definition) for s in services if isinstance(s.definition, LrpDefinition)]
 
 
-async def _old_cell(client: "Client", project: ComposeProject) -> str:
+async def _old_node(client: "Client", project: ComposeProject) -> str:
+    """Return why the project cannot use these features, or "" if it can or already does."""
+    why = await order_obstacle(client) or await _old_cell(client)
+    deployed = await client.lrps.list(domain=project.name) if why else []
+    return "" if any(_FEATURES.intersection(lrp.needs.features) for lrp in deployed) else why
+
+
+async def _old_cell(client: "Client") -> str:
     """An update stops the old instance first, so the new one must be able to run on its cell."""
     for status in await client.cells.list():
         if why := features.lacking(features.of_cell(status.cell), _FEATURES):
-            deployed = await client.lrps.list(domain=project.name)
-            is_in_use = any(_FEATURES.intersection(lrp.needs.features) for lrp in deployed)
-            return "" if is_in_use else f"cell {status.cell.cell_id} {why}"
+            return f"cell {status.cell.cell_id} {why}"
     return ""
 
 

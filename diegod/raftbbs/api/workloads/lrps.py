@@ -5,11 +5,9 @@ from functools import partial
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models import limits
-from diegod.models.cluster.brain_lock import BRAIN_LOCK
 from diegod.models.definitions.in_place import changed_in_place
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.lifecycle.instance_counts import instance_counts
-from diegod.models.lifecycle.standbys import STANDBYS
 from diegod.models.validation import admission
 from diegod.models.validation.defaults import value_of
 from diegod.models.validation.former_defaults import is_same_document
@@ -21,6 +19,7 @@ from diegod.raftbbs.api.member_handle import (
     unhurried,
 )
 from diegod.raftbbs.api.resources.images import ImageNames
+from diegod.raftbbs.api.workloads.brain_support import check_brain_support
 from diegod.raftbbs.api.workloads.naming import check_support, desire_by_name
 from diegod.raftbbs.api.workloads.restrictions import restrict
 from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4
@@ -63,8 +62,7 @@ class LrpService:
         before = LrpDefinition.FromString(stored)
         request.definition.name = request.definition.name or before.name
         check_support(self._handle, request.definition)
-        if request.definition.update.allow_standbys and not before.update.allow_standbys:
-            self._require_standby_support()
+        check_brain_support(self._handle, request.definition, before)
         await self._images.pin([request.definition], [self._waiting_image(before), before.rootfs])
         is_same = bool(stored) and is_same_document(before, request.definition)
         in_place = None if is_same else changed_in_place(before, request.definition)
@@ -89,18 +87,6 @@ class LrpService:
         with self._handle.state() as state:
             row.definition.CopyFrom(_latest_definition(state, row))
         return reply
-
-    def _require_standby_support(self) -> None:
-        """Members and brains of an earlier release ignore `update.allow_standbys`."""
-        path = "update.allow_standbys"
-        if not self._handle.has_format(FORMAT_4):
-            raise invalid([Problem(path, "needs cluster format 4: upgrade every BBS member first")])
-        with self._handle.state() as state:
-            lock = state.lock(BRAIN_LOCK)
-        # After a restore, the BBS itself holds the lock for a moment.
-        if lock and lock.owner.startswith("brain/") and STANDBYS not in lock.brain.features:
-            why = f"is not supported by the active brain, {lock.owner}: upgrade every brain first"
-            raise invalid([Problem(path, why)])
 
     def _fit_to_format(self, desire: c.DesireLrp) -> None:
         """A member of an earlier release would replace its instances as if it had no volume, has

@@ -1,0 +1,41 @@
+"""Rejects the LRP fields that the active brain would ignore, because it runs an earlier release."""
+
+from collections.abc import Callable
+
+from diegod.models.cluster.brain_lock import BRAIN_LOCK
+from diegod.models.errors import Problem
+from diegod.models.lifecycle.dependencies import WAITING_VERSIONS
+from diegod.models.lifecycle.standbys import STANDBYS
+from diegod.raftbbs.api.member_handle import MemberHandle, invalid
+from diegod.raftbbs.core.formats import FORMAT_4
+from diegod.v1.definition_pb2 import LrpDefinition
+
+#: Path -> its value, and a feature that every brain which supports the field reports.
+_FIELDS: dict[str, tuple[Callable[[LrpDefinition], object], str]] = {
+    "update.allow_standbys": (lambda lrp: lrp.update.allow_standbys, STANDBYS),
+    "crash_policy.on_success": (lambda lrp: lrp.crash_policy.on_success, WAITING_VERSIONS),
+    "container.network_of": (lambda lrp: lrp.container.network_of, WAITING_VERSIONS),
+    "published_ports": (lambda lrp: lrp.published_ports, WAITING_VERSIONS),
+}
+
+
+def check_brain_support(handle: MemberHandle, new: LrpDefinition, before: LrpDefinition) -> None:
+    """Raises DomainError. An LRP that already uses a field can still be updated."""
+    added = {
+        path: feature
+        for path, (value, feature) in _FIELDS.items()
+        if value(new) and not value(before)
+    }
+    if not added:
+        return
+    if not handle.has_format(FORMAT_4):
+        why = "needs cluster format 4: upgrade every BBS member first"
+        raise invalid([Problem(path, why) for path in added])
+    with handle.state() as state:
+        lock = state.lock(BRAIN_LOCK)
+    # After a restore, the BBS itself holds the lock for a moment.
+    if lock is None or not lock.owner.startswith("brain/"):
+        return
+    why = f"is not supported by the active brain, {lock.owner}: upgrade every brain first"
+    if ignored := [path for path, feature in added.items() if feature not in lock.brain.features]:
+        raise invalid([Problem(path, why) for path in ignored])
