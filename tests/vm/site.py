@@ -21,6 +21,9 @@ PATIENCE_S = 1800.0
 #: For one call of a command, which gives up after 5 s elsewhere.
 _CALL_S = 120
 
+#: Far below the memory of the machine, so that the limit of the cell is reached first.
+CELL_MEMORY_MB = 320
+
 _API_PORT = 8889
 _CONTAINER_PORTS = range(61000, 61016)
 _SETTINGS = f"""\
@@ -40,6 +43,7 @@ data_dir = "/var/lib/diegod"
 dir = "/etc/diegod/tls"
 
 [cell]
+memory_mb = {CELL_MEMORY_MB}
 host_ports = "{_CONTAINER_PORTS[0]}-{_CONTAINER_PORTS[-1]}"
 """
 

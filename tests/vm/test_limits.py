@@ -3,7 +3,8 @@
 import json
 
 from tests.cluster.ledger import Database, Writer
-from tests.vm.site import PATIENCE_S, Site
+from tests.cluster.terminal import Done
+from tests.vm.site import CELL_MEMORY_MB, PATIENCE_S, Site
 
 #: The control group of each container of an LRP.
 _GROUPS = "/sys/fs/cgroup/diegod/*/l-*"
@@ -29,6 +30,40 @@ def test_a_program_that_takes_too_many_processes_gets_no_more(vm: Site) -> None:
     vm.run("task", "submit", "-", given=json.dumps(task).encode()).succeeded()
     assert vm.run("task", "wait", "many").status == 1
     assert "can't fork" in vm.run("task", "logs", "many").err
+
+
+def test_a_container_without_a_memory_limit_is_killed_at_the_limit_of_the_cell(
+    vm: Site, database: Database
+) -> None:
+    """The database and the agent keep their processes."""
+
+    def allocate(megabytes: int) -> Done:
+        program = ("dd", "if=/dev/zero", "of=/dev/null", f"bs={megabytes}M", "count=1")
+        return vm.run("task", "run", "-m", "16", "--memory-limit", "0", "--", *program)
+
+    others = f"{_PIDS}; systemctl show --value -p MainPID diegod-cell diegod-control"
+    before = vm.machine.run(others).out
+    allocate(CELL_MEMORY_MB // 2).succeeded()
+    killed = allocate(CELL_MEMORY_MB * 2)
+    assert killed.status != 0
+    assert "out of memory" in killed.err, killed.shown
+    assert vm.machine.run(others).out == before
+
+
+def test_a_granted_device_allows_only_its_permissions(vm: Site) -> None:
+    """On cgroup v2, a BPF program enforces them."""
+    grants = ("--domain", "devices", "--cell", "one", "device=/dev/kmsg", "privileged")
+    vm.run("config", "set", "grants", *grants).succeeded()
+
+    def opens(*flags: str) -> list[str]:
+        script = "true </dev/kmsg && echo read; true >/dev/kmsg && echo write; true"
+        done = vm.run("task", "run", "-d", "devices", *flags, "--", "sh", "-c", script)
+        return done.succeeded().out.split()
+
+    reader = ("--cap-add", "SYSLOG")  # the kernel requires it to read this device
+    assert opens(*reader, "--device", "/dev/kmsg:/dev/kmsg:r") == ["read"]
+    assert opens(*reader, "--device", "/dev/kmsg:/dev/kmsg:w") == ["write"]
+    assert opens("--privileged") == ["read", "write"]
 
 
 def test_containers_live_on_while_their_host_is_looked_after(vm: Site, database: Database) -> None:
