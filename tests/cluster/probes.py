@@ -11,12 +11,15 @@ import selectors
 import socket
 import struct
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Coroutine, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any, TypeVar
 
 from tests.cluster.network_namespace import network_of
+
+T = TypeVar("T")
 
 TCP, UDP = "tcp", "udp"
 REFUSED, NO_ANSWER, UNRESOLVED = "refused", "no answer", "unresolved"
@@ -118,6 +121,20 @@ async def probe(
                 raise
             return REFUSED
     return Answer.parse(received) if received else "accepted, then closed"
+
+
+async def results_of(requests: Iterable[Coroutine[Any, Any, T]]) -> list[T]:
+    """Run probes or queries concurrently, and start one in each turn of the event loop.
+
+    `asyncio.gather` would open every socket before it reads any. On a busy machine, the first
+    requests would then time out although their answers have arrived.
+    """
+    async with asyncio.TaskGroup() as group:
+        started = []
+        for request in requests:
+            started.append(group.create_task(request))
+            await asyncio.sleep(0)
+    return [each.result() for each in started]
 
 
 def probe_once(

@@ -179,9 +179,9 @@ class ReachabilityTable:
         rows = list(self.rows())
         names = list({(row.caller, name) for row in rows if (name := _dns_name(row))})
         queries = (probes.resolve(self.containers[caller].pid, name) for caller, name in names)
-        resolved = dict(zip(names, await asyncio.gather(*queries), strict=True))
-        errors = await asyncio.gather(
-            *(self._error(row, resolved.get((row.caller, _dns_name(row)))) for row in rows)
+        resolved = dict(zip(names, await probes.results_of(queries), strict=True))
+        errors = await probes.results_of(
+            self._error(row, resolved.get((row.caller, _dns_name(row)))) for row in rows
         )
         return [(row, error) for row, error in zip(rows, errors, strict=True) if error]
 
