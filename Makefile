@@ -14,7 +14,7 @@
 #   EXAMPLES=1000       the number of damaged files per format in `make fuzz`
 #   HOURS=24            the duration of `make soak`
 #   CUTS=200            the number of power cuts in `make powercuts`
-#   PART=2/4            run only the second quarter of the long tests
+#   PART=2/6            run only the second sixth of the long tests
 #   ENGINE=/directory   use dockerd and containerd from this directory instead of Debian's
 #   WORKERS=4           the number of tests that `make test` runs in parallel
 #   MUTANTS='lease …'   name prefixes of the mutants that `make mutants` runs

@@ -2,7 +2,7 @@
 
 - A test marked `root` is skipped where it can't run, with the reason.
 - Under `-n 2` the tests of a file stay together; what takes long begins first (`scheduling.py`).
-- `DIEGOD_TEST_PART=2/4` runs the second of four parts of what takes long, and all that does not.
+- `DIEGOD_TEST_PART=2/6` runs the second sixth of the long tests, and all other tests.
 - The run ends with one line that counts what was skipped, by reason. On CI, as root, a skipped test
   fails the run: there nothing may be missing.
 - The run fails if it leaves something behind on the machine.

@@ -10,10 +10,14 @@ By path, because the process that hands out tests knows nothing else of them. (x
 """
 
 import re
+from collections.abc import Iterable
+from functools import cache
 from zlib import crc32
 
 from xdist.scheduler import LoadScopeScheduling
 
+#: `.ci/run` runs one of this many parts of the long tests.
+PART_COUNT = 6
 #: Beginnings of paths, what takes longest first: at the end no worker is left alone with it.
 LONG = (
     "tests/windows/",
@@ -31,46 +35,54 @@ LONG = (
     "tests/conformance/",
     "tests/unit/raftbbs/",
 )
-#: What `make test` leaves to `make test-long`, so that it takes minutes. Single tests are marked
-#: `long` for that; those are in each part.
-LEFT_OUT = (
-    "plugins/docker/tests/test_full_cell.py",
-    "plugins/runc/tests/test_full_cell.py",
-    "tests/chaos/",
-    "tests/storm/",
-    "tests/sim/",
-    "tests/repo/test_docs.py",
-    "tests/cluster/test_backup.py",
-    "tests/cluster/test_compose_commands.py",
-    "tests/cluster/test_dashboard.py",
-    "tests/cluster/test_database.py",
-    "tests/cluster/test_demo.py",
-    "tests/cluster/test_image_configs.py",
-    "tests/cluster/test_images.py",
-    "tests/cluster/test_join.py",
-    "tests/cluster/test_lost_quorum.py",
-    "tests/cluster/test_members.py",
-    "tests/cluster/test_network_faults.py",
-    "tests/cluster/test_network_upgrade.py",
-    "tests/cluster/test_quarantine.py",
-    "tests/cluster/test_releases.py",
-    "tests/cluster/test_upgrade_from_format_3.py",
-    "tests/cluster/test_renewal.py",
-    "tests/cluster/test_routes.py",
-    "tests/cluster/test_secrecy.py",
-    "tests/cluster/test_service_machines.py",
-    "tests/cluster/test_service_moves.py",
-    "tests/cluster/test_start_failures.py",
-    "tests/cluster/test_volume_backups.py",
-    "tests/cluster/test_two_teams.py",
-    "tests/cluster/test_volume_drivers.py",
-    "tests/cluster/test_volumes.py",
-    "tests/cluster/test_wheels.py",
-    "tests/unit/mutants/",
-    "tests/unit/raftbbs/raft/test_simulated_members.py",
-    "tests/unit/raftbbs/raft/test_simulation.py",
-    "tests/unit/raftbbs/store/test_flips.py",
-)
+#: The long tests, with their durations in seconds when three workers share two cores. The
+#: durations only balance the parts, so rough values are enough.
+_LONG_TESTS_S = {
+    "plugins/docker/tests/test_conformance.py": 520,
+    "plugins/docker/tests/test_full_cell.py": 190,
+    "plugins/docker/tests/test_reachability.py": 100,
+    "plugins/runc/tests/test_full_cell.py": 40,
+    "tests/chaos/": 90,
+    "tests/cluster/test_backup.py": 110,
+    "tests/cluster/test_compose_commands.py": 140,
+    "tests/cluster/test_compose_names.py": 60,
+    "tests/cluster/test_dashboard.py": 40,
+    "tests/cluster/test_database.py": 160,
+    "tests/cluster/test_demo.py": 150,
+    "tests/cluster/test_host_ports.py": 40,
+    "tests/cluster/test_image_configs.py": 70,
+    "tests/cluster/test_images.py": 110,
+    "tests/cluster/test_join.py": 180,
+    "tests/cluster/test_lost_quorum.py": 30,
+    "tests/cluster/test_members.py": 70,
+    "tests/cluster/test_mesh.py": 80,
+    "tests/cluster/test_network_faults.py": 230,
+    "tests/cluster/test_network_upgrade.py": 250,
+    "tests/cluster/test_peers.py": 50,
+    "tests/cluster/test_quarantine.py": 40,
+    "tests/cluster/test_releases.py": 40,
+    "tests/cluster/test_renewal.py": 110,
+    "tests/cluster/test_routes.py": 80,
+    "tests/cluster/test_secrecy.py": 70,
+    "tests/cluster/test_service_machines.py": 70,
+    "tests/cluster/test_service_moves.py": 100,
+    "tests/cluster/test_start_failures.py": 110,
+    "tests/cluster/test_two_teams.py": 60,
+    "tests/cluster/test_upgrade_from_format_3.py": 100,
+    "tests/cluster/test_volume_backups.py": 110,
+    "tests/cluster/test_volume_drivers.py": 50,
+    "tests/cluster/test_volumes.py": 50,
+    "tests/cluster/test_wheels.py": 140,
+    "tests/repo/test_docs.py": 210,
+    "tests/sim/": 390,
+    "tests/storm/": 40,
+    "tests/unit/mutants/": 40,
+    "tests/unit/raftbbs/raft/test_simulated_members.py": 20,
+    "tests/unit/raftbbs/raft/test_simulation.py": 30,
+    "tests/unit/raftbbs/store/test_flips.py": 30,
+}
+#: `make test` omits these paths, and tests that are marked `long`. The latter are in each part.
+LEFT_OUT = tuple(_LONG_TESTS_S)
 #: What is left out and yet is in each part: what users were promised first.
 IN_EACH_PART = (
     "tests/cluster/test_releases.py",
@@ -80,7 +92,7 @@ IN_EACH_PART = (
 #: Whose tests are handed out one by one.
 APART = (
     "plugins/docker/tests/test_conformance.py",
-    "tests/sim/test_",
+    "tests/sim/",
     "tests/repo/test_docs.py",
 )
 #: Tests that run last, while the other workers pause. They check a time limit that the product
@@ -134,14 +146,32 @@ def scope(nodeid: str) -> str:
 
 
 def is_in_part(nodeid: str, part: str) -> bool:
-    """`2/4`: the second of four parts of what takes long, and all that does not. A test that is
-    divided itself says in its name which part it is."""
+    """Part `2/6` has the second sixth of the long tests, and all other tests.
+
+    A test that is itself divided has its part in its name.
+    """
     if divided := _DIVIDED.search(nodeid):
         return divided[1] == part
     if not nodeid.startswith(LEFT_OUT) or nodeid.startswith(IN_EACH_PART):
         return True
-    number, _, count = part.partition("/")
-    return crc32(scope(nodeid).encode()) % int(count) == int(number) - 1
+    number, count = map(int, part.split("/"))
+    if nodeid.startswith(APART):
+        return crc32(nodeid.encode()) % count == number - 1
+    return nodeid.startswith(balanced_parts(count)[number - 1])
+
+
+@cache
+def balanced_parts(count: int) -> list[tuple[str, ...]]:
+    """Divide the paths that stay whole: longest first, each into the shortest part so far."""
+    parts: list[tuple[str, ...]] = [() for _ in range(count)]
+    whole = [path for path in LEFT_OUT if not path.startswith((*APART, *IN_EACH_PART))]
+    for path in sorted(whole, key=lambda path: -_LONG_TESTS_S[path]):
+        parts[parts.index(min(parts, key=duration_s))] += (path,)
+    return parts
+
+
+def duration_s(paths: Iterable[str]) -> int:
+    return sum(_LONG_TESTS_S[path] for path in paths)
 
 
 class SuiteScheduling(LoadScopeScheduling):  # type: ignore[misc]  # xdist has no types

@@ -19,7 +19,10 @@ from tests.scheduling import (
     LEFT_OUT,
     LONG,
     ON_SHARED_CLUSTERS,
+    PART_COUNT,
     TOGETHER,
+    balanced_parts,
+    duration_s,
     is_in_part,
     place_in_line,
     scope,
@@ -95,18 +98,28 @@ def test_only_an_exclusive_test_makes_a_worker_wait(
 
 
 def test_each_test_that_takes_long_is_in_one_part_and_all_others_in_each() -> None:
-    parts = ["1/4", "2/4", "3/4", "4/4"]
+    parts = [f"{number}/{PART_COUNT}" for number in range(1, PART_COUNT + 1)]
     for path in LEFT_OUT:
         test = path if path.endswith(".py") else f"{path}test_run.py"
-        expected = 4 if path in IN_EACH_PART else 1
+        expected = PART_COUNT if path in IN_EACH_PART else 1
         assert [is_in_part(f"{test}::test_x", part) for part in parts].count(True) == expected
-    assert [is_in_part("tests/windows/test_x.py::test_x[part 3/4]", part) for part in parts] == [
-        part == "3/4" for part in parts
-    ]
+    divided = f"tests/windows/test_x.py::test_x[part {parts[2]}]"
+    assert [part for part in parts if is_in_part(divided, part)] == [parts[2]]
     assert all(is_in_part("tests/unit/cli/test_app.py::test_x", part) for part in parts)
 
 
-@pytest.mark.parametrize("part", ["", "2/4"])
+def test_the_parts_are_equally_long() -> None:
+    """The longest part decides whether CI keeps its time limit."""
+    durations = sorted(map(duration_s, balanced_parts(PART_COUNT)))
+    assert durations[-1] < 1.1 * durations[0]
+
+
+def test_ci_chooses_among_all_parts() -> None:
+    """With another number, it would silently omit the divided tests."""
+    assert f"% {PART_COUNT} + 1))/{PART_COUNT}" in (tree.ROOT / ".ci/run").read_text()
+
+
+@pytest.mark.parametrize("part", ["", "2/6"])
 def test_no_folder_takes_away_the_tests_of_another(part: str) -> None:
     """A hook in any conftest.py gets all tests of the run, and may drop them without a failure."""
     hooked = [

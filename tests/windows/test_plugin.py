@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.scheduling import PART_COUNT
 from tests.windows.wine import IMAGE, ROOT, python, windows_path
 
 _SUITE_S = 600.0
@@ -16,7 +17,7 @@ def test_a_user_can_try_it() -> None:
 
 
 @pytest.mark.timeout(_SUITE_S)
-@pytest.mark.parametrize("part", [f"part {number}/4" for number in range(1, 5)])
+@pytest.mark.parametrize("part", [f"part {n + 1}/{PART_COUNT}" for n in range(PART_COUNT)])
 def test_the_plugins_own_tests_pass_on_windows(
     capsys: pytest.CaptureFixture[str], tmp_path_factory: pytest.TempPathFactory, part: str
 ) -> None:

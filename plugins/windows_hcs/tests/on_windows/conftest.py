@@ -3,7 +3,7 @@
 On a Windows host with its real services, `DIEGOD_TEST_IMAGE` names the folder of an image that has
 busybox's usual programs; what only the stand-in can do is left out there.
 
-`DIEGOD_TEST_PART=2/4` runs the second of four parts of all tests: a container there takes seconds.
+`DIEGOD_TEST_PART=2/6` runs the second of six parts of all tests: a container there takes seconds.
 """
 
 import ctypes
