@@ -36,7 +36,7 @@ async def down(
         typer.Option(
             "-v",
             "--volumes",
-            help="Also delete the file's named volumes and the anonymous volumes, with their data.",
+            help="Also delete the services' named and anonymous volumes, with their data.",
         ),
     ] = False,
     remove_orphans: Annotated[

@@ -36,7 +36,7 @@ async def volume_removal(
     client: "Client", model: ComposeModel, removed: DeployedProject, services: Collection[str]
 ) -> VolumeRemoval:
     """`services`: the names on the command line. If there are any, only their volumes count."""
-    declared = declared_volumes(model)
+    declared = declared_volumes(model, services or model.active)
     if model.file_names:
         check_errors(model.log, "nothing was removed")
     needs = [*(e.desired_lrp.needs for e in removed.lrps), *(e.needs for e in removed.tasks)]
@@ -66,7 +66,9 @@ def _reason_to_keep(status: VolumeStatus, declared: DeclaredVolumes) -> str:
         return "it holds the data of a bind mount"
     if volume.name in declared.external:
         return "it is external"
-    return "" if volume.name in declared.own else "no Compose file declares it"
+    if volume.name not in declared.own:
+        return "no Compose file declares it"
+    return "" if volume.name in declared.mounted else "no active service mounts it"
 
 
 async def remove_volumes(

@@ -1,6 +1,6 @@
 """Lists the volumes that a Compose file declares, without converting its services."""
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -16,33 +16,53 @@ class DeclaredVolumes:
 
     own: frozenset[str]
     external: frozenset[str]
+    mounted: frozenset[str]  # by the chosen services
     #: The names that earlier releases gave to the volumes of `./data` and similar bind mounts.
     #: Such a name can equal that of a named volume.
     of_earlier_bind_mounts: frozenset[str]
 
 
-def declared_volumes(model: ComposeModel) -> DeclaredVolumes:
-    """An invalid declaration is left out, and the model's log reports it."""
-    section, own, external = model.section("volumes"), set[str](), set[str]()
+def declared_volumes(model: ComposeModel, chosen: Collection[str]) -> DeclaredVolumes:
+    """`chosen`: names of services. An invalid declaration is left out, and the log reports it."""
+    services = model.section("services").members
+    mounted_keys = {
+        source
+        for name in services.keys() & set(chosen)
+        for mount, source in _sources(services[name])
+        if not _is_bind(mount, source)
+    }
+    section, own, external, mounted = model.section("volumes"), set[str](), set[str](), set[str]()
     for key, settings in section.members.items():
         with model.log.refusing(section.keys[key], f"volumes.{key}"):
-            (external if is_external(settings) else own).add(volume_name(model.name, section, key))
+            name = volume_name(model.name, section, key)
+            (external if is_external(settings) else own).add(name)
+            if key in mounted_keys:
+                mounted.add(name)
     earlier = {
         valid_name(f"{model.name}_{path}")
-        for service in model.section("services").members.values()
+        for service in services.values()
         for path in _relative_sources(model, service)
     }
-    return DeclaredVolumes(frozenset(own - external), frozenset(external), frozenset(earlier))
+    return DeclaredVolumes(*map(frozenset, (own - external, external, mounted, earlier)))
 
 
 def _relative_sources(model: ComposeModel, service: ComposePart) -> Iterator[Path]:
+    for mount, source in _sources(service):
+        if _is_bind(mount, source) and "\0" not in source:
+            base = model.files.path(mount.place.folder, ".")
+            path = model.files.path(mount.place.folder, source)
+            yield path.relative_to(base) if path.is_relative_to(base) else path
+
+
+def _sources(service: ComposePart) -> Iterator[tuple[ComposePart, str]]:
+    """Yield each mount with its source, which is a path or the key of a volume."""
     mounts = service.get("volumes") if isinstance(service, ComposeMap) else None
     for mount in mounts.items if isinstance(mounts, ComposeList) else ():
         source = mount.get("source") if isinstance(mount, ComposeMap) else mount
         text = (source.text or "") if isinstance(source, ComposeText) else ""
-        kind = mount.get("type") if isinstance(mount, ComposeMap) else None
-        is_bind = text.startswith(".") or (isinstance(kind, ComposeText) and kind.text == "bind")
-        if is_bind and "\0" not in text:
-            base = model.files.path(mount.place.folder, ".")
-            path = model.files.path(mount.place.folder, text.partition(":")[0])
-            yield path.relative_to(base) if path.is_relative_to(base) else path
+        yield mount, text.partition(":")[0]
+
+
+def _is_bind(mount: ComposePart, source: str) -> bool:
+    kind = mount.get("type") if isinstance(mount, ComposeMap) else None
+    return source.startswith(".") or (isinstance(kind, ComposeText) and kind.text == "bind")

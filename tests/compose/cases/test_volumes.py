@@ -87,6 +87,34 @@ def test_down_keeps_volumes_and_down_v_keeps_bind_mounts(compare: Comparison) ->
     compare(scenario, {"down": ["/v/bound/row", "/v/named/row"], "down -v": ["/v/bound/row"]})
 
 
+def test_down_v_keeps_the_volumes_that_no_active_service_mounts(compare: Comparison) -> None:
+    file = """
+        services:
+          app: {image: "shell:1", volumes: ["own:/v/own", "${SECOND:-former}:/v/second"]}
+          tool: {image: "shell:1", profiles: [tools], volumes: ["optional:/v/optional"]}
+        volumes: {own: {}, former: {}, later: {}, optional: {}}
+    """
+
+    def scenario(project: Project) -> Observations:
+        project.write("compose.yaml", file)
+        project.up(COMPOSE_PROFILES="tools")
+        project.shell("app", "touch /v/own/row /v/second/row")
+        project.shell("tool", "touch /v/optional/row")
+        project.run("--profile", "tools", "down")
+        project.up(SECOND="later")
+        project.run("down", "-v", SECOND="later")
+        project.up(COMPOSE_PROFILES="tools")
+        seen = {name: project.shell(name, "ls /v/*/row; true").split() for name in ("app", "tool")}
+        project.run("--profile", "tools", "down", "-v")
+        project.up(COMPOSE_PROFILES="tools")
+        seen["with the profile"] = project.shell("tool", "ls /v/optional").split()
+        project.run("--profile", "tools", "down", "-v")
+        return seen
+
+    kept = {"app": ["/v/second/row"], "tool": ["/v/optional/row"]}
+    compare(scenario, {**kept, "with the profile": []})
+
+
 def test_a_subpath_hides_the_rest_of_its_volume(compare: Comparison) -> None:
     file = """
         services:

@@ -25,9 +25,19 @@ services:
 VOLUMES = """\
 name: shop
 services:
-  web: {image: app, volumes: ["./old:/old"]}
-  tools: {image: app, profiles: [debug]}
+  web:
+    image: app
+    volumes:
+      - ./old:/old
+      - old:/named
+      - data:/data:ro
+      - used:/used
+      - outside:/outside
+      - {type: volume, source: renamed, target: /archive}
+  tools: {image: app, profiles: [debug], volumes: ["debug:/debug"]}
 volumes:
+  debug:
+  unused:
   data:
   old:
   used:
@@ -85,7 +95,15 @@ def test_f_is_the_file_before_logs_and_follow_after_it(run):
 def test_down_v_deletes_only_what_docker_would_delete(cluster, run):
     Path("compose.yaml").write_text(VOLUMES)
     deployed(cluster, "web", "tools", "orphan", "by-hand")
-    named = ("shop_data", "shop_old", "archive", "outside", "shop_manual")
+    named = (
+        "shop_data",
+        "shop_old",
+        "archive",
+        "outside",
+        "shop_manual",
+        "shop_debug",
+        "shop_unused",
+    )
     volumes = [{"volume": {"name": name, "domain": "shop"}} for name in named]
     volumes += [
         {"volume": {"name": "shop_used", "domain": "shop"}, "lrps": ["web", "tools"]},
@@ -98,6 +116,8 @@ def test_down_v_deletes_only_what_docker_would_delete(cluster, run):
         "service web: remove",
         *(f"volume {name}: delete" for name in ("shop_data", "archive", "anonymous")),
     ]
+    with_profile = run("compose", "--profile", "debug", "down", "-v", "--dry-run").text
+    assert ("volume shop_debug:" in with_profile, "shop_unused" in with_profile) == (True, False)
     with_orphans = run("compose", "--profile", "debug", "down", "--remove-orphans", "--dry-run")
     assert with_orphans.text.split()[1::3] == ["orphan:", "tools:", "web:"]
 
