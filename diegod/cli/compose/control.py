@@ -9,6 +9,7 @@ import typer
 
 from diegod.cli.compose.deployed import (
     DeployedProject,
+    active_part,
     find_project,
     is_active,
     is_one_off,
@@ -46,6 +47,7 @@ async def stop(session: Session, project: ProjectFlags, services: ServicesArgume
     model = await model_of(session, project)
     async with session.client() as client:
         deployed = await find_project(session, client, model, services)
+        deployed = deployed if services else active_part(session, deployed, model)
         await stop_services(session, session.patient(client), deployed, "diegod compose stop")
 
 
@@ -118,7 +120,7 @@ async def _start(
     async with session.client() as client:
         _check_deployed(await find_project(session, client, model, services), services or ())
         deployed = await find_project(session, client, model, None)
-        names = [*(services or deployed.services)]
+        names = [*(services or active_part(session, deployed, model).services)]
         if services and with_dependants:
             names = _with_dependants(model, services, deployed)
         graph = _with_dependencies(deployed, names, of_stopped_only=restart)

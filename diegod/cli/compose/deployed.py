@@ -107,3 +107,24 @@ async def find_project(
             hint = unknown(name, known) if known else "not deployed"
             raise CliError(f"project {model.name}: service {name} is {hint}", NOT_FOUND)
     return deployed.only(services) if services else deployed
+
+
+def active_part(
+    session: Session, deployed: DeployedProject, model: ComposeModel, *, with_orphans: bool = False
+) -> DeployedProject:
+    """Return the services of a command that names none, and report the others.
+
+    As in Docker Compose, it omits orphans and the services of inactive profiles.
+    """
+    if not model.file_names:
+        return deployed
+    names = []
+    for name in deployed.services:
+        if name in model.active or (with_orphans and name not in model.all_services):
+            names.append(name)
+        elif name in model.all_services:
+            session.say(f"{name} is skipped, because its profile is not active. Use --profile")
+        else:
+            removal = f"To remove it: diegod compose down {name}"
+            session.say(f"{name} is skipped, because it is not in the file. {removal}")
+    return deployed.only(names)

@@ -7,7 +7,13 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from diegod.cli.compose.control import cancel_tasks
-from diegod.cli.compose.deployed import DeployedProject, find_project, model_of, service_of
+from diegod.cli.compose.deployed import (
+    DeployedProject,
+    active_part,
+    find_project,
+    model_of,
+    service_of,
+)
 from diegod.cli.compose.group import ProjectFlags, ServicesArgument, app
 from diegod.cli.compose.jobs import forget_jobs
 from diegod.cli.compose.volume_removal import VolumeRemoval, remove_volumes, volume_removal
@@ -18,7 +24,6 @@ from diegod.cli.terminal.errors import FAILED
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.models.network.workload_names import name_of
-from diegod.specs.compose.model import ComposeModel
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -62,7 +67,9 @@ async def down(
     async with session.client() as client:
         found = await find_project(session, client, model, services)
         client = session.patient(client)
-        removed = found if services else _in_file(session, found, model, orphans=remove_orphans)
+        removed = found
+        if not services:
+            removed = active_part(session, found, model, with_orphans=remove_orphans)
         data = VolumeRemoval()
         if volumes:
             data = await volume_removal(client, model, removed, services or ())
@@ -83,23 +90,6 @@ async def down(
         await _remove(session, client, removed, services or ())
         await remove_volumes(session, client, data.volumes, _CAUSE)
     return 0
-
-
-def _in_file(
-    session: Session, deployed: DeployedProject, model: ComposeModel, *, orphans: bool
-) -> DeployedProject:
-    """As in Docker Compose, orphans and the services of inactive profiles remain."""
-    if not model.file_names:
-        return deployed
-    names = []
-    for name in deployed.services:
-        if name in model.active or (orphans and name not in model.all_services):
-            names.append(name)
-        elif name in model.all_services:
-            session.say(f"{name} is kept, because its profile is not active. Use --profile")
-        else:
-            session.say(f"{name} is kept, because it is not in the file. Use --remove-orphans")
-    return deployed.only(names)
 
 
 async def _remove(

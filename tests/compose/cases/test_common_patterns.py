@@ -123,3 +123,24 @@ def test_setuid_programs_work_unless_the_file_forbids_it(compare: Comparison) ->
         return {name: project.await_output(name, flag) for name in ("usual", "strict")}
 
     compare(scenario, {"usual": "0", "strict": "1"})
+
+
+def test_commands_leave_the_services_of_an_inactive_profile_alone(compare: Comparison) -> None:
+    file = """
+        services:
+          app: {image: "shell:1", stop_signal: SIGKILL}
+          tool: {image: "shell:1", stop_signal: SIGKILL, profiles: [tools]}
+    """
+
+    def scenario(project: Project) -> Observations:
+        def running_after(*words: str) -> list[str]:
+            project.run(*words)
+            return sorted(project.run("--profile", "tools", "ps", "--services").split())
+
+        project.write("compose.yaml", file)
+        project.up(COMPOSE_PROFILES="tools")
+        commands = ("stop", "stop tool", "start", "restart", "start tool", "--profile tools down")
+        return {command: running_after(*command.split()) for command in commands}
+
+    expected = {"stop": ["tool"], "stop tool": [], "start": ["app"], "restart": ["app"]}
+    compare(scenario, {**expected, "start tool": ["app", "tool"], "--profile tools down": []})
