@@ -40,7 +40,7 @@ async def volume_removal(
     if model.file_names:
         check_errors(model.log, "nothing was removed")
     needs = [*(e.desired_lrp.needs for e in removed.lrps), *(e.needs for e in removed.tasks)]
-    mounted = {use.volume for each in needs for use in each.volumes}
+    mounted = {use.volume for each in needs for use in each.volumes} | declared.mounted
     lrps = {each.desired_lrp.process_guid for each in removed.lrps}
     tasks = {each.task_guid for each in removed.tasks}
     removal = VolumeRemoval()

@@ -118,6 +118,9 @@ def test_down_v_deletes_only_what_docker_would_delete(cluster, run):
     ]
     with_profile = run("compose", "--profile", "debug", "down", "-v", "--dry-run").text
     assert ("volume shop_debug:" in with_profile, "shop_unused" in with_profile) == (True, False)
+    deployed(cluster, "web")
+    assert run("compose", "down", "-v", "tools", "--dry-run").text == "volume shop_debug: delete\n"
+    deployed(cluster, "web", "tools", "orphan")
     with_orphans = run("compose", "--profile", "debug", "down", "--remove-orphans", "--dry-run")
     assert with_orphans.text.split()[1::3] == ["orphan:", "tools:", "web:"]
 
