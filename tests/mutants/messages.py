@@ -166,7 +166,7 @@ MESSAGES = (
         "M4",
         "what begins a snapshot of the library gets in (F1, F14)",
         around("raftbbs.raft.frames:_check_append", _with_previous),
-        (f"{_REFUSED}[RaftFrame-snapshots are not taken0]",),
+        (f"{_REFUSED}[RaftFrame-snapshots are not accepted0]",),
     ),
     Mutant(
         "append-not-checked",
@@ -189,14 +189,14 @@ MESSAGES = (
         value(
             "raftbbs.raft.frames:COMMAND_BYTES_MAX", 1 << 40, "raftbbs.raft.frames:_check_command"
         ),
-        (f"{_REFUSED}[RaftFrame-a command of 1048578 bytes]",),
+        (f"{_REFUSED}[RaftFrame-a command is too large: 1048578 bytes]",),
     ),
     Mutant(
         "frames-of-any-size",
         "M11",
         "a peer makes us hold as much as it likes (F15e)",
         value("raftbbs.raft.frames:FRAME_BYTES_MAX", 1 << 40, "raftbbs.raft.frames:_check_append"),
-        (f"{_REFUSED}[RaftFrame-an append of 8388616 bytes]",),
+        (f"{_REFUSED}[RaftFrame-the append is too large: 8388616 bytes]",),
     ),
     Mutant(
         "numbers-out-of-range",

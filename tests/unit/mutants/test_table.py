@@ -102,6 +102,10 @@ def test_all_the_tests_that_have_to_find_a_mutant_are_there() -> None:
         check=False,
     )
     assert done.returncode == 0, done.stdout[-2000:] + done.stderr[-2000:]
+    # pytest ignores an unknown parameter id if it finds another one of the same test.
+    collected = {*done.stdout.splitlines()}
+    collected |= {each.partition("[")[0] for each in collected}
+    assert [node for node in nodes if node not in collected] == []
 
 
 @pytest.mark.parametrize(
