@@ -15,4 +15,5 @@ INTERFACE_VERSION = 1
 #: Version 1.3 added `network` and `ContainerSpec.extra_hosts`.
 #: Version 1.4 added `Mount.subpath`, the owner of a tmpfs, devices, sysctls and `privileged`.
 #: It also added `published_ports`, `network_mode` and `network_owner`.
-INTERFACE_MINOR = 4
+#: Version 1.5 added `HttpRoute.options`.
+INTERFACE_MINOR = 5

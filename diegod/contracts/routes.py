@@ -10,7 +10,7 @@ Does not belong here: which service owns a route and which instances are ready. 
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Protocol, runtime_checkable
+from typing import TYPE_CHECKING, Literal, Protocol, runtime_checkable
 
 from diegod.models.network.traffic import RequestCounts
 
@@ -42,6 +42,25 @@ class ServicePort:
 
 
 @dataclass(frozen=True)
+class HttpOptions:
+    """How the requests of one HTTP route are handled. The defaults forward them unchanged."""
+
+    https_redirect: bool | None = None  # None: the emitter's default
+    hsts_s: int | None = None  # max-age of Strict-Transport-Security; None: the emitter's default
+    redirect_to: str = ""  # a host name
+    sticky: bool = False
+    compress: bool = False
+    strip_prefix: bool = False
+    #: Names and values. An empty value removes the header.
+    request_headers: tuple[tuple[str, str], ...] = field(default=(), repr=False)
+    response_headers: tuple[tuple[str, str], ...] = ()
+    timeout_ms: int = 0  # 0: the emitter's default
+    websocket_timeout_ms: int = 0  # 0: the emitter's default
+    max_body_bytes: int = 0  # 0: no limit
+    protocol: Literal["http1", "http2", "tls"] = "http1"  # to the application
+
+
+@dataclass(frozen=True)
 class HttpRoute:
     """A route from a host name and path prefix to a service port."""
 
@@ -49,6 +68,7 @@ class HttpRoute:
     hostname: str
     path: str  # a prefix such as "/" or "/api"; the longest matching prefix wins
     to: ServicePort
+    options: HttpOptions = HttpOptions()
 
 
 @dataclass(frozen=True)

@@ -125,6 +125,8 @@ class Haproxy:
         self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         for file, entries in state.maps.items():
             Path(file).write_text(map_text(entries))
+        for name, content in state.files.items():
+            (self._folder / name).write_bytes(content)
         rejected = await asyncio.to_thread(self._rejected_lines, program, state.frame)
         accepted = without_lines(state, rejected)
         self._file.write_text(configuration(accepted, f"unix@{_CONTROL}", self._limits()))

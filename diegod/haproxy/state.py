@@ -35,6 +35,8 @@ class ProxyState:
     frame: str  # frontends, and backends without servers
     backends: Mapping[str, ProxyBackend] = field(default_factory=dict)
     maps: Mapping[str, Mapping[str, str]] = field(default_factory=dict)  # by file: key -> value
+    #: Other files that the configuration names, by their name in HAProxy's directory.
+    files: Mapping[str, bytes] = field(default_factory=dict, repr=False)
 
 
 @dataclass(frozen=True)
@@ -75,6 +77,7 @@ def has_same_frame(before: ProxyState, after: ProxyState) -> bool:
     """Whether `commands` leads from one to the other. If not, it takes another process."""
     return (
         before.frame == after.frame
+        and before.files == after.files
         and before.maps.keys() == after.maps.keys()
         and _sections(before) == _sections(after)
     )

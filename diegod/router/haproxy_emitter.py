@@ -15,7 +15,8 @@ from diegod.haproxy.slots import Slots
 from diegod.haproxy.traffic import ProxyTally
 from diegod.models.network.traffic import RequestCounts
 from diegod.router.emitter_settings import SettingsReader
-from diegod.router.haproxy_state import HttpDoors, owners, port_name, proxy_state
+from diegod.router.haproxy_frontends import Listeners
+from diegod.router.haproxy_state import port_name, router_proxy
 
 SCHEMA: Mapping[str, object] = {
     "type": "object",
@@ -45,7 +46,7 @@ class HaproxyEmitter:
     def __init__(self, state_dir: Path, settings: Mapping[str, object]) -> None:
         """`state_dir`: gone when the host ends, as is the HAProxy."""
         read = SettingsReader(settings)
-        self._doors = HttpDoors(
+        self._listeners = Listeners(
             address=read.address("address", "0.0.0.0"),  # noqa: S104 - it is for everybody
             http_port=read.port("http_port", 80),
             https_port=read.port("https_port", 443),
@@ -57,31 +58,32 @@ class HaproxyEmitter:
         self._proxy = Haproxy(state_dir, threads=min(_THREADS_MAX, os.cpu_count() or 1))
         self._slots = Slots()
         self._tally = ProxyTally()
-        self._owners: dict[str, str] = {}  # backend -> process guid
+        self._owners: Mapping[str, str] = {}  # backend -> process guid
 
     @property
     def http_ports(self) -> frozenset[int]:
-        return self._doors.ports
+        return self._listeners.ports
 
     async def emit(self, table: RouteTable) -> None:
-        doors = await asyncio.to_thread(self._with_certificates, table.certificates)
+        listeners = await asyncio.to_thread(self._with_certificates, table.certificates)
         refused = {
             each.external_port: why
             for each in table.tcp
-            if each.external_port not in doors.ports
-            and (why := _unusable(doors.address, each.external_port))
+            if each.external_port not in listeners.ports
+            and (why := _unusable(listeners.address, each.external_port))
         }
         tcp = tuple(each for each in table.tcp if each.external_port not in refused)
-        own = [each for each in tcp if each.external_port in doors.ports]
+        own = [each for each in tcp if each.external_port in listeners.ports]
         services = [each.to for each in table.http] + [each.to for each in own]
         self._slots.assign(port_name(each) for each in services)
         numbers, count = self._slots.numbers, self._slots.count()
         file, possible = self._proxy.map_file("routes"), replace(table, tcp=tcp)
+        wanted = router_proxy(possible, listeners, numbers, count, file)
         try:
-            await self._proxy.apply(proxy_state(possible, doors, numbers, count, file))
+            await self._proxy.apply(wanted.state)
         except HaproxyError as error:
             raise RouteEmitterError(str(error)) from None
-        self._owners = owners(possible, doors, numbers)
+        self._owners = wanted.owners
         if refused:
             told = (f"port {port}: {why}" for port, why in refused.items())
             raise RouteEmitterError(f"cannot listen for some TCP routes: {', '.join(told)}")
@@ -99,10 +101,10 @@ class HaproxyEmitter:
     async def close(self) -> None:
         """It serves on."""
 
-    def _with_certificates(self, certificates: Sequence[Certificate]) -> HttpDoors:
+    def _with_certificates(self, certificates: Sequence[Certificate]) -> Listeners:
         """HAProxy reads them at its start, and whoever serves has done so."""
         if not certificates:
-            return replace(self._doors, https_port=0)
+            return replace(self._listeners, https_port=0)
         text = "".join(f"{each.name}\0{each.pem}\0" for each in certificates)
         digest = hashlib.blake2b(text.encode(), digest_size=8).hexdigest()
         folder = self._folder / f"certificates-{digest}"
@@ -115,7 +117,7 @@ class HaproxyEmitter:
                 (aside / f"{each.name}.pem").touch(mode=0o600)
                 (aside / f"{each.name}.pem").write_text(each.pem)
             aside.replace(folder)
-        return replace(self._doors, certificates=str(folder))
+        return replace(self._listeners, certificates=str(folder))
 
 
 def _unusable(address: str, port: int) -> str:

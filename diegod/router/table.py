@@ -10,6 +10,7 @@ from diegod.internal.v1.ring_pb2 import Service, ServiceInstance
 from diegod.models.network.instance_preference import preferred
 from diegod.models.network.service_directory import ServiceDirectory
 from diegod.models.network.services import automatic_names
+from diegod.router.route_options import options_of
 from diegod.v1.definition_pb2 import PortMapping
 
 
@@ -41,7 +42,7 @@ class RouteTables:
             for route in service.routes.http:
                 if to := own.get(route.port):
                     key = (route.hostname, route.path)
-                    http.setdefault(key, HttpRoute(*key, to))
+                    http.setdefault(key, HttpRoute(*key, to, options_of(route)))
             for each in service.routes.tcp:
                 if to := own.get(each.port):
                     made = TcpRoute(each.external_port, to, each.proxy_protocol)

@@ -1745,29 +1745,217 @@ class HttpRoute(_message.Message):
 
     DESCRIPTOR: _descriptor.Descriptor
 
+    class _Protocol:
+        ValueType = _typing.NewType("ValueType", _builtins.int)
+        V: _TypeAlias = ValueType  # noqa: Y015
+
+    class _ProtocolEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[HttpRoute._Protocol.ValueType], _builtins.type):
+        DESCRIPTOR: _descriptor.EnumDescriptor
+        HTTP1: HttpRoute._Protocol.ValueType  # 0
+        HTTP2: HttpRoute._Protocol.ValueType  # 1
+        TLS: HttpRoute._Protocol.ValueType  # 2
+
+    class Protocol(_Protocol, metaclass=_ProtocolEnumTypeWrapper):
+        """HTTP1: HTTP/1.1. HTTP2: HTTP/2 without TLS, which gRPC needs. TLS: the router does not decrypt the
+        connection, and selects the route by its server name (TLS passthrough).
+        """
+
+    HTTP1: HttpRoute.Protocol.ValueType  # 0
+    HTTP2: HttpRoute.Protocol.ValueType  # 1
+    TLS: HttpRoute.Protocol.ValueType  # 2
+
+    @_typing.final
+    class RequestHeadersEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        value: _builtins.str
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: _builtins.str = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+    @_typing.final
+    class ResponseHeadersEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        value: _builtins.str
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: _builtins.str = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+    @_typing.final
+    class ErrorPagesEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.int
+        value: _builtins.str
+        def __init__(
+            self,
+            *,
+            key: _builtins.int = ...,
+            value: _builtins.str = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
     HOSTNAME_FIELD_NUMBER: _builtins.int
     PATH_FIELD_NUMBER: _builtins.int
     PORT_FIELD_NUMBER: _builtins.int
+    HTTPS_REDIRECT_FIELD_NUMBER: _builtins.int
+    HSTS_MS_FIELD_NUMBER: _builtins.int
+    REDIRECT_TO_FIELD_NUMBER: _builtins.int
+    STICKY_FIELD_NUMBER: _builtins.int
+    COMPRESS_FIELD_NUMBER: _builtins.int
+    STRIP_PREFIX_FIELD_NUMBER: _builtins.int
+    REQUEST_HEADERS_FIELD_NUMBER: _builtins.int
+    RESPONSE_HEADERS_FIELD_NUMBER: _builtins.int
+    TIMEOUT_MS_FIELD_NUMBER: _builtins.int
+    WEBSOCKET_TIMEOUT_MS_FIELD_NUMBER: _builtins.int
+    MAX_BODY_MB_FIELD_NUMBER: _builtins.int
+    PROTOCOL_FIELD_NUMBER: _builtins.int
+    BASIC_AUTH_SECRET_FIELD_NUMBER: _builtins.int
+    ALLOW_FROM_FIELD_NUMBER: _builtins.int
+    RATE_LIMIT_FIELD_NUMBER: _builtins.int
+    ERROR_PAGES_FIELD_NUMBER: _builtins.int
     hostname: _builtins.str
     """A host name such as web.example.com. The wildcard *.example.com matches each direct subdomain that has no route of its own"""
     path: _builtins.str
     """A path prefix: /api matches /api and everything below it. The longest matching path wins; default "/" """
     port: _builtins.int
     """The container port to forward to, from `ports`; default the first port"""
+    https_redirect: _builtins.bool
+    """Redirect HTTP requests to HTTPS. Omitted: the router's default"""
+    hsts_ms: _builtins.int
+    """How long browsers use only HTTPS for this host name (Strict-Transport-Security). 0: send no header. Omitted: the router's default"""
+    redirect_to: _builtins.str
+    """Redirect every request to this host name, with the same path and query"""
+    sticky: _builtins.bool
+    """Send the requests of one client to the same instance"""
+    compress: _builtins.bool
+    """Compress text responses with gzip, if the client accepts that"""
+    strip_prefix: _builtins.bool
+    """Remove `path` from the request's path, and send it in X-Forwarded-Prefix"""
+    timeout_ms: _builtins.int
+    """How long the application may be silent during a request before the router responds with 504. 0: one hour"""
+    websocket_timeout_ms: _builtins.int
+    """How long a WebSocket may be idle before the router closes it. 0: one day"""
+    max_body_mb: _builtins.int
+    """The maximum size of a request body. A larger one gets status 413. 0: no limit"""
+    protocol: Global___HttpRoute.Protocol.ValueType
+    """The protocol between the router and the application"""
+    basic_auth_secret: _builtins.str
+    """Require HTTP basic authentication, with the users in this secret of the LRP's domain"""
+    @_builtins.property
+    def request_headers(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
+        """Headers to set in each request. An empty value removes the header"""
+
+    @_builtins.property
+    def response_headers(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
+        """Headers to set in each response. An empty value removes the header"""
+
+    @_builtins.property
+    def allow_from(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The IP addresses and networks that may use the route. Other clients get status 403. Empty: all"""
+
+    @_builtins.property
+    def rate_limit(self) -> Global___RateLimit:
+        """The maximum request rate of one client. Further requests get status 429"""
+
+    @_builtins.property
+    def error_pages(self) -> _containers.ScalarMap[_builtins.int, _builtins.str]:
+        """The HTML page for each status that the router itself responds with, such as 503"""
+
     def __init__(
         self,
         *,
         hostname: _builtins.str = ...,
         path: _builtins.str = ...,
         port: _builtins.int = ...,
+        https_redirect: _builtins.bool | None = ...,
+        hsts_ms: _builtins.int | None = ...,
+        redirect_to: _builtins.str = ...,
+        sticky: _builtins.bool = ...,
+        compress: _builtins.bool = ...,
+        strip_prefix: _builtins.bool = ...,
+        request_headers: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
+        response_headers: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
+        timeout_ms: _builtins.int = ...,
+        websocket_timeout_ms: _builtins.int = ...,
+        max_body_mb: _builtins.int = ...,
+        protocol: Global___HttpRoute.Protocol.ValueType = ...,
+        basic_auth_secret: _builtins.str = ...,
+        allow_from: _abc.Iterable[_builtins.str] | None = ...,
+        rate_limit: Global___RateLimit | None = ...,
+        error_pages: _abc.Mapping[_builtins.int, _builtins.str] | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_hsts_ms", b"_hsts_ms", "_https_redirect", b"_https_redirect", "hsts_ms", b"hsts_ms", "https_redirect", b"https_redirect", "rate_limit", b"rate_limit"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["hostname", b"hostname", "path", b"path", "port", b"port"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_hsts_ms", b"_hsts_ms", "_https_redirect", b"_https_redirect", "allow_from", b"allow_from", "basic_auth_secret", b"basic_auth_secret", "compress", b"compress", "error_pages", b"error_pages", "hostname", b"hostname", "hsts_ms", b"hsts_ms", "https_redirect", b"https_redirect", "max_body_mb", b"max_body_mb", "path", b"path", "port", b"port", "protocol", b"protocol", "rate_limit", b"rate_limit", "redirect_to", b"redirect_to", "request_headers", b"request_headers", "response_headers", b"response_headers", "sticky", b"sticky", "strip_prefix", b"strip_prefix", "timeout_ms", b"timeout_ms", "websocket_timeout_ms", b"websocket_timeout_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    def WhichOneof(self, oneof_group: _Never) -> None: ...
+    _WhichOneofReturnType__hsts_ms: _TypeAlias = _typing.Literal["hsts_ms"]  # noqa: Y015
+    _WhichOneofArgType__hsts_ms: _TypeAlias = _typing.Literal["_hsts_ms", b"_hsts_ms"]  # noqa: Y015
+    _WhichOneofReturnType__https_redirect: _TypeAlias = _typing.Literal["https_redirect"]  # noqa: Y015
+    _WhichOneofArgType__https_redirect: _TypeAlias = _typing.Literal["_https_redirect", b"_https_redirect"]  # noqa: Y015
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__hsts_ms) -> _WhichOneofReturnType__hsts_ms | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__https_redirect) -> _WhichOneofReturnType__https_redirect | None: ...
 
 Global___HttpRoute: _TypeAlias = HttpRoute  # noqa: Y015
+
+@_typing.final
+class RateLimit(_message.Message):
+    """Limits the requests of one client address, on each router."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUESTS_FIELD_NUMBER: _builtins.int
+    PERIOD_MS_FIELD_NUMBER: _builtins.int
+    requests: _builtins.int
+    """The maximum number of requests in one period"""
+    period_ms: _builtins.int
+    """The length of the period; default 1 s"""
+    def __init__(
+        self,
+        *,
+        requests: _builtins.int = ...,
+        period_ms: _builtins.int | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_period_ms", b"_period_ms", "period_ms", b"period_ms"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_period_ms", b"_period_ms", "period_ms", b"period_ms", "requests", b"requests"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__period_ms: _TypeAlias = _typing.Literal["period_ms"]  # noqa: Y015
+    _WhichOneofArgType__period_ms: _TypeAlias = _typing.Literal["_period_ms", b"_period_ms"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__period_ms) -> _WhichOneofReturnType__period_ms | None: ...
+
+Global___RateLimit: _TypeAlias = RateLimit  # noqa: Y015
 
 @_typing.final
 class TcpRoute(_message.Message):

@@ -18,7 +18,8 @@ from diegod.haproxy.state import (
 )
 from diegod.models.network.service_directory import ServiceDirectory
 from diegod.node.programs import PROGRAMS
-from diegod.router.haproxy_state import HttpDoors, port_name, proxy_state
+from diegod.router.haproxy_frontends import Listeners
+from diegod.router.haproxy_state import port_name, router_proxy
 
 CHECKED_AGAINST = "2.4"
 DIRECTIVES = {
@@ -45,9 +46,9 @@ def generated_lines() -> list[str]:
         tcp=(TcpRoute(25, web, proxy_protocol=True),),
         acme_thumbprint="x",
     )
-    doors = HttpDoors("127.0.0.1", 80, 443, "/certificates", True, ("127.0.0.0/8",))
+    listeners = Listeners("127.0.0.1", 80, 443, "/certificates", True, ("127.0.0.0/8",))
     states: list[ProxyState] = [
-        proxy_state(routes, doors, {port_name(web): 0}, 1, "/map"),
+        router_proxy(routes, listeners, {port_name(web): 0}, 1, "/map").state,
         ProxyStateBuilder(MapFiles("/a", "/b"), str).state(
             ServiceDirectory(), {}, 1, ProxyListeners(("127.0.0.1",), 9999, "127.0.0.2")
         ),

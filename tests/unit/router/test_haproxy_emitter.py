@@ -2,10 +2,8 @@
 
 import asyncio
 import socket
-import ssl
 from collections import Counter
-from collections.abc import AsyncIterator, Iterator
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import AsyncExitStack
 from dataclasses import replace
 from pathlib import Path
 
@@ -20,51 +18,12 @@ from diegod.contracts.routes import (
     ServicePort,
     TcpRoute,
 )
-from diegod.haproxy.proxy import PROGRAM
 from diegod.router.haproxy_emitter import HaproxyEmitter
 from diegod.testing.backend_bench import free_port
-from diegod.world import background
+from tests.unit.router.real_proxy import asked, needs_haproxy, program
 from tests.unit.router.self_signed import self_signed
 
-pytestmark = pytest.mark.skipif(background.find_program(PROGRAM) is None, reason="needs haproxy")
-
-
-@pytest.fixture
-def folder(tmp_path: Path) -> Iterator[Path]:
-    yield tmp_path / "haproxy"
-    background.end(PROGRAM, tmp_path / "haproxy/haproxy.cfg")
-
-
-@asynccontextmanager
-async def program(name: str) -> AsyncIterator[ServicePort]:
-    """Says its name, and all that it was told but for the request line."""
-
-    async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        head = await reader.readuntil(b"\r\n\r\n")
-        told = sorted(head.lower().split(b"\r\n")[1:])
-        body = b"\n".join([name.encode(), *told])
-        writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
-        await writer.drain()
-        writer.close()
-
-    server = await asyncio.start_server(answer, "127.0.0.1", 0)
-    async with server:
-        target = RouteTarget(f"{name}-0", 0, "127.0.0.1", server.sockets[0].getsockname()[1])
-        yield ServicePort(name, "default", "http", 8080, (target,))
-
-
-async def asked(port: int, host: str, path: str = "/", *headers: str, tls: bool = False) -> str:
-    context = ssl.create_default_context() if tls else None
-    if context is not None:
-        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-    reader, writer = await asyncio.open_connection(
-        "127.0.0.1", port, ssl=context, server_hostname=host if tls else None
-    )
-    lines = [f"GET {path} HTTP/1.1", f"Host: {host}", "Connection: close", *headers, "", ""]
-    writer.write("\r\n".join(lines).encode())
-    said = await reader.read()
-    writer.close()
-    return said.partition(b"\r\n\r\n")[2].decode()
+pytestmark = needs_haproxy
 
 
 async def test_requests_come_to_the_route_that_fits_best(folder: Path) -> None:

@@ -1,0 +1,46 @@
+"""Applications and a client for tests with a real HAProxy."""
+
+import asyncio
+import ssl
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+
+import pytest
+
+from diegod.contracts.routes import RouteTarget, ServicePort
+from diegod.haproxy.proxy import PROGRAM
+from diegod.world import background
+
+needs_haproxy = pytest.mark.skipif(background.find_program(PROGRAM) is None, reason="needs haproxy")
+
+
+@asynccontextmanager
+async def program(name: str) -> AsyncIterator[ServicePort]:
+    """Says its name, and all that it was told but for the request line."""
+
+    async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        head = await reader.readuntil(b"\r\n\r\n")
+        told = sorted(head.lower().split(b"\r\n")[1:])
+        body = b"\n".join([name.encode(), *told])
+        writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
+        await writer.drain()
+        writer.close()
+
+    server = await asyncio.start_server(answer, "127.0.0.1", 0)
+    async with server:
+        target = RouteTarget(f"{name}-0", 0, "127.0.0.1", server.sockets[0].getsockname()[1])
+        yield ServicePort(name, "default", "http", 8080, (target,))
+
+
+async def asked(port: int, host: str, path: str = "/", *headers: str, tls: bool = False) -> str:
+    context = ssl.create_default_context() if tls else None
+    if context is not None:
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    reader, writer = await asyncio.open_connection(
+        "127.0.0.1", port, ssl=context, server_hostname=host if tls else None
+    )
+    lines = [f"GET {path} HTTP/1.1", f"Host: {host}", "Connection: close", *headers, "", ""]
+    writer.write("\r\n".join(lines).encode())
+    said = await reader.read()
+    writer.close()
+    return said.partition(b"\r\n\r\n")[2].decode()
