@@ -62,7 +62,7 @@ COMMANDS: dict[str, list[tuple[str, str, str]]] = {
         ("image", "image.app", "Build, import, pull and remove container images"),
         ("volume", "volume.app", "Manage, back up and restore persistent volumes"),
         ("domain", "domain.app", "Manage domains (namespaces), quotas and isolation"),
-        ("route", "route", "List ingress routes (HTTP, HTTPS and TCP)"),
+        ("route", "route.app", "Manage ingress routes (HTTP, HTTPS and TCP)"),
         ("registry", "registry", "Manage credentials for private image registries"),
         ("secret", "secret", "Manage secrets: passwords, keys and certificates"),
     ],

@@ -1,25 +1,16 @@
-"""`diegod route …`: lists the ingress routes and their target LRPs."""
+"""`diegod route ls`: lists the ingress routes and their target LRPs."""
 
 from collections.abc import Iterator
 from dataclasses import asdict, dataclass
 
 from diegod.cli.record.views import identity_columns, running_of
+from diegod.cli.route.group import app
 from diegod.cli.terminal.render import Column, RecordView, print_rows
 from diegod.cli.terminal.session import Session
-from diegod.cli.terminal.verbs import command_group, verb
+from diegod.cli.terminal.verbs import verb
 from diegod.models.network.routes import claims
 from diegod.models.network.workload_names import name_of
 from diegod.v1.record_pb2 import DesiredLrp
-
-app = command_group("""List ingress routes (HTTP, HTTPS and TCP).
-
-    A route forwards external traffic for a host name or port to the instances of an LRP. Add one
-    with the --route option of diegod lrp run or diegod lrp update.
-
-    Routes are served by routers (diegod --role=router). For automatic HTTPS with Let's Encrypt
-    (ACME), set email under [router.acme] in each router's diegod.toml. To use your own TLS
-    certificates, set certificates under [router] to their directory.
-    """)
 
 
 @dataclass(frozen=True)

@@ -1,0 +1,1 @@
+"""`diegod route …`: lists, inspects and configures ingress routes, with one module per command."""

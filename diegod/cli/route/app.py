@@ -1,0 +1,8 @@
+"""`diegod route …`: the command group. Importing a module registers its commands."""
+
+# The order is that of the help.
+# isort: off
+from diegod.cli.route import ls
+from diegod.cli.route.group import app
+
+__all__ = ["app", "ls"]
