@@ -42,6 +42,40 @@ class ServicePort:
 
 
 @dataclass(frozen=True)
+class BasicAuthUser:
+    name: str
+    #: "crypt": for crypt(3). "sha1": the password's SHA-1. "hmac-sha256": the password's HMAC, with
+    #: `BasicAuth.salt` as the key. The last two are in hexadecimal.
+    scheme: Literal["crypt", "sha1", "hmac-sha256"]
+    password_hash: str = field(repr=False)
+
+
+@dataclass(frozen=True)
+class BasicAuth:
+    """HTTP basic authentication. Without users, the emitter must answer every request with 503."""
+
+    secret: str  # DOMAIN/NAME of the secret that has the users
+    users: tuple[BasicAuthUser, ...] = ()
+    salt: str = field(default="", repr=False)
+
+
+@dataclass(frozen=True)
+class ClientRateLimit:
+    """Limits the requests of one IPv4 address, or of one IPv6 /64 network."""
+
+    requests: int
+    period_ms: int
+    counter: str  # routes with the same value share one count
+
+
+@dataclass(frozen=True)
+class MaintenanceMode:
+    """Requests get status 503."""
+
+    allow_from: tuple[str, ...] = ()  # the networks that still reach the application
+
+
+@dataclass(frozen=True)
 class HttpOptions:
     """How the requests of one HTTP route are handled. The defaults forward them unchanged."""
 
@@ -58,6 +92,15 @@ class HttpOptions:
     websocket_timeout_ms: int = 0  # 0: the emitter's default
     max_body_bytes: int = 0  # 0: no limit
     protocol: Literal["http1", "http2", "tls"] = "http1"  # to the application
+    basic_auth: BasicAuth | None = None
+    allow_from: tuple[str, ...] = ()  # networks; other clients get status 403. Empty: all clients
+    rate_limit: ClientRateLimit | None = None
+    maintenance: MaintenanceMode | None = None
+    #: Path prefixes that other routes of this host name protect. A request that the application
+    #: could read as one of them, such as //admin for /admin, must not pass through this route.
+    protected_paths: tuple[str, ...] = ()
+    #: Statuses and HTML pages, for the responses that the proxy creates.
+    error_pages: tuple[tuple[int, str], ...] = field(default=(), repr=False)
 
 
 @dataclass(frozen=True)
