@@ -13,6 +13,7 @@ from diegod.client.connect import Connection, connect
 from diegod.client.domains import Domains
 from diegod.client.images import ClusterImages
 from diegod.client.imported_images import ImportedImages
+from diegod.client.ingress import Ingress
 from diegod.client.interfaces import begun_within
 from diegod.client.logs import Logs
 from diegod.client.lrps import Lrps
@@ -41,7 +42,7 @@ class Client:
 
     Operations are grouped by resource in the attributes `tasks`, `lrps`, `schedules`, `domains`,
     `cells`, `images`, `imported_images`, `registries`, `secrets`, `volumes`, `users`, `audit`,
-    `machines`, `members`, `brains` and `stories`.
+    `machines`, `members`, `ingress`, `brains` and `stories`.
     """
 
     def __init__(
@@ -116,6 +117,7 @@ class Client:
         self.imported_images = ImportedImages(connection.cluster, ids, timeout_s)
         self.volumes = Volumes(connection.cluster, ids, timeout_s)
         self.machines = Machines(connection.cluster, ids, timeout_s)
+        self.ingress = Ingress(connection.cluster, timeout_s)
         self.members = Members(connection.cluster, timeout_s)
         self.brains = Brains(connection.cluster, timeout_s)
 

@@ -17,6 +17,7 @@ from diegod.raftbbs.api.auth.users import UserService
 from diegod.raftbbs.api.cluster.audit import AuditService
 from diegod.raftbbs.api.cluster.backup import BackupService
 from diegod.raftbbs.api.cluster.cells import CellService
+from diegod.raftbbs.api.cluster.ingress import IngressService
 from diegod.raftbbs.api.cluster.machines import MachineService
 from diegod.raftbbs.api.cluster.members import MemberService
 from diegod.raftbbs.api.cluster.network_status import NetworkStatusService
@@ -190,6 +191,7 @@ def assemble(
             **MachineService(MemberHandle(member), clock.wall, links.up).handlers(),
             **NetworkNodeService(MemberHandle(member), container_ranges).handlers(),
             **TrafficService(MemberHandle(member), clock.monotonic).handlers(),
+            **IngressService(MemberHandle(member), clock).handlers(),
             **NetworkStatusService(MemberHandle(member), clock.monotonic).handlers(),
         }
     )

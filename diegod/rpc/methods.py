@@ -20,6 +20,7 @@ from diegod.v1 import (
     event_pb2,
     image_pb2,
     imported_image_pb2,
+    ingress_pb2,
     lrp_pb2,
     machine_pb2,
     registry_pb2,
@@ -528,6 +529,14 @@ _ROWS: Iterable[Method] = (
     Method(
         f"{_RING}/RegisterRouter", command_pb2.RegisterRouter, ring_pb2.RegisterRouterReply,
         ROUTERS | {"cell"}, 10.0, repeatable=True, leader_only=True,
+    ),
+    Method(
+        f"{_RING}/ReportRouter", ring_pb2.ReportRouterRequest, ring_pb2.ReportRouterReply,
+        ROUTERS | {"cell"}, 5.0, repeatable=True, leader_only=True, request_bytes_max=4 * MIB,
+    ),
+    Method(
+        "diegod.v1.IngressService/Get", ingress_pb2.GetIngressRequest, ingress_pb2.GetIngressReply,
+        READERS, 10.0, permission=UserAccess.ANY_USER, repeatable=True, leader_only=True,
     ),
     Method(
         f"{_RING}/ReportTraffic", ring_pb2.ReportTrafficRequest, ring_pb2.ReportTrafficReply,

@@ -22,6 +22,8 @@ from diegod.internal.v1.ring_pb2 import (
     RenewReply,
     RenewRequest,
     ReportPeersRequest,
+    ReportRouterReply,
+    ReportRouterRequest,
     ReportTrafficRequest,
     SharedCertificate,
     SubmitReply,
@@ -48,6 +50,7 @@ _KEEP_MESH_NODE = "diegod.internal.v1.RingService/KeepMeshNode"
 _REPORT_PEERS = "diegod.internal.v1.RingService/ReportPeers"
 _REPORT_TRAFFIC = "diegod.internal.v1.RingService/ReportTraffic"
 _REPORT_TRAFFIC_0_2 = "diegod.internal.v1.RingService/TellTraffic"
+_REPORT_ROUTER = "diegod.internal.v1.RingService/ReportRouter"
 _REGISTER_ROUTER = "diegod.internal.v1.RingService/RegisterRouter"
 _RENEW_TIMEOUT_S = 3.0
 
@@ -93,6 +96,11 @@ class RingClient:
     async def register_router(self, request: RegisterRouter) -> None:
         """Report the names and ports that this node's router serves."""
         await self._client.call(_REGISTER_ROUTER, request)
+
+    async def report_router(self, request: ReportRouterRequest) -> ReportRouterReply:
+        """Report this node's router problems and certificates to the leader."""
+        reply: ReportRouterReply = await self._client.call(_REPORT_ROUTER, request)
+        return reply
 
     async def read_login(self, host: str) -> ReadLoginReply:
         """Who this cluster is to a registry; for cells alone."""

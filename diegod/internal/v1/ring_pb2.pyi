@@ -6,6 +6,7 @@ The requests that brains and cells send to the BBS. Not for clients: they may ch
 from collections import abc as _abc
 from diegod.internal.v1 import command_pb2 as _command_pb2
 from diegod.v1 import definition_pb2 as _definition_pb2
+from diegod.v1 import ingress_pb2 as _ingress_pb2
 from diegod.v1 import record_pb2 as _record_pb2
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
@@ -36,6 +37,79 @@ class RegisterRouterReply(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___RegisterRouterReply: _TypeAlias = RegisterRouterReply  # noqa: Y015
+
+@_typing.final
+class RouterReport(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ROUTER_FIELD_NUMBER: _builtins.int
+    CERTIFICATES_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def router(self) -> _ingress_pb2.IngressRouter:
+        """The BBS sets `node_id`, `is_reporting` and `reported_at`"""
+
+    @_builtins.property
+    def certificates(self) -> _containers.RepeatedCompositeFieldContainer[_ingress_pb2.IngressCertificate]:
+        """The BBS sets `state` and `router_ids`"""
+
+    def __init__(
+        self,
+        *,
+        router: _ingress_pb2.IngressRouter | None = ...,
+        certificates: _abc.Iterable[_ingress_pb2.IngressCertificate] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["router", b"router"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["certificates", b"certificates", "router", b"router"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RouterReport: _TypeAlias = RouterReport  # noqa: Y015
+
+@_typing.final
+class ReportRouterRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DIGEST_FIELD_NUMBER: _builtins.int
+    REPORT_FIELD_NUMBER: _builtins.int
+    digest: _builtins.bytes
+    """Identifies the content of the report"""
+    @_builtins.property
+    def report(self) -> Global___RouterReport:
+        """Unset: the report with this digest is still current"""
+
+    def __init__(
+        self,
+        *,
+        digest: _builtins.bytes = ...,
+        report: Global___RouterReport | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["report", b"report"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["digest", b"digest", "report", b"report"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ReportRouterRequest: _TypeAlias = ReportRouterRequest  # noqa: Y015
+
+@_typing.final
+class ReportRouterReply(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NEEDS_REPORT_FIELD_NUMBER: _builtins.int
+    needs_report: _builtins.bool
+    def __init__(
+        self,
+        *,
+        needs_report: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["needs_report", b"needs_report"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ReportRouterReply: _TypeAlias = ReportRouterReply  # noqa: Y015
 
 @_typing.final
 class JoinNetworkRequest(_message.Message):

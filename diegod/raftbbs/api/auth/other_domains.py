@@ -14,6 +14,7 @@ from google.protobuf.message import Message
 from diegod.models.definitions.image_owners import visible_names
 from diegod.models.definitions.image_reference import registry_image
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
+from diegod.raftbbs.api.auth.own_hostnames import hide_ingress
 from diegod.raftbbs.store.state import StateView
 from diegod.v1 import (
     cell_pb2,
@@ -22,6 +23,7 @@ from diegod.v1 import (
     event_pb2,
     image_pb2,
     imported_image_pb2,
+    ingress_pb2,
     lrp_pb2,
     secret_pb2,
     setting_pb2,
@@ -104,6 +106,7 @@ _ENVELOPES: Mapping[type[Message], tuple[str, ...]] = {
     cell_pb2.ListCellsReply: ("cells",),
     cell_pb2.GetCellReply: ("cell",),
     cluster_pb2.GetNetworkReply: (),
+    ingress_pb2.GetIngressReply: (),
     imported_image_pb2.ListImportedImagesReply: (),
     imported_image_pb2.KeepImageReply: (),
     image_pb2.ListCachedImagesReply: (),
@@ -126,6 +129,8 @@ def hide(reply: Any, domains: Collection[str], state: StateView) -> None:
         _hide_cached(reply.in_use, domains, state)
     elif isinstance(reply, cluster_pb2.GetNetworkReply):
         _hide_network(reply, domains)
+    elif isinstance(reply, ingress_pb2.GetIngressReply):
+        hide_ingress(reply, domains, state)
     for field in _ENVELOPES.get(type(reply), ()):
         for record in _messages(reply, field):
             _hide_record(record, domains, state)

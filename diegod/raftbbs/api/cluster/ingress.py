@@ -1,0 +1,141 @@
+"""Reports the state of the routers and their certificates, from the reports that routers send.
+
+The reports are not replicated or stored. Routers repeat them every few seconds, and a new leader
+waits briefly for them before it replies.
+"""
+
+import asyncio
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass
+
+from diegod.internal.v1 import ring_pb2 as ring
+from diegod.models.network.certificate_states import ALARMING, certificate_state
+from diegod.models.timestamps import NS_PER_S, stamp
+from diegod.raftbbs.api.member_handle import MemberHandle
+from diegod.rpc.handlers import Handlers
+from diegod.security.identity import Principal
+from diegod.v1 import ingress_pb2 as api
+from diegod.world import Clock
+
+#: A router reports every 2 s.
+REPORTING_WITHIN_S = 15.0
+#: The proxy of a stopped router still serves its certificates, so its last report stays useful.
+FORGOTTEN_AFTER_S = 86_400.0
+_NEW_LEADER_WAITS_S = 3.0
+_POLL_S = 0.1
+#: Most gRPC clients accept 4 MiB.
+_CERTIFICATE_BYTES_MAX = 3 << 20
+
+
+@dataclass
+class _Report:
+    digest: bytes
+    content: ring.RouterReport
+    received_s: float = 0.0  # monotonic
+
+
+class IngressService:
+    def __init__(
+        self, handle: MemberHandle, clock: Clock, new_leader_waits_s: float = _NEW_LEADER_WAITS_S
+    ) -> None:
+        self._handle = handle
+        self._clock = clock
+        self._new_leader_waits_s = new_leader_waits_s
+        self._reports: dict[str, _Report] = {}  # the latest of each router
+        self._term = 0
+        self._leads_since_s = 0.0
+
+    def handlers(self) -> Handlers:
+        return {
+            "diegod.internal.v1.RingService/ReportRouter": self.report,
+            "diegod.v1.IngressService/Get": self.get,
+        }
+
+    async def report(
+        self, request: ring.ReportRouterRequest, caller: Principal
+    ) -> ring.ReportRouterReply:
+        """A router reports only about itself: the ID comes from its certificate."""
+        self._require_leader()
+        if request.HasField("report"):
+            self._reports[caller.id] = _Report(request.digest, request.report)
+        known = self._reports.get(caller.id)
+        if known is None or known.digest != request.digest:
+            return ring.ReportRouterReply(needs_report=True)
+        known.received_s = self._clock.monotonic()
+        return ring.ReportRouterReply()
+
+    async def get(self, request: api.GetIngressRequest, caller: Principal) -> api.GetIngressReply:
+        self._require_leader()
+        await self._handle.read(stale=False)
+        with self._handle.state() as state:
+            registered = {router.node_id for router in state.routers()}
+        while self._awaits_reports(registered, self._new_leader_waits_s):  # noqa: ASYNC110
+            await asyncio.sleep(_POLL_S)
+        self._forget(registered)
+        reply = api.GetIngressReply(
+            routers=map(self._router, sorted({*registered, *self._reports})),
+            is_partial=self._awaits_reports(registered, REPORTING_WITHIN_S),
+        )
+        size = 0
+        for certificate in sorted(self._certificates(), key=_is_fine):
+            size += certificate.ByteSize()
+            if size > _CERTIFICATE_BYTES_MAX:
+                reply.is_partial = True
+                break
+            reply.certificates.append(certificate)
+        reply.certificates.sort(key=lambda each: (each.name, each.fingerprint))
+        return reply
+
+    def _awaits_reports(self, registered: Collection[str], within_s: float) -> bool:
+        is_new = self._clock.monotonic() < self._leads_since_s + within_s
+        return is_new and any(node_id not in self._reports for node_id in registered)
+
+    def _forget(self, registered: Collection[str]) -> None:
+        """A router is not registered if its machine was removed, or before cluster format 4."""
+        for node_id, report in [*self._reports.items()]:
+            limit_s = FORGOTTEN_AFTER_S if node_id in registered else REPORTING_WITHIN_S
+            if self._age_s(report) >= limit_s:
+                del self._reports[node_id]
+
+    def _age_s(self, report: _Report) -> float:
+        return self._clock.monotonic() - report.received_s
+
+    def _router(self, node_id: str) -> api.IngressRouter:
+        router = api.IngressRouter()
+        if (report := self._reports.get(node_id)) is not None:
+            age_s = self._age_s(report)
+            router.CopyFrom(report.content.router)
+            router.is_reporting = age_s < REPORTING_WITHIN_S
+            router.reported_at.CopyFrom(stamp(int((self._clock.wall() - age_s) * NS_PER_S)))
+        router.node_id = node_id
+        return router
+
+    def _certificates(self) -> Iterator[api.IngressCertificate]:
+        """One entry for each certificate, with the details of the most recent report."""
+        merged: dict[tuple[object, ...], api.IngressCertificate] = {}
+        for node_id, report in sorted(self._reports.items(), key=lambda each: -each[1].received_s):
+            for each in report.content.certificates:
+                key = (each.source, each.name, each.secret, each.fingerprint, *each.hostnames)
+                if key not in merged:
+                    merged[key] = api.IngressCertificate()
+                    merged[key].CopyFrom(each)
+                    merged[key].ClearField("router_ids")
+                merged[key].router_ids.append(node_id)
+        now = self._clock.wall()
+        for certificate in merged.values():
+            certificate.router_ids.sort()
+            certificate.state = certificate_state(certificate, now)
+            yield certificate
+
+    def _require_leader(self) -> None:
+        """Reports from an earlier term are out of date: another member may have led since."""
+        leadership = self._handle.member.leadership
+        if not leadership.leads:
+            raise self._handle.member.not_leader()
+        if leadership.term != self._term:
+            self._term, self._leads_since_s = leadership.term, self._clock.monotonic()
+            self._reports.clear()
+
+
+def _is_fine(certificate: api.IngressCertificate) -> bool:
+    return certificate.state not in ALARMING and not certificate.last_error
