@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from diegod.contracts.routes import TcpRoute
 from diegod.haproxy.state import IDLE_CLOSE_ON_RESPONSE, place
 from diegod.router.haproxy_backends import READING, tcp_backend
+from diegod.router.haproxy_forwarded import client_rules
 
 #: How long a program may take for an answer, and a client for reading it.
 DEFAULTS = """
@@ -63,6 +64,7 @@ def http_frontend(listeners: Listeners, map_file: str, acme_thumbprint: str) -> 
         *lines,
         *([_CHALLENGE % acme_thumbprint] if acme_thumbprint else []),
         f"    {IDLE_CLOSE_ON_RESPONSE}",
+        *(f"    {line}" for line in client_rules(listeners.trusted_proxies, "{ ssl_fc }")),
         f"    http-request del-header X-Forwarded-For{known}",
         f"    http-request del-header X-Forwarded-Proto{known}",
         "    option forwardfor",

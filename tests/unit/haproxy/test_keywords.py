@@ -25,7 +25,7 @@ CHECKED_AGAINST = "2.4"
 DIRECTIVES = {
     *("global", "maxconn", "nbthread", "no strict-limits", "stats socket", "uid", "gid"),
     *("defaults", "frontend", "backend", "mode", "bind", "server", "balance roundrobin", "retries"),
-    *("default_backend", "use_backend", "http-reuse always"),
+    *("acl", "default_backend", "use_backend", "http-reuse always"),
     *("retry-on conn-failure empty-response", "option redispatch", "option forwardfor"),
     *("option clitcpka", "option srvtcpka", "option http-server-close"),
     *("timeout connect", "timeout client", "timeout server", "timeout tunnel"),
