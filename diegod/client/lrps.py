@@ -44,6 +44,7 @@ class Lrps:
             expected_revision=expected_revision,
             cause=cause,
             by_name=by_name,
+            replace_route_options=True,
         )
         timeout_s = time_to_desire(self._timeout_s, [definition.rootfs])
         reply: lrp_pb2.DesireLrpReply = await self._call("Desire", request, timeout_s)

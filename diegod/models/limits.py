@@ -48,6 +48,19 @@ CONTAINER_HOSTNAME_BYTES_MAX = 63  # `hostname`
 ROUTES_MAX = 100  # routes of an LRP
 HOSTNAME_BYTES_MAX = 253  # the host name of a route, an alias or an extra host (the DNS limit)
 ROUTE_PATH_BYTES_MAX = 1024  # the path of a route
+#: All routes of an LRP, with their headers and error pages. A log entry holds them twice.
+ROUTES_BYTES_MAX = 192 * KIB
+ROUTE_HEADERS_MAX = 32  # `request_headers` of a route, and its `response_headers`
+ROUTE_HEADERS_BYTES_MAX = 8 * KIB  # all `request_headers` of a route, and all `response_headers`
+ROUTE_NETWORKS_MAX = 1000  # `allow_from` of a route
+#: `timeout_ms` and `websocket_timeout_ms` of a route. HAProxy accepts less than 25 days.
+ROUTE_TIMEOUT_MS_MAX = 24 * DAY_MS
+HSTS_MS_MAX = 3650 * DAY_MS  # `hsts_ms` of a route
+BODY_MB_MAX = 1024 * 1024  # `max_body_mb` of a route
+RATE_REQUESTS_MAX = 1_000_000  # `rate_limit.requests` of a route
+RATE_PERIOD_MS_MIN = 1000  # `rate_limit.period_ms` of a route
+RATE_PERIOD_MS_MAX = DAY_MS  # `rate_limit.period_ms` of a route
+ERROR_PAGE_BYTES_MAX = 48 * KIB  # one page in `error_pages` of a route
 PARAMETERS_MAX = 64  # parameters of a schedule
 CHECKS_MAX = 16  # health checks of each type: liveness, startup and readiness
 GROUPS_MAX = 32  # `container.groups`

@@ -15,11 +15,12 @@ from google.protobuf.message import Message
 from diegod.models.descriptors import field_named, fields, is_map
 from diegod.models.hints.did_you_mean import closest
 from diegod.models.hints.invisible_characters import first_invisible
+from diegod.models.network.routes import convert_to_ascii
 from diegod.models.network.workload_names import guid_of, set_identity
 from diegod.models.validation import admission
 from diegod.specs.foreign_names import our_field, our_kind
 from diegod.specs.nodes import Entry, Mapping, Node, Scalar, Sequence, described
-from diegod.specs.values import MismatchError, empty_value, scalar, text_key
+from diegod.specs.values import MismatchError, empty_value, map_key, scalar, text_key
 from diegod.v1 import definition_pb2
 
 #: The kinds of document that this release knows, by the word in their head.
@@ -71,6 +72,8 @@ def read_document(node: Node) -> SpecDocument:
     if isinstance(definition, admission.Work) and definition.name and not guid_of(definition):
         set_identity(definition, definition.name, "")  # `apply` treats a lone guid as a name
         walk.lines["process_guid"] = walk.lines["task_guid"] = walk.lines["name"]
+    if isinstance(definition, definition_pb2.LrpDefinition):
+        convert_to_ascii(definition.routes)
     walk.admit(definition, node.line)
     ordered = sorted(walk.problems, key=lambda found: found.line)
     return SpecDocument(kind, node.line, definition, tuple(ordered))
@@ -184,7 +187,7 @@ class _Walk:
 
     def _map_entry(self, entry: Entry, values: Any, known: FieldDescriptor, path: str) -> None:
         try:
-            name = text_key(entry.key)
+            name = map_key(entry.key, known.containing_type.fields_by_name["key"])
             if isinstance(entry.node, Scalar) and _is_text(known):
                 values[name] = text_key(entry.node)
             else:

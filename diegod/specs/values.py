@@ -3,6 +3,7 @@
 Does not belong here: messages, lists and maps (`reader.py`).
 """
 
+import re
 from typing import Any
 
 from google.protobuf.descriptor import EnumDescriptor, FieldDescriptor
@@ -56,6 +57,15 @@ def empty_value(field: FieldDescriptor) -> Any:
 def text_key(node: Scalar) -> str:
     """The key of a map of texts. Raises MismatchError."""
     return _text(node)
+
+
+def map_key(node: Scalar, field: FieldDescriptor) -> str | int:
+    """The key of any map. A number may be quoted, as JSON requires. Raises MismatchError."""
+    if field.cpp_type == FieldDescriptor.CPPTYPE_STRING:
+        return _text(node)
+    if isinstance(node.value, str) and re.fullmatch(r"[0-9]{1,9}", node.value):
+        return int(node.value)
+    return _whole_number(node, field.name, *_WHOLE_NUMBERS[field.cpp_type])
 
 
 def _wanted(field: FieldDescriptor) -> str:

@@ -122,6 +122,7 @@ class DesireLrpRequest(_message.Message):
     EXPECTED_REVISION_FIELD_NUMBER: _builtins.int
     CAUSE_FIELD_NUMBER: _builtins.int
     BY_NAME_FIELD_NUMBER: _builtins.int
+    REPLACE_ROUTE_OPTIONS_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     expected_revision: _builtins.int
     """If not 0, the request is rejected unless the row is at this revision"""
@@ -129,6 +130,10 @@ class DesireLrpRequest(_message.Message):
     by_name: _builtins.bool
     """Treat `process_guid` as a name in the definition's domain. If another domain uses it as a guid, the LRP gets a generated guid.
     A definition with a `name` and no guid has the same effect.
+    """
+    replace_route_options: _builtins.bool
+    """Store each HTTP route exactly as given. Otherwise, a route without options retains its stored options, so that
+    a client of an earlier release cannot remove them by accident.
     """
     @_builtins.property
     def definition(self) -> _definition_pb2.LrpDefinition: ...
@@ -140,10 +145,11 @@ class DesireLrpRequest(_message.Message):
         expected_revision: _builtins.int = ...,
         cause: _builtins.str = ...,
         by_name: _builtins.bool = ...,
+        replace_route_options: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["definition", b"definition"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["by_name", b"by_name", "cause", b"cause", "definition", b"definition", "expected_revision", b"expected_revision", "request_id", b"request_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["by_name", b"by_name", "cause", b"cause", "definition", b"definition", "expected_revision", b"expected_revision", "replace_route_options", b"replace_route_options", "request_id", b"request_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -46,6 +46,8 @@ STATUS_CHECKS = "status-checks"
 SEPARATE_LIMITS = "separate-limits"
 #: The cell applies `allow_new_privileges`.
 NEW_PRIVILEGES = "new-privileges"
+#: The router applies the options of HTTP routes.
+ROUTE_OPTIONS = "route-options"
 
 #: Field of a task or LRP definition -> the feature that it needs whenever it is set.
 _OF_FIELD: Mapping[str, str] = {
@@ -139,7 +141,18 @@ _OF_CONTENT: Mapping[str, Callable[[Definition], bool]] = {
 }
 
 #: Field of a route -> the feature that a router needs to serve a route that sets it.
-_OF_ROUTE_FIELD: Mapping[str, str] = {"proxy_protocol": "proxy-protocol"}
+_OF_ROUTE_FIELD: Mapping[str, str] = {
+    "proxy_protocol": "proxy-protocol",
+    **dict.fromkeys(
+        (
+            *("https_redirect", "hsts_ms", "redirect_to", "sticky", "compress", "strip_prefix"),
+            *("request_headers", "response_headers", "timeout_ms", "websocket_timeout_ms"),
+            *("max_body_mb", "protocol", "basic_auth_secret", "allow_from", "rate_limit"),
+            "error_pages",
+        ),
+        ROUTE_OPTIONS,
+    ),
+}
 
 #: What the nodes of this release report.
 CELL_FEATURES = frozenset({*_OF_FIELD.values(), *_OF_CONTENT, EXEC_OVERRIDES, HOST_ACCESS, GRANTS})

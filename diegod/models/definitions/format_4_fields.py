@@ -3,6 +3,7 @@
 from google.protobuf.message import Message
 
 from diegod.models.definitions import features
+from diegod.models.network.route_options import has_options
 from diegod.v1.definition_pb2 import (
     Dependency,
     LrpDefinition,
@@ -42,4 +43,6 @@ def format_4_fields(definition: Message) -> str:
         return "optional dependencies and the condition STARTED"
     if isinstance(definition, LrpDefinition) and definition.update.max_crashes:
         return "values for update.max_crashes"
+    if isinstance(definition, LrpDefinition) and has_options(definition.routes):
+        return "route options"
     return ""

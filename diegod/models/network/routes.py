@@ -9,13 +9,15 @@ from collections.abc import Iterator
 
 from diegod.models import limits
 from diegod.models.errors import Problem
+from diegod.models.network.host_names import ascii_hostname, ascii_path, hostname_problems
+from diegod.models.network.route_option_rules import option_problems, redirect_loop
+from diegod.models.network.route_options import same_route
 from diegod.models.validation import field_rules as rules
 from diegod.v1.definition_pb2 import LrpDefinition, Routes
 
-_LABEL = r"[A-Za-z0-9_](?:[A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?"
-_HOSTNAME = re.compile(rf"(?:\*\.)?{_LABEL}(?:\.{_LABEL})*")
 #: What a path may contain as it is written in a request. No semicolon: proxies take it as an end.
 _PATH = re.compile(r"/[A-Za-z0-9._~!$&()*+,=:@%/-]*")
+_WILDCARD = re.compile(r"/\*|\*(?:/|$)")
 
 
 def claims(routes: Routes) -> Iterator[str]:
@@ -52,6 +54,11 @@ def route_problems(path: str, lrp: LrpDefinition) -> Iterator[Problem]:
         yield from hostname_problems(f"{place}.hostname", http.hostname)
         yield from _path(f"{place}.path", http.path)
         yield from _port(f"{place}.port", http.port, ports)
+        yield from option_problems(place, http)
+        if loop := redirect_loop(http, routes.http):
+            yield Problem(f"{place}.redirect_to", f"creates a redirect loop: {' → '.join(loop)}")
+    if (size := routes.ByteSize()) > limits.ROUTES_BYTES_MAX:
+        yield Problem(path, f"{size} bytes in total, at most {limits.ROUTES_BYTES_MAX} are allowed")
     for number, tcp in enumerate(routes.tcp):
         place = f"{path}.tcp[{number}]"
         yield from rules.port(f"{place}.external_port", tcp.external_port)
@@ -62,25 +69,46 @@ def route_problems(path: str, lrp: LrpDefinition) -> Iterator[Problem]:
     yield from rules.unique(f"{path}.tcp", external, ".external_port")
 
 
+def new_route_problems(path: str, routes: Routes, before: Routes) -> Iterator[Problem]:
+    """Apply the rules that earlier releases lacked. The routes in `before` are exempt."""
+    for number, http in enumerate(routes.http):
+        if (why := wildcard_problem(http.path)) and same_route(http, before) is None:
+            yield Problem(f"{path}.http[{number}].path", why)
+
+
+def wildcard_problem(path: str) -> str:
+    """Return the error for a path that is written as a pattern, or "" for any other."""
+    if not _WILDCARD.search(path):
+        return ""
+    prefix = path.partition("*")[0]
+    if path.removeprefix(prefix).strip("*/"):  # the wildcard is not at the end
+        prefix = prefix.rpartition("/")[0]
+    prefix = prefix.rstrip("/.")
+    fix = f"write {prefix}, which matches" if prefix else "omit the path to match"
+    return (
+        f'"{rules.shortened(path)}" contains a wildcard, but a path is a prefix: '
+        f"{fix} everything below {prefix or '/'}"
+    )
+
+
+def convert_to_ascii(routes: Routes) -> None:
+    """Convert the host names and paths that a user wrote to the form that requests have."""
+    for http in routes.http:
+        http.hostname = ascii_hostname(http.hostname)
+        http.redirect_to = ascii_hostname(http.redirect_to)
+        http.path = ascii_path(http.path)
+
+
 def fill_routes(lrp: LrpDefinition) -> None:
     """Write down what was left out, as it is compared."""
     first = lrp.ports[0].container_port if lrp.ports else 0
     for http in lrp.routes.http:
         http.hostname = http.hostname.lower()
+        http.redirect_to = http.redirect_to.lower()
         http.path = http.path.rstrip("/") or "/"
         http.port = http.port or first
     for tcp in lrp.routes.tcp:
         tcp.port = tcp.port or first
-
-
-def hostname_problems(path: str, value: str) -> Iterator[Problem]:
-    if not value:
-        yield from rules.required(path, value)
-    elif not _HOSTNAME.fullmatch(value):
-        shown = rules.shortened(value)
-        yield Problem(path, f'"{shown}" is not a host name, like web.example.com')
-    else:
-        yield from rules.at_most_bytes(path, value, limits.HOSTNAME_BYTES_MAX)
 
 
 def _path(path: str, value: str) -> Iterator[Problem]:

@@ -351,7 +351,8 @@ class StateWriter(StateView):
         change.at.CopyFrom(self._at)
         getattr(change, KIND_OF[type(row)].name).CopyFrom(row)
         key = number_key(provenance.revision) + bytes([ordinal])
-        self.transaction.put(self.tables.changes, key, change.SerializeToString(), append=True)
+        encoded = change.SerializeToString(deterministic=True)  # routes have maps
+        self.transaction.put(self.tables.changes, key, encoded, append=True)
         self.now.changes += 1
         return change
 

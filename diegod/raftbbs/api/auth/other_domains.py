@@ -31,7 +31,7 @@ from diegod.v1 import (
     volume_pb2,
 )
 from diegod.v1 import record_pb2 as r
-from diegod.v1.definition_pb2 import UpdatePolicy
+from diegod.v1.definition_pb2 import HttpRoute, Routes, UpdatePolicy
 
 
 def _fields(names: str) -> frozenset[str]:
@@ -65,6 +65,8 @@ VISIBLE: Mapping[type[Message], frozenset[str]] = {
     r.Setting: _fields("key domain cell_id provenance"),
     secret_pb2.Secret: _fields("name domain version since"),
     r.PlacementNeeds: _fields("resources host_ports published_ports priority"),
+    Routes: _fields("http tcp"),
+    HttpRoute: _fields("hostname path port protocol"),
     UpdatePolicy: _fields("allow_standbys"),
     r.WaitingVersion: _fields("since"),
     r.Rollout: _fields("state began_at finished_at"),

@@ -9,7 +9,7 @@ from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.limits import DOMAIN_TTL_S_MAX, PRIORITY_MAX, QUOTA_MEMORY_MB_MAX
 from diegod.models.network.allow_rules import changed_access
 from diegod.models.network.claims import ANY_HOST
-from diegod.models.network.routes import hostname_problems
+from diegod.models.network.host_names import hostname_problems
 from diegod.models.validation import field_rules as rules
 from diegod.models.validation.allow_rules import allow_rule_problems
 from diegod.models.validation.defaults import DEFAULT_DOMAIN

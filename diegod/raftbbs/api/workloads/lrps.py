@@ -8,6 +8,8 @@ from diegod.models import limits
 from diegod.models.definitions.in_place import changed_in_place
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.lifecycle.instance_counts import instance_counts
+from diegod.models.network.route_options import keep_options
+from diegod.models.network.routes import new_route_problems
 from diegod.models.validation import admission
 from diegod.models.validation.defaults import value_of
 from diegod.models.validation.former_defaults import is_same_document
@@ -29,7 +31,7 @@ from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
 from diegod.v1 import lrp_pb2 as api
-from diegod.v1.definition_pb2 import LrpDefinition
+from diegod.v1.definition_pb2 import LrpDefinition, Routes
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp
 
 _SERVICE = "diegod.v1.LrpService"
@@ -60,6 +62,11 @@ class LrpService:
         await self._handle.admit(request.definition)
         revision, stored = self._stored(request.definition.process_guid)
         before = LrpDefinition.FromString(stored)
+        routes = request.definition.routes
+        if problems := [*new_route_problems("routes", routes, before.routes)]:
+            raise invalid(problems)
+        if not request.replace_route_options:
+            keep_options(routes, self._latest_routes(before))
         request.definition.name = request.definition.name or before.name
         check_support(self._handle, request.definition)
         check_brain_support(self._handle, request.definition, before)
@@ -221,6 +228,11 @@ class LrpService:
         with self._handle.state() as state:
             row = state.desired_lrp(present.process_guid) if present.process_guid else None
             return _latest_definition(state, row).rootfs if row and row.HasField("waiting") else ""
+
+    def _latest_routes(self, present: LrpDefinition) -> Routes:
+        with self._handle.state() as state:
+            row = state.desired_lrp(present.process_guid) if present.process_guid else None
+            return _latest_definition(state, row).routes if row and not row.removing else Routes()
 
     def _stored(self, process_guid: str) -> tuple[int, bytes]:
         """The revision of its present definition, and that; 0 and empty: there is none.

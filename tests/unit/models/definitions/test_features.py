@@ -72,6 +72,13 @@ WITH_A_FEATURE |= dict.fromkeys(
 WITH_A_FEATURE |= dict.fromkeys(
     ("VolumeMount.layer", "VolumeMount.seed_layer"), features.FILE_LAYERS
 )
+WITH_A_FEATURE |= dict.fromkeys(
+    (
+        *(f"HttpRoute.{field.name}" for field in HttpRoute.DESCRIPTOR.fields if field.number > 3),
+        *("RateLimit.requests", "RateLimit.period_ms"),
+    ),
+    features.ROUTE_OPTIONS,
+)
 #: Fields since format 3 that an older cell may ignore, because the workload still works there.
 OPTIONAL_FOR_CELLS = {"LrpDefinition.resolve_to_self"}
 

@@ -44,7 +44,7 @@ def test_each_problem_has_its_place() -> None:
     )
     assert found(definition) == [
         "routes.http[0].hostname: is required",
-        'routes.http[1].hostname: "https://web.example.com" is not a host name, like '
+        'routes.http[1].hostname: "https://web.example.com" is not a host name: write '
         "web.example.com",
         'routes.http[1].path: "a" is not a valid path prefix, like /api',
         'routes.http[2].path: "/a?b" is not a valid path prefix, like /api',

@@ -137,6 +137,7 @@ def plant(message: Any, path: Path_, canary: str) -> None:
 
 def plant_in_map(entries: Any, path: Path_, canary: str) -> None:
     field, *rest = path
+    key = "key" if field.containing_type.fields_by_name["key"].type in _TEXT else 1
     if field.name == "key":
         value = field.containing_type.fields_by_name["value"]
         if value.message_type is not None:
@@ -144,9 +145,9 @@ def plant_in_map(entries: Any, path: Path_, canary: str) -> None:
         else:
             entries[canary] = value.default_value
     elif rest:
-        plant(entries["key"], tuple(rest), canary)
+        plant(entries[key], tuple(rest), canary)
     else:
-        entries["key"] = canary.encode() if field.type == FieldDescriptor.TYPE_BYTES else canary
+        entries[key] = canary.encode() if field.type == FieldDescriptor.TYPE_BYTES else canary
 
 
 @dataclass(frozen=True)
