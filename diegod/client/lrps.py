@@ -139,6 +139,32 @@ class Lrps:
         reply: lrp_pb2.ControlLrpReply = await self._call("Control", request)
         return reply
 
+    async def move_routes(
+        self,
+        routes: definition_pb2.Routes,
+        guid: str,
+        *,
+        port: int = 0,
+        force: bool = False,
+        cause: str = "",
+    ) -> lrp_pb2.MoveRoutesReply:
+        """Move routes, with their options, from the LRPs that have them to the LRP `guid`.
+
+        Either all routes move or none does. `port` is the container port to forward to; 0 selects
+        the port with the same number or name, or the only port. Without `force`, the LRP must have
+        a ready instance.
+        """
+        request = lrp_pb2.MoveRoutesRequest(
+            request_id=self._ids.new_id(),
+            process_guid=guid,
+            routes=routes,
+            port=port,
+            force=force,
+            cause=cause,
+        )
+        reply: lrp_pb2.MoveRoutesReply = await self._call("MoveRoutes", request)
+        return reply
+
     async def retire(self, guid: str, index: int, cause: str = "") -> record_pb2.ActualLrp:
         """Request the replacement of one instance. Return its record at the time of the request."""
         request = lrp_pb2.RetireInstanceRequest(

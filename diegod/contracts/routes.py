@@ -28,6 +28,9 @@ class RouteTarget:
     address: str  # an IP address of the instance's cell
     port: int  # the port that is published on the cell
     is_draining: bool = False  # keep existing connections open, but send no new ones
+    #: Its share of new requests, relative to the other targets that are not draining: 0 to 256.
+    #: With 0, only clients that already stick to the target may reach it. Since interface 1.5.
+    weight: int = 1
 
 
 @dataclass(frozen=True)

@@ -176,7 +176,10 @@ class Haproxy:
     async def _shut_down_sessions(self) -> None:
         now = asyncio.get_running_loop().time()
         pending = {each: at for each, at in self._shutdown_at.items() if each in self._leaving}
-        self._shutdown_at = {each: at for each, at in pending.items() if at > now}
+        running = self._state.running_servers if self._state is not None else ()
+        self._shutdown_at = {
+            each: at for each, at in pending.items() if at > now or each[1] in running
+        }
         if due := sorted(pending.keys() - self._shutdown_at.keys()):
             shutdowns = [f"shutdown sessions server {backend}/{name}" for backend, name in due]
             await runtime.ask(self._control, shutdowns)

@@ -21,6 +21,11 @@ class ProxyServer:
     address: str  # an IP address: HAProxy looks up no names of servers that come while it runs
     port: int
     is_draining: bool = False  # open connections go on, and no new ones come
+    weight: int = 1  # its share of new connections, 0 to 256
+
+    @property
+    def effective_weight(self) -> int:
+        return 0 if self.is_draining else self.weight
 
 
 @dataclass(frozen=True)
@@ -37,6 +42,9 @@ class ProxyState:
     maps: Mapping[str, Mapping[str, str]] = field(default_factory=dict)  # by file: key -> value
     #: Other files that the configuration names, by their name in HAProxy's directory.
     files: Mapping[str, bytes] = field(default_factory=dict, repr=False)
+    #: The names of all servers that still run. If one of them leaves a backend, as it does when a
+    #: route moves, its open connections are not closed.
+    running_servers: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True)
@@ -94,7 +102,7 @@ def commands(
     """
     for name, backend in after.backends.items():
         known = before.backends[name].servers
-        for server, wanted in sorted(backend.servers.items(), key=lambda each: each[1].is_draining):
+        for server, wanted in sorted(backend.servers.items(), key=_heaviest_first):
             if (name, server) in in_maintenance:
                 yield from _server_return(f"{name}/{server}", wanted)
             else:
@@ -103,6 +111,10 @@ def commands(
         yield from _map_changes(file, before.maps[file], entries)
     for name, server in gone_servers(before, after):
         yield f"set server {name}/{server} state maint"
+
+
+def _heaviest_first(named: tuple[str, ProxyServer]) -> int:
+    return -named[1].effective_weight
 
 
 def gone_servers(before: ProxyState, after: ProxyState) -> list[tuple[str, str]]:
@@ -120,7 +132,7 @@ def _sections(state: ProxyState) -> Mapping[str, tuple[object, ...]]:
 
 def _server_line(named: tuple[str, ProxyServer], backend: ProxyBackend) -> str:
     name, server = named
-    weight = " weight 0" if server.is_draining else ""
+    weight = f" weight {server.effective_weight}" if server.effective_weight != 1 else ""
     options = f" {backend.server_options}" if backend.server_options else ""
     return f"server {name} {place(server.address, server.port)}{weight}{options}"
 
@@ -131,19 +143,19 @@ def _server_changes(
     if before is None:
         options = f" {backend.server_options}" if backend.server_options else ""
         yield f"add server {name} {place(after.address, after.port)}{options}"
-        if after.is_draining:
-            yield f"set server {name} weight 0"
+        if after.effective_weight != 1:
+            yield f"set server {name} weight {after.effective_weight}"
         yield f"enable server {name}"
         return
     if (before.address, before.port) != (after.address, after.port):
         yield f"set server {name} addr {after.address} port {after.port}"
-    if before.is_draining != after.is_draining:
-        yield f"set server {name} weight {0 if after.is_draining else 1}"
+    if before.effective_weight != after.effective_weight:
+        yield f"set server {name} weight {after.effective_weight}"
 
 
 def _server_return(name: str, server: ProxyServer) -> Iterator[str]:
     yield f"set server {name} addr {server.address} port {server.port}"
-    yield f"set server {name} weight {0 if server.is_draining else 1}"
+    yield f"set server {name} weight {server.effective_weight}"
     yield f"enable server {name}"
 
 

@@ -115,6 +115,7 @@ def _service(port: ServicePort) -> dict[str, object]:
                 "address": each.address,
                 "port": each.port,
                 "draining": each.is_draining,
+                "weight": each.weight,
             }
             for each in port.targets
         ],

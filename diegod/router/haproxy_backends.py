@@ -27,7 +27,7 @@ def http_backends(
 
 def servers_of(port: ServicePort) -> dict[str, ProxyServer]:
     return {
-        each.instance_guid: ProxyServer(each.address, each.port, each.is_draining)
+        each.instance_guid: ProxyServer(each.address, each.port, each.is_draining, each.weight)
         for each in port.targets
     }
 

@@ -80,5 +80,8 @@ def router_proxy(
         *tcp_frontends(listeners, ports),
         *all_rules.sections,
     ]
-    state = ProxyState("\n".join(frame), backends, {map_file: routes}, all_rules.files)
+    running = frozenset(each.instance_guid for port in table.ports for each in port.targets)
+    state = ProxyState(
+        "\n".join(frame), backends, {map_file: routes}, all_rules.files, running_servers=running
+    )
     return RouterProxy(state, owners)

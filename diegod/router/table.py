@@ -10,6 +10,7 @@ from diegod.internal.v1.ring_pb2 import Service, ServiceInstance
 from diegod.models.network.instance_preference import preferred
 from diegod.models.network.service_directory import ServiceDirectory
 from diegod.models.network.services import automatic_names
+from diegod.models.network.traffic_split import weights
 from diegod.router.route_options import options_of
 from diegod.v1.definition_pb2 import PortMapping
 
@@ -85,7 +86,7 @@ class RouteTables:
                     service.domain,
                     port.name,
                     port.container_port,
-                    tuple(self._targets(port, instances)),
+                    tuple(self._targets(service, port, instances)),
                 )
                 for port in service.ports
             }
@@ -93,14 +94,17 @@ class RouteTables:
         return known[1]
 
     def _targets(
-        self, port: PortMapping, instances: Sequence[ServiceInstance]
+        self, service: Service, port: PortMapping, instances: Sequence[ServiceInstance]
     ) -> Iterator[RouteTarget]:
         chosen = preferred(instances)
-        for each in instances:
-            ip, host_port = self._ip_of(each.address), _host_port(port, each)
-            if ip and host_port:
-                is_draining = each.instance_guid not in chosen
-                yield RouteTarget(each.instance_guid, each.index, ip, host_port, is_draining)
+        places = ((each, self._ip_of(each.address), _host_port(port, each)) for each in instances)
+        reachable = [(each, ip, host_port) for each, ip, host_port in places if ip and host_port]
+        ready = (each for each, _, _ in reachable if each.instance_guid in chosen)
+        shares = weights(service.split, {e.instance_guid: e.definition_revision for e in ready})
+        for each, ip, host_port in reachable:
+            guid = each.instance_guid
+            is_draining = guid not in chosen
+            yield RouteTarget(guid, each.index, ip, host_port, is_draining, shares.get(guid, 1))
 
 
 def _host_port(port: PortMapping, instance: ServiceInstance) -> int:

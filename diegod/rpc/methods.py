@@ -275,6 +275,10 @@ _ROWS: Iterable[Method] = (
         UserAccess.DOMAIN_OPERATOR,
     ),
     _write(
+        f"{_LRP}/MoveRoutes", lrp_pb2.MoveRoutesRequest, lrp_pb2.MoveRoutesReply,
+        UserAccess.DOMAIN_OPERATOR,
+    ),
+    _write(
         f"{_LRP}/Retire", lrp_pb2.RetireInstanceRequest, lrp_pb2.RetireInstanceReply,
         UserAccess.DOMAIN_OPERATOR,
     ),

@@ -226,6 +226,8 @@ def _manner(new: LrpDefinition) -> list[str]:
         notes.append(
             f"{policy.canaries} {what} first; once {healthy}, the rollout waits for: {go_on}"
         )
+    if policy.HasField("canary_percent"):
+        notes.append(f"the canaries receive {policy.canary_percent}% of the routed requests")
     return notes
 
 

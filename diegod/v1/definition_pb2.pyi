@@ -2361,6 +2361,7 @@ class UpdatePolicy(_message.Message):
     WATCH_MS_FIELD_NUMBER: _builtins.int
     ALLOW_STANDBYS_FIELD_NUMBER: _builtins.int
     MAX_CRASHES_FIELD_NUMBER: _builtins.int
+    CANARY_PERCENT_FIELD_NUMBER: _builtins.int
     strategy: Global___UpdatePolicy.Strategy.ValueType
     """ROLLING replaces a few instances at a time. RECREATE stops all old instances before it starts new ones"""
     order: Global___UpdatePolicy.Order.ValueType
@@ -2383,6 +2384,8 @@ class UpdatePolicy(_message.Message):
     """Updates, drains and `depends_on` accept healthy instances that are not ready, if at least one instance is ready. Standbys are replaced first"""
     max_crashes: _builtins.int
     """The update fails when a new instance has crashed this many times in a row. 0: at the first crash after `crash_policy.immediate_restarts`"""
+    canary_percent: _builtins.int
+    """The percentage of routed requests that the canaries receive until they are promoted. Omitted: every instance receives an equal share"""
     def __init__(
         self,
         *,
@@ -2397,13 +2400,16 @@ class UpdatePolicy(_message.Message):
         watch_ms: _builtins.int | None = ...,
         allow_standbys: _builtins.bool = ...,
         max_crashes: _builtins.int = ...,
+        canary_percent: _builtins.int | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_canaries", b"_canaries", "_max_in_flight", b"_max_in_flight", "_max_unavailable", b"_max_unavailable", "_min_healthy_ms", b"_min_healthy_ms", "_progress_deadline_ms", b"_progress_deadline_ms", "_watch_ms", b"_watch_ms", "canaries", b"canaries", "max_in_flight", b"max_in_flight", "max_unavailable", b"max_unavailable", "min_healthy_ms", b"min_healthy_ms", "progress_deadline_ms", b"progress_deadline_ms", "watch_ms", b"watch_ms"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_canaries", b"_canaries", "_canary_percent", b"_canary_percent", "_max_in_flight", b"_max_in_flight", "_max_unavailable", b"_max_unavailable", "_min_healthy_ms", b"_min_healthy_ms", "_progress_deadline_ms", b"_progress_deadline_ms", "_watch_ms", b"_watch_ms", "canaries", b"canaries", "canary_percent", b"canary_percent", "max_in_flight", b"max_in_flight", "max_unavailable", b"max_unavailable", "min_healthy_ms", b"min_healthy_ms", "progress_deadline_ms", b"progress_deadline_ms", "watch_ms", b"watch_ms"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_canaries", b"_canaries", "_max_in_flight", b"_max_in_flight", "_max_unavailable", b"_max_unavailable", "_min_healthy_ms", b"_min_healthy_ms", "_progress_deadline_ms", b"_progress_deadline_ms", "_watch_ms", b"_watch_ms", "allow_standbys", b"allow_standbys", "canaries", b"canaries", "max_crashes", b"max_crashes", "max_in_flight", b"max_in_flight", "max_unavailable", b"max_unavailable", "min_healthy_ms", b"min_healthy_ms", "on_failure", b"on_failure", "order", b"order", "progress_deadline_ms", b"progress_deadline_ms", "strategy", b"strategy", "watch_ms", b"watch_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_canaries", b"_canaries", "_canary_percent", b"_canary_percent", "_max_in_flight", b"_max_in_flight", "_max_unavailable", b"_max_unavailable", "_min_healthy_ms", b"_min_healthy_ms", "_progress_deadline_ms", b"_progress_deadline_ms", "_watch_ms", b"_watch_ms", "allow_standbys", b"allow_standbys", "canaries", b"canaries", "canary_percent", b"canary_percent", "max_crashes", b"max_crashes", "max_in_flight", b"max_in_flight", "max_unavailable", b"max_unavailable", "min_healthy_ms", b"min_healthy_ms", "on_failure", b"on_failure", "order", b"order", "progress_deadline_ms", b"progress_deadline_ms", "strategy", b"strategy", "watch_ms", b"watch_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__canaries: _TypeAlias = _typing.Literal["canaries"]  # noqa: Y015
     _WhichOneofArgType__canaries: _TypeAlias = _typing.Literal["_canaries", b"_canaries"]  # noqa: Y015
+    _WhichOneofReturnType__canary_percent: _TypeAlias = _typing.Literal["canary_percent"]  # noqa: Y015
+    _WhichOneofArgType__canary_percent: _TypeAlias = _typing.Literal["_canary_percent", b"_canary_percent"]  # noqa: Y015
     _WhichOneofReturnType__max_in_flight: _TypeAlias = _typing.Literal["max_in_flight"]  # noqa: Y015
     _WhichOneofArgType__max_in_flight: _TypeAlias = _typing.Literal["_max_in_flight", b"_max_in_flight"]  # noqa: Y015
     _WhichOneofReturnType__max_unavailable: _TypeAlias = _typing.Literal["max_unavailable"]  # noqa: Y015
@@ -2416,6 +2422,8 @@ class UpdatePolicy(_message.Message):
     _WhichOneofArgType__watch_ms: _TypeAlias = _typing.Literal["_watch_ms", b"_watch_ms"]  # noqa: Y015
     @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__canaries) -> _WhichOneofReturnType__canaries | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__canary_percent) -> _WhichOneofReturnType__canary_percent | None: ...
     @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__max_in_flight) -> _WhichOneofReturnType__max_in_flight | None: ...
     @_typing.overload

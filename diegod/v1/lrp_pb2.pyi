@@ -363,6 +363,69 @@ class ControlLrpReply(_message.Message):
 Global___ControlLrpReply: _TypeAlias = ControlLrpReply  # noqa: Y015
 
 @_typing.final
+class MoveRoutesRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    PROCESS_GUID_FIELD_NUMBER: _builtins.int
+    ROUTES_FIELD_NUMBER: _builtins.int
+    PORT_FIELD_NUMBER: _builtins.int
+    FORCE_FIELD_NUMBER: _builtins.int
+    CAUSE_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    process_guid: _builtins.str
+    """The LRP that receives the routes"""
+    port: _builtins.int
+    """The container port to forward to. 0: the port with the same number or name, or the only port"""
+    force: _builtins.bool
+    """Move the routes even if the LRP has no ready instance"""
+    cause: _builtins.str
+    @_builtins.property
+    def routes(self) -> _definition_pb2.Routes:
+        """The routes to move. Only `hostname`, `path` and `external_port` are read"""
+
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        process_guid: _builtins.str = ...,
+        routes: _definition_pb2.Routes | None = ...,
+        port: _builtins.int = ...,
+        force: _builtins.bool = ...,
+        cause: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["routes", b"routes"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "force", b"force", "port", b"port", "process_guid", b"process_guid", "request_id", b"request_id", "routes", b"routes"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___MoveRoutesRequest: _TypeAlias = MoveRoutesRequest  # noqa: Y015
+
+@_typing.final
+class MoveRoutesReply(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DESIRED_LRP_FIELD_NUMBER: _builtins.int
+    UNCHANGED_FIELD_NUMBER: _builtins.int
+    unchanged: _builtins.bool
+    @_builtins.property
+    def desired_lrp(self) -> _record_pb2.DesiredLrp: ...
+    def __init__(
+        self,
+        *,
+        desired_lrp: _record_pb2.DesiredLrp | None = ...,
+        unchanged: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["desired_lrp", b"desired_lrp"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["desired_lrp", b"desired_lrp", "unchanged", b"unchanged"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___MoveRoutesReply: _TypeAlias = MoveRoutesReply  # noqa: Y015
+
+@_typing.final
 class RetireInstanceRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 

@@ -1087,6 +1087,8 @@ class DesiredLrp(_message.Message):
     ALIASES_FIELD_NUMBER: _builtins.int
     NETWORKS_FIELD_NUMBER: _builtins.int
     WAITING_FIELD_NUMBER: _builtins.int
+    ROUTES_MOVED_IN_FIELD_NUMBER: _builtins.int
+    ROUTES_MOVED_OUT_FIELD_NUMBER: _builtins.int
     process_guid: _builtins.str
     domain: _builtins.str
     instances: _builtins.int
@@ -1147,6 +1149,14 @@ class DesiredLrp(_message.Message):
     def waiting(self) -> Global___WaitingVersion:
         """A newer version that waits for its dependencies. Only `definition` describes it too"""
 
+    @_builtins.property
+    def routes_moved_in(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The routes that it received with MoveRoutes and still has. A rollback retains them"""
+
+    @_builtins.property
+    def routes_moved_out(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The routes that MoveRoutes took from it. A rollback does not restore them"""
+
     def __init__(
         self,
         *,
@@ -1175,10 +1185,12 @@ class DesiredLrp(_message.Message):
         aliases: _abc.Iterable[_builtins.str] | None = ...,
         networks: _abc.Iterable[_builtins.str] | None = ...,
         waiting: Global___WaitingVersion | None = ...,
+        routes_moved_in: _abc.Iterable[_builtins.str] | None = ...,
+        routes_moved_out: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["counts", b"counts", "crash_policy", b"crash_policy", "created_at", b"created_at", "definition", b"definition", "needs", b"needs", "provenance", b"provenance", "rollout", b"rollout", "routes", b"routes", "update", b"update", "waiting", b"waiting"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["aliases", b"aliases", "counts", b"counts", "crash_policy", b"crash_policy", "created_at", b"created_at", "definition", b"definition", "definition_revision", b"definition_revision", "depends_on", b"depends_on", "domain", b"domain", "instances", b"instances", "mode", b"mode", "name", b"name", "needs", b"needs", "networks", b"networks", "ports", b"ports", "process_guid", b"process_guid", "provenance", b"provenance", "removing", b"removing", "rollout", b"rollout", "routes", b"routes", "scaled_revision", b"scaled_revision", "stopped", b"stopped", "update", b"update", "version", b"version", "virtual_address", b"virtual_address", "waiting", b"waiting"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["aliases", b"aliases", "counts", b"counts", "crash_policy", b"crash_policy", "created_at", b"created_at", "definition", b"definition", "definition_revision", b"definition_revision", "depends_on", b"depends_on", "domain", b"domain", "instances", b"instances", "mode", b"mode", "name", b"name", "needs", b"needs", "networks", b"networks", "ports", b"ports", "process_guid", b"process_guid", "provenance", b"provenance", "removing", b"removing", "rollout", b"rollout", "routes", b"routes", "routes_moved_in", b"routes_moved_in", "routes_moved_out", b"routes_moved_out", "scaled_revision", b"scaled_revision", "stopped", b"stopped", "update", b"update", "version", b"version", "virtual_address", b"virtual_address", "waiting", b"waiting"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1265,6 +1277,7 @@ class Rollout(_message.Message):
     ROLLED_BACK_FIELD_NUMBER: _builtins.int
     FINISHED_AT_FIELD_NUMBER: _builtins.int
     WAY_BACK_REVISION_FIELD_NUMBER: _builtins.int
+    ABANDONED_CANARY_REVISION_FIELD_NUMBER: _builtins.int
     state: Global___Rollout.State.ValueType
     promoted: _builtins.bool
     stable_definition_revision: _builtins.int
@@ -1275,6 +1288,10 @@ class Rollout(_message.Message):
     """This rollout is a rollback from a failed version"""
     way_back_revision: _builtins.int
     """The definition to roll back to if an instance fails during the"""
+    abandoned_canary_revision: _builtins.int
+    """update, or within watch_ms after it. 0: none
+    The definition of canaries that had a share of the traffic and were not promoted. 0: none
+    """
     @_builtins.property
     def began_at(self) -> _timestamp_pb2.Timestamp: ...
     @_builtins.property
@@ -1290,10 +1307,11 @@ class Rollout(_message.Message):
         rolled_back: _builtins.bool = ...,
         finished_at: _timestamp_pb2.Timestamp | None = ...,
         way_back_revision: _builtins.int = ...,
+        abandoned_canary_revision: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["began_at", b"began_at", "finished_at", b"finished_at"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["began_at", b"began_at", "finished_at", b"finished_at", "promoted", b"promoted", "reason", b"reason", "rolled_back", b"rolled_back", "stable_definition_revision", b"stable_definition_revision", "state", b"state", "way_back_revision", b"way_back_revision"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["abandoned_canary_revision", b"abandoned_canary_revision", "began_at", b"began_at", "finished_at", b"finished_at", "promoted", b"promoted", "reason", b"reason", "rolled_back", b"rolled_back", "stable_definition_revision", b"stable_definition_revision", "state", b"state", "way_back_revision", b"way_back_revision"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

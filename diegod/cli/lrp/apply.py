@@ -15,6 +15,7 @@ from diegod.cli.lrp.planning import lrp_plan_of
 from diegod.cli.lrp.removal_flags import RemovalFlags
 from diegod.cli.lrp.route_flags import lead_to_exposed_port
 from diegod.cli.lrp.store import store, store_each, watched
+from diegod.cli.lrp.traffic_checks import require_stable_instance
 from diegod.cli.record.workloads import find_lrp
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
@@ -145,6 +146,10 @@ async def update(
         # Try a new image on one canary instance, then update the others
         diegod lrp update web --image nginx:1.29 --canaries 1
         diegod lrp promote web
+
+        # Send 5% of the requests to the canary, and later 25%
+        diegod lrp update web --image nginx:1.29 --canaries 1 --canary-percent 5
+        diegod lrp update web --canary-percent 25
     """
     async with session.client() as client:
         before = (await find_lrp(client, name, "diegod lrp update")).desired_lrp
@@ -159,6 +164,8 @@ async def update(
         if not removals.port_rm:  # otherwise this could add the removed port again
             await lead_to_exposed_port(session, new)
         admitted(new)
+        if flags.update_policy.canary_percent:
+            require_stable_instance(new)
         await require_grants(client, [new])
         revision = before.provenance.revision
         stored = await store(session, client, new, at=revision, cause="diegod lrp update")

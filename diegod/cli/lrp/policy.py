@@ -1,5 +1,6 @@
 """Applies the rolling update flags of `lrp run` and `lrp update`."""
 
+import re
 from dataclasses import dataclass
 from typing import Annotated
 
@@ -39,6 +40,16 @@ class UpdatePolicyFlags:
             help="Update this many instances first, then wait for `lrp promote` (default: 0).",
         ),
     ] = None
+    canary_percent: Annotated[
+        str,
+        typer.Option(
+            "--canary-percent",
+            metavar="PERCENT",
+            help="Percentage of routed requests that the canaries receive, from 0 to 100. It can "
+            "be changed while they wait. With off, all instances receive equal shares (default: "
+            "off).",
+        ),
+    ] = ""
     min_healthy_ms: Annotated[
         int | None,
         typer.Option(
@@ -94,8 +105,21 @@ class UpdatePolicyFlags:
                 min_healthy_ms=self.min_healthy_ms,
             )
         )
+        if self.canary_percent == "off" or self.canaries == 0:
+            policy.ClearField("canary_percent")
+        if self.canary_percent not in ("", "off"):
+            policy.canary_percent = _percent(self.canary_percent)
         if not policy.ByteSize():
             definition.ClearField("update")
+
+
+def _percent(given: str) -> int:
+    number = given.removesuffix("%")
+    if not re.fullmatch(r"[0-9]{1,2}|100", number):
+        raise CliError(
+            f'--canary-percent: "{given}" is neither a whole number from 0 to 100 nor off', USAGE
+        )
+    return int(number)
 
 
 def _named(flag: str, given: str, names: list[str]) -> str:

@@ -9,6 +9,7 @@ as done: only the brain knows how long instances must be healthy, and whether it
 
 from dataclasses import dataclass, field
 
+from diegod.cli.record.canary_texts import share_text
 from diegod.cli.record.views import instance_ref, instance_state, port_mappings
 from diegod.cli.terminal.errors import DONE, FAILED, NOT_PLACED
 from diegod.cli.terminal.verdict import WaitResult
@@ -190,6 +191,8 @@ class RolloutProgress:
             return WaitResult(FAILED, f"{guid} {what}. {hint}")
         if rollout.state == Rollout.CANARIES:
             what = f"{guid}: the canaries of version {self.desired.version} are healthy"
+            if share := share_text(self.desired):
+                what += f" and receive {share} of the routed requests"
             hint = f"To continue: diegod lrp promote {guid}{self._or_back()}"
             return WaitResult(DONE, f"{what}. {hint}")
         return None

@@ -110,7 +110,7 @@ async def show(session: Session, name: RefArgument) -> None:
     elif session.output is Output.NAME:
         print_row(session, lrp_view(0), desired)
     else:
-        print_fields(lrp_fields(desired))
+        print_fields(lrp_fields(desired, reply.instances))
         print()
         rows = instances_in_order(list(reply.instances))
         print_rows(session, instance_view(session.clock.wall()), rows)

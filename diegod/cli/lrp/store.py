@@ -12,6 +12,7 @@ from diegod.cli.definition.pulls import pulls_told
 from diegod.cli.lrp.dependency_wait import DependencyWait
 from diegod.cli.lrp.group import print_changed
 from diegod.cli.lrp.job_wait import DeployedJob, wait_for_job
+from diegod.cli.lrp.traffic_checks import require_moved_routes
 from diegod.cli.lrp.watch import wait_until_up
 from diegod.cli.record.workloads import stored_lrp
 from diegod.cli.terminal.errors import FAILED, REFUSED, CliError
@@ -45,6 +46,8 @@ async def store(
                 "Run diegod lrp plan again",
                 REFUSED,
             )
+        if found:
+            require_moved_routes(found.desired_lrp, definition)
     else:
         revision = at
     reply = await client.lrps.desire(

@@ -1,8 +1,9 @@
 """Formats the details of one LRP for `lrp show`, one field on each line."""
 
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
+from diegod.cli.record.canary_texts import split_text
 from diegod.cli.record.views import (
     dependency_text,
     lrp_note,
@@ -17,10 +18,10 @@ from diegod.models.network.routes import route_texts
 from diegod.models.network.services import ZONE, names
 from diegod.models.network.workload_names import name_of
 from diegod.v1.definition_pb2 import Check, ContainerOptions, PortMapping
-from diegod.v1.record_pb2 import DesiredLrp
+from diegod.v1.record_pb2 import ActualLrp, DesiredLrp
 
 
-def lrp_fields(lrp: DesiredLrp) -> Iterator[tuple[str, str]]:
+def lrp_fields(lrp: DesiredLrp, instances: Sequence[ActualLrp] = ()) -> Iterator[tuple[str, str]]:
     """Name and value; what is not known is empty."""
     definition = lrp.definition
     others = other_states(lrp)
@@ -47,6 +48,7 @@ def lrp_fields(lrp: DesiredLrp) -> Iterator[tuple[str, str]]:
     yield "extra hosts", " ".join(definition.extra_hosts)
     yield "networks", " ".join(definition.networks)
     yield "routes", " ".join(route_texts(lrp.routes))
+    yield "traffic", split_text(lrp, instances) if instances else ""
     yield "checks", " ".join(_check(each) for each in definition.check_definition.checks)
     yield "health command", shlex.join(definition.check_definition.status_check.command)
     yield "resources", f"{resources_text(lrp.needs.resources)} per instance"

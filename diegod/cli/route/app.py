@@ -3,6 +3,7 @@
 # The order is that of the help.
 # isort: off
 from diegod.cli.route import ls
+from diegod.cli.route import move
 from diegod.cli.route.group import app
 
-__all__ = ["app", "ls"]
+__all__ = ["app", "ls", "move"]

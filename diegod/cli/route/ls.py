@@ -8,6 +8,7 @@ from diegod.cli.route.group import app
 from diegod.cli.terminal.render import Column, RecordView, print_rows
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
+from diegod.models.lifecycle.canaries import canary_percent
 from diegod.models.network.routes import claims
 from diegod.models.network.workload_names import name_of
 from diegod.v1.record_pb2 import DesiredLrp
@@ -21,6 +22,7 @@ class RouteRow:
     domain: str
     running: str
     name: str
+    canary_percent: int | None = None  # while canaries with a share wait for promotion
 
 
 _VIEW: RecordView[RouteRow] = RecordView(
@@ -29,6 +31,12 @@ _VIEW: RecordView[RouteRow] = RecordView(
         Column("LRP", lambda each: each.name),
         Column("PORT", lambda each: str(each.port)),
         Column("RUNNING", lambda each: each.running),
+        Column(
+            "CANARY",
+            lambda each: "" if each.canary_percent is None else f"{each.canary_percent}%",
+            needed_by=lambda each: each.canary_percent is not None,
+            only_if_needed=True,
+        ),
         *identity_columns(
             lambda each: each.domain,
             lambda each: each.process_guid if each.process_guid != each.name else "",
@@ -51,4 +59,12 @@ async def ls(session: Session) -> None:
 def _routes(lrp: DesiredLrp) -> Iterator[RouteRow]:
     ports = [each.port for each in lrp.routes.http] + [each.port for each in lrp.routes.tcp]
     for claim, port in zip(claims(lrp.routes), ports, strict=True):
-        yield RouteRow(claim, lrp.process_guid, port, lrp.domain, running_of(lrp), name_of(lrp))
+        yield RouteRow(
+            claim,
+            lrp.process_guid,
+            port,
+            lrp.domain,
+            running_of(lrp),
+            name_of(lrp),
+            canary_percent(lrp),
+        )

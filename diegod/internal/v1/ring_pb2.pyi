@@ -833,6 +833,7 @@ class Service(_message.Message):
     NAME_FIELD_NUMBER: _builtins.int
     ALIASES_FIELD_NUMBER: _builtins.int
     NETWORKS_FIELD_NUMBER: _builtins.int
+    SPLIT_FIELD_NUMBER: _builtins.int
     process_guid: _builtins.str
     domain: _builtins.str
     virtual_address: _builtins.str
@@ -848,6 +849,10 @@ class Service(_message.Message):
     def aliases(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
     @_builtins.property
     def networks(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
+    @_builtins.property
+    def split(self) -> Global___TrafficSplit:
+        """Sent only to routers and earlier cells. Unset: every instance receives an equal share"""
+
     def __init__(
         self,
         *,
@@ -860,14 +865,44 @@ class Service(_message.Message):
         name: _builtins.str = ...,
         aliases: _abc.Iterable[_builtins.str] | None = ...,
         networks: _abc.Iterable[_builtins.str] | None = ...,
+        split: Global___TrafficSplit | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["routes", b"routes"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["routes", b"routes", "split", b"split"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["aliases", b"aliases", "domain", b"domain", "instances", b"instances", "name", b"name", "networks", b"networks", "ports", b"ports", "process_guid", b"process_guid", "routes", b"routes", "virtual_address", b"virtual_address"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["aliases", b"aliases", "domain", b"domain", "instances", b"instances", "name", b"name", "networks", b"networks", "ports", b"ports", "process_guid", b"process_guid", "routes", b"routes", "split", b"split", "virtual_address", b"virtual_address"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___Service: _TypeAlias = Service  # noqa: Y015
+
+@_typing.final
+class TrafficSplit(_message.Message):
+    """How routers divide the requests for a service among its versions, which are given by their definition revisions."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    CANARY_REVISION_FIELD_NUMBER: _builtins.int
+    CANARY_PERCENT_FIELD_NUMBER: _builtins.int
+    ABANDONED_REVISION_FIELD_NUMBER: _builtins.int
+    canary_revision: _builtins.int
+    """0: no canaries have a share of their own"""
+    canary_percent: _builtins.int
+    abandoned_revision: _builtins.int
+    """Its instances receive requests only if no other instance can. 0: none"""
+    def __init__(
+        self,
+        *,
+        canary_revision: _builtins.int = ...,
+        canary_percent: _builtins.int = ...,
+        abandoned_revision: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["abandoned_revision", b"abandoned_revision", "canary_percent", b"canary_percent", "canary_revision", b"canary_revision"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___TrafficSplit: _TypeAlias = TrafficSplit  # noqa: Y015
 
 @_typing.final
 class ServiceInstance(_message.Message):
@@ -903,6 +938,7 @@ class ServiceInstance(_message.Message):
     CELL_ID_FIELD_NUMBER: _builtins.int
     STOPPING_FIELD_NUMBER: _builtins.int
     UNPROVEN_FIELD_NUMBER: _builtins.int
+    DEFINITION_REVISION_FIELD_NUMBER: _builtins.int
     instance_guid: _builtins.str
     state: Global___ServiceInstance.State.ValueType
     process_guid: _builtins.str
@@ -917,6 +953,8 @@ class ServiceInstance(_message.Message):
     stopping: _builtins.bool
     unproven: _builtins.bool
     """Its status check is starting or fails. It receives traffic only if no other instance can"""
+    definition_revision: _builtins.int
+    """Sent only to routers and earlier cells"""
     @_builtins.property
     def ports(self) -> _containers.RepeatedCompositeFieldContainer[_record_pb2.MappedPort]: ...
     def __init__(
@@ -933,10 +971,11 @@ class ServiceInstance(_message.Message):
         cell_id: _builtins.str = ...,
         stopping: _builtins.bool = ...,
         unproven: _builtins.bool = ...,
+        definition_revision: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "cell_id", b"cell_id", "container_address", b"container_address", "index", b"index", "instance_guid", b"instance_guid", "ports", b"ports", "process_guid", b"process_guid", "state", b"state", "stopping", b"stopping", "suspect", b"suspect", "unproven", b"unproven"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "cell_id", b"cell_id", "container_address", b"container_address", "definition_revision", b"definition_revision", "index", b"index", "instance_guid", b"instance_guid", "ports", b"ports", "process_guid", b"process_guid", "state", b"state", "stopping", b"stopping", "suspect", b"suspect", "unproven", b"unproven"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

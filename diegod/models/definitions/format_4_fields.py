@@ -45,4 +45,6 @@ def format_4_fields(definition: Message) -> str:
         return "values for update.max_crashes"
     if isinstance(definition, LrpDefinition) and has_options(definition.routes):
         return "route options"
+    if isinstance(definition, LrpDefinition) and definition.update.HasField("canary_percent"):
+        return "values for update.canary_percent"
     return ""

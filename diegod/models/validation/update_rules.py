@@ -29,6 +29,7 @@ def update_policy(path: str, update: UpdatePolicy) -> Iterator[Problem]:
         yield from rules.between(f"{path}.max_in_flight", update.max_in_flight, 1, most)
     yield from _unavailable(f"{path}.max_unavailable", update)
     yield from _canaries(f"{path}.canaries", update)
+    yield from _canary_percent(f"{path}.canary_percent", update)
     longest = limits.MIN_HEALTHY_MS_MAX
     yield from rules.between(f"{path}.min_healthy_ms", update.min_healthy_ms, 0, longest)
     yield from _progress_deadline(path, update)
@@ -52,6 +53,12 @@ def _canaries(path: str, update: UpdatePolicy) -> Iterator[Problem]:
             path, "cannot be used with strategy RECREATE, which stops all instances first"
         )
     yield from rules.between(path, update.canaries, 0, limits.INSTANCES_MAX)
+
+
+def _canary_percent(path: str, update: UpdatePolicy) -> Iterator[Problem]:
+    if update.HasField("canary_percent") and not update.canaries:
+        yield Problem(path, "requires canaries: set canaries (--canaries) to at least 1")
+    yield from rules.between(path, update.canary_percent, 0, 100)
 
 
 def _progress_deadline(path: str, update: UpdatePolicy) -> Iterator[Problem]:

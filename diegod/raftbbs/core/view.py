@@ -74,6 +74,9 @@ class View(Protocol):
     def claimants(self, claim: str) -> Sequence[Claimant]:
         """One from each domain that holds it; none before cluster format 4."""
 
+    def holders(self, claim: str) -> Sequence[Claimant]:
+        """All that hold it; none before cluster format 4."""
+
     def routers(self) -> Sequence[StoredRouter]:
         """All of them: they are few."""
 

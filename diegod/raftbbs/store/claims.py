@@ -31,6 +31,12 @@ def claimants(tables: Tables, transaction: ReadTransaction, claim: str) -> list[
     return found
 
 
+def holders(tables: Tables, transaction: ReadTransaction, claim: str) -> list[Claimant]:
+    """Return every holder of the claim."""
+    keys = (key[_DIGEST_BYTES:] for key, _ in transaction.scan(tables.claims, _digest(claim)))
+    return [Claimant(*key.decode().split("\0", 1)) for key in keys]
+
+
 def keys_of(row: Holder | None) -> frozenset[bytes]:
     if row is None:
         return frozenset()

@@ -152,6 +152,9 @@ class StateView:
         found = self.transaction.get(self.tables.routes, route_key(claim))
         return "" if found is None else found.decode()
 
+    def holders(self, claim: str) -> Sequence[Claimant]:
+        return claim_index.holders(self.tables, self.transaction, claim)
+
     def claimants(self, claim: str) -> Sequence[Claimant]:
         return claim_index.claimants(self.tables, self.transaction, claim)
 

@@ -101,6 +101,9 @@ class InMemoryBbs:
     def is_address_taken(self, virtual_address: str) -> bool:
         return False
 
+    def holders(self, claim: str) -> tuple[()]:
+        return ()
+
     def claimants(self, claim: str) -> tuple[()]:
         return ()
 

@@ -117,6 +117,9 @@ class BrainTestBbs:
                 found.append(Claimant(row.domain, row.task_guid))
         return found
 
+    def holders(self, claim: str) -> Sequence[Claimant]:
+        return self.claimants(claim)
+
     def is_address_taken(self, virtual_address: str) -> bool:
         rows = (row for row in self.rows.values() if isinstance(row, r.DesiredLrp))
         return any(row.virtual_address == virtual_address for row in rows)

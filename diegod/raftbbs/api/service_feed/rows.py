@@ -8,6 +8,7 @@ from diegod.internal.v1.ring_pb2 import (
     WatchServicesReply,
 )
 from diegod.models.lifecycle.instance_health import passes_status_check
+from diegod.models.network.traffic_split import split_of
 from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, NetworkNode, Task
 
 ROWS_PER_REPLY = 2000
@@ -24,6 +25,8 @@ def add_proxy_rows(reply: WatchServicesReply, change: Change) -> None:
             service = _service(desired)
             if desired.HasField("routes"):
                 service.routes.CopyFrom(desired.routes)
+            if (split := split_of(desired)) is not None:
+                service.split.CopyFrom(split)
             reply.services.append(service)
         elif change.verb != Change.CREATED:  # an update may have removed its ports
             reply.services.add(process_guid=desired.process_guid)
@@ -32,7 +35,9 @@ def add_proxy_rows(reply: WatchServicesReply, change: Change) -> None:
         if is_removed or actual.state == ActualLrp.CRASHED:
             reply.instances.add(instance_guid=actual.instance_guid)
         elif actual.state == ActualLrp.RUNNING and actual.net_info.ports:
-            reply.instances.append(_instance(actual))
+            instance = _instance(actual)
+            instance.definition_revision = actual.definition_revision
+            reply.instances.append(instance)
 
 
 def network_service(row: DesiredLrp) -> Service | None:

@@ -83,11 +83,16 @@ class ServiceWatch:
                 )
             reply = WatchServicesReply()
             changes = state.changes_after(from_revision) if from_revision else _rows(state)
+            revision = 0
             async for change in unhurried(changes):
-                add_proxy_rows(reply, change)
-                if len(reply.services) + len(reply.instances) >= ROWS_PER_REPLY:
+                # A router applies each reply at once, so a moved route's changes stay together.
+                is_same_command = 0 != revision == change.revision
+                is_full = len(reply.services) + len(reply.instances) >= ROWS_PER_REPLY
+                if is_full and not is_same_command:
                     yield reply
                     reply = WatchServicesReply()
+                add_proxy_rows(reply, change)
+                revision = change.revision
             reply.rows_end = not from_revision
             reply.revision = max(from_revision, counters.revision)
             yield reply

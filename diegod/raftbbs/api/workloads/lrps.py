@@ -8,10 +8,13 @@ from diegod.models import limits
 from diegod.models.definitions.in_place import changed_in_place
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.lifecycle.instance_counts import instance_counts
+from diegod.models.network.host_names import hostname_problems
+from diegod.models.network.moved_routes import apply_moves
 from diegod.models.network.route_options import keep_options
-from diegod.models.network.routes import new_route_problems
+from diegod.models.network.routes import claims, new_route_problems
 from diegod.models.validation import admission
 from diegod.models.validation.defaults import value_of
+from diegod.models.validation.field_rules import at_most_bytes
 from diegod.models.validation.former_defaults import is_same_document
 from diegod.raftbbs.api.member_handle import (
     PAGE_BYTES_MAX,
@@ -53,6 +56,7 @@ class LrpService:
             f"{_SERVICE}/Control": self.control,
             f"{_SERVICE}/Retire": self.retire,
             f"{_SERVICE}/History": self.history,
+            f"{_SERVICE}/MoveRoutes": self.move_routes,
         }
 
     async def desire(self, request: api.DesireLrpRequest, caller: Principal) -> api.DesireLrpReply:
@@ -63,7 +67,7 @@ class LrpService:
         revision, stored = self._stored(request.definition.process_guid)
         before = LrpDefinition.FromString(stored)
         routes = request.definition.routes
-        if problems := [*new_route_problems("routes", routes, before.routes)]:
+        if problems := [*new_route_problems("routes", routes, self._latest_routes(before))]:
             raise invalid(problems)
         if not request.replace_route_options:
             keep_options(routes, self._latest_routes(before))
@@ -149,6 +153,20 @@ class LrpService:
         reply = api.ControlLrpReply(unchanged=outcome.unchanged)
         reply.desired_lrp.CopyFrom(outcome.desired_lrp)
         return reply
+
+    async def move_routes(
+        self, request: api.MoveRoutesRequest, caller: Principal
+    ) -> api.MoveRoutesReply:
+        if problems := [*_wrong_move(request)]:
+            raise invalid(problems)
+        move = c.MoveRoutes(
+            process_guid=request.process_guid,
+            claims=claims(request.routes),
+            port=request.port,
+            force=request.force,
+        )
+        outcome = await self._handle.write(caller, request, c.Command(move_routes=move))
+        return api.MoveRoutesReply(desired_lrp=outcome.desired_lrp, unchanged=outcome.unchanged)
 
     async def retire(
         self, request: api.RetireInstanceRequest, caller: Principal
@@ -271,9 +289,12 @@ def _definition(state: StateView, desired: DesiredLrp, revision: int) -> LrpDefi
 
 def _latest_definition(state: StateView, desired: DesiredLrp) -> LrpDefinition:
     """Return the definition that was stored last, which is the one that a client would edit."""
+    row, revision = desired, desired.definition_revision
     if desired.HasField("waiting"):
-        return _definition(state, desired.waiting.desired, desired.waiting.definition_revision)
-    return _definition(state, desired, desired.definition_revision)
+        row, revision = desired.waiting.desired, desired.waiting.definition_revision
+    definition = _definition(state, row, revision)
+    apply_moves(row, definition)
+    return definition
 
 
 def _encoded(definition: LrpDefinition) -> tuple[DesiredLrp, bytes]:
@@ -285,6 +306,17 @@ def _encoded(definition: LrpDefinition) -> tuple[DesiredLrp, bytes]:
     row = admission.lrp_row(definition)
     definition.ClearField("instances")
     return row, definition.SerializeToString(deterministic=True)
+
+
+def _wrong_move(request: api.MoveRoutesRequest) -> Iterator[Problem]:
+    count = len(request.routes.http) + len(request.routes.tcp)
+    if not 1 <= count <= limits.ROUTES_MAX:
+        yield Problem("routes", f"must have 1 to {limits.ROUTES_MAX} routes, but has {count}")
+        return
+    for number, route in enumerate(request.routes.http):
+        place = f"routes.http[{number}]"
+        yield from hostname_problems(f"{place}.hostname", route.hostname)
+        yield from at_most_bytes(f"{place}.path", route.path, limits.ROUTE_PATH_BYTES_MAX)
 
 
 def _wrong_control(request: api.ControlLrpRequest) -> Iterator[Problem]:

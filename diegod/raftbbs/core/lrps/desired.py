@@ -8,6 +8,8 @@ commands that need no new definition (`control`).
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
+from diegod.models.lifecycle.canaries import revision_with_share
+from diegod.models.network.moved_routes import carry_moves, record_move
 from diegod.models.timestamps import nanoseconds, set_stamp
 from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed, created, removed
 from diegod.raftbbs.core.formats import knows_health
@@ -83,7 +85,7 @@ def _rolled_out(
     _carry_over(old, new, context)
     virtual_addresses.allot(view, new)
     past = versions.history(view, old)
-    versions.begin_rollout(new, versions.stable_before(old), context)
+    versions.begin_rollout(new, versions.stable_before(old), context, revision_with_share(old))
     if knows_health(view):
         new.rollout.way_back_revision = new.rollout.stable_definition_revision
     entries = versions.next_version(new, past, context)
@@ -125,6 +127,7 @@ def remove(view: View, command: c.RemoveLrp, context: CommandContext) -> Decisio
     desired.removing = True
     desired.ClearField("waiting")
     desired.ClearField("routes")  # another LRP may have them from now on
+    record_move(desired, ())
     desired.scaled_revision = context.revision
     return changed(desired)
 
@@ -206,6 +209,8 @@ def _only_as_desired(new: DesiredLrp) -> None:
         "scaled_revision",
         "virtual_address",
         "waiting",
+        "routes_moved_in",
+        "routes_moved_out",
     ):
         new.ClearField(field)
 
@@ -213,6 +218,7 @@ def _only_as_desired(new: DesiredLrp) -> None:
 def _carry_over(old: DesiredLrp, new: DesiredLrp, context: CommandContext) -> None:
     """What is not part of a definition stays as it is."""
     _only_as_desired(new)
+    carry_moves(old, new)
     new.version = old.version
     new.stopped = old.stopped
     new.virtual_address = old.virtual_address

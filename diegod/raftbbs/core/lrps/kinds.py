@@ -12,6 +12,7 @@ from diegod.raftbbs.core.lrps import (
     instance_reports,
     instances,
     rollouts,
+    route_moves,
     virtual_addresses,
 )
 from diegod.raftbbs.core.record_kind import BBS, BRAIN, CELL, USER, Carried, CommandRule, RecordKind
@@ -57,6 +58,7 @@ DESIRED_KIND = RecordKind(
         "scale_lrp": CommandRule(USER, desired.scale, retry=_lrp),
         "remove_lrp": CommandRule(USER, desired.remove, retry=_lrp),
         "control_lrp": CommandRule(USER, control.control, retry=_lrp),
+        "move_routes": CommandRule(USER, route_moves.move, retry=_lrp, from_format=FORMAT_4),
         "finish_rollout": CommandRule(BRAIN, rollouts.finish, retry=_lrp),
         "release_version": CommandRule(BRAIN, desired.release, retry=_lrp, from_format=FORMAT_4),
         "await_promotion": CommandRule(BRAIN, rollouts.await_promotion, retry=_lrp),

@@ -7,6 +7,7 @@ from diegod.internal.v1 import command_pb2 as c
 from diegod.models.cluster.brain_lock import BRAIN_LOCK
 from diegod.models.errors import Reason
 from diegod.models.lifecycle import rollout_lifecycle
+from diegod.models.lifecycle.canaries import revision_with_share
 from diegod.models.lifecycle.standbys import STANDBYS
 from diegod.models.timestamps import set_stamp
 from diegod.raftbbs.core import stored_text
@@ -71,9 +72,10 @@ def fail(view: View, command: c.FailRollout, context: CommandContext) -> Decisio
         desired.rollout.state = Rollout.PAUSED
         desired.rollout.reason = reason
         return changed(desired, versions=failed)
+    abandoned = revision_with_share(desired)
     versions.go_back(desired, target)
     routes.leave_taken(view, desired, context)
-    versions.begin_rollout(desired, target.definition_revision, context)
+    versions.begin_rollout(desired, target.definition_revision, context, abandoned)
     desired.rollout.rolled_back = True
     desired.rollout.reason = reason
     entries = versions.next_version(desired, past, context, copy_of=target.version)

@@ -3,12 +3,15 @@
 Does not belong here: validating and comparing routes (`models.network.routes`).
 """
 
+import shlex
 from collections.abc import Iterator
 
 from diegod.models.errors import Reason
 from diegod.models.network.claims import ANY_HOST
+from diegod.models.network.moved_routes import record_move
 from diegod.models.network.routes import claims, http_claim
 from diegod.raftbbs.core.decision import Refused
+from diegod.raftbbs.core.lrps import passthrough_hosts
 from diegod.raftbbs.core.resources import owners
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.definition_pb2 import Routes, TcpRoute
@@ -17,19 +20,26 @@ from diegod.v1.record_pb2 import DesiredLrp
 
 def taken(view: View, desired: DesiredLrp) -> Refused | None:
     """By name who has them, if it is another LRP."""
-    found = [f"{claim} ({owner})" for claim, owner in _others(view, desired).items()]
-    if not found:
-        return None
+    others = _others(view, desired)
+    if not others:
+        return passthrough_hosts.shared_host(view, desired)
+    found = [f"{claim} ({owner})" for claim, owner in others.items()]
+    routes = shlex.join(claim.removeprefix("port ") for claim in others)
+    them = "it" if len(found) == 1 else "them"
     what = "a route that belongs" if len(found) == 1 else "routes that belong"
     return Refused(
         Reason.RESOURCE_CONFLICT,
-        f"{desired.process_guid} cannot use {what} to another LRP: {', '.join(found)}",
+        f"{desired.process_guid} cannot use {what} to another LRP: {', '.join(found)}. Remove "
+        f"{them} from the definition, or move {them} to an existing LRP with: diegod route move "
+        f"{routes} {desired.process_guid}",
     )
 
 
 def leave_taken(view: View, desired: DesiredLrp, context: CommandContext) -> None:
     """Of an earlier version, drop the routes that another LRP or domain has got since."""
     lost = {*_others(view, desired), *_of_other_domains(view, desired, context)}
+    shared = passthrough_hosts.conflicts(view, desired, {})
+    lost.update(http_claim(route.hostname, route.path) for route, _, _ in shared)
     if not lost:
         return
     kept = Routes(
@@ -43,6 +53,7 @@ def leave_taken(view: View, desired: DesiredLrp, context: CommandContext) -> Non
         ],
     )
     desired.routes.CopyFrom(kept)
+    record_move(desired, ())
 
 
 def _of_other_domains(view: View, desired: DesiredLrp, context: CommandContext) -> Iterator[str]:

@@ -8,6 +8,7 @@ returns the new and changed ones together with the row.
 from collections.abc import Sequence
 from typing import Literal, TypeAlias
 
+from diegod.models.network.moved_routes import apply_moves, carry_moves
 from diegod.models.timestamps import set_stamp
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.record_pb2 import DesiredLrp, LrpVersion, Rollout
@@ -90,11 +91,16 @@ def _begun(desired: DesiredLrp, context: CommandContext, copy_of: int) -> LrpVer
 
 
 def go_back(desired: DesiredLrp, target: LrpVersion) -> None:
-    """`desired` has the definition of that version again, and all that the row takes from it."""
+    """`desired` has the definition of that version again, and all that the row takes from it.
+    Routes that were moved to or from it stay where they are."""
+    present = DesiredLrp()
+    present.CopyFrom(desired)
     desired.definition_revision = target.definition_revision
     for field in _FROM_DEFINITION:
         desired.ClearField(field)
     desired.MergeFrom(target.scheduling)
+    apply_moves(present, desired)
+    carry_moves(present, desired)
 
 
 def _scheduling(desired: DesiredLrp) -> DesiredLrp:
@@ -119,8 +125,14 @@ def stable_before(desired: DesiredLrp) -> int:
     return desired.rollout.stable_definition_revision
 
 
-def begin_rollout(desired: DesiredLrp, stable: int, context: CommandContext) -> None:
+def begin_rollout(
+    desired: DesiredLrp, stable: int, context: CommandContext, abandoned: int = 0
+) -> None:
+    """`abandoned`: the canaries that had a share of the traffic until now (`revision_with_share`).
+    A share needs cluster format 4, so it is 0 in every earlier format."""
     desired.rollout.Clear()
+    if abandoned != desired.definition_revision:
+        desired.rollout.abandoned_canary_revision = abandoned
     desired.rollout.state = Rollout.ROLLING
     set_stamp(desired.rollout.began_at, context.at_ns)
     desired.rollout.stable_definition_revision = stable

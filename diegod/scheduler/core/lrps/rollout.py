@@ -68,7 +68,8 @@ def is_canary_phase(process: ProcessInstances) -> bool:
     rollout = process.desired.rollout
     if rollout.state not in (Rollout.ROLLING, Rollout.CANARIES) or rollout.rolled_back:
         return False
-    return process.rules.canaries > 0 and not rollout.promoted
+    is_rollback = rollout.stable_definition_revision == process.desired.definition_revision
+    return process.rules.canaries > 0 and not rollout.promoted and not is_rollback
 
 
 def _replace(process: ProcessInstances, row: ActualLrp) -> bool:
