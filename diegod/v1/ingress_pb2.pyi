@@ -42,6 +42,7 @@ class GetIngressReply(_message.Message):
     ROUTERS_FIELD_NUMBER: _builtins.int
     CERTIFICATES_FIELD_NUMBER: _builtins.int
     IS_PARTIAL_FIELD_NUMBER: _builtins.int
+    EARLIER_ROUTER_IDS_FIELD_NUMBER: _builtins.int
     is_partial: _builtins.bool
     """The leader has just changed and a router has not reported yet, or the reply is too large"""
     @_builtins.property
@@ -52,16 +53,21 @@ class GetIngressReply(_message.Message):
     def certificates(self) -> _containers.RepeatedCompositeFieldContainer[Global___IngressCertificate]:
         """By name"""
 
+    @_builtins.property
+    def earlier_router_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The routers of release 0.2 that have recently contacted the leader. They support no route options"""
+
     def __init__(
         self,
         *,
         routers: _abc.Iterable[Global___IngressRouter] | None = ...,
         certificates: _abc.Iterable[Global___IngressCertificate] | None = ...,
         is_partial: _builtins.bool = ...,
+        earlier_router_ids: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["certificates", b"certificates", "is_partial", b"is_partial", "routers", b"routers"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["certificates", b"certificates", "earlier_router_ids", b"earlier_router_ids", "is_partial", b"is_partial", "routers", b"routers"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -81,6 +87,7 @@ class IngressRouter(_message.Message):
     HTTP_PORT_FIELD_NUMBER: _builtins.int
     HTTPS_PORT_FIELD_NUMBER: _builtins.int
     ACME_SERVER_FIELD_NUMBER: _builtins.int
+    UNSUPPORTED_OPTIONS_FIELD_NUMBER: _builtins.int
     node_id: _builtins.str
     is_reporting: _builtins.bool
     """False: no report in the last 15 s. The other fields are from its last report, if any"""
@@ -103,6 +110,10 @@ class IngressRouter(_message.Message):
 
     @_builtins.property
     def problems(self) -> _containers.RepeatedCompositeFieldContainer[Global___RouterProblem]: ...
+    @_builtins.property
+    def unsupported_options(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The fields of HttpRoute that one of its emitters does not support"""
+
     def __init__(
         self,
         *,
@@ -116,10 +127,11 @@ class IngressRouter(_message.Message):
         http_port: _builtins.int = ...,
         https_port: _builtins.int = ...,
         acme_server: _builtins.str = ...,
+        unsupported_options: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["reported_at", b"reported_at"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["acme_server", b"acme_server", "domain", b"domain", "features", b"features", "http_port", b"http_port", "https_port", b"https_port", "is_reporting", b"is_reporting", "node_id", b"node_id", "problems", b"problems", "reported_at", b"reported_at", "version", b"version"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["acme_server", b"acme_server", "domain", b"domain", "features", b"features", "http_port", b"http_port", "https_port", b"https_port", "is_reporting", b"is_reporting", "node_id", b"node_id", "problems", b"problems", "reported_at", b"reported_at", "unsupported_options", b"unsupported_options", "version", b"version"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

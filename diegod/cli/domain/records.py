@@ -21,6 +21,7 @@ from diegod.cli.terminal.render import print_fields, print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
 from diegod.models.limits import PRIORITY_MAX, QUOTA_MEMORY_MB_MAX
+from diegod.models.network.host_names import ascii_hostname
 from diegod.v1.definition_pb2 import DomainQuota
 
 if TYPE_CHECKING:
@@ -201,7 +202,8 @@ async def hosts(
     async with session.client() as client:
         if add or remove:
             cause = "diegod domain hosts"
-            domain = await client.domains.grant_hostnames(name, add or (), remove or (), cause)
+            added, removed = ([*map(ascii_hostname, each or ())] for each in (add, remove))
+            domain = await client.domains.grant_hostnames(name, added, removed, cause)
         else:
             domain = (await find(client, name)).domain
     if session.output not in (Output.TABLE, Output.WIDE):

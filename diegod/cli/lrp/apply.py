@@ -16,12 +16,14 @@ from diegod.cli.lrp.removal_flags import RemovalFlags
 from diegod.cli.lrp.route_flags import lead_to_exposed_port
 from diegod.cli.lrp.store import store, store_each, watched
 from diegod.cli.lrp.traffic_checks import require_stable_instance
-from diegod.cli.record.workloads import find_lrp
+from diegod.cli.record.workloads import find_lrp, stored_lrp
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import WorkDomainOption, verb
 from diegod.models.lifecycle.dependencies import latest_instances
+from diegod.models.network.routes import route_name
 from diegod.v1.definition_pb2 import LrpDefinition
+from diegod.v1.record_pb2 import DesiredLrp
 
 AtOption = Annotated[
     int | None,
@@ -43,8 +45,9 @@ async def run(
 ) -> None:
     """Create or replace an LRP, and wait until it is running.
 
-    If an LRP with this name exists, its whole definition is replaced. To change only some fields,
-    use `lrp update`. To change only the number of instances, use `lrp scale`.
+    If an LRP with this name exists, its whole definition is replaced, but its routes retain their
+    basic authentication and allow-lists. To change only some fields, use `lrp update`. To change
+    only the number of instances, use `lrp scale`.
 
     Examples:
         # Run three replicas of nginx
@@ -64,7 +67,14 @@ async def run(
     admitted(definition)
     async with session.client() as client:
         await require_grants(client, [definition])
-        stored = [await store(session, client, definition, at=None, cause="diegod lrp run")]
+        found = await stored_lrp(client, definition)
+        before = found.desired_lrp if found else DesiredLrp()
+        for route in flags.routes.retain_protection(definition, before.definition.routes):
+            session.say(
+                f"{route_name(route)} stays protected. To change that, use diegod route set --unset"
+            )
+        revision = before.provenance.revision or None
+        stored = [await store(session, client, definition, at=revision, cause="diegod lrp run")]
         await watched(session, client, stored, detach=detach)
 
 

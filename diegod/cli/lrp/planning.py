@@ -6,13 +6,15 @@ from typing import TYPE_CHECKING
 
 from diegod.cli.definition.name_support import check_format, name_conflict
 from diegod.cli.record.workloads import stored_lrp
+from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.models.definitions.image_reference import is_same_image
 from diegod.models.definitions.in_place import changed_in_place
-from diegod.models.network.workload_names import distinct_name, set_identity
+from diegod.models.network.routes import new_route_problems
+from diegod.models.network.workload_names import distinct_name, name_of, set_identity
 from diegod.models.validation.admission import fill_defaults
 from diegod.models.validation.former_defaults import is_same_document
 from diegod.specs.plan import Plan, plan
-from diegod.v1.definition_pb2 import LrpDefinition
+from diegod.v1.definition_pb2 import LrpDefinition, Routes
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -30,6 +32,9 @@ async def lrp_plan_of(client: "Client", definition: LrpDefinition, *, starts: bo
         set_identity(definition, found.desired_lrp.process_guid, found.desired_lrp.name)
     new = deepcopy(definition)
     fill_defaults(new)
+    routes_before = found.desired_lrp.definition.routes if found else Routes()
+    if problems := [*new_route_problems("routes", new.routes, routes_before)]:
+        raise CliError(f"{name_of(new)} is not valid", USAGE, [str(each) for each in problems])
     if found is None:
         return replace(plan(None, (), new), refusal=await name_conflict(client, new))
     stored = found.desired_lrp.definition

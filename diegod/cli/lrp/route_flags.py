@@ -6,17 +6,20 @@ from typing import Annotated
 
 import typer
 
+from diegod.cli.definition.route_option_flags import RouteOptionFlags
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.models.definitions.image_reference import is_image
-from diegod.models.network.routes import claims, http_claim
-from diegod.v1.definition_pb2 import LrpDefinition, PortMapping, Routes
+from diegod.models.network.host_names import split_route
+from diegod.models.network.route_options import keep_options, keep_protection, same_route
+from diegod.models.network.routes import claims, http_claim, new_route_problems, route_name
+from diegod.v1.definition_pb2 import HttpRoute, LrpDefinition, PortMapping, Routes
 
-_ROUTE = re.compile(r"([^/=]+)(/[^=]*)?(?:=([0-9]{1,9}))?")
+_ROUTE = re.compile(r"([^/=][^=]*)(?:=([0-9]{1,9}))?")
 _PUBLISH = re.compile(r"([0-9]{1,9})(?::([0-9]{1,9}))?")
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class RouteFlags:
     route: Annotated[
         list[str] | None,
@@ -24,7 +27,8 @@ class RouteFlags:
             "--route",
             metavar="HOST[/PATH][=PORT]",
             help="Ingress: route HTTP and HTTPS requests for this host name to the LRP "
-            "(repeatable). PORT is the container port (default: the first one).",
+            "(repeatable). PORT is the container port (default: the first one). The route options "
+            "below apply to each --route of the command.",
         ),
     ] = None
     publish: Annotated[
@@ -37,15 +41,51 @@ class RouteFlags:
         ),
     ] = None
 
+    options: RouteOptionFlags = RouteOptionFlags()  # noqa: RUF009 - it is immutable
+
     def apply(self, definition: LrpDefinition) -> None:
-        """A route replaces the one with the same host name and path, or the same router port."""
+        """A route replaces the one with the same host name and path, or the same router port.
+
+        An HTTP route retains its options. The option flags change the routes of --route.
+        """
         given = LrpDefinition(ports=definition.ports, rootfs=definition.rootfs)
         set_routes(given, self.route, self.publish)
+        if problems := [*new_route_problems("routes", given.routes, definition.routes)]:
+            raise CliError(f"--route: {problems[0].message}", USAGE)
+        keep_options(given.routes, definition.routes)
+        for route in given.routes.http:
+            if self.options.is_given and (old := same_route(route, definition.routes)):
+                route.port = route.port or old.port  # --route only selects it
         for claim in claims(given.routes):
             _without(definition, claim)
         if given.HasField("routes"):
             definition.routes.MergeFrom(given.routes)
         definition.ports.extend(given.ports[len(definition.ports) :])
+        if self.options.is_given:
+            self.options.apply(definition.routes, _selected(definition.routes, given.routes))
+
+    def retain_protection(self, new: LrpDefinition, before: Routes) -> list[HttpRoute]:
+        """For `lrp run`: carry over the protection that no flag sets or resets.
+
+        Return the routes that this changed.
+        """
+        remaining = Routes()
+        remaining.CopyFrom(before)
+        for old in remaining.http:
+            if same_route(old, new.routes) is not None:
+                self.options.clear_mentioned(old)
+        return keep_protection(new.routes, remaining, [each.container_port for each in new.ports])
+
+
+def _selected(routes: Routes, given: Routes) -> list[HttpRoute]:
+    """Return the routes of --route, or else the LRP's only route that is not a redirect."""
+    if given.http:
+        return [route for route in routes.http if same_route(route, given) is not None]
+    served = [route for route in routes.http if not route.redirect_to] or [*routes.http]
+    if len(served) != 1:
+        known = f". The LRP's routes: {', '.join(map(route_name, routes.http))}" if served else ""
+        raise CliError(f"route options require --route HOST[/PATH]{known}", USAGE)
+    return served
 
 
 def set_routes(into: LrpDefinition, routes: list[str] | None, publish: list[str] | None) -> None:
@@ -55,7 +95,8 @@ def set_routes(into: LrpDefinition, routes: list[str] | None, publish: list[str]
         match = _ROUTE.fullmatch(text)
         if match is None:
             raise CliError(f'--route: "{text}" is not HOST[/PATH][=PORT]', USAGE)
-        into.routes.http.add(hostname=match[1], path=match[2] or "", port=int(match[3] or 0))
+        host, path = split_route(match[1])
+        into.routes.http.add(hostname=host, path=path, port=int(match[2] or 0))
     for text in publish or []:
         match = _PUBLISH.fullmatch(text)
         if match is None:
@@ -93,9 +134,8 @@ def _without_port(definition: LrpDefinition) -> CliError:
 def remove_routes(of: LrpDefinition, routes: list[str] | None, publish: list[str] | None) -> None:
     """Apply --route-rm and --publish-rm."""
     for text in routes or []:
-        host, _, path = text.partition("/")
         _take_away(
-            of, http_claim(host, f"/{path}"), f"--route-rm: {of.process_guid} has no route {text}"
+            of, http_claim(*split_route(text)), f"--route-rm: {of.process_guid} has no route {text}"
         )
     for text in publish or []:
         _take_away(

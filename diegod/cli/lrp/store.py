@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from diegod.cli.definition.name_support import check_format
 from diegod.cli.definition.pulls import pulls_told
+from diegod.cli.definition.route_warnings import warn_about_routes
 from diegod.cli.lrp.dependency_wait import DependencyWait
 from diegod.cli.lrp.group import print_changed
 from diegod.cli.lrp.job_wait import DeployedJob, wait_for_job
@@ -37,8 +38,8 @@ async def store(
     """Desire it, if it is still as it was when somebody looked: at `at`, or now."""
     guid = name_of(definition)
     await check_format(client, [definition])
+    found = await stored_lrp(client, definition)
     if at is None or at == 0:
-        found = await stored_lrp(client, definition)
         revision = found.desired_lrp.provenance.revision if found else 0
         if at == 0 and revision:
             raise CliError(
@@ -58,6 +59,9 @@ async def store(
     elif not revision and reply.desired_lrp.process_guid != definition.process_guid:
         stored = reply.desired_lrp
         session.say(f"{guid} in domain {stored.domain} has the guid {stored.process_guid}")
+    await warn_about_routes(
+        session, client, found.desired_lrp if found else None, reply.desired_lrp
+    )
     return reply.desired_lrp
 
 

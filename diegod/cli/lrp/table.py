@@ -14,7 +14,8 @@ from diegod.cli.record.views import (
 from diegod.cli.terminal.quantities import amount_mb
 from diegod.models.definitions.actions import text_of
 from diegod.models.network.published_ports import port_text
-from diegod.models.network.routes import route_texts
+from diegod.models.network.route_option_text import options_summary
+from diegod.models.network.routes import route_name, route_texts
 from diegod.models.network.services import ZONE, names
 from diegod.models.network.workload_names import name_of
 from diegod.v1.definition_pb2 import Check, ContainerOptions, PortMapping
@@ -49,6 +50,9 @@ def lrp_fields(lrp: DesiredLrp, instances: Sequence[ActualLrp] = ()) -> Iterator
     yield "networks", " ".join(definition.networks)
     yield "routes", " ".join(route_texts(lrp.routes))
     yield "traffic", split_text(lrp, instances) if instances else ""
+    for route in lrp.routes.http:
+        if summary := options_summary(route):
+            yield "route options", f"{route_name(route)}: {', '.join(summary)}"
     yield "checks", " ".join(_check(each) for each in definition.check_definition.checks)
     yield "health command", shlex.join(definition.check_definition.status_check.command)
     yield "resources", f"{resources_text(lrp.needs.resources)} per instance"

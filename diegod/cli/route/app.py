@@ -3,7 +3,9 @@
 # The order is that of the help.
 # isort: off
 from diegod.cli.route import ls
+from diegod.cli.route import show
+from diegod.cli.route import set_options
 from diegod.cli.route import move
 from diegod.cli.route.group import app
 
-__all__ = ["app", "ls", "move"]
+__all__ = ["app", "ls", "move", "set_options", "show"]

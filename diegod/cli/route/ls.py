@@ -9,7 +9,8 @@ from diegod.cli.terminal.render import Column, RecordView, print_rows
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.models.lifecycle.canaries import canary_percent
-from diegod.models.network.routes import claims
+from diegod.models.network.route_option_text import options_summary
+from diegod.models.network.routes import claims, http_claim
 from diegod.models.network.workload_names import name_of
 from diegod.v1.record_pb2 import DesiredLrp
 
@@ -23,6 +24,7 @@ class RouteRow:
     running: str
     name: str
     canary_percent: int | None = None  # while canaries with a share wait for promotion
+    options: tuple[str, ...] = ()
 
 
 _VIEW: RecordView[RouteRow] = RecordView(
@@ -35,6 +37,12 @@ _VIEW: RecordView[RouteRow] = RecordView(
             "CANARY",
             lambda each: "" if each.canary_percent is None else f"{each.canary_percent}%",
             needed_by=lambda each: each.canary_percent is not None,
+            only_if_needed=True,
+        ),
+        Column(
+            "OPTIONS",
+            lambda each: ",".join(each.options),
+            needed_by=lambda each: bool(each.options),
             only_if_needed=True,
         ),
         *identity_columns(
@@ -58,6 +66,7 @@ async def ls(session: Session) -> None:
 
 def _routes(lrp: DesiredLrp) -> Iterator[RouteRow]:
     ports = [each.port for each in lrp.routes.http] + [each.port for each in lrp.routes.tcp]
+    options = {http_claim(e.hostname, e.path): options_summary(e) for e in lrp.routes.http}
     for claim, port in zip(claims(lrp.routes), ports, strict=True):
         yield RouteRow(
             claim,
@@ -67,4 +76,5 @@ def _routes(lrp: DesiredLrp) -> Iterator[RouteRow]:
             running_of(lrp),
             name_of(lrp),
             canary_percent(lrp),
+            options=tuple(options.get(claim, ())),
         )

@@ -1,5 +1,7 @@
 """Finds the options of HTTP routes, and carries them over to a new definition. Pure."""
 
+from collections.abc import Sequence
+
 from diegod.v1.definition_pb2 import HttpRoute, Routes
 
 #: The fields that select a route and its target. Every other field is an option.
@@ -21,6 +23,16 @@ def is_protected(route: HttpRoute) -> bool:
     return any(getattr(route, name) for name in PROTECTION)
 
 
+def essential_fields(route: HttpRoute) -> list[str]:
+    """Return the options without which the route would be unsafe, or would send wrong requests."""
+    return [
+        name
+        for name in option_fields(route)
+        if name in (*PROTECTION, "strip_prefix")
+        or (name == "protocol" and route.protocol == HttpRoute.TLS)
+    ]
+
+
 def same_route(route: HttpRoute, routes: Routes) -> HttpRoute | None:
     """Return the route in `routes` that has the same host name and path."""
     return next((each for each in routes.http if _key(each) == _key(route)), None)
@@ -35,6 +47,30 @@ def keep_options(routes: Routes, before: Routes) -> None:
     for route in routes.http:
         if not option_fields(route) and (old := same_route(route, before)):
             _copy_options(route, old)
+
+
+def keep_protection(routes: Routes, before: Routes, ports: Sequence[int]) -> list[HttpRoute]:
+    """Protect `routes` at least as `before` did, and return the routes that this changed.
+
+    A protected route that is missing is added, because a shorter path would receive its requests.
+    `ports` are the container ports of the definition that has `routes`.
+    """
+    changed = []
+    for old in filter(is_protected, before.http if ports else ()):
+        route = same_route(old, routes) or routes.http.add()
+        unchanged = HttpRoute()
+        unchanged.CopyFrom(route)
+        if not route.hostname:
+            route.CopyFrom(old)
+            route.port = old.port if old.port in ports else ports[0]
+        elif route.protocol == HttpRoute.TLS and old.basic_auth_secret:
+            _copy_options(route, old)  # passthrough cannot check a password
+        else:
+            route.basic_auth_secret = old.basic_auth_secret or route.basic_auth_secret
+            route.allow_from[:] = [*(old.allow_from or route.allow_from)]
+        if route != unchanged:
+            changed.append(route)
+    return changed
 
 
 def _copy_options(route: HttpRoute, source: HttpRoute) -> None:

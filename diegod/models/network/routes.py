@@ -13,7 +13,7 @@ from diegod.models.network.host_names import ascii_hostname, ascii_path, hostnam
 from diegod.models.network.route_option_rules import option_problems, redirect_loop
 from diegod.models.network.route_options import same_route
 from diegod.models.validation import field_rules as rules
-from diegod.v1.definition_pb2 import LrpDefinition, Routes
+from diegod.v1.definition_pb2 import HttpRoute, LrpDefinition, Routes
 
 #: What a path may contain as it is written in a request. No semicolon: proxies take it as an end.
 _PATH = re.compile(r"/[A-Za-z0-9._~!$&()*+,=:@%/-]*")
@@ -34,6 +34,11 @@ def route_texts(routes: Routes) -> Iterator[str]:
         yield f"{http.hostname}{http.path.rstrip('/')}:{http.port}"
     for tcp in routes.tcp:
         yield f"port {tcp.external_port}:{tcp.port}"
+
+
+def route_name(route: HttpRoute) -> str:
+    """Return HOST[/PATH], as users write it."""
+    return f"{route.hostname}{route.path.rstrip('/')}"
 
 
 def http_claim(hostname: str, path: str) -> str:

@@ -1,0 +1,83 @@
+"""Warns about route options that were removed, that wait, or that a router does not support."""
+
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING
+
+from diegod.cli.terminal.session import Session
+from diegod.models.errors import DomainError
+from diegod.models.network.route_option_text import OPTION_NAMES
+from diegod.models.network.route_options import (
+    PROTECTION,
+    essential_fields,
+    option_fields,
+    same_route,
+)
+from diegod.models.network.routes import route_name
+from diegod.models.network.workload_names import name_of
+from diegod.v1.definition_pb2 import HttpRoute
+from diegod.v1.record_pb2 import DesiredLrp
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+
+async def warn_about_routes(
+    session: Session, client: "Client", before: DesiredLrp | None, after: DesiredLrp
+) -> None:
+    """Call this after an LRP was stored."""
+    latest = after.waiting.desired.routes if after.HasField("waiting") else after.routes
+    warnings = [*_removed_protection(before, after)] if before is not None else []
+    warnings += (
+        f"the options of {route_name(route)} take effect only when the new version of "
+        f"{name_of(after)} starts, which waits for its dependencies"
+        for route in latest.http
+        if option_fields(route) and same_route(route, after.routes) not in (None, route)
+    )
+    for warning in [*warnings, *await router_warnings(client, latest.http)]:
+        session.say(f"warning: {warning}")
+
+
+def _removed_protection(before: DesiredLrp, after: DesiredLrp) -> Iterator[str]:
+    for old in before.routes.http:
+        new = same_route(old, after.routes) or HttpRoute()
+        lost = [
+            OPTION_NAMES[each]
+            for each in PROTECTION
+            if getattr(old, each) and not getattr(new, each)
+        ]
+        if lost:
+            yield f"{route_name(old)} is no longer protected by {' and '.join(lost)}"
+
+
+async def router_warnings(client: "Client", routes: Sequence[HttpRoute]) -> list[str]:
+    """Describe what each router that lacks one of these routes' options does instead."""
+    if not any(map(option_fields, routes)):
+        return []
+    try:
+        ingress = await client.ingress.get()
+    except DomainError as error:  # the command itself has succeeded
+        return [f"cannot check whether the routers support the route options: {error.message}"]
+    lacking = [
+        (f"router {node_id} runs an earlier release", [*OPTION_NAMES])
+        for node_id in ingress.earlier_router_ids
+    ]
+    lacking += [
+        (f"an emitter of router {each.node_id} lacks an option", [*each.unsupported_options])
+        for each in ingress.routers
+    ]
+    return [
+        f"{why}, so it {effect}"
+        for why, unsupported in lacking
+        for route in routes
+        if (effect := _effect(route, unsupported))
+    ]
+
+
+def _effect(route: HttpRoute, unsupported: Sequence[str]) -> str:
+    def names(fields: Sequence[str]) -> str:
+        return ", ".join(OPTION_NAMES[each] for each in fields if each in unsupported)
+
+    if essential := names(essential_fields(route)):
+        return f"does not serve {route_name(route)}, which requires {essential}"
+    ignored = names(option_fields(route))
+    return ignored and f"serves {route_name(route)} without {ignored}"

@@ -1,0 +1,98 @@
+"""Describes the options of an HTTP route for people. It never shows a request header's value. Pure.
+
+Each option has the name of the flag that sets it.
+"""
+
+from collections.abc import Iterator
+
+from diegod.models import limits
+from diegod.models.network.route_options import option_fields
+from diegod.v1.definition_pb2 import HttpRoute
+
+#: Field of a route -> the name of its option.
+OPTION_NAMES = {
+    "https_redirect": "https-redirect",
+    "hsts_ms": "hsts",
+    "redirect_to": "redirect-to",
+    "sticky": "sticky",
+    "compress": "compress",
+    "strip_prefix": "strip-prefix",
+    "request_headers": "request-header",
+    "response_headers": "response-header",
+    "timeout_ms": "response-timeout",
+    "websocket_timeout_ms": "websocket-timeout",
+    "max_body_mb": "max-body",
+    "protocol": "protocol",
+    "basic_auth_secret": "basic-auth",
+    "allow_from": "allow-from",
+    "rate_limit": "rate-limit",
+    "error_pages": "error-page",
+}
+_UNITS_MS = ((limits.DAY_MS, "d"), (limits.HOUR_MS, "h"), (limits.MINUTE_MS, "m"), (1000, "s"))
+
+
+def option_texts(route: HttpRoute) -> Iterator[tuple[str, str]]:
+    """Yield the name and value of each option that is set, with one pair per header and page."""
+    for field in option_fields(route):
+        for value in _values(route, field):
+            yield OPTION_NAMES[field], value
+
+
+def options_summary(route: HttpRoute) -> list[str]:
+    """Return one word for each option that is set, such as `sticky` or `protocol=http2`."""
+    return [_word(route, field) for field in option_fields(route)]
+
+
+def duration_text(duration_ms: int) -> str:
+    """Use the largest unit that loses nothing: `90s`, `2m`, `1500ms`."""
+    for unit_ms, unit in _UNITS_MS:
+        if duration_ms % unit_ms == 0:
+            return f"{duration_ms // unit_ms}{unit}"
+    return f"{duration_ms}ms"
+
+
+def _word(route: HttpRoute, field: str) -> str:
+    name = OPTION_NAMES[field]
+    if field in ("redirect_to", "protocol"):
+        return f"{name}={_values(route, field)[0]}"
+    return name if getattr(route, field) else f"no-{name}"
+
+
+def _values(route: HttpRoute, field: str) -> list[str]:
+    value = getattr(route, field)
+    match field:
+        case "request_headers":
+            return [_header(name, value[name] and "(hidden)") for name in sorted(value)]
+        case "response_headers":
+            return [_header(name, value[name]) for name in sorted(value)]
+        case "error_pages":
+            return [f"{status} ({len(value[status].encode())} bytes)" for status in sorted(value)]
+        case _:
+            return [_value(route, field)]
+
+
+def _header(name: str, value: str) -> str:
+    return f"{name}: {value}" if value else f"{name} (removed)"
+
+
+def _value(route: HttpRoute, field: str) -> str:
+    value = getattr(route, field)
+    match field:
+        case "hsts_ms" | "timeout_ms" | "websocket_timeout_ms":
+            text = duration_text(value) if value else "off"
+        case "max_body_mb":
+            text = f"{value} MB"
+        case "protocol":
+            known = value in HttpRoute.Protocol.values()
+            text = HttpRoute.Protocol.Name(value).lower() if known else str(value)
+        case "basic_auth_secret":
+            text = f"secret {value}"
+        case "allow_from":
+            text = ", ".join(value)
+        case "rate_limit":
+            text = f"{value.requests}/{duration_text(value.period_ms or 1000)}"
+        case "redirect_to":
+            text = value
+        case _:
+            text = "on" if value else "off"
+    return text
