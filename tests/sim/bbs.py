@@ -19,7 +19,7 @@ from diegod.raftbbs.raft.api import LogLimits, Timing
 from diegod.rpc.dialer import Dialer
 from diegod.security.identity import Principal, Role
 from diegod.v1.event_pb2 import WatchRequest
-from tests.sim import bbs_isolation, bbs_teams, checkers
+from tests.sim import bbs_isolation, bbs_route_moves, bbs_teams, checkers
 from tests.sim.bbs_faults import WEATHER, BbsNemesis
 from tests.sim.bbs_member import BbsMember
 from tests.sim.bbs_people import CountingDialer, Person, Reader
@@ -210,6 +210,7 @@ class Bbs(SimulatedSystem):
         await asyncio.sleep(1.0)  # followers know the users too
         await self.clients["admin"].spawn(bbs_isolation.isolate_teams(admin))
         self.clients["admin"].spawn(bbs_isolation.administer(self, admin))
+        self.clients["admin"].spawn(bbs_route_moves.move_routes(self, admin))
         for team in bbs_teams.TEAMS:
             client = self._client(team)
             self.clients[team].spawn(bbs_teams.compete(self, team, client))
@@ -313,6 +314,8 @@ class Bbs(SimulatedSystem):
                     self.history.check_state(member.name, state)
         feed = self.history.feed
         for complaint in (*bbs_teams.shared_hostnames(feed)[:1], *bbs_teams.shared_names(feed)[:1]):
+            self.complain(complaint)
+        for complaint in bbs_route_moves.misplaced_routes(feed)[:1]:
             self.complain(complaint)
         for complaint in bbs_isolation.broken_promises(self.history.feed)[:1]:
             self.complain(complaint)

@@ -11,13 +11,14 @@ from typing import Any
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.lifecycle.dependencies import WAITING_VERSIONS
 from diegod.v1.cell_pb2 import ControlCellRequest
-from diegod.v1.definition_pb2 import LrpDefinition
+from diegod.v1.definition_pb2 import LrpDefinition, PortMapping, Routes, TcpRoute
 from diegod.v1.imported_image_pb2 import ImportedImage
 from diegod.v1.lrp_pb2 import ControlLrpRequest
 from diegod.v1.record_pb2 import (
     ActualLrp,
     Alert,
     Cell,
+    DesiredLrp,
     ImagePull,
     NetInfo,
     NetworkNode,
@@ -348,7 +349,15 @@ def _lost_volume(scene: Scene) -> None:
     scene.lose_cell("c1")
 
 
+def _another_lrp_with_a_route(scene: Scene) -> None:
+    for guid, routes in (("web", None), ("old", Routes(tcp=[TcpRoute(external_port=1, port=80)]))):
+        row = an_lrp(guid)
+        row.MergeFrom(DesiredLrp(ports=[PortMapping(container_port=80)], routes=routes))
+        scene.carried_out("desire_lrp", desired_lrp=row)
+
+
 SCENES |= {
+    "another LRP with a route": _another_lrp_with_a_route,
     "resolving": _after("place_task", "start_task", "complete_task", "resolve_task"),
     "being told": _after("place_task", "start_task", "complete_task", "claim_callback"),
     "told": _after(
@@ -375,6 +384,7 @@ _NAMED = {"name": NIGHTLY}
 _IMAGE = ImportedImage(digest="sha256:1", names=["app"], cell_ids=["c1"])
 GOOD |= {
     "resolve_task": ("completed", ANN, {}),
+    "move_routes": ("another LRP with a route", ANN, {"claims": ["port 1"], "force": True}),
     "claim_callback": ("completed", BRAIN, {}),
     "finish_callback": ("being told", BRAIN, {"delivered": True, "http_status": 204}),
     "reopen_task": ("resolving", BRAIN, {}),

@@ -218,6 +218,15 @@ class TestCanaries:
         assert (world.rollout("web"), self.new_count(world)) == ("DONE", 3)
         assert versions(world) == ["STABLE", "FAILED", "STABLE"]
 
+    def test_a_rollback_replaces_the_canary_without_a_promotion(self) -> None:
+        """The stable version has canaries in its policy too."""
+        world = updated(instances=3, canaries=1)
+        world.settle()
+        assert world.rollout("web") == "CANARIES"
+        world.people.control("web", "ROLLBACK")
+        world.settle()
+        assert (world.rollout("web"), self.new_count(world)) == ("DONE", 3)
+
     def new_count(self, world: BrainWorld) -> int:
         wanted = world.board.desired_lrp("web").definition_revision
         return sum(row.definition_revision == wanted for row in world.board.instances("web"))
