@@ -3,13 +3,15 @@
 import asyncio
 import os
 import signal
+import threading
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
 import structlog
 
-from diegod.haproxy import runtime
+from diegod.haproxy import checking, files, runtime
+from diegod.haproxy.reloads import OldProcesses
 from diegod.haproxy.state import (
     OPTIONAL_LINES,
     ProxyLimits,
@@ -38,8 +40,6 @@ _TRIES = 5
 _SPARE_FILES = 100
 #: Answers to `del server`. HAProxy 2.4 can't delete a server of the configuration file.
 _DELETED, _UNDELETABLE = ("Server deleted.", "No such server."), "Only servers added at runtime"
-#: A minimal configuration for `haproxy -c`, which opens no socket.
-_PROBE = "frontend probe\n    mode http\n    bind 127.0.0.1:1\n    {line}\n"
 
 _log = structlog.get_logger(__name__)
 
@@ -48,23 +48,49 @@ class HaproxyError(Exception):
     """It does not do what it is to do, in its own words."""
 
 
+class ConfigurationRejectedError(HaproxyError):
+    """`haproxy -c` rejected the configuration."""
+
+
 class Haproxy:
     """`folder` is its own: files of its configuration, and the runtime socket."""
 
-    def __init__(self, folder: Path, threads: int = 1) -> None:
+    def __init__(
+        self, folder: Path, threads: int = 1, old_processes_max: int | None = None
+    ) -> None:
+        """`old_processes_max`: how many replaced processes may remain; None: any number."""
         self._folder = folder
-        self._file = folder / "haproxy.cfg"
+        self._file = folder / checking.CONFIGURATION
         self._control = folder / _CONTROL
         self._threads = threads
         self._pid = 0
         self._state: ProxyState | None = None  # of the process that runs, as far as we know
+        self._is_exact = False  # False: an interrupted change may have altered that state
+        self._old = None if old_processes_max is None else OldProcesses(old_processes_max)
+        self._files_lock = threading.Lock()  # a thread outlives a call that is cancelled
         #: Backend and name of each server in maintenance -> whether HAProxy can delete it.
         self._leaving: dict[tuple[str, str], bool] = {}
         self._shutdown_at: dict[tuple[str, str], float] = {}  # of those, by the loop's clock
 
     def map_file(self, name: str) -> str:
         """The name of a map, as frames and `ProxyState.maps` have it."""
-        return str(self._folder / f"{name}.map")
+        return f"{name}.map"
+
+    @property
+    def control(self) -> Path:
+        """The runtime socket."""
+        return self._control
+
+    def needs_reload(self, state: ProxyState) -> bool:
+        return self._state is None or not self._is_exact or not has_same_frame(self._state, state)
+
+    async def rejection(self, state: ProxyState) -> str:
+        """HAProxy's reason for rejecting this state, or "". Raises HaproxyError."""
+        try:
+            await asyncio.to_thread(self._load, state, only_check=True)
+        except ConfigurationRejectedError as error:
+            return str(error)
+        return ""
 
     def is_running(self) -> bool:
         if self._pid:  # earlier ones may still end their connections
@@ -74,7 +100,8 @@ class Haproxy:
     async def apply(self, state: ProxyState) -> None:
         """Make it so, without losing a connection. Raises HaproxyError; then all is as before."""
         known = self._state
-        if known is not None and has_same_frame(known, state):
+        if known is not None and not self.needs_reload(state):
+            self._is_exact = False
             try:
                 await runtime.tell(self._control, commands(known, state, self._leaving))
             except runtime.RuntimeRefusedError as error:
@@ -87,8 +114,10 @@ class Haproxy:
                 } | dict.fromkeys(gone_servers(known, state), True)
                 at = asyncio.get_running_loop().time() + SHUTDOWN_AFTER_S
                 self._shutdown_at |= dict.fromkeys(gone_servers(known, state), at)
-                self._state = state
-                await self._delete_servers()
+                self._state, self._is_exact = state, True
+                with suppress(runtime.RuntimeRefusedError):
+                    await self._delete_servers()
+                await self._limit_old_processes()
                 return
         await self._begin(state)
 
@@ -99,6 +128,7 @@ class Haproxy:
             await self._begin(self._state)
         with suppress(runtime.RuntimeRefusedError):
             await self._delete_servers()
+        await self._limit_old_processes()
 
     async def count(self, tally: ProxyTally, owner: Callable[[str], str]) -> None:
         """Take what has come since the last time; nothing where HAProxy does not answer."""
@@ -118,32 +148,50 @@ class Haproxy:
         self._control.unlink(missing_ok=True)
 
     async def _begin(self, state: ProxyState) -> None:
-        self._state, self._leaving = None, {}
+        was_exact, self._is_exact = self._is_exact, False
+        try:
+            await asyncio.to_thread(self._load, state)
+        except ConfigurationRejectedError:
+            self._is_exact = was_exact
+            raise
+        self._state, self._is_exact, self._leaving = state, True, {}
+        await self._limit_old_processes(has_reloaded=True)
+
+    def _load(self, state: ProxyState, *, only_check: bool = False) -> None:
+        """Checks the state's files, and then starts a process with them. Raises HaproxyError."""
         program = background.find_program(PROGRAM)
         if program is None:
             raise HaproxyError("haproxy is not in PATH. On Debian: apt-get install haproxy")
-        self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        for file, entries in state.maps.items():
-            Path(file).write_text(map_text(entries))
-        for name, content in state.files.items():
-            (self._folder / name).write_bytes(content)
-        rejected = await asyncio.to_thread(self._rejected_lines, program, state.frame)
-        accepted = without_lines(state, rejected)
-        self._file.write_text(configuration(accepted, f"unix@{_CONTROL}", self._limits()))
-        await asyncio.to_thread(self._start, program)
-        self._state = state
+        try:
+            self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+            contents = self._contents(program, state)
+            with self._files_lock, files.staged(self._folder, contents) as staging:
+                if reason := checking.rejection(program, staging):
+                    raise ConfigurationRejectedError(reason)
+                if not only_check:
+                    # HAProxy connects to the sockets in here after it has dropped its privileges.
+                    self._folder.chmod(self._folder.stat().st_mode | 0o011)
+                    with files.installed(self._folder, staging):
+                        self._start(program)
+        except OSError as error:
+            raise HaproxyError(f"cannot write HAProxy's files: {error}") from None
 
-    def _rejected_lines(self, program: str, frame: str) -> list[str]:
-        """The optional lines of this frame that the installed HAProxy does not accept."""
-        rejected, probe = [], self._folder / "probe.cfg"
-        for line in (each for each in OPTIONAL_LINES if each in frame):
-            probe.write_text(_PROBE.format(line=line))
-            try:
-                background.begin([program, "-c", "-f", str(probe)])
-            except background.BackgroundError as error:
-                _log.info("haproxy.option_omitted", option=line, why=str(error))
-                rejected.append(line)
-        return rejected
+    def _contents(self, program: str, state: ProxyState) -> dict[str, bytes]:
+        used = (line for line in OPTIONAL_LINES if line in state.frame)
+        unknown = [line for line in used if not checking.accepts_line(program, line)]
+        text = configuration(without_lines(state, unknown), f"unix@{_CONTROL}", self._limits())
+        maps = {name: map_text(entries).encode() for name, entries in state.maps.items()}
+        return {**state.files, **maps, checking.CONFIGURATION: text.encode()}
+
+    async def _limit_old_processes(self, *, has_reloaded: bool = False) -> None:
+        if self._old is None or not (has_reloaded or self._old.is_over_limit):
+            return
+        running = await asyncio.to_thread(background.running, PROGRAM, self._file)
+        old = [pid for pid in running if pid != self._pid]
+        for pid in self._old.to_stop(old, asyncio.get_running_loop().time()):
+            _log.warning("haproxy.old_process_stopped", pid=pid, old_processes=len(old))
+            with suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGTERM)
 
     def _start(self, program: str) -> None:
         """Who served before hands over its sockets, and ends with its last connection. If the new
@@ -162,7 +210,8 @@ class Haproxy:
             except background.BackgroundError as error:
                 if not tries_left or not hands_over:
                     raise HaproxyError(str(error)) from None
-        self._pid = next(iter(background.running(PROGRAM, self._file)), 0)
+        started = (pid for pid in background.running(PROGRAM, self._file) if pid not in before)
+        self._pid = next(started, 0)
 
     def _limits(self) -> ProxyLimits:
         """As many connections as it may have files for. Whoever may, does not serve as root."""

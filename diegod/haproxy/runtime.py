@@ -4,15 +4,15 @@ import asyncio
 import os
 import re
 import socket
-from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
+from contextlib import asynccontextmanager, contextmanager
 from pathlib import Path
 
 _PROMPT = b"\n> "
 _ANSWER_S = 10.0
 _ANSWER_BYTES_MAX = 64 * 1024 * 1024
 #: HAProxy 2.4 accepts `add server` and `del server` only in this mode. Later versions allow it too.
-_OPENING = (b"prompt\n", b"experimental-mode on\n")
+_OPENING = ("prompt", "experimental-mode on")
 #: The answers of HAProxy 2.4 to 3.4 that mean success. Most commands print nothing.
 _SUCCESS = re.compile(
     r"|New server registered\."
@@ -24,11 +24,51 @@ class RuntimeRefusedError(Exception):
     """HAProxy did not do what it was told, or is not there. Says what it said."""
 
 
+class Connection:
+    """Stays with the process that accepted it, also after a reload."""
+
+    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        self._reader, self._writer = reader, writer
+
+    async def ask(self, commands: Iterable[str]) -> Sequence[tuple[str, str]]:
+        """Returns each command with its response."""
+        answers = []
+        async with _responding():
+            for command in commands:
+                self._writer.write(command.encode() + b"\n")
+                said = await self._reader.readuntil(_PROMPT)
+                answers.append((command, said.removesuffix(_PROMPT).decode().strip()))
+        return answers
+
+    async def tell(self, commands: Iterable[str]) -> None:
+        """Runs the commands in order, and raises RuntimeRefusedError at the first that fails."""
+        for command in commands:
+            [(_, answer)] = await self.ask([command])
+            if not _SUCCESS.fullmatch(answer):
+                raise RuntimeRefusedError(f"{command}: {answer}")
+
+
+@asynccontextmanager
+async def connected(control: Path) -> AsyncIterator[Connection]:
+    async with _responding():
+        with _short(control) as path:
+            reader, writer = await asyncio.open_unix_connection(path, limit=_ANSWER_BYTES_MAX)
+    try:
+        connection = Connection(reader, writer)
+        await connection.ask(_OPENING)
+        yield connection
+    finally:
+        writer.close()
+
+
+async def ask(control: Path, commands: Iterable[str]) -> Sequence[tuple[str, str]]:
+    async with connected(control) as connection:
+        return await connection.ask(commands)
+
+
 async def tell(control: Path, commands: Iterable[str]) -> None:
-    """Carry out all commands in order. Raises RuntimeRefusedError at the first that is refused."""
-    for command, answer in await ask(control, commands):
-        if not _SUCCESS.fullmatch(answer):
-            raise RuntimeRefusedError(f"{command}: {answer}")
+    async with connected(control) as connection:
+        await connection.tell(commands)
 
 
 def is_heard(control: Path) -> bool:
@@ -54,24 +94,11 @@ def _short(control: Path) -> Iterator[str]:
         os.close(folder)
 
 
-async def ask(control: Path, commands: Iterable[str]) -> Sequence[tuple[str, str]]:
-    """Each command with its answer."""
-    answers: list[tuple[str, str]] = []
+@asynccontextmanager
+async def _responding() -> AsyncIterator[None]:
     try:
         async with asyncio.timeout(_ANSWER_S):
-            with _short(control) as path:
-                reader, writer = await asyncio.open_unix_connection(path, limit=_ANSWER_BYTES_MAX)
-            try:
-                for opening in _OPENING:
-                    writer.write(opening)
-                    await reader.readuntil(_PROMPT)
-                for command in commands:
-                    writer.write(command.encode() + b"\n")
-                    said = await reader.readuntil(_PROMPT)
-                    answers.append((command, said.removesuffix(_PROMPT).decode().strip()))
-            finally:
-                writer.close()
+            yield
     except (OSError, TimeoutError, EOFError, asyncio.LimitOverrunError) as error:
         reason = str(error) or "timed out"
         raise RuntimeRefusedError(f"HAProxy is not responding: {reason}") from None
-    return answers

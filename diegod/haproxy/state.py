@@ -45,6 +45,7 @@ class ProxyState:
     #: The names of all servers that still run. If one of them leaves a backend, as it does when a
     #: route moves, its open connections are not closed.
     running_servers: frozenset[str] = frozenset()
+    global_lines: tuple[str, ...] = ()  # added to the section `global`
 
 
 @dataclass(frozen=True)
@@ -56,12 +57,16 @@ class ProxyLimits:
 
 def configuration(state: ProxyState, control: str, limits: ProxyLimits) -> str:
     """The whole file. `control`: where the runtime socket is to be."""
+    # The process may connect to the frame's unix sockets, but not to its own runtime socket.
+    admin, owner = ("", "") if limits.user is None else (" uid 0", f" uid {limits.user}")
     lines = [
         "global",
         f"    maxconn {limits.connections_max}",
         f"    nbthread {limits.threads}",
         "    no strict-limits",
-        f"    stats socket {control} mode 600 level admin expose-fd listeners",
+        f"    stats socket {control} mode 600{admin} level admin expose-fd listeners",
+        f"    unix-bind mode 600{owner}",
+        *(f"    {line}" for line in state.global_lines),
     ]
     if limits.user is not None:
         lines += [f"    uid {limits.user}", f"    gid {limits.user}"]
@@ -86,6 +91,7 @@ def has_same_frame(before: ProxyState, after: ProxyState) -> bool:
     return (
         before.frame == after.frame
         and before.files == after.files
+        and before.global_lines == after.global_lines
         and before.maps.keys() == after.maps.keys()
         and _sections(before) == _sections(after)
     )

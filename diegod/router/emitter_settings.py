@@ -34,6 +34,13 @@ class SettingsReader:
             self.refuse(name, "is not a port (1–65535)")
         return value
 
+    def number(self, name: str, default: int, lowest: int, highest: int) -> int:
+        what = f"a whole number from {lowest} to {highest}"
+        value = self.of_type(name, int, default, what)
+        if not lowest <= value <= highest:
+            self.refuse(name, f"is not {what}")
+        return value
+
     def texts(self, name: str) -> tuple[str, ...]:
         empty: Sequence[Any] = ()
         values = self.of_type(name, Sequence, empty, "a list")  # type: ignore[type-abstract]

@@ -6,23 +6,26 @@ from diegod.contracts.routes import HttpRoute, ServicePort, TcpRoute
 from diegod.haproxy.state import ProxyBackend, ProxyServer
 from diegod.router.rules.parts import RouteRules
 
-#: An application may close an idle connection while a request is on its way. A read-only request is
-#: then retried on another instance. Every other request uses a connection of its own.
-READING = "{ method GET HEAD OPTIONS }"
-_READS = ("mode http", "http-reuse always", "retry-on conn-failure empty-response")
-_WRITES = ("mode http", "option http-server-close")
+#: Only connection failures are retried. HAProxy has one counter for all kinds of retries, so it
+#: would send a request that crashes its handler to one instance after another. Each request has
+#: its own connection, because an application may close an idle one while a request is on its way.
+_HTTP = ("mode http", "option http-server-close")
+#: For a route whose rules HAProxy rejects. Without a backend, another route would get its requests.
+REJECTED = RouteRules(
+    (
+        "http-request set-var(txn.reason) str(rules_rejected)",
+        "http-request return status 503 content-type text/plain"
+        ' string "the router cannot apply the options of this route\\n"',
+    )
+)
 
 
 def http_backends(
     name: str, port: ServicePort | None, rules: RouteRules
 ) -> dict[str, ProxyBackend]:
-    """One backend for read-only requests, and one for all others."""
     servers = servers_of(port) if port is not None else {}
     options = " ".join(rules.server_options)
-    return {
-        name: ProxyBackend(servers, _READS + rules.lines, options),
-        f"{name}w": ProxyBackend(servers, _WRITES + rules.lines, options),
-    }
+    return {name: ProxyBackend(servers, _HTTP + rules.lines, options)}
 
 
 def servers_of(port: ServicePort) -> dict[str, ProxyServer]:

@@ -1,27 +1,36 @@
 """The route emitter `haproxy`: runs the router's own HAProxy and updates its servers at runtime."""
 
 import asyncio
-import hashlib
 import os
-import shutil
-import socket
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
+from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
 
-from diegod.contracts.routes import Certificate, RouteEmitterError, RouteTable
-from diegod.haproxy.proxy import Haproxy, HaproxyError
+from diegod.contracts.routes import RouteEmitterError, RouteTable
+from diegod.haproxy.proxy import ConfigurationRejectedError, Haproxy, HaproxyError
+from diegod.haproxy.reloads import ReloadPace
 from diegod.haproxy.slots import Slots
 from diegod.haproxy.traffic import ProxyTally
 from diegod.models.network.traffic import RequestCounts
 from diegod.router.emitter_settings import SettingsReader
-from diegod.router.haproxy_frontends import Listeners
-from diegod.router.haproxy_state import port_name, router_proxy
+from diegod.router.haproxy_backends import route_backend
+from diegod.router.haproxy_frontends import HEADER_KB, Listeners
+from diegod.router.haproxy_ports import Ports, probe_ports
+from diegod.router.haproxy_rejections import Rejections
+from diegod.router.haproxy_state import RouterProxy, port_name, router_proxy
+from diegod.router.haproxy_upgrade import taking_over
+
+_HEADER_KB_RANGE = (16, 512)
+_OLD_PROCESSES, _OLD_PROCESSES_RANGE = 50, (0, 1000)
 
 SCHEMA: Mapping[str, object] = {
     "type": "object",
     "properties": {
-        "address": {"type": "string", "description": "IP address to listen on (default: all)"},
+        "address": {
+            "type": "string",
+            "description": "IP address to listen on (default: all, IPv4 and IPv6)",
+        },
         "http_port": {"type": "integer", "minimum": 1, "default": 80},
         "https_port": {"type": "integer", "minimum": 1, "default": 443},
         "accept_proxy": {
@@ -30,7 +39,21 @@ SCHEMA: Mapping[str, object] = {
         },
         "trusted_proxies": {
             "type": "array",
-            "description": "networks whose X-Forwarded-For and X-Forwarded-Proto are trusted",
+            "description": "networks whose X-Forwarded-* and related headers are trusted",
+        },
+        "max_header_kb": {
+            "type": "integer",
+            "minimum": _HEADER_KB_RANGE[0],
+            "maximum": _HEADER_KB_RANGE[1],
+            "default": HEADER_KB,
+            "description": "size of the headers that a request or a response may have, in KiB",
+        },
+        "max_old_processes": {
+            "type": "integer",
+            "minimum": _OLD_PROCESSES_RANGE[0],
+            "maximum": _OLD_PROCESSES_RANGE[1],
+            "default": _OLD_PROCESSES,
+            "description": "HAProxy processes that may remain after reloads, for open connections",
         },
     },
 }
@@ -52,11 +75,19 @@ class HaproxyEmitter:
             https_port=read.port("https_port", 443),
             accept_proxy=read.of_type("accept_proxy", bool, False, "true or false"),
             trusted_proxies=read.networks("trusted_proxies"),
+            max_header_kb=read.number("max_header_kb", HEADER_KB, *_HEADER_KB_RANGE),
         )
+        old_processes_max = read.number("max_old_processes", _OLD_PROCESSES, *_OLD_PROCESSES_RANGE)
         read.done()
-        self._folder = state_dir
-        self._proxy = Haproxy(state_dir, threads=min(_THREADS_MAX, os.cpu_count() or 1))
+        self._wants_ipv6 = "address" not in settings
+        threads = min(_THREADS_MAX, os.cpu_count() or 1)
+        self._proxy = Haproxy(state_dir, threads, old_processes_max)
+        self._has_started = False
+        self._pace = ReloadPace()
+        self._rejections = Rejections()
+        self._route_problems: dict[str, str] = {}
         self._slots = Slots()
+        self._slot_count = 0  # never decreases, which would need a reload
         self._tally = ProxyTally()
         self._owners: Mapping[str, str] = {}  # backend -> process guid
 
@@ -64,29 +95,37 @@ class HaproxyEmitter:
     def http_ports(self) -> frozenset[int]:
         return self._listeners.ports
 
+    @property
+    def route_problems(self) -> Mapping[str, str]:
+        """Why a route is answered with status 503, by host name."""
+        return self._route_problems
+
     async def emit(self, table: RouteTable) -> None:
-        listeners = await asyncio.to_thread(self._with_certificates, table.certificates)
-        refused = {
-            each.external_port: why
-            for each in table.tcp
-            if each.external_port not in listeners.ports
-            and (why := _unusable(listeners.address, each.external_port))
-        }
-        tcp = tuple(each for each in table.tcp if each.external_port not in refused)
+        listeners = self._listeners
+        if not table.certificates:
+            listeners = replace(listeners, https_port=0)
+        tcp_ports = [each.external_port for each in table.tcp]
+        ports = probe_ports(listeners, tcp_ports, wants_ipv6=self._wants_ipv6)
+        listeners = replace(listeners, ipv6_ports=frozenset(ports.with_ipv6))
+        if listeners.https_port in ports.unusable:
+            listeners = replace(listeners, https_port=0)
+        tcp = tuple(each for each in table.tcp if each.external_port not in ports.unusable)
+        table = replace(table, tcp=tcp)
         own = [each for each in tcp if each.external_port in listeners.ports]
-        services = [each.to for each in table.http] + [each.to for each in own]
-        self._slots.assign(port_name(each) for each in services)
-        numbers, count = self._slots.numbers, self._slots.count()
-        file, possible = self._proxy.map_file("routes"), replace(table, tcp=tcp)
-        wanted = router_proxy(possible, listeners, numbers, count, file)
+        services = [port_name(each.to) for each in table.http] + [port_name(x.to) for x in own]
+        # A slot is reused only after its routes are gone, or they would reach the new service.
+        self._slots.assign([*self._slots.numbers, *services])
+        self._slot_count = max(self._slot_count, self._slots.count())
         try:
-            await self._proxy.apply(wanted.state)
+            has_reloaded = await self._apply_accepted(table, listeners)
         except HaproxyError as error:
             raise RouteEmitterError(str(error)) from None
-        self._owners = wanted.owners
-        if refused:
-            told = (f"port {port}: {why}" for port, why in refused.items())
-            raise RouteEmitterError(f"cannot listen for some TCP routes: {', '.join(told)}")
+        self._slots.assign(services)
+        problems = [*_port_problems(ports), *self._rejection_problems(table)]
+        if has_reloaded:  # the router combines the changes that arrive in the meantime
+            await asyncio.sleep(self._pace.pause_s(asyncio.get_running_loop().time()))
+        if problems:
+            raise RouteEmitterError("; ".join(problems))
 
     async def check(self) -> None:
         try:
@@ -101,34 +140,66 @@ class HaproxyEmitter:
     async def close(self) -> None:
         """It serves on."""
 
-    def _with_certificates(self, certificates: Sequence[Certificate]) -> Listeners:
-        """HAProxy reads them at its start, and whoever serves has done so."""
-        if not certificates:
-            return replace(self._listeners, https_port=0)
-        text = "".join(f"{each.name}\0{each.pem}\0" for each in certificates)
-        digest = hashlib.blake2b(text.encode(), digest_size=8).hexdigest()
-        folder = self._folder / f"certificates-{digest}"
-        if not folder.exists():
-            for old in self._folder.glob("certificates-*"):
-                shutil.rmtree(old)
-            aside = self._folder / "certificates-new"
-            aside.mkdir(mode=0o700, parents=True)
-            for each in certificates:
-                (aside / f"{each.name}.pem").touch(mode=0o600)
-                (aside / f"{each.name}.pem").write_text(each.pem)
-            aside.replace(folder)
-        return replace(self._listeners, certificates=str(folder))
+    async def _apply_accepted(self, table: RouteTable, listeners: Listeners) -> bool:
+        """Applies every part of the table that HAProxy accepts. Returns whether it reloaded."""
+
+        async def check(part: RouteTable) -> str:
+            return await self._proxy.rejection(self._wanted(part, listeners).state)
+
+        self._rejections.update(table)
+        while True:
+            try:
+                has_reloaded = await self._apply(self._wanted(table, listeners))
+            except ConfigurationRejectedError:
+                if not await self._rejections.search(table, check):
+                    raise
+            else:
+                self._rejections.accept(table)
+                return has_reloaded
+
+    def _wanted(self, table: RouteTable, listeners: Listeners) -> RouterProxy:
+        reason = self._rejections.reason
+        certificates = tuple(each for each in table.certificates if not reason(each))
+        if listeners.https_port and not certificates:
+            tcp = tuple(each for each in table.tcp if each.external_port != listeners.https_port)
+            table, listeners = replace(table, tcp=tcp), replace(listeners, https_port=0)
+        return router_proxy(
+            replace(table, certificates=certificates),
+            listeners,
+            self._slots.numbers,
+            self._slot_count,
+            self._proxy.map_file("routes"),
+            rejected={route_backend(each) for each in table.http if reason(each)},
+        )
+
+    async def _apply(self, wanted: RouterProxy) -> bool:
+        needs_reload = self._proxy.needs_reload(wanted.state)
+        if needs_reload and self._has_started:
+            await self.requests()  # the new process counts from zero
+        async with nullcontext() if self._has_started else taking_over(self._proxy.control):
+            await self._proxy.apply(wanted.state)
+        self._has_started, self._owners = True, wanted.owners
+        return needs_reload
+
+    def _rejection_problems(self, table: RouteTable) -> list[str]:
+        """HAProxy's reason may quote a route's options, so only the route's owners get it."""
+        reason, problems = self._rejections.reason, []
+        self._route_problems = {
+            each.hostname: f"route {each.hostname}{each.path} responds with status 503, because"
+            f" HAProxy rejects its options; change them ({reason(each)})"
+            for each in table.http
+            if reason(each)
+        }
+        if names := [f"{each.hostname}{each.path}" for each in table.http if reason(each)]:
+            problems.append(f"HAProxy rejects the options of these routes: {', '.join(names)}")
+        return problems + [
+            f"certificate {each.name} is not served; replace it ({reason(each)})"
+            for each in table.certificates
+            if reason(each)
+        ]
 
 
-def _unusable(address: str, port: int) -> str:
-    """Why nobody of ours can listen there. One such port would keep HAProxy from all others; those
-    that it has already can be shared with it."""
-    family = socket.AF_INET6 if ":" in address else socket.AF_INET
-    with socket.socket(family) as probe:
-        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
-        try:
-            probe.bind((address, port))
-        except OSError as error:
-            return error.strerror or str(error)
-    return ""
+def _port_problems(ports: Ports) -> list[str]:
+    reasons = [f"port {port}: {why}" for port, why in ports.unusable.items()]
+    reasons += [f"port {port}: its IPv6 address is already in use" for port in ports.ipv6_in_use]
+    return [f"cannot listen on {', '.join(reasons)}"] if reasons else []

@@ -4,8 +4,10 @@ from dataclasses import dataclass
 
 from diegod.contracts.routes import TcpRoute
 from diegod.haproxy.state import IDLE_CLOSE_ON_RESPONSE, place
-from diegod.router.haproxy_backends import READING, tcp_backend
-from diegod.router.haproxy_forwarded import client_rules
+from diegod.router.haproxy_backends import tcp_backend
+from diegod.router.haproxy_certificates import CERTIFICATE_LIST
+from diegod.router.haproxy_forwarded import client_rules, header_rules
+from diegod.router.haproxy_handover import IS_TLS, handover_binds, handover_choices, handover_rules
 
 #: How long a program may take for an answer, and a client for reading it.
 DEFAULTS = """
@@ -33,6 +35,12 @@ _CHALLENGE = (
     " if { path_reg ^/\\.well-known/acme-challenge/[A-Za-z0-9_-]+$ }"
 )
 
+HEADER_KB = 64
+_HEADER_LINES_MAX = 1024
+_BYTES_PER_HEADER_LINE = 8
+#: The part of a buffer that is reserved for the headers that the router adds.
+_REWRITE_KB = 16
+
 
 @dataclass(frozen=True)
 class Listeners:
@@ -41,55 +49,74 @@ class Listeners:
     address: str
     http_port: int
     https_port: int = 0  # 0: without certificates there is none
-    certificates: str = ""  # a folder of PEM files; others are in another one
     accept_proxy: bool = False  # who connects says by the PROXY protocol for whom
     trusted_proxies: tuple[str, ...] = ()  # whose X-Forwarded-For is believed
+    ipv6_ports: frozenset[int] = frozenset()  # these also listen on all IPv6 addresses
+    max_header_kb: int = HEADER_KB  # of a request or a response
 
     @property
     def ports(self) -> frozenset[int]:
         return frozenset({self.http_port, self.https_port} - {0})
 
+    def binds(self, port: int, options: str = "") -> list[str]:
+        """IPv6 has its own socket, so that IPv4 clients do not appear as ::ffff:192.0.2.1."""
+        places = [place(self.address, port)]
+        if port in self.ipv6_ports:
+            places.append(f"{place('::', port)} v6only")
+        proxy = " accept-proxy" if self.accept_proxy else ""
+        return [f"    bind {each}{proxy} {options}".rstrip() for each in places]
+
+
+def buffer_lines(max_header_kb: int) -> tuple[str, ...]:
+    """For the section `global`. A message's headers must fit in one buffer."""
+    size = (max_header_kb + _REWRITE_KB) * 1024 + _HEADER_LINES_MAX * _BYTES_PER_HEADER_LINE
+    return (
+        f"tune.bufsize {size}",
+        f"tune.maxrewrite {_REWRITE_KB * 1024}",
+        f"tune.http.maxhdr {_HEADER_LINES_MAX}",
+    )
+
 
 def http_frontend(listeners: Listeners, map_file: str, acme_thumbprint: str) -> list[str]:
-    proxy = " accept-proxy" if listeners.accept_proxy else ""
-    lines = ["frontend http", f"    bind {place(listeners.address, listeners.http_port)}{proxy}"]
+    lines = ["frontend http", *listeners.binds(listeners.http_port)]
     if listeners.https_port:
-        tls = f"ssl crt {listeners.certificates} alpn h2,http/1.1"
-        lines.append(f"    bind {place(listeners.address, listeners.https_port)} {tls}{proxy}")
-    trusted = " ".join(listeners.trusted_proxies)
-    known = f" unless {{ src {trusted} }}" if trusted else ""
+        tls = f"ssl crt-list {CERTIFICATE_LIST} alpn h2,http/1.1"
+        lines += listeners.binds(listeners.https_port, tls)
+    first = [
+        *handover_binds(),
+        IDLE_CLOSE_ON_RESPONSE,
+        *handover_rules(),
+        *client_rules(listeners.trusted_proxies, IS_TLS),
+        *header_rules(has_trusted_proxies=bool(listeners.trusted_proxies)),
+        *handover_choices(),
+    ]
     found = "{ var(txn.to) -m found }"
     look = f"map_beg({map_file})"
     return [
         *lines,
+        *(f"    {line}" for line in first),
         *([_CHALLENGE % acme_thumbprint] if acme_thumbprint else []),
-        f"    {IDLE_CLOSE_ON_RESPONSE}",
-        *(f"    {line}" for line in client_rules(listeners.trusted_proxies, "{ ssl_fc }")),
-        f"    http-request del-header X-Forwarded-For{known}",
-        f"    http-request del-header X-Forwarded-Proto{known}",
-        "    option forwardfor",
-        "    http-request set-header X-Forwarded-Proto https if { ssl_fc }",
-        "    http-request set-header X-Forwarded-Proto http"
-        " unless { req.hdr(X-Forwarded-Proto) -m found }",
         "    http-request set-var(txn.path) path",
-        # Removes the port, as `host_only` does in versions after 2.4.
-        """    http-request set-var(txn.host) 'req.hdr(host),regsub(":[0-9]*$",""),lower'""",
+        # Removes the port and a trailing dot.
+        "    http-request set-var(txn.host)"
+        """ 'req.hdr(host),regsub(":[0-9]*$",""),regsub("[.]$",""),lower'""",
+        # With "Host: web.test/public", a request for /admin would match the route of /public.
+        "    http-request return status 400 content-type text/plain"
+        ' string "the Host header is invalid\\n" if { req.fhdr(host) -m sub / , }',
         f"    http-request set-var(txn.to) var(txn.host),concat(,txn.path,/),{look}",
         "    http-request set-var(txn.to) "
         f'\'var(txn.host),regsub("^[^.]+","*"),concat(,txn.path,/),{look}\' unless {found}',
         f"    http-request set-var(txn.to) str(/),{look} unless {found}",
         "    http-request return status 404 content-type text/plain"
         f' string "no route matches this request\\n" unless {found}',
-        f"    use_backend %[var(txn.to)] if {READING}",
-        "    use_backend %[var(txn.to),concat(w)]",
+        "    use_backend %[var(txn.to)]",
     ]
 
 
 def tcp_frontends(listeners: Listeners, routes: list[TcpRoute]) -> list[str]:
-    proxy = " accept-proxy" if listeners.accept_proxy else ""
     lines = []
     for route in routes:
-        bind = place(listeners.address, route.external_port)
-        lines += [f"frontend on-{tcp_backend(route)}", "    mode tcp", f"    bind {bind}{proxy}"]
+        lines += [f"frontend on-{tcp_backend(route)}", "    mode tcp"]
+        lines += listeners.binds(route.external_port)
         lines += [f"    default_backend {tcp_backend(route)}"]
     return lines

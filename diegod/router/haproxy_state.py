@@ -7,21 +7,33 @@ the sockets) is needed for every sixteenth service with a route, for each new po
 change to a route's rules.
 """
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
 from diegod.contracts.routes import RouteTable, ServicePort
 from diegod.haproxy.state import ProxyBackend, ProxyState
 from diegod.router.haproxy_backends import (
+    REJECTED,
     http_backends,
     route_backend,
     servers_of,
     slot_backend,
     tcp_backend,
 )
-from diegod.router.haproxy_frontends import DEFAULTS, Listeners, http_frontend, tcp_frontends
+from diegod.router.haproxy_certificates import certificate_files
+from diegod.router.haproxy_frontends import (
+    DEFAULTS,
+    Listeners,
+    buffer_lines,
+    http_frontend,
+    tcp_frontends,
+)
+from diegod.router.haproxy_handover import handover_backends
 from diegod.router.rules.order import rules_of
 from diegod.router.rules.parts import RouteRules
+
+#: An error page must fit in a buffer too.
+_ERROR_PAGE_KB = 50
 
 
 @dataclass(frozen=True)
@@ -40,9 +52,13 @@ def router_proxy(
     slots: Mapping[str, int],
     slot_count: int,
     map_file: str,
+    rejected: Collection[str] = (),
 ) -> RouterProxy:
-    """`slots` has each service port with an HTTP route, or with a TCP route on an HTTP port."""
-    backends: dict[str, ProxyBackend] = {}
+    """`slots` has each service port with an HTTP route, or with a TCP route on an HTTP port.
+
+    `rejected` has the backend names of the routes whose rules HAProxy does not accept.
+    """
+    backends = handover_backends()
     owners: dict[str, str] = {}
     routes: dict[str, str] = {}
     all_rules = RouteRules()
@@ -60,7 +76,7 @@ def router_proxy(
         backends |= http_backends(slot_backend(number), None, RouteRules())
     for route in table.http:
         key, name = f"{route.hostname}{route.path.rstrip('/')}/", route_backend(route)
-        rules = rules_of(route, name)
+        rules = REJECTED if name in rejected else rules_of(route, name)
         if rules == RouteRules():
             routes[key] = add_slot(route.to)
         else:
@@ -80,8 +96,15 @@ def router_proxy(
         *tcp_frontends(listeners, ports),
         *all_rules.sections,
     ]
+    has_pages = any(route.options.error_pages for route in table.http)
+    header_kb = max(listeners.max_header_kb, _ERROR_PAGE_KB if has_pages else 0)
     running = frozenset(each.instance_guid for port in table.ports for each in port.targets)
     state = ProxyState(
-        "\n".join(frame), backends, {map_file: routes}, all_rules.files, running_servers=running
+        "\n".join(frame),
+        backends,
+        {map_file: routes},
+        files={**all_rules.files, **certificate_files(table.certificates)},
+        running_servers=running,
+        global_lines=buffer_lines(header_kb),
     )
     return RouterProxy(state, owners)

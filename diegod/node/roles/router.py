@@ -158,6 +158,7 @@ def _emitter(name: str, given: Mapping[str, object], state_dir: Path) -> RouteEm
         raise StartError(f"{plugins.why_not('route-emitter', name)}.", NOT_CURABLE)
     try:
         state_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
+        state_dir.parent.chmod(0o700)  # HAProxy's own directory is open to the user `nobody`
         return record.factory(state_dir, given)
     except Exception as error:  # whatever a stranger's factory may raise
         said = " ".join(str(error).split()) or type(error).__name__

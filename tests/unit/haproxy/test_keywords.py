@@ -25,9 +25,11 @@ CHECKED_AGAINST = "2.4"
 DIRECTIVES = {
     *("global", "maxconn", "nbthread", "no strict-limits", "stats socket", "uid", "gid"),
     *("defaults", "frontend", "backend", "mode", "bind", "server", "balance roundrobin", "retries"),
-    *("acl", "default_backend", "use_backend", "http-reuse always"),
-    *("retry-on conn-failure empty-response", "option redispatch", "option forwardfor"),
+    *("acl", "default_backend", "use_backend"),
+    "option redispatch",
     *("option clitcpka", "option srvtcpka", "option http-server-close"),
+    *("unix-bind", "tune.bufsize", "tune.maxrewrite", "tune.http.maxhdr"),
+    *("http-request allow", "http-request set-log-level"),
     *("timeout connect", "timeout client", "timeout server", "timeout tunnel"),
     *("timeout client-fin", "timeout server-fin", "timeout http-request"),
     *("timeout http-keep-alive", "http-request return", "http-request set-var"),
@@ -46,7 +48,7 @@ def generated_lines() -> list[str]:
         tcp=(TcpRoute(25, web, proxy_protocol=True),),
         acme_thumbprint="x",
     )
-    listeners = Listeners("127.0.0.1", 80, 443, "/certificates", True, ("127.0.0.0/8",))
+    listeners = Listeners("127.0.0.1", 80, 443, True, ("127.0.0.0/8",))
     states: list[ProxyState] = [
         router_proxy(routes, listeners, {port_name(web): 0}, 1, "/map").state,
         ProxyStateBuilder(MapFiles("/a", "/b"), str).state(

@@ -1,0 +1,61 @@
+"""The rules by which a replaced HAProxy process forwards requests to the current one. Pure.
+
+After a reload, clients with open connections stay on the old process, whose routes and servers no
+longer change. So it applies none of them: it forwards each new request through a unix socket that
+every reload hands to the new process. The PROXY protocol carries the client's address, and the
+choice of socket says whether the client used TLS.
+"""
+
+from diegod.haproxy.state import ProxyBackend
+
+#: The condition that the client's connection to the router is encrypted.
+IS_TLS = "{ var(txn.tls) -m found }"
+#: For a process of release 0.2, which reports TLS in X-Forwarded-Proto. See `haproxy_upgrade`.
+UPGRADE_SOCKET = "handover-upgrade"
+_FORWARDS = "{ var(txn.handover) -m found }"
+#: The largest timeout that HAProxy accepts. The current process applies the route's own.
+_FOREVER = "24d"
+
+
+def handover_binds() -> list[str]:
+    names = ("handover-http", "handover-https", UPGRADE_SOCKET)
+    return [f"bind unix@{name}.sock accept-proxy name {name}" for name in names]
+
+
+def handover_rules() -> list[str]:
+    """These must precede all other request rules of the frontend, which `allow` skips."""
+    upgrade = f"{{ so_name {UPGRADE_SOCKET} }} {{ req.hdr(X-Forwarded-Proto) -m str https }}"
+    return [
+        "http-request set-var(txn.tls) bool(1)"
+        f" if {{ ssl_fc }} || {{ so_name handover-https }} || {upgrade}",
+        "http-request set-var(txn.handover) bool(1) if { stopping }",
+        f"http-request set-log-level silent if {_FORWARDS}",
+        f"http-request allow if {_FORWARDS}",
+    ]
+
+
+def handover_choices() -> list[str]:
+    """These must precede all other `use_backend` rules. gRPC needs HTTP/2 all the way."""
+    is_h2 = "{ fc_http_major 2 } !{ req.hdr(upgrade) -m found }"
+    return [
+        f"use_backend handover-https-h2 if {_FORWARDS} {IS_TLS} {is_h2}",
+        f"use_backend handover-https if {_FORWARDS} {IS_TLS}",
+        f"use_backend handover-http-h2 if {_FORWARDS} {is_h2}",
+        f"use_backend handover-http if {_FORWARDS}",
+    ]
+
+
+def handover_backends() -> dict[str, ProxyBackend]:
+    return {
+        f"handover-{scheme}{suffix}": ProxyBackend(
+            lines=(
+                "option http-server-close",
+                "timeout connect 10s",
+                f"timeout server {_FOREVER}",
+                f"timeout tunnel {_FOREVER}",
+                f"server current unix@handover-{scheme}.sock send-proxy-v2{protocol}",
+            )
+        )
+        for scheme in ("http", "https")
+        for suffix, protocol in (("", ""), ("-h2", " proto h2"))
+    }
