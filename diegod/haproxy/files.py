@@ -17,7 +17,7 @@ _INDEX = "installed-files"
 @contextmanager
 def staged(directory: Path, files: Mapping[str, bytes]) -> Iterator[Path]:
     """Yields a temporary directory with these files. Raises OSError."""
-    with _temporary(directory / "staged") as staging:
+    with _locked(directory), _temporary(directory / "staged") as staging:
         for name, content in {**files, _INDEX: "\n".join(files).encode()}.items():
             if "/" in name:
                 raise ValueError(f"{name} is not a file name")
@@ -62,6 +62,19 @@ def _listed(directory: Path) -> list[str]:
 
 def _open_private(path: str, flags: int) -> int:
     return os.open(path, flags, 0o600)
+
+
+@contextmanager
+def _locked(directory: Path) -> Iterator[None]:
+    """The thread of a cancelled call may still be using the directory."""
+    import fcntl  # not on Windows, whose cells load this module and run no proxy
+
+    descriptor = os.open(directory, os.O_RDONLY)
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX)
+        yield
+    finally:
+        os.close(descriptor)
 
 
 @contextmanager

@@ -3,7 +3,6 @@
 import asyncio
 import os
 import signal
-import threading
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
@@ -67,7 +66,6 @@ class Haproxy:
         self._state: ProxyState | None = None  # of the process that runs, as far as we know
         self._is_exact = False  # False: an interrupted change may have altered that state
         self._old = None if old_processes_max is None else OldProcesses(old_processes_max)
-        self._files_lock = threading.Lock()  # a thread outlives a call that is cancelled
         #: Backend and name of each server in maintenance -> whether HAProxy can delete it.
         self._leaving: dict[tuple[str, str], bool] = {}
         self._shutdown_at: dict[tuple[str, str], float] = {}  # of those, by the loop's clock
@@ -165,7 +163,7 @@ class Haproxy:
         try:
             self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
             contents = self._contents(program, state)
-            with self._files_lock, files.staged(self._folder, contents) as staging:
+            with files.staged(self._folder, contents) as staging:
                 if reason := checking.rejection(program, staging):
                     raise ConfigurationRejectedError(reason)
                 if not only_check:
