@@ -8,8 +8,8 @@ block the event loop. A call that takes longer than 30 seconds is cancelled and 
 Does not belong here: which service owns a route and which instances are ready. diegod decides that.
 """
 
-from collections.abc import Mapping
-from dataclasses import dataclass, field
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field, fields
 from typing import TYPE_CHECKING, Literal, Protocol, runtime_checkable
 
 from diegod.models.network.traffic import RequestCounts
@@ -106,6 +106,10 @@ class HttpOptions:
     error_pages: tuple[tuple[int, str], ...] = field(default=(), repr=False)
 
 
+#: The names of all options in this release. List your emitter's options instead of using this.
+ALL_OPTIONS = frozenset(each.name for each in fields(HttpOptions))
+
+
 @dataclass(frozen=True)
 class HttpRoute:
     """A route from a host name and path prefix to a service port."""
@@ -180,3 +184,17 @@ class CountsRequests(Protocol):
 
     async def requests(self) -> Mapping[str, RequestCounts]:
         """Return the totals since the first call, by process guid. Called every few seconds."""
+
+
+@runtime_checkable
+class SupportsRouteOptions(Protocol):
+    """Optional for a route emitter: the route options that it applies. Without it, there are none.
+
+    Other options have their defaults in the emitter's table. A route that would be unsafe or wrong
+    without one of them has no targets, and the router reports it. The proxy must answer such a
+    route's requests with an error, and must not pass them to another route.
+    """
+
+    @property
+    def supported_options(self) -> Collection[str]:
+        """Names of fields of `HttpOptions`. "protocol" stands for all of its values."""

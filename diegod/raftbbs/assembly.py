@@ -17,6 +17,7 @@ from diegod.raftbbs.api.auth.users import UserService
 from diegod.raftbbs.api.cluster.audit import AuditService
 from diegod.raftbbs.api.cluster.backup import BackupService
 from diegod.raftbbs.api.cluster.cells import CellService
+from diegod.raftbbs.api.cluster.earlier_routers import EarlierRouters
 from diegod.raftbbs.api.cluster.ingress import IngressService
 from diegod.raftbbs.api.cluster.machines import MachineService
 from diegod.raftbbs.api.cluster.members import MemberService
@@ -185,13 +186,14 @@ def assemble(
             Backups(settings, member, clock).run(),
         ]
 
+    earlier_routers = EarlierRouters(clock.monotonic)
     api = permissions.guarded(
         {
-            **handlers(member, dialer, links.up, leases.ttl_s, clock.wall),
+            **handlers(member, dialer, links.up, leases.ttl_s, clock.wall, earlier_routers),
             **MachineService(MemberHandle(member), clock.wall, links.up).handlers(),
             **NetworkNodeService(MemberHandle(member), container_ranges).handlers(),
-            **TrafficService(MemberHandle(member), clock.monotonic).handlers(),
-            **IngressService(MemberHandle(member), clock).handlers(),
+            **TrafficService(MemberHandle(member), clock.monotonic, earlier_routers).handlers(),
+            **IngressService(MemberHandle(member), clock, earlier=earlier_routers).handlers(),
             **NetworkStatusService(MemberHandle(member), clock.monotonic).handlers(),
         }
     )
@@ -204,6 +206,7 @@ def handlers(
     connected: Callable[[str], bool],
     ttl_s: float,
     wall: Callable[[], float],
+    earlier_routers: EarlierRouters | None = None,
 ) -> Handlers:
     """Every method of a member's API."""
     handle = MemberHandle(member)
@@ -227,7 +230,7 @@ def handlers(
         **EventService(handle).handlers(),
         **StoryService(handle).handlers(),
         **RingService(handle, ttl_s).handlers(),
-        **ServiceWatch(handle).handlers(),
+        **ServiceWatch(handle, earlier_routers).handlers(),
         **CertificateService(handle).handlers(),
         **MeshService(handle).handlers(),
         **RouterService(handle).handlers(),

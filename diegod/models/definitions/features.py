@@ -1,14 +1,14 @@
 """Features: the parts of a definition that a node of an earlier release would silently ignore.
 
 Cells and routers report the features that they support. A task or an instance is placed only on a
-cell that supports every feature that it uses, and a router is sent only the routes that it can
-serve completely. A new field that a cell or a router must act on gets a row here. Pure.
+cell that supports every feature that it uses, and a router does not serve a route that needs a
+feature that it lacks. A new field that a cell or a router must act on gets a row here. Pure.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping
 
 from diegod.models.network.workload_names import distinct_name
-from diegod.v1.definition_pb2 import HttpRoute, LrpDefinition, Routes, TaskDefinition, TcpRoute
+from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
 from diegod.v1.record_pb2 import Cell
 
 Definition = TaskDefinition | LrpDefinition
@@ -46,7 +46,7 @@ STATUS_CHECKS = "status-checks"
 SEPARATE_LIMITS = "separate-limits"
 #: The cell applies `allow_new_privileges`.
 NEW_PRIVILEGES = "new-privileges"
-#: The router applies the options of HTTP routes.
+#: The router, or a router that the cell runs, applies the options of HTTP routes.
 ROUTE_OPTIONS = "route-options"
 
 #: Field of a task or LRP definition -> the feature that it needs whenever it is set.
@@ -155,7 +155,9 @@ _OF_ROUTE_FIELD: Mapping[str, str] = {
 }
 
 #: What the nodes of this release report.
-CELL_FEATURES = frozenset({*_OF_FIELD.values(), *_OF_CONTENT, EXEC_OVERRIDES, HOST_ACCESS, GRANTS})
+CELL_FEATURES = frozenset(
+    {*_OF_FIELD.values(), *_OF_CONTENT, EXEC_OVERRIDES, HOST_ACCESS, GRANTS, ROUTE_OPTIONS}
+)
 ROUTER_FEATURES = frozenset(_OF_ROUTE_FIELD.values())
 
 # Nodes of cluster format 3 report no features. These two sets never change.
@@ -194,11 +196,10 @@ def of_router(reported: Collection[str]) -> frozenset[str]:
     return frozenset(reported) or _ROUTER_OF_FORMAT_3
 
 
-def servable(routes: Routes, supported: Collection[str]) -> Routes:
-    """Return the routes that a router with these features serves completely."""
-
-    def is_servable(route: HttpRoute | TcpRoute) -> bool:
-        needed = (_OF_ROUTE_FIELD.get(field.name) for field, _ in route.ListFields())
-        return all(feature is None or feature in supported for feature in needed)
-
-    return Routes(http=filter(is_servable, routes.http), tcp=filter(is_servable, routes.tcp))
+def unsupported_fields(fields: Iterable[str], supported: Collection[str]) -> list[str]:
+    """Return those of a route's fields that a router with these features would ignore."""
+    return [
+        name
+        for name in fields
+        if name in _OF_ROUTE_FIELD and _OF_ROUTE_FIELD[name] not in supported
+    ]

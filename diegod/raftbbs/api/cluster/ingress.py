@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from diegod.internal.v1 import ring_pb2 as ring
 from diegod.models.network.certificate_states import ALARMING, certificate_state
 from diegod.models.timestamps import NS_PER_S, stamp
+from diegod.raftbbs.api.cluster.earlier_routers import EarlierRouters
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
@@ -36,8 +37,13 @@ class _Report:
 
 class IngressService:
     def __init__(
-        self, handle: MemberHandle, clock: Clock, new_leader_waits_s: float = _NEW_LEADER_WAITS_S
+        self,
+        handle: MemberHandle,
+        clock: Clock,
+        new_leader_waits_s: float = _NEW_LEADER_WAITS_S,
+        earlier: EarlierRouters | None = None,
     ) -> None:
+        self._earlier = earlier
         self._handle = handle
         self._clock = clock
         self._new_leader_waits_s = new_leader_waits_s
@@ -76,6 +82,8 @@ class IngressService:
             routers=map(self._router, sorted({*registered, *self._reports})),
             is_partial=self._awaits_reports(registered, REPORTING_WITHIN_S),
         )
+        if self._earlier is not None:  # one that reports has been upgraded since
+            reply.earlier_router_ids.extend(sorted(self._earlier.node_ids() - self._reports.keys()))
         size = 0
         for certificate in sorted(self._certificates(), key=_is_fine):
             size += certificate.ByteSize()

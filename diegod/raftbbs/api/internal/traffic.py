@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 
 from diegod.internal.v1 import ring_pb2 as ring
+from diegod.raftbbs.api.cluster.earlier_routers import EarlierRouters
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
@@ -23,7 +24,13 @@ class _Report:
 
 
 class TrafficService:
-    def __init__(self, handle: MemberHandle, monotonic: Callable[[], float]) -> None:
+    def __init__(
+        self,
+        handle: MemberHandle,
+        monotonic: Callable[[], float],
+        earlier: EarlierRouters | None = None,
+    ) -> None:
+        self._earlier = earlier
         self._handle = handle
         self._monotonic = monotonic
         self._reports: dict[tuple[str, bool], _Report] = {}  # the latest of each proxy
@@ -31,7 +38,7 @@ class TrafficService:
     def handlers(self) -> Handlers:
         return {
             "diegod.internal.v1.RingService/ReportTraffic": self.report,
-            "diegod.internal.v1.RingService/TellTraffic": self.report,  # called by nodes of 0.2
+            "diegod.internal.v1.RingService/TellTraffic": self.report_of_earlier_node,
             "diegod.v1.LrpService/GetTraffic": self.get,
         }
 
@@ -43,6 +50,14 @@ class TrafficService:
             key = (str(caller), request.from_outside)
             self._reports[key] = _Report(self._monotonic() + _KNOWN_S, request)
         return ring.ReportTrafficReply()
+
+    async def report_of_earlier_node(
+        self, request: ring.ReportTrafficRequest, caller: Principal
+    ) -> ring.ReportTrafficReply:
+        """Nodes of release 0.2 call the method by its former name."""
+        if self._earlier is not None and request.from_outside:
+            self._earlier.notice(caller.id)
+        return await self.report(request, caller)
 
     async def get(self, request: api.GetTrafficRequest, caller: Principal) -> api.GetTrafficReply:
         self._only_the_leader()

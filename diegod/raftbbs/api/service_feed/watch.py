@@ -12,9 +12,11 @@ from contextlib import aclosing
 from diegod.internal.v1.ring_pb2 import WatchServicesReply, WatchServicesRequest
 from diegod.models.definitions import features
 from diegod.models.errors import DomainError, Reason
+from diegod.raftbbs.api.cluster.earlier_routers import EarlierRouters
 from diegod.raftbbs.api.member_handle import MemberHandle, unhurried
 from diegod.raftbbs.api.service_feed.network_stream import PROGRESS_S, NetworkStreams
 from diegod.raftbbs.api.service_feed.rows import ROWS_PER_REPLY, add_proxy_rows
+from diegod.raftbbs.api.service_feed.withheld_routes import adapt
 from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.feed import FeedWatcher, Interest
 from diegod.raftbbs.store.state import StateView
@@ -28,7 +30,8 @@ _UNTIL_NETWORK = Interest(_INTEREST.kinds | {"network_node"})
 
 
 class ServiceWatch:
-    def __init__(self, handle: MemberHandle) -> None:
+    def __init__(self, handle: MemberHandle, earlier: EarlierRouters | None = None) -> None:
+        self._earlier = earlier
         self._handle = handle
         self._network = NetworkStreams(handle)
 
@@ -52,7 +55,19 @@ class ServiceWatch:
             async for reply in replies:
                 if wants_network and self._has_network():
                     raise _snapshot_required()
+                if (
+                    self._earlier is not None
+                    and caller.role is Role.ROUTER
+                    and not request.features
+                ):
+                    self._earlier.notice(caller.id)
                 yield reply
+
+    def _adapted(self, reply: WatchServicesReply, supported: frozenset[str]) -> WatchServicesReply:
+        if not supported >= features.ROUTER_FEATURES and (reply.services or reply.instances):
+            with self._handle.state() as state:
+                adapt(reply, supported, state)
+        return reply
 
     def _has_network(self) -> bool:
         with self._handle.state() as state:
@@ -68,9 +83,9 @@ class ServiceWatch:
             position = request.from_revision
             async for reply in self._beginning(request.from_revision):
                 position = max(position, reply.revision)
-                yield _servable(reply, supported)
+                yield self._adapted(reply, supported)
             async for reply in self._live(watcher, position):
-                yield _servable(reply, supported)
+                yield self._adapted(reply, supported)
         finally:
             feed.unsubscribe(watcher)
 
@@ -120,15 +135,6 @@ class ServiceWatch:
 
 def _snapshot_required() -> DomainError:
     return DomainError(Reason.COMPACTED, "the cluster network cannot be resumed: load it again")
-
-
-def _servable(reply: WatchServicesReply, supported: frozenset[str]) -> WatchServicesReply:
-    """Leave out the routes that an older router would serve without one of their fields."""
-    if not supported >= features.ROUTER_FEATURES:
-        for service in reply.services:
-            if service.HasField("routes"):
-                service.routes.CopyFrom(features.servable(service.routes, supported))
-    return reply
 
 
 def _reply(changes: Sequence[Change], after: int) -> WatchServicesReply:

@@ -10,8 +10,8 @@ from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.lifecycle.instance_counts import instance_counts
 from diegod.models.network.host_names import hostname_problems
 from diegod.models.network.moved_routes import apply_moves
-from diegod.models.network.route_options import keep_options
-from diegod.models.network.routes import claims, new_route_problems
+from diegod.models.network.route_options import keep_options, keep_protection
+from diegod.models.network.routes import claims
 from diegod.models.validation import admission
 from diegod.models.validation.defaults import value_of
 from diegod.models.validation.field_rules import at_most_bytes
@@ -27,6 +27,7 @@ from diegod.raftbbs.api.resources.images import ImageNames
 from diegod.raftbbs.api.workloads.brain_support import check_brain_support
 from diegod.raftbbs.api.workloads.naming import check_support, desire_by_name
 from diegod.raftbbs.api.workloads.restrictions import restrict
+from diegod.raftbbs.api.workloads.route_admission import route_change_problems
 from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4
 from diegod.raftbbs.core.lrps.versions import history
 from diegod.raftbbs.core.resources.scoped_names import lrp_in
@@ -66,11 +67,7 @@ class LrpService:
         await self._handle.admit(request.definition)
         revision, stored = self._stored(request.definition.process_guid)
         before = LrpDefinition.FromString(stored)
-        routes = request.definition.routes
-        if problems := [*new_route_problems("routes", routes, self._latest_routes(before))]:
-            raise invalid(problems)
-        if not request.replace_route_options:
-            keep_options(routes, self._latest_routes(before))
+        self._admit_routes(request, before)
         request.definition.name = request.definition.name or before.name
         check_support(self._handle, request.definition)
         check_brain_support(self._handle, request.definition, before)
@@ -247,10 +244,16 @@ class LrpService:
             row = state.desired_lrp(present.process_guid) if present.process_guid else None
             return _latest_definition(state, row).rootfs if row and row.HasField("waiting") else ""
 
-    def _latest_routes(self, present: LrpDefinition) -> Routes:
+    def _admit_routes(self, request: api.DesireLrpRequest, present: LrpDefinition) -> None:
+        """Raises DomainError."""
+        routes = request.definition.routes
         with self._handle.state() as state:
             row = state.desired_lrp(present.process_guid) if present.process_guid else None
-            return _latest_definition(state, row).routes if row and not row.removing else Routes()
+            before = _latest_definition(state, row).routes if row and not row.removing else Routes()
+            if problems := [*route_change_problems(state, routes, before)]:
+                raise invalid(problems)
+        if not request.replace_route_options:
+            keep_options(routes, before)
 
     def _stored(self, process_guid: str) -> tuple[int, bytes]:
         """The revision of its present definition, and that; 0 and empty: there is none.
@@ -294,6 +297,8 @@ def _latest_definition(state: StateView, desired: DesiredLrp) -> LrpDefinition:
         row, revision = desired.waiting.desired, desired.waiting.definition_revision
     definition = _definition(state, row, revision)
     apply_moves(row, definition)
+    # After a rollback, the row has protection that the stored definition lacks.
+    keep_protection(definition.routes, row.routes, [each.container_port for each in row.ports])
     return definition
 
 

@@ -120,7 +120,7 @@ def _roll_back(asked: _ControlRequest) -> Decision:
         return changed(desired) if had_waiting else Unchanged(desired)
     stable, priority = versions.stable_before(desired), value_of(desired.needs, "priority")
     abandoned = revision_with_share(desired)
-    versions.go_back(desired, target)
+    versions.go_back(asked.view, desired, target)
     if refusal := restrict_rollback(asked.view, desired, priority, asked.context):
         return refusal
     routes.leave_taken(asked.view, desired, asked.context)

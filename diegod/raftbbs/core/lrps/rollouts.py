@@ -73,7 +73,7 @@ def fail(view: View, command: c.FailRollout, context: CommandContext) -> Decisio
         desired.rollout.reason = reason
         return changed(desired, versions=failed)
     abandoned = revision_with_share(desired)
-    versions.go_back(desired, target)
+    versions.go_back(view, desired, target)
     routes.leave_taken(view, desired, context)
     versions.begin_rollout(desired, target.definition_revision, context, abandoned)
     desired.rollout.rolled_back = True

@@ -9,7 +9,9 @@ from collections.abc import Sequence
 from typing import Literal, TypeAlias
 
 from diegod.models.network.moved_routes import apply_moves, carry_moves
+from diegod.models.network.route_options import keep_protection
 from diegod.models.timestamps import set_stamp
+from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.record_pb2 import DesiredLrp, LrpVersion, Rollout
 
@@ -90,9 +92,9 @@ def _begun(desired: DesiredLrp, context: CommandContext, copy_of: int) -> LrpVer
     return begun
 
 
-def go_back(desired: DesiredLrp, target: LrpVersion) -> None:
+def go_back(view: View, desired: DesiredLrp, target: LrpVersion) -> None:
     """`desired` has the definition of that version again, and all that the row takes from it.
-    Routes that were moved to or from it stay where they are."""
+    Routes that were moved to or from it stay where they are, and protected routes stay protected."""
     present = DesiredLrp()
     present.CopyFrom(desired)
     desired.definition_revision = target.definition_revision
@@ -100,6 +102,9 @@ def go_back(desired: DesiredLrp, target: LrpVersion) -> None:
         desired.ClearField(field)
     desired.MergeFrom(target.scheduling)
     apply_moves(present, desired)
+    if view.cluster_format() >= FORMAT_4:
+        ports = [each.container_port for each in desired.ports]
+        keep_protection(desired.routes, present.routes, ports)
     carry_moves(present, desired)
 
 

@@ -82,7 +82,7 @@ def test_routes_come_to_those_that_there_are_and_are_taken_back() -> None:
     remove_routes(lrp, ["b.example.com/api"], ["5432"])
     RouteFlags(route=["A.example.com=81", "c.example.com"]).apply(lrp)
     assert [(each.hostname, each.port) for each in lrp.routes.http] == [
-        ("A.example.com", 81),
+        ("a.example.com", 81),
         ("c.example.com", 0),
     ]
     assert not lrp.routes.tcp

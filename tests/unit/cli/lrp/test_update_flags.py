@@ -11,6 +11,7 @@ from google.protobuf.json_format import ParseDict
 from diegod.cli.lrp.app import app as lrp_app
 from diegod.cli.task.app import app as task_app
 from diegod.cli.terminal.groups import command_of
+from diegod.models.network.route_option_text import OPTION_NAMES
 from diegod.models.validation.admission import fill_defaults, lrp_row
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.lrp_pb2 import DesireLrpReply, GetLrpReply
@@ -240,6 +241,7 @@ def test_task_run_has_every_container_flag_of_lrp_run() -> None:
         *("--order", "--on-failure", "--allow-standbys", "--restart", "--no-healthcheck"),
         *("--health-cmd", "--health-interval", "--health-timeout", "--health-retries"),
         *("--health-start-period", "--health-start-interval"),
+        *(f"--{name}" for name in (*OPTION_NAMES.values(), "redirect-from", "unset")),
     }
     assert declarations(lrp_app, "run").keys() - declarations(task_app, "run") == only_for_lrps
 

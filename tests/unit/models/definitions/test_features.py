@@ -8,7 +8,7 @@ import pytest
 
 from diegod.models.definitions import features
 from diegod.v1 import definition_pb2
-from diegod.v1.definition_pb2 import HttpRoute, LrpDefinition, Routes, TaskDefinition, TcpRoute
+from diegod.v1.definition_pb2 import HttpRoute, LrpDefinition, TaskDefinition
 
 RELEASES = Path(__file__).parents[3] / "releases"
 #: Fields since format 3 on which no cell and no router acts.
@@ -105,13 +105,11 @@ def test_the_features_of_a_definition(definition, used):
     assert features.used_by(definition) == used
 
 
-def test_a_router_is_not_sent_a_route_that_it_would_serve_in_part():
-    plain, proxied = TcpRoute(external_port=1), TcpRoute(external_port=2, proxy_protocol=True)
-    routes = Routes(http=[HttpRoute(hostname="a.test")], tcp=[plain, proxied])
-    assert features.servable(routes, features.of_router([])) == routes
-    assert features.servable(routes, features.of_router(["other"])) == Routes(
-        http=routes.http, tcp=[plain]
-    )
+def test_the_route_fields_that_a_router_would_ignore():
+    fields = ["port", "proxy_protocol", "sticky"]
+    assert features.unsupported_fields(fields, features.ROUTER_FEATURES) == []
+    assert features.unsupported_fields(fields, features.of_router([])) == ["sticky"]
+    assert features.unsupported_fields(fields, features.of_router(["other"])) == fields[1:]
 
 
 def test_each_new_field_of_a_definition_has_a_feature_or_needs_none():
