@@ -25,6 +25,7 @@ FIELDS_OF_FEATURE = {
     features.HOST_OPTIONS: "privileged, devices and sysctls",
     features.FILE_LAYERS: "layer and seed_layer",
     features.IDLE_INPUT: "container.tty and container.keep_stdin_open",
+    features.ROUTE_OPTIONS: "route options",
 }
 
 
@@ -44,7 +45,7 @@ def format_4_fields(definition: Message) -> str:
     if isinstance(definition, LrpDefinition) and definition.update.max_crashes:
         return "values for update.max_crashes"
     if isinstance(definition, LrpDefinition) and has_options(definition.routes):
-        return "route options"
+        return FIELDS_OF_FEATURE[features.ROUTE_OPTIONS]
     if isinstance(definition, LrpDefinition) and definition.update.HasField("canary_percent"):
         return "values for update.canary_percent"
     return ""

@@ -94,7 +94,7 @@ def _begun(desired: DesiredLrp, context: CommandContext, copy_of: int) -> LrpVer
 
 def go_back(view: View, desired: DesiredLrp, target: LrpVersion) -> None:
     """`desired` has the definition of that version again, and all that the row takes from it.
-    Routes that were moved to or from it stay where they are, and protected routes stay protected."""
+    Moved routes stay where they are, and protected routes stay protected."""
     present = DesiredLrp()
     present.CopyFrom(desired)
     desired.definition_revision = target.definition_revision
