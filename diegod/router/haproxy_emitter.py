@@ -16,6 +16,7 @@ from diegod.models.network.traffic import RequestCounts
 from diegod.router.emitter_settings import SettingsReader
 from diegod.router.haproxy_backends import route_backend
 from diegod.router.haproxy_frontends import HEADER_KB, Listeners
+from diegod.router.haproxy_passthrough import is_passthrough
 from diegod.router.haproxy_ports import Ports, probe_ports
 from diegod.router.haproxy_rejections import Rejections
 from diegod.router.haproxy_state import RouterProxy, port_name, router_proxy
@@ -105,7 +106,10 @@ class HaproxyEmitter:
         if not table.certificates:
             listeners = replace(listeners, https_port=0)
         tcp_ports = [each.external_port for each in table.tcp]
-        ports = probe_ports(listeners, tcp_ports, wants_ipv6=self._wants_ipv6)
+        tls_ports = [self._listeners.https_port] if any(map(is_passthrough, table.http)) else []
+        ports = probe_ports(listeners, tcp_ports + tls_ports, wants_ipv6=self._wants_ipv6)
+        if tls_ports and tls_ports[0] not in ports.unusable:
+            listeners = replace(listeners, passthrough_port=tls_ports[0])
         listeners = replace(listeners, ipv6_ports=frozenset(ports.with_ipv6))
         if listeners.https_port in ports.unusable:
             listeners = replace(listeners, https_port=0)

@@ -4,6 +4,7 @@ from dataclasses import dataclass
 
 from diegod.contracts.routes import TcpRoute
 from diegod.haproxy.state import IDLE_CLOSE_ON_RESPONSE, place
+from diegod.router import haproxy_passthrough as passthrough
 from diegod.router.haproxy_backends import tcp_backend
 from diegod.router.haproxy_certificates import CERTIFICATE_LIST
 from diegod.router.haproxy_forwarded import client_rules, header_rules
@@ -53,6 +54,7 @@ class Listeners:
     trusted_proxies: tuple[str, ...] = ()  # whose X-Forwarded-For is believed
     ipv6_ports: frozenset[int] = frozenset()  # these also listen on all IPv6 addresses
     max_header_kb: int = HEADER_KB  # of a request or a response
+    passthrough_port: int = 0  # the HTTPS port while a route has TLS passthrough, or 0
 
     @property
     def ports(self) -> frozenset[int]:
@@ -77,11 +79,18 @@ def buffer_lines(max_header_kb: int) -> tuple[str, ...]:
     )
 
 
-def http_frontend(listeners: Listeners, map_file: str, acme_thumbprint: str) -> list[str]:
+def http_frontend(
+    listeners: Listeners, map_file: str, acme_thumbprint: str, names_file: str = ""
+) -> list[str]:
+    """`names_file`: the map of server names, if a route has TLS passthrough."""
     lines = ["frontend http", *listeners.binds(listeners.http_port)]
     if listeners.https_port:
         tls = f"ssl crt-list {CERTIFICATE_LIST} alpn h2,http/1.1"
-        lines += listeners.binds(listeners.https_port, tls)
+        lines += [] if names_file else listeners.binds(listeners.https_port, tls)
+        lines.append(passthrough.termination_bind(tls))
+    challenge = _CHALLENGE % acme_thumbprint
+    if names_file:  # an application with its own certificate answers its own challenges
+        challenge += f" !{passthrough.IS_PASSTHROUGH}"
     first = [
         *handover_binds(),
         IDLE_CLOSE_ON_RESPONSE,
@@ -95,11 +104,12 @@ def http_frontend(listeners: Listeners, map_file: str, acme_thumbprint: str) -> 
     return [
         *lines,
         *(f"    {line}" for line in first),
-        *([_CHALLENGE % acme_thumbprint] if acme_thumbprint else []),
         "    http-request set-var(txn.path) path",
         # Removes the port and a trailing dot.
         "    http-request set-var(txn.host)"
         """ 'req.hdr(host),regsub(":[0-9]*$",""),regsub("[.]$",""),lower'""",
+        *(passthrough.host_rules(names_file) if names_file else []),
+        *([challenge] if acme_thumbprint else []),
         # With "Host: web.test/public", a request for /admin would match the route of /public.
         "    http-request return status 400 content-type text/plain"
         ' string "the Host header is invalid\\n" if { req.fhdr(host) -m sub / , }',
@@ -107,6 +117,7 @@ def http_frontend(listeners: Listeners, map_file: str, acme_thumbprint: str) -> 
         "    http-request set-var(txn.to) "
         f'\'var(txn.host),regsub("^[^.]+","*"),concat(,txn.path,/),{look}\' unless {found}',
         f"    http-request set-var(txn.to) str(/),{look} unless {found}",
+        *(passthrough.misdirected_rules() if names_file else []),
         "    http-request return status 404 content-type text/plain"
         f' string "no route matches this request\\n" unless {found}',
         "    use_backend %[var(txn.to)]",

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 
 from diegod.contracts.routes import RouteTable, ServicePort
 from diegod.haproxy.state import ProxyBackend, ProxyState
+from diegod.router import haproxy_passthrough as passthrough
 from diegod.router.haproxy_backends import (
     REJECTED,
     http_backends,
@@ -62,6 +63,7 @@ def router_proxy(
     owners: dict[str, str] = {}
     routes: dict[str, str] = {}
     all_rules = RouteRules()
+    tls_port = listeners.passthrough_port
 
     def add_http(name: str, port: ServicePort, rules: RouteRules) -> str:
         added = http_backends(name, port, rules)
@@ -77,7 +79,14 @@ def router_proxy(
     for route in table.http:
         key, name = f"{route.hostname}{route.path.rstrip('/')}/", route_backend(route)
         rules = REJECTED if name in rejected else rules_of(route, name)
-        if rules == RouteRules():
+        if passthrough.is_passthrough(route):
+            backends |= http_backends(name, None, passthrough.redirect_rules(tls_port))
+            routes[key], tcp_name = name, passthrough.passthrough_backend_name(route)
+            backends[tcp_name] = passthrough.passthrough_backend(
+                route, is_rejected=name in rejected
+            )
+            owners[tcp_name] = route.to.process_guid
+        elif rules == RouteRules():
             routes[key] = add_slot(route.to)
         else:
             routes[key] = add_http(name, route.to, rules)
@@ -90,10 +99,21 @@ def router_proxy(
             backends[tcp_backend(tcp)] = ProxyBackend(servers_of(tcp.to), ("mode tcp",), options)
             owners[tcp_backend(tcp)] = tcp.to.process_guid
     ports = [each for each in table.tcp if each.external_port not in listeners.ports]
+    maps, names_file, tls_frontend = {map_file: routes}, "", []
+    if tls_port:
+        names_file = f"{map_file}.sni"
+        maps[names_file] = passthrough.server_names(table.http)
+        # Without certificates, a TCP route may have the HTTPS port. It gets the other names.
+        others = next((tcp_backend(each) for each in ports if each.external_port == tls_port), "")
+        if listeners.https_port:
+            others = passthrough.TERMINATE
+            backends[others] = passthrough.termination_backend()
+        tls_frontend = passthrough.tls_frontend(listeners.binds(tls_port), names_file, others)
     frame = [
         DEFAULTS,
-        *http_frontend(listeners, map_file, table.acme_thumbprint),
-        *tcp_frontends(listeners, ports),
+        *http_frontend(listeners, map_file, table.acme_thumbprint, names_file),
+        *tcp_frontends(listeners, [each for each in ports if each.external_port != tls_port]),
+        *tls_frontend,
         *all_rules.sections,
     ]
     has_pages = any(route.options.error_pages for route in table.http)
@@ -102,7 +122,7 @@ def router_proxy(
     state = ProxyState(
         "\n".join(frame),
         backends,
-        {map_file: routes},
+        maps,
         files={**all_rules.files, **certificate_files(table.certificates)},
         running_servers=running,
         global_lines=buffer_lines(header_kb),

@@ -79,6 +79,7 @@ COUNTS = (
     "host names denied",
     "access changes denied",
     "guids generated",
+    "routes moved",
 )
 
 

@@ -8,7 +8,14 @@ without belongs in `OPTIONAL_LINES`.
 import re
 
 from diegod.cellruntime.services.proxying import MapFiles, ProxyListeners, ProxyStateBuilder
-from diegod.contracts.routes import HttpRoute, RouteTable, RouteTarget, ServicePort, TcpRoute
+from diegod.contracts.routes import (
+    HttpOptions,
+    HttpRoute,
+    RouteTable,
+    RouteTarget,
+    ServicePort,
+    TcpRoute,
+)
 from diegod.haproxy.state import (
     OPTIONAL_LINES,
     ProxyLimits,
@@ -36,6 +43,7 @@ DIRECTIVES = {
     *("http-request del-header", "http-request set-header", "tcp-request session set-var"),
     *("tcp-request content set-var", "tcp-request content reject"),
     *("tcp-request content set-dst", "tcp-request content set-dst-port"),
+    *("tcp-request inspect-delay", "http-request redirect"),
 }
 CONVERTERS = {"concat", "field", "lower", "map_beg", "map_str", "regsub"}
 
@@ -44,11 +52,14 @@ def generated_lines() -> list[str]:
     """Of a router and of a cell, each with every feature switched on."""
     web = ServicePort("web", "default", "http", 80, (RouteTarget("a", 0, "127.0.0.1", 1),))
     routes = RouteTable(
-        http=(HttpRoute("a.test", "/", web),),
+        http=(
+            HttpRoute("a.test", "/", web),
+            HttpRoute("tls.test", "/", web, HttpOptions(protocol="tls", allow_from=("::1/128",))),
+        ),
         tcp=(TcpRoute(25, web, proxy_protocol=True),),
         acme_thumbprint="x",
     )
-    listeners = Listeners("127.0.0.1", 80, 443, True, ("127.0.0.0/8",))
+    listeners = Listeners("127.0.0.1", 80, 443, True, ("127.0.0.0/8",), passthrough_port=443)
     states: list[ProxyState] = [
         router_proxy(routes, listeners, {port_name(web): 0}, 1, "/map").state,
         ProxyStateBuilder(MapFiles("/a", "/b"), str).state(
