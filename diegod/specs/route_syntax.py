@@ -1,4 +1,4 @@
-"""Parses the short forms of route options, which flags and Compose files share. Pure.
+"""Parses the short forms of routes and their options, which flags and Compose files share. Pure.
 
 Each parser raises ValueError with a message for the user. Validation checks the limits afterwards.
 """
@@ -6,13 +6,23 @@ Each parser raises ValueError with a message for the user. Validation checks the
 import re
 
 from diegod.models.hints.units import number_for
+from diegod.models.network.host_names import split_route
 from diegod.models.validation.field_rules import shortened
 from diegod.v1.definition_pb2 import HttpRoute, RateLimit
 
 _OFF = ("0", "0s", "off")
+_ROUTE = re.compile(r"([^/=][^=]*)(?:=([0-9]{1,9}))?")
 _RATE = re.compile(r"([0-9]{1,9})(?:/(.+))?")
 _UINT32_MAX = 2**32 - 1
 _UINT64_MAX = 2**64 - 1
+
+
+def route(text: str) -> HttpRoute:
+    """Parse `HOST[/PATH][=PORT]`, which may start with `https://`."""
+    if not (found := _ROUTE.fullmatch(text)):
+        raise ValueError(f'"{shortened(text)}" is not HOST[/PATH][=PORT]')
+    host, path = split_route(found[1])
+    return HttpRoute(hostname=host, path=path, port=int(found[2] or 0))
 
 
 def duration_ms(text: str) -> int:

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Callable, MutableMapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Annotated, Any, TypeVar
 
@@ -14,7 +15,7 @@ from diegod.models import limits
 from diegod.models.hints.did_you_mean import closest
 from diegod.models.network.host_names import ascii_hostname
 from diegod.models.network.route_option_text import OPTION_NAMES
-from diegod.models.network.route_options import same_route
+from diegod.models.network.route_options import add_redirect, redirects_to
 from diegod.models.network.routes import route_name
 from diegod.specs import route_syntax
 from diegod.v1.definition_pb2 import HttpRoute, Routes
@@ -178,7 +179,8 @@ class RouteOptionFlags:
             raise CliError("--redirect-from requires routes with only one host name", USAGE)
         for host in self.redirect_from or ():
             for route in selected:
-                _add_redirect(routes, route, ascii_hostname(host))
+                add = partial(add_redirect, routes, route)
+                _parsed(_REDIRECT_FROM, ascii_hostname(host), add)
 
     def clear_mentioned(self, route: HttpRoute) -> None:
         """Clear each option of `route` that one of the flags sets or resets."""
@@ -255,27 +257,6 @@ def _remove_header(headers: MutableMapping[str, str], name: str) -> bool:
     for each in matching:
         del headers[each]
     return bool(matching)
-
-
-def _add_redirect(routes: Routes, target: HttpRoute, host: str) -> None:
-    if not host or target.hostname.startswith("*."):
-        raise CliError(
-            "--redirect-from requires a host name, and a route without a wildcard", USAGE
-        )
-    new = HttpRoute(hostname=host, path=target.path, port=target.port)
-    for field in ("https_redirect", "hsts_ms"):
-        if target.HasField(field):
-            setattr(new, field, getattr(target, field))
-    if (route := same_route(new, routes)) is None:
-        routes.http.append(new)
-        route = routes.http[-1]
-    route.redirect_to = target.hostname
-
-
-def redirects_to(route: HttpRoute, target: HttpRoute) -> bool:
-    """Whether `route` is one that --redirect-from adds for `target`."""
-    is_same_path = route.path.rstrip("/") == target.path.rstrip("/")
-    return is_same_path and route.redirect_to == target.hostname
 
 
 def _split_unset(text: str) -> tuple[str, str, str]:

@@ -13,9 +13,9 @@ from diegod.models.definitions.image_reference import is_image
 from diegod.models.network.host_names import split_route
 from diegod.models.network.route_options import keep_options, keep_protection, same_route
 from diegod.models.network.routes import claims, http_claim, new_route_problems, route_name
+from diegod.specs import route_syntax
 from diegod.v1.definition_pb2 import HttpRoute, LrpDefinition, PortMapping, Routes
 
-_ROUTE = re.compile(r"([^/=][^=]*)(?:=([0-9]{1,9}))?")
 _PUBLISH = re.compile(r"([0-9]{1,9})(?::([0-9]{1,9}))?")
 
 
@@ -92,11 +92,10 @@ def set_routes(into: LrpDefinition, routes: list[str] | None, publish: list[str]
     """`web.example.com`, `web.example.com/api=9100`; `5432`, `80:8080`. A definition that has no
     ports yet gets those that are named after the colon or the equals sign."""
     for text in routes or []:
-        match = _ROUTE.fullmatch(text)
-        if match is None:
-            raise CliError(f'--route: "{text}" is not HOST[/PATH][=PORT]', USAGE)
-        host, path = split_route(match[1])
-        into.routes.http.add(hostname=host, path=path, port=int(match[2] or 0))
+        try:
+            into.routes.http.append(route_syntax.route(text))
+        except ValueError as error:
+            raise CliError(f"--route: {error}", USAGE) from None
     for text in publish or []:
         match = _PUBLISH.fullmatch(text)
         if match is None:

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator
 
-from diegod.cli.definition.route_option_flags import redirects_to
 from diegod.cli.definition.route_warnings import router_warnings
 from diegod.cli.record.routes import RouteArgument, find_route
 from diegod.cli.record.views import running_of
@@ -11,6 +10,7 @@ from diegod.cli.terminal.render import RecordView, print_fields, print_row
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
 from diegod.models.network.route_option_text import option_texts
+from diegod.models.network.route_options import redirects_to
 from diegod.models.network.routes import http_claim, route_name
 from diegod.models.network.workload_names import name_of
 from diegod.specs.json_form import json_form

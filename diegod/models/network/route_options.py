@@ -1,4 +1,4 @@
-"""Finds the options of HTTP routes, and carries them over to a new definition. Pure."""
+"""Finds and edits the options of HTTP routes, and carries them over to a new definition. Pure."""
 
 from collections.abc import Sequence
 
@@ -40,6 +40,25 @@ def same_route(route: HttpRoute, routes: Routes) -> HttpRoute | None:
 
 def _key(route: HttpRoute) -> tuple[str, str]:
     return route.hostname.lower(), route.path.rstrip("/")
+
+
+def add_redirect(routes: Routes, target: HttpRoute, host: str) -> None:
+    """Redirect this host name to `target`, with a new route if needed. Raises ValueError."""
+    if target.hostname.startswith("*."):
+        raise ValueError(f"cannot redirect to {target.hostname}, because it is a wildcard")
+    new = HttpRoute(hostname=host, path=target.path, port=target.port)
+    for field in ("https_redirect", "hsts_ms"):
+        if target.HasField(field):
+            setattr(new, field, getattr(target, field))
+    if (route := same_route(new, routes)) is None:
+        routes.http.append(new)
+        route = routes.http[-1]
+    route.redirect_to = target.hostname
+
+
+def redirects_to(route: HttpRoute, target: HttpRoute) -> bool:
+    """Whether `route` is one that `add_redirect` adds for `target`."""
+    return (route.redirect_to, route.path.rstrip("/")) == _key(target)
 
 
 def keep_options(routes: Routes, before: Routes) -> None:

@@ -2,14 +2,18 @@
 
 import posixpath
 import shlex
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
+from diegod.models.network.host_names import ascii_hostname
 from diegod.models.network.network_modes import can_have_ports
+from diegod.models.network.route_options import same_route
+from diegod.models.network.routes import wildcard_problem
 from diegod.models.validation import admission
 from diegod.specs.compose.parts import ComposePart, ComposeText
 from diegod.specs.compose.proxy_labels import ProxyRoute, proxy_routes
 from diegod.specs.compose.service import ComposeService
-from diegod.v1.definition_pb2 import LrpDefinition
+from diegod.specs.compose.traefik_options import Flag
+from diegod.v1.definition_pb2 import HttpRoute, LrpDefinition
 
 _SOCKETS = ("docker.sock", "docker.sock.raw", "podman.sock")
 _PROXIES = ("traefik", "nginx-proxy", "docker-gen", "caddy-docker-proxy")
@@ -77,27 +81,59 @@ def report_proxy_routes(services: Mapping[str, ComposeService]) -> None:
     under Docker.
     """
     has_proxy = any(map(_is_proxy, services.values()))
+    shared = {name: value for each in services.values() for name, value in each.labels.items()}
     for service in services.values():
-        found = proxy_routes(service.labels, service.definition.environment_variables)
+        found = proxy_routes(service.labels, service.definition.environment_variables, shared)
+        found.routes = [each for each in found.routes if not _is_declared(each, service)]
         if not (found.routes or found.lost) or service.log.refuses(service.path):
             continue
         lrp = _receiver(service, services)
         flags = [(each, _flag(each)) for each in found.routes] if lrp is not None else []
-        lost = found.lost + [each.host + each.path for each, flag in flags if not flag]
+        lost = found.lost + [_described(each) for each, flag in flags if not flag]
         sentences = ["a proxy that reads its routes from Docker does not see this service"]
         if lost:
             sentences.append(f"A route cannot express {'; '.join(lost)}")
         if lrp is not None and (usable := {each: flag for each, flag in flags if flag}):
             _declare_ports(lrp, [each.port for each in usable])
-            words = ["diegod", "lrp", "update", lrp.process_guid, "-d", lrp.domain]
-            words += [word for flag in dict.fromkeys(usable.values()) for word in flag]
-            sentences.append(f"To use diegod's router, deploy and then run: {shlex.join(words)}")
+            sentences += _secret_hints(lrp, usable)
+            command = " && ".join(_commands(lrp, usable))
+            sentences.append(f"To use diegod's router, deploy and then run: {command}")
         key = next(_keys_with_routes(service))
         service.changed(service.fields.members[key], key, ". ".join(sentences), breaking=has_proxy)
 
 
+def _described(route: ProxyRoute) -> str:
+    return route.host + route.path if route.host else f"the path {route.path} of every host name"
+
+
+def _is_declared(route: ProxyRoute, service: ComposeService) -> bool:
+    """Whether `x-diegod` already has this route."""
+    lrp, wanted = (
+        service.definition,
+        HttpRoute(hostname=ascii_hostname(route.host), path=route.path),
+    )
+    return isinstance(lrp, LrpDefinition) and same_route(wanted, lrp.routes) is not None
+
+
+def _commands(lrp: LrpDefinition, routes: Mapping[ProxyRoute, Flag]) -> Iterator[str]:
+    """One command for each set of options. Routes with options are first: they may be protected."""
+    by_options: dict[tuple[Flag, ...], list[Flag]] = {}
+    for route in sorted(routes, key=lambda each: (not each.options, -len(each.path.rstrip("/")))):
+        by_options.setdefault(route.options, []).append(routes[route])
+    for options, flags in by_options.items():
+        words = [word for flag in dict.fromkeys([*flags, *options]) for word in flag]
+        yield shlex.join(["diegod", "lrp", "update", lrp.process_guid, "-d", lrp.domain, *words])
+
+
+def _secret_hints(lrp: LrpDefinition, routes: Iterable[ProxyRoute]) -> Iterator[str]:
+    names = (flag[1] for route in routes for flag in route.options if flag[0] == "--basic-auth")
+    for name in dict.fromkeys(names):
+        command = shlex.join(["diegod", "secret", "set", name, "-d", lrp.domain, "htpasswd=@FILE"])
+        yield f"First store the users of the middleware {name} with `{command}`"
+
+
 def _keys_with_routes(service: ComposeService) -> Iterator[str]:
-    by_labels = proxy_routes(service.labels, {})
+    by_labels = proxy_routes(service.labels, {}, {})
     keys = ("labels", "label_file") if by_labels.routes or by_labels.lost else ()
     return (key for key in (*keys, "environment", "env_file") if service.fields.get(key))
 
@@ -120,13 +156,21 @@ def _flag(route: ProxyRoute) -> tuple[str, ...]:
     """The flag of `lrp update` for a route, or nothing if the router cannot serve it."""
     path = route.path.rstrip("/")
     if not route.host:
-        return () if path else ("--publish", f"80:{route.port}" if route.port else "80")
+        return (
+            ()
+            if path or route.options
+            else ("--publish", f"80:{route.port}" if route.port else "80")
+        )
     checked = LrpDefinition()
     checked.ports.add(container_port=80)
-    checked.routes.http.add(hostname=route.host.lower(), path=path, port=80)
-    if "=" in path or any(each.path.startswith("routes") for each in admission.problems(checked)):
+    checked.routes.http.add(hostname=ascii_hostname(route.host), path=path, port=80)
+    if (
+        "=" in path
+        or wildcard_problem(path)
+        or any(each.path.startswith("routes") for each in admission.problems(checked))
+    ):
         return ()
-    return "--route", route.host.lower() + path + (f"={route.port}" if route.port else "")
+    return "--route", ascii_hostname(route.host) + path + (f"={route.port}" if route.port else "")
 
 
 def _declare_ports(lrp: LrpDefinition, ports: list[int]) -> None:

@@ -14,8 +14,11 @@ from diegod.models.network.reachability import DEFAULT_NETWORK
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.defaults import DEFAULT_DOMAIN, fill_defaults, value_of
 from diegod.specs.compose.configs import SECRET_KEY
+from diegod.specs.compose.extension import EXTENSION
+from diegod.specs.compose.http_routes import exported_routes
 from diegod.specs.compose.memory import KEPT_LIMIT_TAG, RESERVED_MB
 from diegod.specs.compose.project import EXPOSED_TAG, PORTS_TAG, PROJECT_TAG, SERVICE_TAG
+from diegod.specs.compose.route_tags import ROUTES_TAG
 from diegod.specs.definition_diff import differences
 from diegod.specs.yaml_nodes import dump
 from diegod.v1.definition_pb2 import (
@@ -35,7 +38,7 @@ _MIN_CPU_SHARES = 2
 _SAID = (
     *("process_guid", "domain", "rootfs", "instances", "mode", "action.run", "memory_mb"),
     *("cpu_weight", "max_pids", "environment_variables", "check_definition.checks"),
-    *("ports", "routes.tcp", "name", "aliases", "hostname", "extra_hosts", "networks"),
+    *("ports", "routes", "name", "aliases", "hostname", "extra_hosts", "networks"),
     *("resolve_to_self", "published_ports", "container.network_mode", "container.network_of"),
     "container.internal",
     *("check_definition.status_check", "crash_policy.on_success", "update.max_crashes"),
@@ -328,7 +331,15 @@ class _Exported:
     def labels(self) -> dict[str, str]:
         tags = self._given.metric_tags
         own = (PROJECT_TAG, SERVICE_TAG, PORTS_TAG, EXPOSED_TAG, KEPT_LIMIT_TAG)
-        return {name: tags[name] for name in sorted(tags) if name not in own}
+        return {
+            name: tags[name]
+            for name in sorted(tags)
+            if name not in own and not name.startswith(ROUTES_TAG)
+        }
+
+    def extension(self) -> dict[str, Any]:
+        fields = {"routes": exported_routes(self._given)}
+        return {key: value for key, value in fields.items() if value}
 
     def deploy(self) -> dict[str, Any]:
         update, default = self._given.update, UpdatePolicy()
@@ -451,4 +462,5 @@ _FIELDS: dict[str, Callable[[_Exported], Any]] = {
     "stop_signal": _Exported.signal,
     "stop_grace_period": _Exported.grace,
     "labels": _Exported.labels,
+    EXTENSION: _Exported.extension,
 }

@@ -15,6 +15,7 @@ from diegod.specs.compose.checks import CHECK_FIELDS, set_default_check
 from diegod.specs.compose.configs import CONFIG_FIELDS, secret_name, secret_value
 from diegod.specs.compose.conversion_report import Conversion, ConversionReport
 from diegod.specs.compose.docker_socket import report_proxy_routes
+from diegod.specs.compose.extension import EXTENSION, read_extension
 from diegod.specs.compose.host_options import HOST_OPTION_FIELDS
 from diegod.specs.compose.memory import MEMORY_FIELDS, complete_memory
 from diegod.specs.compose.model import ComposeModel
@@ -182,9 +183,15 @@ class _Project:
                 self._log.add(place, name, Conversion.REFUSED, found)
             elif name == "models":
                 self._log.add(place, name, Conversion.LEFT_OUT, "diegod runs only containers")
+            elif name == EXTENSION and not self._has_extension():  # otherwise it may be an anchor
+                self._log.add(place, name, Conversion.LEFT_OUT, "applies only inside a service")
             elif name not in _TOP and not name.startswith("x-"):
                 self._log.add(place, name, Conversion.REFUSED, unknown(name, _TOP))
         check_volume_names(self._name, self._around.volumes, self._log)
+
+    def _has_extension(self) -> bool:
+        services = self._services.members.values()
+        return any(isinstance(each, ComposeMap) and each.get(EXTENSION) for each in services)
 
     def _service(self, name: str, fields: ComposeMap, rule: str) -> ComposeService:
         guid = valid_name(name)
@@ -213,13 +220,14 @@ class _Project:
         for other in service.each(given, SERVICE_FIELDS, ""):
             self._other(service, other)
         add_exposed_ports(service)
+        read_extension(service)
         complete_memory(service)
         self._tag(service)
         with self._log.refusing(place, service.path):
             self._around.files.budget.spend(definition.ByteSize())
         for key in fields.members:
             is_reported = key == "links" or self._log.told_of(f"{service.path}.{key}")
-            if not is_reported and not key.startswith("x-"):
+            if not is_reported and (key == EXTENSION or not key.startswith("x-")):
                 self._log.add(fields.keys[key], f"{service.path}.{key}", Conversion.TAKEN)
         return service
 
@@ -283,6 +291,7 @@ def _counts(part: ComposePart) -> bool:
 _ORIGINS = {
     "rootfs": "image",
     "environment_variables": "environment",
+    "routes.http": EXTENSION,
     "ports": "ports",
     "published_ports": "ports",
     "container.network": "network_mode",

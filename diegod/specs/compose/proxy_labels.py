@@ -1,13 +1,21 @@
 """Reads the routes that Traefik, nginx-proxy and caddy-docker-proxy would give a service. Pure."""
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
-from diegod.specs.compose.traefik_rules import RuleError, hosts_and_paths, v1_hosts_and_paths
+from diegod.specs.compose.traefik_options import Flag, middleware_options, service_flags
+from diegod.specs.compose.traefik_rules import (
+    RuleError,
+    hosts_and_paths,
+    server_names,
+    v1_hosts_and_paths,
+)
 
 _ROUTER_RULE = re.compile(r"traefik\.http\.routers\.([^.]+)\.rule")
 _SERVICE_PORT = re.compile(r"traefik\.http\.services\.([^.]+)\.loadbalancer\.server\.port")
+_TCP_ROUTER = re.compile(r"traefik\.(tcp|udp)\.routers\.([^.]*)")
+_TCP_PORT = re.compile(r"traefik\.tcp\.services\.([^.]+)\.loadbalancer\.server\.port")
 _V1_RULE = re.compile(r"(traefik\.(?:[^.]+\.)?)frontend\.rule")
 _CADDY_SITE = re.compile(r"caddy(?:_[0-9]+)?")
 _CADDY_PROXY = re.compile(r"(?:(/\S*)\s+)?\{\{\s*upstreams(?:\s+http)?(?:\s+([0-9]+))?\s*\}\}")
@@ -18,6 +26,7 @@ class ProxyRoute:
     host: str  # empty: any host
     path: str = ""
     port: int = 0  # of the container; 0: its first one
+    options: tuple[Flag, ...] = ()
 
 
 @dataclass
@@ -27,22 +36,33 @@ class ProxyRoutes:
     lost: list[str] = field(default_factory=list)
 
 
-def proxy_routes(labels: Mapping[str, str], environment: Mapping[str, str]) -> ProxyRoutes:
+def proxy_routes(
+    labels: Mapping[str, str], environment: Mapping[str, str], shared: Mapping[str, str]
+) -> ProxyRoutes:
+    """`shared` has the labels of the project's other services, which may define middlewares."""
     found = ProxyRoutes()
     lowered = {name.lower(): value for name, value in labels.items()}  # as Traefik reads them
     if lowered.get("traefik.enable", "").lower() != "false":
-        _traefik(lowered, found)
+        _traefik(lowered, {name.lower(): shared[name] for name in shared} | lowered, found)
+        _traefik_tcp(lowered, found)
         _traefik_1(lowered, found)
     _caddy(labels, found)
     _nginx_proxy(environment, found)
-    return ProxyRoutes([*dict.fromkeys(found.routes)], [*dict.fromkeys(found.lost)])
+    return ProxyRoutes(_merged(found.routes), [*dict.fromkeys(found.lost)])
 
 
-def _traefik(labels: Mapping[str, str], found: ProxyRoutes) -> None:
+def _merged(routes: Iterable[ProxyRoute]) -> list[ProxyRoute]:
+    """Traefik often has two routers for one host name: one redirects to HTTPS, and one serves."""
+    options: dict[ProxyRoute, tuple[Flag, ...]] = {}
+    for route in routes:
+        plain = replace(route, options=())
+        options[plain] = tuple(dict.fromkeys((*options.get(plain, ()), *route.options)))
+    return [replace(plain, options=flags) for plain, flags in options.items()]
+
+
+def _traefik(labels: Mapping[str, str], of_project: Mapping[str, str], found: ProxyRoutes) -> None:
     ports = {m[1]: _port(x) for name, x in labels.items() if (m := _SERVICE_PORT.fullmatch(name))}
     for name, rule in labels.items():
-        if name.startswith(("traefik.tcp.routers.", "traefik.udp.routers.")):
-            found.lost.append(f"the {name.split('.')[1].upper()} router {name.split('.')[3]}")
         if not _ROUTER_RULE.fullmatch(name):
             continue
         router = name.removesuffix("rule")
@@ -50,12 +70,36 @@ def _traefik(labels: Mapping[str, str], found: ProxyRoutes) -> None:
         if provider not in ("", "docker"):  # such as Traefik's own dashboard
             continue
         port = ports.get(service, 0) if service or len(ports) != 1 else next(iter(ports.values()))
+        middlewares = labels.get(f"{router}middlewares", "")
         try:
-            found.routes += [ProxyRoute(host, path, port) for host, path in hosts_and_paths(rule)]
+            matches = hosts_and_paths(rule)
         except RuleError:
             found.lost.append(f"the rule {rule[:200]}")
-        if middlewares := labels.get(f"{router}middlewares"):
-            found.lost.append(f"the middlewares {middlewares}")
+            continue
+        for host, path in matches:
+            options = middleware_options(middlewares, of_project, path)
+            flags = (*service_flags(labels, service), *options.flags)
+            found.routes.append(ProxyRoute(host, path, port, flags))
+            if options.lost:
+                found.lost.append(f"the middlewares {', '.join(options.lost)}")
+
+
+def _traefik_tcp(labels: Mapping[str, str], found: ProxyRoutes) -> None:
+    """Of the TCP and UDP routers, only TLS passthrough is a route by host name."""
+    ports = {m[1]: _port(x) for name, x in labels.items() if (m := _TCP_PORT.fullmatch(name))}
+    for kind, name in dict.fromkeys(m.groups() for x in labels if (m := _TCP_ROUTER.match(x))):
+        router = f"traefik.{kind}.routers.{name}."
+        service = labels.get(f"{router}service", "").lower().partition("@")[0]
+        port = ports.get(service, 0) if service or len(ports) != 1 else next(iter(ports.values()))
+        is_passthrough = labels.get(f"{router}tls.passthrough", "").lower() == "true"
+        try:
+            hosts = server_names(labels.get(f"{router}rule", ""))
+        except RuleError:
+            hosts = []
+        if hosts and is_passthrough and f"{router}middlewares" not in labels:
+            found.routes += [ProxyRoute(host, "", port, (("--protocol", "tls"),)) for host in hosts]
+        else:
+            found.lost.append(f"the {kind.upper()} router {name}")
 
 
 def _traefik_1(labels: Mapping[str, str], found: ProxyRoutes) -> None:

@@ -27,6 +27,14 @@ def hosts_and_paths(rule: str) -> Matches:
     return found
 
 
+def server_names(rule: str) -> list[str]:
+    """For a TCP router whose rule has only `HostSNI` with exact names. Raises RuleError."""
+    matches = hosts_and_paths(re.sub(r"(?i)\bHostSNI\b", "Host", rule))
+    if any(path or host == "*" for host, path in matches):
+        raise RuleError
+    return [host for host, _ in matches]
+
+
 def v1_hosts_and_paths(rule: str) -> Matches:
     """For Traefik 1: `Host:a,b;PathPrefix:/c`. Raises RuleError."""
     found = [("", "")]

@@ -1,0 +1,22 @@
+"""Reads a service's `x-diegod`, which holds the settings that Compose has no key for."""
+
+from diegod.models.hints.did_you_mean import unknown
+from diegod.specs.compose.conversion_report import Conversion
+from diegod.specs.compose.http_routes import read_routes
+from diegod.specs.compose.parts import is_nothing, mapping
+from diegod.specs.compose.service import ComposeService, ServiceFieldReader
+
+EXTENSION = "x-diegod"
+_FIELDS: dict[str, ServiceFieldReader] = {"routes": read_routes}
+
+
+def read_extension(service: ComposeService) -> None:
+    """Call this after the standard keys have been read. An unknown key is an error."""
+    if (part := service.fields.get(EXTENSION)) is None:
+        return
+    with service.log.refusing(part.place, f"{service.path}.{EXTENSION}"):
+        given = mapping(part)
+        members = {key: each for key, each in given.members.items() if not is_nothing(each)}
+        for key in service.each(members, _FIELDS, EXTENSION):
+            here = f"{service.path}.{EXTENSION}.{key}"
+            service.log.add(given.keys[key], here, Conversion.REFUSED, unknown(key, _FIELDS))
