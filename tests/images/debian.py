@@ -6,6 +6,8 @@ import subprocess
 from pathlib import Path
 
 _ALWAYS = ("libc6", "busybox-static")
+#: The host may have installed a version that no configured source offers.
+_IGNORE_INSTALLED = ("-o", "Dir::State::status=/dev/null")
 _PASSWD = (
     "root:x:0:0:root:/root:/bin/sh\n"
     "www-data:x:33:33:www-data:/var/www:/bin/false\n"
@@ -24,14 +26,21 @@ def lacking(cache: Path) -> str:
     return ""
 
 
+def with_dependencies(packages: tuple[str, ...]) -> tuple[str, ...]:
+    command = ["apt-get", "install", "--simulate", "--no-install-recommends", *_IGNORE_INSTALLED]
+    plan = subprocess.run([*command, *packages], check=True, capture_output=True, text=True).stdout
+    return tuple(line.split()[1] for line in plan.splitlines() if line.startswith("Inst "))
+
+
 def unpack(packages: tuple[str, ...], cache: Path, root: Path) -> None:
     """Download what `cache` does not have, and unpack all of it into `root`."""
     cache.mkdir(parents=True, exist_ok=True)
     root.mkdir(parents=True)
-    wanted = [*_ALWAYS, *packages]
+    wanted = list(dict.fromkeys([*_ALWAYS, *packages]))
     missing = [name for name in wanted if not list(cache.glob(f"{name}_*.deb"))]
     if missing:
-        command = ["apt-get", "download", "-qq", "-o", "APT::Sandbox::User=root", *missing]
+        options = ("-qq", "-o", "APT::Sandbox::User=root", *_IGNORE_INSTALLED)
+        command = ["apt-get", "download", *options, *missing]
         subprocess.run(command, cwd=cache, check=True, capture_output=True)
     for name in wanted:
         package = next(iter(cache.glob(f"{name}_*.deb")))
