@@ -1,16 +1,17 @@
 """The route emitter `file`: writes the route table as JSON, and runs a command after each change.
 
 It is for proxies that diegod does not support. The file is replaced atomically and contains no
-private keys.
+private keys and no password hashes.
 """
 
 import asyncio
 import json
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from pathlib import Path
 
-from diegod.contracts.routes import RouteEmitterError, RouteTable, ServicePort
+from diegod.contracts.routes import ALL_OPTIONS, RouteEmitterError, RouteTable, ServicePort
 from diegod.router.emitter_settings import SettingsReader
+from diegod.router.options_json import options_json
 
 SCHEMA: Mapping[str, object] = {
     "type": "object",
@@ -21,24 +22,31 @@ SCHEMA: Mapping[str, object] = {
             "type": "array",
             "description": "command to run after each change, without a shell; {file} is the path",
         },
+        "options": {
+            "type": "array",
+            "description": "the route options that your proxy applies, such as allow_from",
+        },
     },
 }
 
 
 class FileEmitter:
-    """Implements `RouteEmitter`."""
+    """Implements `RouteEmitter` and `SupportsRouteOptions`."""
 
     def __init__(self, state_dir: Path, settings: Mapping[str, object]) -> None:
         read = SettingsReader(settings)
         self._path = Path(read.absolute_path("path"))
         self._command = read.texts("command")
+        self.supported_options = frozenset(read.texts("options"))
+        for name in sorted(self.supported_options - ALL_OPTIONS):
+            read.refuse("options", f'"{name}" is not one of {", ".join(sorted(ALL_OPTIONS))}')
         if not settings.get("path"):
             read.refuse("path", 'is required, for example path = "/etc/proxy/routes.json"')
         read.done()
         self._is_done = False  # the command has worked for what is in the file
 
     async def emit(self, table: RouteTable) -> None:
-        text = json.dumps(as_json(table), indent=1) + "\n"
+        text = json.dumps(as_json(table, self.supported_options), indent=1) + "\n"
         try:
             is_news = await asyncio.to_thread(self._write, text)
         except OSError as error:
@@ -85,11 +93,16 @@ class FileEmitter:
             raise RouteEmitterError(f"{words[0]} exited with status {process.returncode}: {last}")
 
 
-def as_json(table: RouteTable) -> dict[str, object]:
+def as_json(table: RouteTable, options: Collection[str] = ()) -> dict[str, object]:
     """Each route with its instances. Names stay as they are with each release."""
     return {
         "http": [
-            {"hostname": each.hostname, "path": each.path, **_service(each.to)}
+            {
+                "hostname": each.hostname,
+                "path": each.path,
+                "options": options_json(each.options, options),
+                **_service(each.to),
+            }
             for each in table.http
         ],
         "tcp": [

@@ -7,7 +7,7 @@ from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
 
-from diegod.contracts.routes import RouteEmitterError, RouteTable
+from diegod.contracts.routes import ALL_OPTIONS, RouteEmitterError, RouteTable
 from diegod.haproxy.proxy import ConfigurationRejectedError, Haproxy, HaproxyError
 from diegod.haproxy.reloads import ReloadPace
 from diegod.haproxy.slots import Slots
@@ -66,6 +66,8 @@ _THREADS_MAX = 4
 
 class HaproxyEmitter:
     """Implements `RouteEmitter`."""
+
+    supported_options = ALL_OPTIONS
 
     def __init__(self, state_dir: Path, settings: Mapping[str, object]) -> None:
         """`state_dir`: gone when the host ends, as is the HAProxy."""

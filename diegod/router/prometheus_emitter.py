@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from diegod.contracts.routes import RouteEmitterError, RouteTable
+from diegod.contracts.routes import ALL_OPTIONS, RouteEmitterError, RouteTable
 from diegod.router.emitter_settings import SettingsReader
 from diegod.security.errors import SecurityError
 from diegod.security.hosts import split_address
@@ -32,6 +32,8 @@ _DEFAULT = "127.0.0.1:8894"
 
 class PrometheusEmitter:
     """Implements `RouteEmitter`."""
+
+    supported_options = ALL_OPTIONS  # it serves no requests, so it bypasses none
 
     def __init__(self, state_dir: Path, settings: Mapping[str, object]) -> None:
         read = SettingsReader(settings)

@@ -18,17 +18,47 @@ import pytest
 
 from diegod.contracts.adapters import as_route_emitter
 from diegod.contracts.routes import (
+    ALL_OPTIONS,
+    BasicAuth,
+    BasicAuthUser,
+    ClientRateLimit,
+    HttpOptions,
     HttpRoute,
+    MaintenanceMode,
     RouteEmitter,
     RouteTable,
     RouteTarget,
     ServicePort,
+    SupportsRouteOptions,
 )
 from diegod.world import SystemClock
 
 EmitterFactory = Callable[[], RouteEmitter]
 #: The longest acceptable stall of the event loop, allowing for a busy machine.
 _HELD_UP_S = 1.0
+_AWKWARD_TEXT = "a \"b\" 'c' \\ %[src] ${HOME} #d ü"
+_ONE_OPTION_EACH = {
+    "https_redirect": HttpOptions(https_redirect=True),
+    "hsts_s": HttpOptions(hsts_s=31_536_000),
+    "redirect_to": HttpOptions(redirect_to="example.com"),
+    "sticky": HttpOptions(sticky=True),
+    "compress": HttpOptions(compress=True),
+    "strip_prefix": HttpOptions(strip_prefix=True),
+    "request_headers": HttpOptions(request_headers=(("X-A", _AWKWARD_TEXT), ("X-B", ""))),
+    "response_headers": HttpOptions(response_headers=(("X-A", _AWKWARD_TEXT), ("Server", ""))),
+    "timeout_ms": HttpOptions(timeout_ms=1500),
+    "websocket_timeout_ms": HttpOptions(websocket_timeout_ms=60_000),
+    "max_body_bytes": HttpOptions(max_body_bytes=2**33),
+    "protocol": HttpOptions(protocol="http2"),
+    "basic_auth": HttpOptions(
+        basic_auth=BasicAuth("default/staff", (BasicAuthUser("ann", "sha1", "0" * 40),))
+    ),
+    "allow_from": HttpOptions(allow_from=("192.0.2.0/24", "2001:db8::/32")),
+    "rate_limit": HttpOptions(rate_limit=ClientRateLimit(10, 1000, "counter")),
+    "maintenance": HttpOptions(maintenance=MaintenanceMode()),
+    "protected_paths": HttpOptions(protected_paths=("/api/admin",)),
+    "error_pages": HttpOptions(error_pages=((503, f"<p>{_AWKWARD_TEXT}</p>"),)),
+}
 
 
 def a_table(services: int = 2, instances: int = 2, port: int = 61_000) -> RouteTable:
@@ -80,6 +110,33 @@ class RouteEmitterSuite:
         for table in tables:
             await self.in_time(emitter.emit(table))
             await self.in_time(as_route_emitter(emitter).check())
+        await self.in_time(emitter.close())
+
+    async def test_it_accepts_the_options_that_it_declares(
+        self, emitter_factory: EmitterFactory
+    ) -> None:
+        """`supported_options` names fields of `HttpOptions`, and the emitter accepts each one."""
+        emitter = emitter_factory()
+        declared = emitter.supported_options if isinstance(emitter, SupportsRouteOptions) else ()
+        assert set(declared) <= ALL_OPTIONS
+        port = a_table(1).ports[0]
+        routes = [
+            HttpRoute(f"{name.replace('_', '-')}.example.com", "/api", port, options)
+            for name, options in _ONE_OPTION_EACH.items()
+            if name in declared
+        ]
+        await self.in_time(emitter.emit(RouteTable((port,), tuple(routes))))
+        await self.in_time(as_route_emitter(emitter).check())
+        await self.in_time(emitter.close())
+
+    async def test_it_accepts_a_withheld_route(self, emitter_factory: EmitterFactory) -> None:
+        """A route that needs an option that the emitter lacks has port 0 and no targets."""
+        emitter, table = emitter_factory(), a_table(1)
+        closed = replace(table.ports[0], name="withheld", port=0, targets=())
+        withheld = HttpRoute(table.http[0].hostname, "/admin", closed)
+        await self.in_time(
+            emitter.emit(RouteTable((*table.ports, closed), (*table.http, withheld)))
+        )
         await self.in_time(emitter.close())
 
     async def test_another_router_goes_on(self, emitter_factory: EmitterFactory) -> None:
