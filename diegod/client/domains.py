@@ -174,3 +174,35 @@ class Domains:
 
     async def _call(self, verb: str, request: Any) -> Any:
         return await self._cluster.call(f"{_SERVICE}/{verb}", request, self._timeout_s)
+
+    async def set_maintenance(
+        self,
+        domain: str,
+        hostname: str,
+        enabled: bool,
+        *,
+        path: str = "",
+        allow_from: Sequence[str] = (),
+        cause: str = "",
+    ) -> domain_pb2.SetMaintenanceReply:
+        """Turn maintenance mode on or off for a domain's routes of a host name, or for one path.
+
+        Routers answer with status 503, except to the addresses and networks in `allow_from`.
+        """
+        request = domain_pb2.SetMaintenanceRequest(
+            request_id=self._ids.new_id(),
+            domain=domain,
+            cause=cause,
+            hostname=hostname,
+            path=path,
+            enabled=enabled,
+            allow_from=allow_from,
+        )
+        try:
+            reply: domain_pb2.SetMaintenanceReply = await self._call("SetMaintenance", request)
+        except DomainError as error:
+            if error.reason is not Reason.UNIMPLEMENTED:
+                raise
+            message = "the BBS does not support maintenance mode: upgrade every BBS member first"
+            raise DomainError(Reason.UNIMPLEMENTED, message) from None
+        return reply

@@ -47,7 +47,7 @@ async def opened(layout: Layout, clock: Clock, ids: Ids) -> AsyncIterator[str]:
     dialer = GrpcDialer(lambda: channel_credentials(identity))
     bbs = RingClient(ClusterClient(dialer, layout.bbs_addresses, clock, ids))
     emitter = HaproxyEmitter(_folder(layout), {"address": HOST, "http_port": port})
-    router = Router(ServiceFeed(bbs), {PROGRAM: emitter}, DOMAIN)
+    router = Router(ServiceFeed(bbs), {PROGRAM: emitter}, DOMAIN, users=bbs)
     telling = asyncio.create_task(TrafficReports(bbs, router.requests, from_outside=True).keep())
     registering = asyncio.create_task(keep_registered(bbs, router.registration))
     running = asyncio.create_task(router.run())

@@ -29,6 +29,7 @@ from diegod.raftbbs.api.internal.isolation_default import IsolationDefaultServic
 from diegod.raftbbs.api.internal.mesh import MeshService
 from diegod.raftbbs.api.internal.network_nodes import NetworkNodeService
 from diegod.raftbbs.api.internal.ring import RingService
+from diegod.raftbbs.api.internal.route_users import RouteUserService
 from diegod.raftbbs.api.internal.routers import RouterService
 from diegod.raftbbs.api.internal.traffic import TrafficService
 from diegod.raftbbs.api.member_handle import MemberHandle
@@ -45,6 +46,7 @@ from diegod.raftbbs.api.resources.volumes import VolumeService
 from diegod.raftbbs.api.service_feed.watch import ServiceWatch
 from diegod.raftbbs.api.workloads.domains import DomainService
 from diegod.raftbbs.api.workloads.lrps import LrpService
+from diegod.raftbbs.api.workloads.maintenance import MaintenanceService
 from diegod.raftbbs.api.workloads.schedules import TaskScheduleService
 from diegod.raftbbs.api.workloads.stories import StoryService
 from diegod.raftbbs.api.workloads.tasks import TaskService
@@ -232,6 +234,8 @@ def handlers(
         **RingService(handle, ttl_s).handlers(),
         **ServiceWatch(handle, earlier_routers).handlers(),
         **CertificateService(handle).handlers(),
+        **RouteUserService(handle).handlers(),
+        **MaintenanceService(handle).handlers(),
         **MeshService(handle).handlers(),
         **RouterService(handle).handlers(),
         **ClusterService(handle, connected, dialer).handlers(),

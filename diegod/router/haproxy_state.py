@@ -114,7 +114,7 @@ def router_proxy(
         *http_frontend(listeners, map_file, table.acme_thumbprint, names_file),
         *tcp_frontends(listeners, [each for each in ports if each.external_port != tls_port]),
         *tls_frontend,
-        *all_rules.sections,
+        *dict.fromkeys(all_rules.sections),  # routes can share a section
     ]
     has_pages = any(route.options.error_pages for route in table.http)
     header_kb = max(listeners.max_header_kb, _ERROR_PAGE_KB if has_pages else 0)

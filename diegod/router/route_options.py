@@ -3,10 +3,11 @@
 from collections.abc import Mapping
 from typing import Literal
 
-from diegod.contracts.routes import HttpOptions
+from diegod.contracts.routes import ClientRateLimit, HttpOptions
 from diegod.v1.definition_pb2 import HttpRoute
 
 _MB = 1024 * 1024
+_RATE_PERIOD_MS = 1000
 _PROTOCOLS: Mapping[int, Literal["http1", "http2", "tls"]] = {
     HttpRoute.HTTP1: "http1",
     HttpRoute.HTTP2: "http2",
@@ -15,6 +16,7 @@ _PROTOCOLS: Mapping[int, Literal["http1", "http2", "tls"]] = {
 
 
 def options_of(route: HttpRoute) -> HttpOptions:
+    """The route table adds `basic_auth`, `maintenance` and `protected_paths`."""
     return HttpOptions(
         https_redirect=route.https_redirect if route.HasField("https_redirect") else None,
         hsts_s=-(-route.hsts_ms // 1000) if route.HasField("hsts_ms") else None,
@@ -28,4 +30,15 @@ def options_of(route: HttpRoute) -> HttpOptions:
         websocket_timeout_ms=route.websocket_timeout_ms,
         max_body_bytes=route.max_body_mb * _MB,
         protocol=_PROTOCOLS[route.protocol],
+        allow_from=tuple(route.allow_from),
+        rate_limit=_rate_limit(route),
+        error_pages=tuple(sorted(route.error_pages.items())),
     )
+
+
+def _rate_limit(route: HttpRoute) -> ClientRateLimit | None:
+    limit = route.rate_limit
+    if not limit.requests:
+        return None
+    period_ms = limit.period_ms or _RATE_PERIOD_MS
+    return ClientRateLimit(limit.requests, period_ms, f"{route.hostname}{route.path}")

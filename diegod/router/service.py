@@ -18,6 +18,7 @@ from diegod.models.network.traffic import RequestCounts
 from diegod.router.acme import AcmeCertificates
 from diegod.router.certificates import Found, names_of, read_folder
 from diegod.router.registration import registration_of
+from diegod.router.route_users import RouteUserCache, RouteUserSource
 from diegod.router.table import RouteTables
 from diegod.rpc.service_feed import ServiceFeed
 from diegod.rpc.traffic import Counts
@@ -56,13 +57,15 @@ class Router:
         certificates: Path | None = None,
         acme: AcmeCertificates | None = None,
         call_max_s: float = _CALL_MAX_S,
+        users: RouteUserSource | None = None,
     ) -> None:
         """`domain`: see `RouteTables`. `certificates`: the folder that has them, if any."""
         self._folder = certificates
         self._found = Found()
         self._acme = acme
         self._feed = feed
-        self._tables = RouteTables(self._feed.ip_of, domain)
+        self._users = RouteUserCache(users, feed.directory)
+        self._tables = RouteTables(self._feed.ip_of, domain, self._users.auth_of)
         self._table = RouteTable()
         self._emitting = {name: _Emitting(emitter) for name, emitter in emitters.items()}
         self._call_max_s = call_max_s
@@ -76,6 +79,7 @@ class Router:
             {
                 "certificates": "; ".join(self._found.problems),
                 "acme": self._acme.problem if self._acme is not None else "",
+                "basic-auth": "; ".join(self._users.problems().values()),
                 **{name: each.problem for name, each in self._emitting.items()},
             },
         )
@@ -90,6 +94,8 @@ class Router:
                 self._found = await asyncio.to_thread(read_folder, self._folder)
                 tasks.create_task(self._keep_certificates(self._folder))
             await self._feed.whole.wait()
+            await self._users.load()
+            tasks.create_task(self._users.poll(self._feed.news.set))
             self._feed.news.set()
             if self._acme is not None:
                 tasks.create_task(self._acme.keep(self._without_certificate, self._feed.news.set))
@@ -98,6 +104,7 @@ class Router:
                 self._feed.news.clear()
                 if await self._feed.find_hosts():
                     self._tables.forget()
+                await self._users.read_new()
                 self._table = self._whole_table()
                 for emitting in self._emitting.values():
                     emitting.news.set()

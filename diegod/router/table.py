@@ -4,15 +4,34 @@ Does not belong here: how the table is used (the emitters).
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import replace
 
-from diegod.contracts.routes import HttpRoute, RouteTable, RouteTarget, ServicePort, TcpRoute
+from diegod.contracts.routes import (
+    BasicAuth,
+    HttpOptions,
+    HttpRoute,
+    RouteTable,
+    RouteTarget,
+    ServicePort,
+    TcpRoute,
+)
 from diegod.internal.v1.ring_pb2 import Service, ServiceInstance
 from diegod.models.network.instance_preference import preferred
+from diegod.models.network.maintenance import entry_for
 from diegod.models.network.service_directory import ServiceDirectory
 from diegod.models.network.services import automatic_names
 from diegod.models.network.traffic_split import weights
+from diegod.router.protection import automatic_routes, maintenance_mode, with_protected_paths
 from diegod.router.route_options import options_of
+from diegod.v1 import definition_pb2
 from diegod.v1.definition_pb2 import PortMapping
+
+#: Returns the users in a secret, given its domain and name.
+_AuthOf = Callable[[str, str], BasicAuth]
+
+
+def _no_users(domain: str, secret: str) -> BasicAuth:
+    return BasicAuth(f"{domain}/{secret}")
 
 
 class RouteTables:
@@ -22,7 +41,10 @@ class RouteTables:
     service is reached by its name in it, without a route; "": by its routes alone.
     """
 
-    def __init__(self, ip_of: Callable[[str], str], domain: str = "") -> None:
+    def __init__(
+        self, ip_of: Callable[[str], str], domain: str = "", auth_of: _AuthOf = _no_users
+    ) -> None:
+        self._auth_of = auth_of
         self._ip_of = ip_of
         self._domain = domain
         self._made: dict[str, tuple[int, Mapping[int, ServicePort]]] = {}  # by process guid
@@ -43,16 +65,16 @@ class RouteTables:
             for route in service.routes.http:
                 if to := own.get(route.port):
                     key = (route.hostname, route.path)
-                    http.setdefault(key, HttpRoute(*key, to, options_of(route)))
+                    http.setdefault(key, HttpRoute(*key, to, self._options(directory, to, route)))
             for each in service.routes.tcp:
                 if to := own.get(each.port):
                     made = TcpRoute(each.external_port, to, each.proxy_protocol)
                     tcp.setdefault(each.external_port, made)
-        for hostname, to in self._by_name(services, ports):
-            http.setdefault((hostname, "/"), HttpRoute(hostname, "/", to))
+        for hostnames, to in self._by_name(services, ports):
+            _add_automatic(http, hostnames, to, directory)
         return RouteTable(
             ports=tuple(port for each in ports.values() for port in each.values()),
-            http=tuple(http[key] for key in sorted(http)),
+            http=tuple(with_protected_paths([http[key] for key in sorted(http)])),
             tcp=tuple(tcp[port] for port in sorted(tcp)),
         )
 
@@ -62,15 +84,26 @@ class RouteTables:
         services = directory.services.values()
         return {route.hostname for each in services for route in each.routes.http}
 
+    def _options(
+        self, directory: ServiceDirectory, to: ServicePort, route: definition_pb2.HttpRoute
+    ) -> HttpOptions:
+        secret = route.basic_auth_secret
+        entry = entry_for(directory.maintenance.get(to.domain, ()), route.hostname, route.path)
+        return replace(
+            options_of(route),
+            basic_auth=self._auth_of(to.domain, secret) if secret else None,
+            maintenance=maintenance_mode(entry),
+        )
+
     def _by_name(
         self, services: Sequence[Service], ports: Mapping[str, Mapping[int, ServicePort]]
-    ) -> Iterator[tuple[str, ServicePort]]:
+    ) -> Iterator[tuple[list[str], ServicePort]]:
         # A generated guid comes last, so that its name takes no host name from another guid.
         for service in sorted(services, key=lambda each: bool(each.name)) if self._domain else ():
             first = next(iter(ports[service.process_guid].values()), None)
             if first is not None:
-                for name in automatic_names(service.process_guid, service.name, service.domain):
-                    yield f"{name}.{self._domain}", first
+                names = automatic_names(service.process_guid, service.name, service.domain)
+                yield [f"{name}.{self._domain}" for name in names], first
 
     def _ports(self, directory: ServiceDirectory, service: Service) -> Mapping[int, ServicePort]:
         changes = directory.changes(service.process_guid)
@@ -105,6 +138,22 @@ class RouteTables:
             guid = each.instance_guid
             is_draining = guid not in chosen
             yield RouteTarget(guid, each.index, ip, host_port, is_draining, shares.get(guid, 1))
+
+
+def _add_automatic(
+    http: dict[tuple[str, str], HttpRoute],
+    hostnames: Sequence[str],
+    to: ServicePort,
+    directory: ServiceDirectory,
+) -> None:
+    """Add the routes of an LRP's automatic host names, unless a name has a route for `/`."""
+    stored = directory.services[to.process_guid].routes.http
+    own = [http[key] for each in stored if (key := (each.hostname, each.path)) in http]
+    entries = (entry_for(directory.maintenance.get(to.domain, ()), e, "/") for e in hostnames)
+    closed = maintenance_mode(next(filter(None, entries), None))
+    for hostname in (each for each in hostnames if (each, "/") not in http):
+        for route in automatic_routes(hostname, to, own, closed):
+            http.setdefault((hostname, route.path), route)
 
 
 def _host_port(port: PortMapping, instance: ServiceInstance) -> int:

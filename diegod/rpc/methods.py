@@ -209,6 +209,10 @@ _ROWS: Iterable[Method] = (
         f"{_DOMAIN}/SetAccess", domain_pb2.SetDomainAccessRequest, domain_pb2.SetDomainAccessReply,
         UserAccess.DOMAIN_OPERATOR,
     ),
+    _write(
+        f"{_DOMAIN}/SetMaintenance", domain_pb2.SetMaintenanceRequest,
+        domain_pb2.SetMaintenanceReply, UserAccess.DOMAIN_OPERATOR,
+    ),
     _read(
         f"{_DOMAIN}/List", domain_pb2.ListDomainsRequest, domain_pb2.ListDomainsReply,
         UserAccess.ANY_USER,
@@ -517,6 +521,10 @@ _ROWS: Iterable[Method] = (
     Method(
         f"{_RING}/KeepCertificate", ring_pb2.KeepCertificateRequest,
         ring_pb2.KeepCertificateReply, ROUTERS, 10.0, repeatable=False, leader_only=True,
+    ),
+    Method(
+        f"{_RING}/ReadRouteUsers", ring_pb2.ReadRouteUsersRequest, ring_pb2.ReadRouteUsersReply,
+        ROUTERS | {"cell"}, 5.0, repeatable=True,
     ),
     Method(
         f"{_RING}/JoinNetwork", ring_pb2.JoinNetworkRequest, ring_pb2.JoinNetworkReply,

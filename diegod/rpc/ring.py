@@ -17,6 +17,8 @@ from diegod.internal.v1.ring_pb2 import (
     ReadLoginRequest,
     ReadMeshReply,
     ReadMeshRequest,
+    ReadRouteUsersReply,
+    ReadRouteUsersRequest,
     ReadSecretsReply,
     ReadSecretsRequest,
     RenewReply,
@@ -44,6 +46,7 @@ _READ_SECRETS = "diegod.internal.v1.RingService/ReadSecrets"
 _WATCH_SERVICES = "diegod.internal.v1.RingService/WatchServices"
 _READ_CERTIFICATES = "diegod.internal.v1.RingService/ReadCertificates"
 _KEEP_CERTIFICATE = "diegod.internal.v1.RingService/KeepCertificate"
+_READ_ROUTE_USERS = "diegod.internal.v1.RingService/ReadRouteUsers"
 _JOIN_NETWORK = "diegod.internal.v1.RingService/JoinNetwork"
 _READ_MESH = "diegod.internal.v1.RingService/ReadMesh"
 _KEEP_MESH_NODE = "diegod.internal.v1.RingService/KeepMeshNode"
@@ -124,6 +127,11 @@ class RingClient:
         request = KeepCertificateRequest(certificate=certificate)
         reply: KeepCertificateReply = await self._client.call(_KEEP_CERTIFICATE, request)
         return reply.is_kept
+
+    async def read_route_users(self, request: ReadRouteUsersRequest) -> ReadRouteUsersReply:
+        """Return the password hashes for basic authentication that have changed."""
+        reply: ReadRouteUsersReply = await self._client.call(_READ_ROUTE_USERS, request)
+        return reply
 
     async def read_mesh(self) -> Sequence[MeshNode]:
         """The machines that encrypt what they send one another."""

@@ -209,6 +209,71 @@ class DomainAccessChange(_message.Message):
 Global___DomainAccessChange: _TypeAlias = DomainAccessChange  # noqa: Y015
 
 @_typing.final
+class SetMaintenanceRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    CAUSE_FIELD_NUMBER: _builtins.int
+    HOSTNAME_FIELD_NUMBER: _builtins.int
+    PATH_FIELD_NUMBER: _builtins.int
+    ENABLED_FIELD_NUMBER: _builtins.int
+    ALLOW_FROM_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    domain: _builtins.str
+    """The domain of the LRPs that the routes belong to"""
+    cause: _builtins.str
+    hostname: _builtins.str
+    path: _builtins.str
+    """The path of one route. Empty: all routes of the host name"""
+    enabled: _builtins.bool
+    @_builtins.property
+    def allow_from(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The IP addresses and networks that still reach the application. It replaces the earlier list"""
+
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        domain: _builtins.str = ...,
+        cause: _builtins.str = ...,
+        hostname: _builtins.str = ...,
+        path: _builtins.str = ...,
+        enabled: _builtins.bool = ...,
+        allow_from: _abc.Iterable[_builtins.str] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["allow_from", b"allow_from", "cause", b"cause", "domain", b"domain", "enabled", b"enabled", "hostname", b"hostname", "path", b"path", "request_id", b"request_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___SetMaintenanceRequest: _TypeAlias = SetMaintenanceRequest  # noqa: Y015
+
+@_typing.final
+class SetMaintenanceReply(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    UNCHANGED_FIELD_NUMBER: _builtins.int
+    unchanged: _builtins.bool
+    @_builtins.property
+    def domain(self) -> _record_pb2.Domain: ...
+    def __init__(
+        self,
+        *,
+        domain: _record_pb2.Domain | None = ...,
+        unchanged: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["domain", b"domain"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["domain", b"domain", "unchanged", b"unchanged"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___SetMaintenanceReply: _TypeAlias = SetMaintenanceReply  # noqa: Y015
+
+@_typing.final
 class ListDomainsRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 

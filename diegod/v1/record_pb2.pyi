@@ -2002,6 +2002,7 @@ class Domain(_message.Message):
     ISOLATED_FIELD_NUMBER: _builtins.int
     ALLOW_RULES_FIELD_NUMBER: _builtins.int
     JOBS_FIELD_NUMBER: _builtins.int
+    MAINTENANCE_FIELD_NUMBER: _builtins.int
     domain: _builtins.str
     ttl_s: _builtins.int
     """0: always fresh"""
@@ -2031,6 +2032,10 @@ class Domain(_message.Message):
     def jobs(self) -> _containers.RepeatedCompositeFieldContainer[Global___Job]:
         """Sorted by name"""
 
+    @_builtins.property
+    def maintenance(self) -> _containers.RepeatedCompositeFieldContainer[Global___RouteMaintenance]:
+        """Its routes that are in maintenance mode, sorted by host name and path"""
+
     def __init__(
         self,
         *,
@@ -2044,16 +2049,56 @@ class Domain(_message.Message):
         isolated: _builtins.bool | None = ...,
         allow_rules: _abc.Iterable[Global___AllowRule] | None = ...,
         jobs: _abc.Iterable[Global___Job] | None = ...,
+        maintenance: _abc.Iterable[Global___RouteMaintenance] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_isolated", b"_isolated", "fresh_until", b"fresh_until", "isolated", b"isolated", "provenance", b"provenance", "quota", b"quota"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_isolated", b"_isolated", "allow_rules", b"allow_rules", "domain", b"domain", "egress_rules", b"egress_rules", "fresh_until", b"fresh_until", "hostnames", b"hostnames", "isolated", b"isolated", "jobs", b"jobs", "provenance", b"provenance", "quota", b"quota", "ttl_s", b"ttl_s"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_isolated", b"_isolated", "allow_rules", b"allow_rules", "domain", b"domain", "egress_rules", b"egress_rules", "fresh_until", b"fresh_until", "hostnames", b"hostnames", "isolated", b"isolated", "jobs", b"jobs", "maintenance", b"maintenance", "provenance", b"provenance", "quota", b"quota", "ttl_s", b"ttl_s"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__isolated: _TypeAlias = _typing.Literal["isolated"]  # noqa: Y015
     _WhichOneofArgType__isolated: _TypeAlias = _typing.Literal["_isolated", b"_isolated"]  # noqa: Y015
     def WhichOneof(self, oneof_group: _WhichOneofArgType__isolated) -> _WhichOneofReturnType__isolated | None: ...
 
 Global___Domain: _TypeAlias = Domain  # noqa: Y015
+
+@_typing.final
+class RouteMaintenance(_message.Message):
+    """Routers answer the requests for these routes of a domain with status 503."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    HOSTNAME_FIELD_NUMBER: _builtins.int
+    PATH_FIELD_NUMBER: _builtins.int
+    ALLOW_FROM_FIELD_NUMBER: _builtins.int
+    SINCE_FIELD_NUMBER: _builtins.int
+    BY_FIELD_NUMBER: _builtins.int
+    hostname: _builtins.str
+    path: _builtins.str
+    """The path of one route. Empty: all routes of the host name"""
+    by: _builtins.str
+    """Who turned it on: role/ID"""
+    @_builtins.property
+    def allow_from(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The IP addresses and networks that still reach the application"""
+
+    @_builtins.property
+    def since(self) -> _timestamp_pb2.Timestamp: ...
+    def __init__(
+        self,
+        *,
+        hostname: _builtins.str = ...,
+        path: _builtins.str = ...,
+        allow_from: _abc.Iterable[_builtins.str] | None = ...,
+        since: _timestamp_pb2.Timestamp | None = ...,
+        by: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["since", b"since"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["allow_from", b"allow_from", "by", b"by", "hostname", b"hostname", "path", b"path", "since", b"since"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RouteMaintenance: _TypeAlias = RouteMaintenance  # noqa: Y015
 
 @_typing.final
 class Job(_message.Message):

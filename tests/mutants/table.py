@@ -11,6 +11,7 @@ from tests.mutants.guards import GUARDS
 from tests.mutants.isolation import ISOLATION
 from tests.mutants.leases import LEASES
 from tests.mutants.machines import MACHINES
+from tests.mutants.maintenance import MAINTENANCE
 from tests.mutants.members import MEMBERS
 from tests.mutants.messages import MESSAGES
 from tests.mutants.mutant import Mutant
@@ -35,6 +36,7 @@ def _by_name(*tables: tuple[Mutant, ...]) -> dict[str, Mutant]:
 
 MUTANTS = _by_name(
     *(DURABILITY, MESSAGES, ELECTIONS, MEMBERS, STATE, COMPARING, COPIES, AT_REST, EPOCHS),
+    MAINTENANCE,
     *(LEASES, GUARDS, ISOLATION, MACHINES, OWNERS, SHARED_VOLUMES, SPEAKERS, STANDBYS, LIVES),
     ROUTE_MOVES,
     CLUSTER_NETWORK,

@@ -19,7 +19,7 @@ from diegod.raftbbs.raft.api import LogLimits, Timing
 from diegod.rpc.dialer import Dialer
 from diegod.security.identity import Principal, Role
 from diegod.v1.event_pb2 import WatchRequest
-from tests.sim import bbs_isolation, bbs_route_moves, bbs_teams, checkers
+from tests.sim import bbs_isolation, bbs_maintenance, bbs_route_moves, bbs_teams, checkers
 from tests.sim.bbs_faults import WEATHER, BbsNemesis
 from tests.sim.bbs_member import BbsMember
 from tests.sim.bbs_people import CountingDialer, Person, Reader
@@ -216,6 +216,7 @@ class Bbs(SimulatedSystem):
             client = self._client(team)
             self.clients[team].spawn(bbs_teams.compete(self, team, client))
             self.clients[team].spawn(bbs_isolation.refresh_and_request_access(self, team, client))
+            self.clients[team].spawn(bbs_maintenance.switch(self, team, client))
             self.clients[team].spawn(bbs_teams.reuse_names(self, team, client))
 
     def _begin_clients(self) -> None:
@@ -319,6 +320,8 @@ class Bbs(SimulatedSystem):
         for complaint in bbs_route_moves.misplaced_routes(feed)[:1]:
             self.complain(complaint)
         for complaint in bbs_isolation.broken_promises(self.history.feed)[:1]:
+            self.complain(complaint)
+        for complaint in bbs_maintenance.unrequested_changes(self.history.feed)[:1]:
             self.complain(complaint)
         for complaint in bbs_isolation.wrong_defaults(self)[:1]:
             self.complain(complaint)

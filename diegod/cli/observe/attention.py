@@ -53,6 +53,9 @@ def held_back(
     for each in domains:
         if each.domain.domain in reply.stale_domains and each.would_be_removed:
             yield _stale(each)
+    if reply.maintenance:
+        text = f"{listed(reply.maintenance)}  "
+        yield Concern("maintenance", text, "diegod route maintenance HOST off")
 
 
 def told(reply: GetStatusReply, now: float) -> Iterator[Concern]:

@@ -6,6 +6,7 @@ from diegod.cli.route import ls
 from diegod.cli.route import show
 from diegod.cli.route import set_options
 from diegod.cli.route import move
+from diegod.cli.route import maintenance
 from diegod.cli.route.group import app
 
-__all__ = ["app", "ls", "move", "set_options", "show"]
+__all__ = ["app", "ls", "maintenance", "move", "set_options", "show"]

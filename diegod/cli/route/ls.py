@@ -1,7 +1,7 @@
 """`diegod route ls`: lists the ingress routes and their target LRPs."""
 
-from collections.abc import Iterator
-from dataclasses import asdict, dataclass
+from collections.abc import Iterator, Sequence
+from dataclasses import asdict, dataclass, replace
 
 from diegod.cli.record.views import identity_columns, running_of
 from diegod.cli.route.group import app
@@ -9,9 +9,11 @@ from diegod.cli.terminal.render import Column, RecordView, print_rows
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.models.lifecycle.canaries import canary_percent
+from diegod.models.network.maintenance import entry_for
 from diegod.models.network.route_option_text import options_summary
 from diegod.models.network.routes import claims, http_claim
 from diegod.models.network.workload_names import name_of
+from diegod.v1.domain_pb2 import DomainStatus
 from diegod.v1.record_pb2 import DesiredLrp
 
 
@@ -25,6 +27,7 @@ class RouteRow:
     name: str
     canary_percent: int | None = None  # while canaries with a share wait for promotion
     options: tuple[str, ...] = ()
+    maintenance: bool = False
 
 
 _VIEW: RecordView[RouteRow] = RecordView(
@@ -33,6 +36,12 @@ _VIEW: RecordView[RouteRow] = RecordView(
         Column("LRP", lambda each: each.name),
         Column("PORT", lambda each: str(each.port)),
         Column("RUNNING", lambda each: each.running),
+        Column(
+            "MAINTENANCE",
+            lambda each: "on" if each.maintenance else "",
+            needed_by=lambda each: each.maintenance,
+            only_if_needed=True,
+        ),
         Column(
             "CANARY",
             lambda each: "" if each.canary_percent is None else f"{each.canary_percent}%",
@@ -61,6 +70,7 @@ async def ls(session: Session) -> None:
     """List all routes and their target LRPs."""
     async with session.client() as client:
         rows = [row for lrp in await client.lrps.list() for row in _routes(lrp)]
+        rows = _with_maintenance(rows, await client.domains.list() if rows else [])
     print_rows(session, _VIEW, sorted(rows, key=lambda each: each.route))
 
 
@@ -78,3 +88,13 @@ def _routes(lrp: DesiredLrp) -> Iterator[RouteRow]:
             canary_percent(lrp),
             options=tuple(options.get(claim, ())),
         )
+
+
+def _with_maintenance(rows: list[RouteRow], domains: Sequence[DomainStatus]) -> list[RouteRow]:
+    entries = {each.domain.domain: each.domain.maintenance for each in domains}
+
+    def is_closed(row: RouteRow) -> bool:
+        hostname, slash, path = row.route.partition("/")
+        return entry_for(entries.get(row.domain, ()), hostname, slash + path) is not None
+
+    return [replace(row, maintenance=is_closed(row)) for row in rows]

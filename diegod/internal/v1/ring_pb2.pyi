@@ -694,6 +694,7 @@ class WatchServicesReply(_message.Message):
     PEERS_FIELD_NUMBER: _builtins.int
     POLICY_FIELD_NUMBER: _builtins.int
     SERVED_FIELD_NUMBER: _builtins.int
+    MAINTENANCE_FIELD_NUMBER: _builtins.int
     rows_end: _builtins.bool
     """The initial state is complete, as of `revision`"""
     revision: _builtins.int
@@ -716,6 +717,10 @@ class WatchServicesReply(_message.Message):
     def served(self) -> Global___ServedDomains:
         """Set in the initial state, and whenever it changes"""
 
+    @_builtins.property
+    def maintenance(self) -> _containers.RepeatedCompositeFieldContainer[Global___DomainMaintenance]:
+        """Only for routers"""
+
     def __init__(
         self,
         *,
@@ -727,14 +732,40 @@ class WatchServicesReply(_message.Message):
         peers: _abc.Iterable[Global___NetworkPeer] | None = ...,
         policy: _record_pb2.NetworkPolicy | None = ...,
         served: Global___ServedDomains | None = ...,
+        maintenance: _abc.Iterable[Global___DomainMaintenance] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["policy", b"policy", "served", b"served"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["instances", b"instances", "peers", b"peers", "policy", b"policy", "revision", b"revision", "rows_end", b"rows_end", "served", b"served", "services", b"services", "tasks", b"tasks"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["instances", b"instances", "maintenance", b"maintenance", "peers", b"peers", "policy", b"policy", "revision", b"revision", "rows_end", b"rows_end", "served", b"served", "services", b"services", "tasks", b"tasks"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___WatchServicesReply: _TypeAlias = WatchServicesReply  # noqa: Y015
+
+@_typing.final
+class DomainMaintenance(_message.Message):
+    """All of a domain's routes that are in maintenance mode. It replaces the earlier list."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    ROUTES_FIELD_NUMBER: _builtins.int
+    domain: _builtins.str
+    @_builtins.property
+    def routes(self) -> _containers.RepeatedCompositeFieldContainer[_record_pb2.RouteMaintenance]: ...
+    def __init__(
+        self,
+        *,
+        domain: _builtins.str = ...,
+        routes: _abc.Iterable[_record_pb2.RouteMaintenance] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["domain", b"domain", "routes", b"routes"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___DomainMaintenance: _TypeAlias = DomainMaintenance  # noqa: Y015
 
 @_typing.final
 class ServedDomains(_message.Message):
@@ -980,6 +1011,154 @@ class ServiceInstance(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___ServiceInstance: _TypeAlias = ServiceInstance  # noqa: Y015
+
+@_typing.final
+class ReadRouteUsersRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    WANTED_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def wanted(self) -> _containers.RepeatedCompositeFieldContainer[Global___WantedRouteUsers]: ...
+    def __init__(
+        self,
+        *,
+        wanted: _abc.Iterable[Global___WantedRouteUsers] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["wanted", b"wanted"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ReadRouteUsersRequest: _TypeAlias = ReadRouteUsersRequest  # noqa: Y015
+
+@_typing.final
+class WantedRouteUsers(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    PROCESS_GUID_FIELD_NUMBER: _builtins.int
+    SECRET_FIELD_NUMBER: _builtins.int
+    KNOWN_VERSION_FIELD_NUMBER: _builtins.int
+    process_guid: _builtins.str
+    """An LRP with a route that names the secret"""
+    secret: _builtins.str
+    known_version: _builtins.str
+    def __init__(
+        self,
+        *,
+        process_guid: _builtins.str = ...,
+        secret: _builtins.str = ...,
+        known_version: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["known_version", b"known_version", "process_guid", b"process_guid", "secret", b"secret"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___WantedRouteUsers: _TypeAlias = WantedRouteUsers  # noqa: Y015
+
+@_typing.final
+class ReadRouteUsersReply(_message.Message):
+    """Omits the secrets that are at `known_version`, and those that the LRP's routes do not name."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    SECRETS_FIELD_NUMBER: _builtins.int
+    HAS_MORE_FIELD_NUMBER: _builtins.int
+    has_more: _builtins.bool
+    """Other changes did not fit in this reply"""
+    @_builtins.property
+    def secrets(self) -> _containers.RepeatedCompositeFieldContainer[Global___RouteUsers]: ...
+    def __init__(
+        self,
+        *,
+        secrets: _abc.Iterable[Global___RouteUsers] | None = ...,
+        has_more: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["has_more", b"has_more", "secrets", b"secrets"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ReadRouteUsersReply: _TypeAlias = ReadRouteUsersReply  # noqa: Y015
+
+@_typing.final
+class RouteUsers(_message.Message):
+    """The users in a secret for HTTP basic authentication. Passwords are sent only as hashes."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    SECRET_FIELD_NUMBER: _builtins.int
+    VERSION_FIELD_NUMBER: _builtins.int
+    USERS_FIELD_NUMBER: _builtins.int
+    PROBLEM_FIELD_NUMBER: _builtins.int
+    domain: _builtins.str
+    secret: _builtins.str
+    version: _builtins.str
+    """Changes with the secret. It is also the key of the HMAC hashes"""
+    problem: _builtins.str
+    """Why the secret cannot be used. Then there are no users"""
+    @_builtins.property
+    def users(self) -> _containers.RepeatedCompositeFieldContainer[Global___RouteUser]: ...
+    def __init__(
+        self,
+        *,
+        domain: _builtins.str = ...,
+        secret: _builtins.str = ...,
+        version: _builtins.str = ...,
+        users: _abc.Iterable[Global___RouteUser] | None = ...,
+        problem: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["domain", b"domain", "problem", b"problem", "secret", b"secret", "users", b"users", "version", b"version"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RouteUsers: _TypeAlias = RouteUsers  # noqa: Y015
+
+@_typing.final
+class RouteUser(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    class _Scheme:
+        ValueType = _typing.NewType("ValueType", _builtins.int)
+        V: _TypeAlias = ValueType  # noqa: Y015
+
+    class _SchemeEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[RouteUser._Scheme.ValueType], _builtins.type):
+        DESCRIPTOR: _descriptor.EnumDescriptor
+        CRYPT: RouteUser._Scheme.ValueType  # 0
+        SHA1: RouteUser._Scheme.ValueType  # 1
+        HMAC_SHA256: RouteUser._Scheme.ValueType  # 2
+
+    class Scheme(_Scheme, metaclass=_SchemeEnumTypeWrapper): ...
+    CRYPT: RouteUser.Scheme.ValueType  # 0
+    SHA1: RouteUser.Scheme.ValueType  # 1
+    HMAC_SHA256: RouteUser.Scheme.ValueType  # 2
+
+    NAME_FIELD_NUMBER: _builtins.int
+    SCHEME_FIELD_NUMBER: _builtins.int
+    PASSWORD_HASH_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    scheme: Global___RouteUser.Scheme.ValueType
+    password_hash: _builtins.str
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        scheme: Global___RouteUser.Scheme.ValueType = ...,
+        password_hash: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["name", b"name", "password_hash", b"password_hash", "scheme", b"scheme"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RouteUser: _TypeAlias = RouteUser  # noqa: Y015
 
 @_typing.final
 class ReadCertificatesRequest(_message.Message):

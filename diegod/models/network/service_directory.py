@@ -9,7 +9,7 @@ from diegod.internal.v1.ring_pb2 import (
     TaskAddress,
     WatchServicesReply,
 )
-from diegod.v1.record_pb2 import NetworkPolicy
+from diegod.v1.record_pb2 import NetworkPolicy, RouteMaintenance
 
 
 class ServiceDirectory:
@@ -25,6 +25,7 @@ class ServiceDirectory:
         self.tasks: dict[str, TaskAddress] = {}  # by task guid
         self.peers: dict[str, NetworkPeer] = {}  # by cell id, including this cell
         self.policy = NetworkPolicy()  # replaced when it changes, never modified
+        self.maintenance: dict[str, list[RouteMaintenance]] = {}  # by domain; only for routers
         self._served: frozenset[str] | None = None  # None: the BBS sends all services
 
     def serves(self, domain: str) -> bool:
@@ -46,6 +47,7 @@ class ServiceDirectory:
             return False
         self.services, self._instances, self._of_service = {}, {}, {}
         self.tasks, self.peers, self.policy, self._served = {}, {}, NetworkPolicy(), None
+        self.maintenance = {}
         for each in self._beginning:
             self._note(each)
         self._beginning, self.revision, self.is_whole = [], reply.revision, True
@@ -79,6 +81,10 @@ class ServiceDirectory:
         for instance in reply.instances:
             changed |= self._note_instance(instance)
         changed |= self._note_network(reply)
+        for each in reply.maintenance:
+            changed |= self.maintenance.pop(each.domain, []) != list(each.routes)
+            if each.routes:
+                self.maintenance[each.domain] = list(each.routes)
         return changed or before != (len(self.services), len(self._instances))
 
     def _note_network(self, reply: WatchServicesReply) -> bool:

@@ -21,7 +21,7 @@ from diegod.process import identity
 from diegod.process.endpoints import known_endpoints
 from diegod.process.renewal import keep_certificate, keep_in_touch, kept_in_touch
 from diegod.process.statuses import NOT_CURABLE, StartError
-from diegod.router.acme import AcmeCertificates, SharedCertificates
+from diegod.router.acme import AcmeCertificates
 from diegod.router.lego import Lego
 from diegod.router.registration import keep_registered
 from diegod.router.service import Router
@@ -122,9 +122,7 @@ async def _run_again_and_again(router: Router) -> None:
         await asyncio.sleep(_AGAIN_S)
 
 
-def make_router(
-    settings: Settings, feed: ServiceFeed, sharing: SharedCertificates, clock: Clock
-) -> Router:
+def make_router(settings: Settings, feed: ServiceFeed, sharing: RingClient, clock: Clock) -> Router:
     """Raises StartError where an emitter can't be made: nobody would reach anything by it."""
     named = settings.router.emitters or _DEFAULT
     folder = router_folder(settings)
@@ -138,6 +136,7 @@ def make_router(
         AcmeCertificates(sharing, Lego(acme.email, acme.server, acme.ca_file), clock)
         if acme.email
         else None,
+        users=sharing,
     )
 
 

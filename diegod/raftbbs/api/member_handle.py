@@ -16,7 +16,11 @@ from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.validation import admission
 from diegod.models.validation.constraint_rules import asks_of_cells
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
-from diegod.raftbbs.api.resources.secret_references import has_secrets, unresolved
+from diegod.raftbbs.api.resources.secret_references import (
+    has_secrets,
+    unresolved,
+    unusable_auth_secrets,
+)
 from diegod.raftbbs.api.workloads.quota_admission import QuotaAdmission
 from diegod.raftbbs.core import FROM_FORMAT
 from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4
@@ -140,7 +144,7 @@ class MemberHandle:
 
     def _unresolved(self, definition: admission.Definition) -> list[Problem]:
         with self.state() as state:
-            return [*unresolved(state, definition)]
+            return [*unresolved(state, definition), *unusable_auth_secrets(state, definition)]
 
     async def read(self, stale: bool) -> None:
         """Wait until what is read next is linearizable; at once where the caller wants it stale."""

@@ -3,11 +3,25 @@
 from collections.abc import Callable
 
 from diegod.contracts.routes import HttpRoute
+from diegod.router.rules.allow_list import allow_list_rules
+from diegod.router.rules.basic_auth import basic_auth_rules
 from diegod.router.rules.headers import header_rules
+from diegod.router.rules.maintenance import maintenance_rules
 from diegod.router.rules.parts import RouteRules
+from diegod.router.rules.protected_paths import protected_path_rules
+from diegod.router.rules.rate_limit import rate_limit_rules
+from diegod.router.rules.responses import error_page_rules
 
 #: Each gets the route and a unique, stable name for the sections and files that it needs.
-_IN_ORDER: tuple[Callable[[HttpRoute, str], RouteRules], ...] = (header_rules,)
+_IN_ORDER: tuple[Callable[[HttpRoute, str], RouteRules], ...] = (
+    error_page_rules,
+    allow_list_rules,
+    maintenance_rules,
+    protected_path_rules,
+    rate_limit_rules,  # before the password check, so that it also limits guessing
+    basic_auth_rules,
+    header_rules,
+)
 
 
 def rules_of(route: HttpRoute, name: str) -> RouteRules:

@@ -61,7 +61,8 @@ VISIBLE: Mapping[type[Message], frozenset[str]] = {
     r.Volume: _fields(
         "name domain size_mb cell_id folders removing created_at driver shared provenance origin"
     ),
-    r.Domain: _fields("domain ttl_s fresh_until hostnames isolated provenance"),
+    r.Domain: _fields("domain ttl_s fresh_until hostnames isolated maintenance provenance"),
+    r.RouteMaintenance: _fields("hostname path since"),
     r.Setting: _fields("key domain cell_id provenance"),
     secret_pb2.Secret: _fields("name domain version since"),
     r.PlacementNeeds: _fields("resources host_ports published_ports priority"),

@@ -2,11 +2,13 @@
 
 from collections import defaultdict
 from dataclasses import dataclass
+from itertools import islice
 
 from diegod.models.cluster.brain_lock import BRAIN_LOCK
 from diegod.models.cluster.outages import told
 from diegod.models.lifecycle.instance_health import state_name
 from diegod.models.network.collisions import Collisions
+from diegod.models.network.maintenance import target_of
 from diegod.models.timestamps import NS_PER_S, nanoseconds
 from diegod.raftbbs.api.member_handle import unhurried
 from diegod.raftbbs.api.workloads.paused_repairs import StaleDomains, mass_loss_of
@@ -29,6 +31,7 @@ from diegod.v1.record_pb2 import (
 #: How many LRPs that are short of instances are named; all are counted.
 SHORTFALLS_MAX = 100
 ROLLOUTS_MAX = 100
+_MAINTENANCE_MAX = 100
 _FAILING_MAX = 100
 _FULL_MAX = 100
 _COLLISIONS_MAX = 100
@@ -58,6 +61,8 @@ async def overview(state: StateView) -> GetStatusReply:
         if schedule.last_outcome == TaskSchedule.FAILED and not is_retried:
             reply.failing_schedules.append(schedule.name)
     del reply.failing_schedules[_FAILING_MAX:]
+    closed = (each for domain in state.scan(Domain) for each in domain.maintenance)
+    reply.maintenance.extend(islice(map(target_of, closed), _MAINTENANCE_MAX))
     lock = state.lock(BRAIN_LOCK)
     reply.brain_id = _brain_id(lock)
     if (loss := mass_loss_of(state, lock)) is not None:

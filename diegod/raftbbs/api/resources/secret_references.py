@@ -14,7 +14,14 @@ from diegod.models.hints.did_you_mean import closest
 from diegod.models.validation.action_rules import is_header_value
 from diegod.models.validation.admission import Definition, Work
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
-from diegod.models.validation.secret_rules import CERTIFICATES, DEFAULT_MODE, secret_reference
+from diegod.models.validation.secret_rules import (
+    CERTIFICATES,
+    DEFAULT_MODE,
+    MESH,
+    secret_name,
+    secret_reference,
+)
+from diegod.raftbbs.api.resources.route_users import auth_secrets, route_users
 from diegod.raftbbs.store.state import StateView
 from diegod.v1.definition_pb2 import (
     LrpDefinition,
@@ -31,6 +38,8 @@ LATEST = 2**63
 
 
 def has_secrets(definition: Definition) -> bool:
+    if isinstance(definition, LrpDefinition) and auth_secrets(definition.routes):
+        return True
     return any(work.secrets or any(secret_headers(work)) for _, work in _work_of(definition))
 
 
@@ -42,6 +51,22 @@ def unresolved(state: StateView, definition: Definition, as_of: int = LATEST) ->
             yield from _unresolved(state, reference, domain, f"{path}secrets[{number}]", as_of)
         for here, header in secret_headers(work):
             yield from _unresolved_header(state, header, domain, f"{path}{here}")
+
+
+def unusable_auth_secrets(state: StateView, definition: Definition) -> Iterator[Problem]:
+    """Report why routes cannot use their secrets. Containers start without them."""
+    domain = definition.domain or DEFAULT_DOMAIN
+    routes = definition.routes.http if isinstance(definition, LrpDefinition) else ()
+    for number, route in enumerate(routes):
+        here, name = f"routes.http[{number}].basic_auth_secret", route.basic_auth_secret
+        if [*secret_name(here, name)]:
+            continue  # empty, or reported by validation
+        if domain in (CERTIFICATES, MESH):
+            yield Problem(here, f"routes cannot use the secrets of domain {domain}")
+        elif state.secret(domain, name) is None:
+            yield Problem(here, _no_secret(state, domain, name))
+        elif (users := route_users(state, domain, name)) and users.problem:
+            yield Problem(here, f'secret "{name}" cannot be used: {users.problem}')
 
 
 def _work_of(definition: Definition) -> Iterator[tuple[str, Work]]:

@@ -1,6 +1,7 @@
 """SecretService: stores the secrets that containers use.
 
-Only cells can read the values back, through `RingService.read_secrets`.
+Only cells can read the values back, through `RingService.read_secrets`. Routers receive hashes of
+the passwords for basic authentication (`internal/route_users.py`).
 """
 
 from collections.abc import Iterator
@@ -9,10 +10,12 @@ from diegod.internal.v1 import command_pb2 as c
 from diegod.internal.v1.command_pb2 import StoredSecret
 from diegod.models.definitions.actions import secret_headers
 from diegod.models.errors import DomainError, Problem, Reason
+from diegod.models.network.basic_auth import UnusableSecretError, users_in
 from diegod.models.validation import secret_rules as rules
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.models.validation.field_rules import domain as domain_rule
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid, unhurried
+from diegod.raftbbs.api.resources.route_users import auth_secrets
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
@@ -46,6 +49,7 @@ class SecretService:
         if problems := list(_problems(request)):
             raise invalid(problems)
         domain = request.domain or DEFAULT_DOMAIN
+        await self._check_route_users(domain, request)
         save = c.SaveSecret(
             domain=domain,
             name=request.name,
@@ -62,6 +66,28 @@ class SecretService:
             unchanged=all(each.revision != outcome.revision for each in versions),
             restarted=[guid for guid, since in restarting.items() if since >= outcome.revision],
         )
+
+    async def _check_route_users(self, domain: str, request: api.SetSecretRequest) -> None:
+        """Reject values that would close a route which uses the secret for basic authentication."""
+        async with self._handle.snapshot() as state:
+            guids = [
+                lrp.process_guid
+                async for _, lrp in unhurried(state.tables.desired_lrps.scan(state.transaction))
+                if lrp.domain == domain and request.name in auth_secrets(lrp.routes)
+            ]
+            versions = _versions(state, domain, request.name)
+        if not guids:
+            return
+        before = versions[0].values if versions else {}
+        kept = {key: value for key, value in before.items() if key not in request.removed_keys}
+        try:
+            users_in(kept | dict(request.values), salt="")
+        except UnusableSecretError as error:
+            raise DomainError(
+                Reason.INVALID_REQUEST,
+                f'secret "{request.name}" was not changed, because a route of LRP {guids[0]} could '
+                f"not use it for basic authentication: {error}",
+            ) from None
 
     async def _restart_others(
         self, caller: Principal, request: api.SetSecretRequest, domain: str
@@ -147,7 +173,8 @@ def _lrps(
         if lrp.domain == domain and not lrp.removing:
             encoded = state.lrp_definition(lrp.process_guid, lrp.definition_revision) or b""
         definition = LrpDefinition.FromString(encoded if word in encoded else b"")
-        yield lrp if _names(definition, name) else None, definition
+        is_routed = lrp.domain == domain and name in auth_secrets(lrp.routes)
+        yield lrp if is_routed or _names(definition, name) else None, definition
 
 
 def _users(state: StateView, domain: str, name: str) -> Iterator[str]:
@@ -160,6 +187,7 @@ def _users(state: StateView, domain: str, name: str) -> Iterator[str]:
         revision = lrp.waiting.definition_revision
         stored = state.lrp_definition(lrp.process_guid, revision) if waits else None
         is_user = _names(LrpDefinition.FromString(stored or b""), name)
+        is_user |= waits and name in auth_secrets(lrp.waiting.desired.routes)
         yield f"the waiting version of LRP {lrp.process_guid}" if is_user else ""
     for number, task in state.tables.tasks.scan(state.transaction):
         may_start = task.state == Task.PENDING and task.domain == domain

@@ -38,6 +38,10 @@ def add_proxy_rows(reply: WatchServicesReply, change: Change) -> None:
             instance = _instance(actual)
             instance.definition_revision = actual.definition_revision
             reply.instances.append(instance)
+    elif change.HasField("domain"):
+        row = change.domain
+        if row.maintenance or change.verb == Change.CHANGED:  # a change may have turned it off
+            reply.maintenance.add(domain=row.domain, routes=row.maintenance)
 
 
 def network_service(row: DesiredLrp) -> Service | None:

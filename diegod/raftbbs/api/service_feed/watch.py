@@ -22,9 +22,9 @@ from diegod.raftbbs.feed import FeedWatcher, Interest
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal, Role
-from diegod.v1.record_pb2 import ActualLrp, Change
+from diegod.v1.record_pb2 import ActualLrp, Change, Domain
 
-_INTEREST = Interest(frozenset({"desired_lrp", "actual_lrp"}))
+_INTEREST = Interest(frozenset({"desired_lrp", "actual_lrp", "domain"}))
 #: Raising the format is not a change of a row, but the cells join the network right after it.
 _UNTIL_NETWORK = Interest(_INTEREST.kinds | {"network_node"})
 
@@ -128,7 +128,7 @@ class ServiceWatch:
                 reply = _reply(entry.changes, position)
                 position = entry.revision
                 has_joined = any(each.HasField("network_node") for each in entry.changes)
-                if reply.services or reply.instances or has_joined:
+                if reply.services or reply.instances or reply.maintenance or has_joined:
                     reply.revision = position
                     yield reply
 
@@ -147,6 +147,8 @@ def _reply(changes: Sequence[Change], after: int) -> WatchServicesReply:
 
 def _rows(state: StateView) -> Iterator[Change]:
     tables, transaction = state.tables, state.transaction
+    for domain in state.scan(Domain):
+        yield Change(verb=Change.CREATED, domain=domain)
     for _, desired in tables.desired_lrps.scan(transaction):
         yield Change(verb=Change.CREATED, desired_lrp=desired)
     for _, actual in tables.actual_lrps.scan(transaction):

@@ -1,4 +1,4 @@
-"""Rules for domains: freshness, egress rules, quotas, granted host names and isolation.
+"""Rules for domains: freshness, egress rules, quotas, host names, isolation and maintenance mode.
 
 Marking a domain fresh confirms, for a limited time, that its list of desired LRPs is complete.
 """
@@ -15,6 +15,7 @@ from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.record_kind import USER, Carried, CommandRule, RecordKind
 from diegod.raftbbs.core.resources.jobs import merged_jobs
+from diegod.raftbbs.core.resources.maintenance import changed_entries
 from diegod.raftbbs.core.view import CommandContext, Opening, View
 from diegod.v1.definition_pb2 import DomainQuota
 from diegod.v1.record_pb2 import Domain
@@ -42,6 +43,7 @@ def upsert_domain(view: View, command: c.UpsertDomain, context: CommandContext) 
             )
         if old is not None:
             domain.allow_rules.extend(old.allow_rules)
+            domain.maintenance.extend(old.maintenance)
             if old.HasField("isolated"):
                 domain.isolated = old.isolated
         domain.jobs.extend(merged_jobs(view, old, command.jobs))
@@ -75,6 +77,25 @@ def set_access(view: View, command: c.SetDomainAccess, context: CommandContext) 
         )
     if domain.isolated and not before.isolated and (refusal := isolation_refusal(view)):
         return refusal
+    return _stored(old, domain, context)
+
+
+def set_maintenance(view: View, command: c.SetMaintenance, context: CommandContext) -> Decision:
+    """Turn maintenance mode on or off for routes of a domain. Its freshness does not change."""
+    old, domain = view.domain(command.domain), Domain(domain=command.domain)
+    if old is not None:
+        domain.CopyFrom(old)
+    entries = changed_entries(view, old or domain, command, context)
+    if isinstance(entries, Refused):
+        return entries
+    if entries == list(domain.maintenance):
+        return Unchanged(domain)
+    domain.ClearField("maintenance")
+    domain.maintenance.extend(entries)
+    return _stored(old, domain, context)
+
+
+def _stored(old: Domain | None, domain: Domain, context: CommandContext) -> Decision:
     if old is not None:
         return changed(domain)
     if domain.domain != DEFAULT_DOMAIN:
@@ -113,13 +134,20 @@ def remove_domain(view: View, command: c.RemoveDomain, context: CommandContext) 
             f"domain {domain.domain} is isolated, and removing its record would open it. "
             f"First run: diegod domain isolate {domain.domain} --off",
         )
+    if domain.maintenance:
+        return Refused(
+            Reason.INVALID_STATE_TRANSITION,
+            f"domain {domain.domain} has routes in maintenance mode, and removing its record would "
+            f"open them. First run: diegod route maintenance {domain.maintenance[0].hostname} off",
+        )
     return removed(domain)
 
 
 def _on_new_epoch(domain: Domain, opening: Opening, revision: int) -> Carried:
-    """The domain becomes stale. It retains its quota, rules, host names, isolation and jobs."""
+    """The domain becomes stale. It retains everything but its freshness."""
     has_rules = domain.egress_rules or domain.hostnames or domain.allow_rules or domain.jobs
-    if not (has_rules or domain.HasField("quota") or domain.HasField("isolated")):
+    has_settings = domain.HasField("quota") or domain.HasField("isolated")
+    if not (has_rules or has_settings or domain.maintenance):
         return Carried.DROPPED
     domain.ttl_s = domain.ttl_s or 1
     domain.fresh_until.CopyFrom(stamp(opening.at_ns))
@@ -141,6 +169,12 @@ KIND = RecordKind(
         "set_domain_access": CommandRule(
             USER,
             set_access,
+            retry=lambda view, command: view.domain(command.domain),
+            from_format=FORMAT_4,
+        ),
+        "set_maintenance": CommandRule(
+            USER,
+            set_maintenance,
             retry=lambda view, command: view.domain(command.domain),
             from_format=FORMAT_4,
         ),

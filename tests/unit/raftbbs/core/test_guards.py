@@ -35,6 +35,8 @@ ELSEWHERE = ("address_lrp", "adopt_instance", "change_members", "raise_format")
 OF_ISOLATION = ("review_cell_isolation", "set_domain_access", "set_isolation_default")
 #: And those of resources/test_settings.py.
 OF_SETTINGS = ("set_setting", "unset_setting")
+#: And that of resources/test_maintenance.py.
+OF_MAINTENANCE = ("set_maintenance",)
 
 
 @dataclass(frozen=True)
@@ -352,7 +354,8 @@ def scene(tmp_path: Path) -> Iterator[Scene]:
 
 
 def test_each_command_has_a_good_form() -> None:
-    assert sorted([*GOOD, *ELSEWHERE, *OF_ISOLATION, *OF_SETTINGS]) == sorted(core.RULES)
+    others = (*ELSEWHERE, *OF_ISOLATION, *OF_SETTINGS, *OF_MAINTENANCE)
+    assert sorted([*GOOD, *others]) == sorted(core.RULES)
 
 
 def test_whatever_a_command_compares_is_tried() -> None:

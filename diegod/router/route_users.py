@@ -1,0 +1,145 @@
+"""Holds the users of the routes that have basic authentication, and polls the BBS for changes.
+
+While the BBS is unavailable, the last users remain valid.
+"""
+
+import asyncio
+from collections.abc import Callable, Iterator, Mapping
+from typing import Literal, Protocol
+
+import structlog
+
+from diegod.contracts.routes import BasicAuth, BasicAuthUser
+from diegod.internal.v1.ring_pb2 import (
+    ReadRouteUsersReply,
+    ReadRouteUsersRequest,
+    RouteUser,
+    RouteUsers,
+    Service,
+)
+from diegod.models.errors import DomainError, Reason
+from diegod.models.network.routes import route_name
+from diegod.models.network.service_directory import ServiceDirectory
+
+_POLL_S = 2.0
+_RETRY_S = 0.3
+#: How long the changes of other routes may wait for the users of a new one.
+_NEW_SECRET_WAIT_S = 2.0
+_PERMANENT = (Reason.PERMISSION_DENIED, Reason.UNIMPLEMENTED, Reason.INVALID_REQUEST)
+_SCHEMES: Mapping[int, Literal["crypt", "sha1", "hmac-sha256"]] = {
+    RouteUser.CRYPT: "crypt",
+    RouteUser.SHA1: "sha1",
+    RouteUser.HMAC_SHA256: "hmac-sha256",
+}
+
+_log = structlog.get_logger("router")
+
+_Key = tuple[str, str]  # the domain and the name of a secret
+
+
+class RouteUserSource(Protocol):
+    async def read_route_users(self, request: ReadRouteUsersRequest) -> ReadRouteUsersReply:
+        """Raises DomainError."""
+
+
+class RouteUserCache:
+    def __init__(self, source: RouteUserSource | None, directory: ServiceDirectory) -> None:
+        """Without a `source`, every route with basic authentication is closed."""
+        self._source = source
+        self._directory = directory
+        self._known: dict[_Key, tuple[BasicAuth, str]] = {}  # with the secret's problem
+        self._requested: set[_Key] = set()
+        self._error: DomainError | None = None  # of the last request
+        self._reading = asyncio.Lock()  # an older reply must not replace a newer one
+
+    def auth_of(self, domain: str, secret: str) -> BasicAuth:
+        """Return the users. A secret that is unknown or unusable has none."""
+        known = self._known.get((domain, secret))
+        return known[0] if known else BasicAuth(f"{domain}/{secret}")
+
+    def problems(self) -> dict[str, str]:
+        """Return why routes are closed, by host name."""
+        found = {}
+        unread = f"the router cannot read it: {self._error.message}" if self._error else ""
+        for service in self._directory.services.values():
+            for route in service.routes.http:
+                known = self._known.get((service.domain, route.basic_auth_secret))
+                if route.basic_auth_secret and (why := known[1] if known else unread):
+                    found[route.hostname] = (
+                        f"route {route_name(route)} responds with 503, because its "
+                        f'secret "{route.basic_auth_secret}" cannot be used: {why}'
+                    )
+        return found
+
+    async def load(self) -> None:
+        """Wait for the first reply, so that a restarted router does not close working routes."""
+        await self._read()
+        while self._error is not None and self._error.reason not in _PERMANENT:
+            await asyncio.sleep(_RETRY_S)
+            await self._read()
+
+    async def read_new(self) -> None:
+        """Read the secrets that routes have just started to name, but wait only briefly."""
+        while not self._wanted().keys() <= self._requested:
+            try:
+                async with asyncio.timeout(_NEW_SECRET_WAIT_S):
+                    await self._read()
+            except TimeoutError:
+                self._requested = set(self._wanted())  # `poll` retries them
+
+    async def poll(self, on_change: Callable[[], None]) -> None:
+        """Runs until it is cancelled."""
+        while True:
+            await asyncio.sleep(_POLL_S)
+            before = dict(self._known)
+            await self._read()
+            if self._known != before:
+                on_change()
+
+    async def _read(self) -> None:
+        async with self._reading:
+            wanted = self._wanted()
+            self._known = {key: each for key, each in self._known.items() if key in wanted}
+            try:
+                while wanted and await self._read_part(wanted):
+                    pass
+            except DomainError as error:
+                if self._error is None:
+                    _log.warning("route_users.read_failed", why=error.message)
+                self._error = error
+            else:
+                self._error = None
+            self._requested = set(wanted)
+
+    async def _read_part(self, wanted: Mapping[_Key, str]) -> bool:
+        """Return whether there are more changes."""
+        if self._source is None:
+            return False
+        request = ReadRouteUsersRequest()
+        for key, guid in wanted.items():
+            version = self.auth_of(*key).salt
+            request.wanted.add(process_guid=guid, secret=key[1], known_version=version)
+        reply = await self._source.read_route_users(request)
+        for each in reply.secrets:
+            self._known[each.domain, each.secret] = (_auth(each), each.problem)
+        return reply.has_more
+
+    def _wanted(self) -> dict[_Key, str]:
+        """Return each secret that a route names, with one LRP that has such a route."""
+        services = self._directory.services.values()
+        return {key: each.process_guid for each in services for key in _secrets_of(each)}
+
+
+def _secrets_of(service: Service) -> Iterator[_Key]:
+    for route in service.routes.http:
+        if route.basic_auth_secret:
+            yield service.domain, route.basic_auth_secret
+
+
+def _auth(read: RouteUsers) -> BasicAuth:
+    users = tuple(
+        BasicAuthUser(each.name, _SCHEMES[each.scheme], each.password_hash)
+        for each in read.users
+        if each.scheme in _SCHEMES  # a later release may add schemes
+    )
+    return BasicAuth(f"{read.domain}/{read.secret}", users, read.version)

@@ -1,0 +1,54 @@
+"""Rejects a request that an application could read as a path that another route protects.
+
+Routes match the path as it was sent. Applications may decode it, ignore case, merge slashes, read a
+backslash as a slash, remove `;parameters`, and resolve `.` and `..`. These rules never change a
+request. Their regular expressions repeat no group, because PCRE reports no match when a long path
+exhausts its stack.
+"""
+
+import re
+from collections.abc import Iterator
+from urllib.parse import unquote_to_bytes
+
+from diegod.contracts.routes import HttpRoute
+from diegod.haproxy.quoting import word
+from diegod.router.rules.parts import RouteRules
+from diegod.router.rules.responses import rejection
+
+_DECODED = "var(txn.decoded_path)"
+_SLASH = r"[/\\]"
+_END = r"([/\\;?#]|[[:space:]]*$)"
+_PARENT = rf"{_SLASH}\.\.{_END}"
+#: The application may drop segments: it has a dot segment or an inner parameter, or starts like a
+#: URL with a host name.
+_IRREGULAR = (rf"{_SLASH}\.\.?{_END}", rf"^[^;]*;[^/\\]*{_SLASH}", f"^{_SLASH}{_SLASH}")
+
+
+def protected_path_rules(route: HttpRoute, _name: str) -> RouteRules:
+    paths = route.options.protected_paths
+    if not paths:
+        return RouteRules()
+    conditions = dict.fromkeys(each for path in paths for each in _conditions(route.path, path))
+    undecodable = (f"!{{ {_DECODED} -m found }}", "{ path -m sub %00 }")
+    decode = RouteRules(("http-request set-var(txn.decoded_path) path,url_dec,lower",))
+    return decode + rejection(route, "protected_path", *undecodable, *conditions)
+
+
+def _conditions(own_path: str, protected_path: str) -> Iterator[str]:
+    own, protected = _segments(own_path), _segments(protected_path)
+    if own[: len(protected)] == protected:  # this route is an exception within the protected path
+        yield _matches(_PARENT)
+        return
+    yield _matches("^" + "".join(f"{_SLASH}+{each}" for each in protected) + _END)
+    yield f"{_matches(*_IRREGULAR)} {_matches(_SLASH + protected[-1] + _END)}"
+
+
+def _segments(path: str) -> list[str]:
+    """Return a regular expression for each segment. HAProxy lowers only ASCII letters."""
+    decoded = unquote_to_bytes(path).lower().decode(errors="replace")
+    escaped = (re.sub(r"[.^$*+?()[{|]", r"\\\g<0>", each) for each in re.split(_SLASH, decoded))
+    return [re.sub("[\0\ufffd]", ".", each) for each in escaped if each]
+
+
+def _matches(*patterns: str) -> str:
+    return f"{{ {_DECODED} -m reg {' '.join(map(word, patterns))} }}"
