@@ -246,3 +246,26 @@ async def test_an_optional_line_that_this_version_rejects_is_left_out(
         await Haproxy(folder).apply(state)
         assert await asked(port) == "a"
         assert known in (folder / "haproxy.cfg").read_text()
+
+
+async def test_a_failed_reload_leaves_the_working_files_and_process(folder: Path) -> None:
+    def contents() -> dict[str, bytes]:
+        return {each.name: each.read_bytes() for each in folder.rglob("*") if each.is_file()}
+
+    async with AsyncExitStack() as stack:
+        port, proxy = free_port(), Haproxy(folder)
+        taken = stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1]
+        web = {"web": ProxyBackend({"a": await answer("a", stack)}, LINES)}
+        good = ProxyState(frame(port), web, files={"kept": b"1", "unused": b"1"})
+        await proxy.apply(good)
+        working, files = contents(), {"kept": b"2", "added": b"2"}
+        # The first fails the check. The second passes it, and fails to start.
+        for line in ("nonsense", f"bind 127.0.0.1:{taken}"):
+            with pytest.raises(HaproxyError):
+                await proxy.apply(ProxyState(f"{frame(port)}\n {line}", web, files=files))
+            assert contents() == working
+            assert await asked(port) == "a"
+        (folder / "of-the-caller").touch()
+        await proxy.apply(replace(good, files=files))
+        assert contents().keys() ^ working.keys() == {"added", "unused", "of-the-caller"}
+        assert {(folder / name).stat().st_mode & 0o777 for name in files} == {0o600}
