@@ -3,7 +3,7 @@
 import asyncio
 import os
 import signal
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from pathlib import Path
 
@@ -136,9 +136,7 @@ class Haproxy:
 
     def retire(self) -> None:
         """Make a running proxy stop listening, and exit after its last connection. Blocking."""
-        for pid in background.running(PROGRAM, self._file):
-            with suppress(ProcessLookupError):
-                os.kill(pid, signal.SIGUSR1)
+        _stop_gracefully(background.running(PROGRAM, self._file))
 
     async def end(self) -> None:
         await asyncio.to_thread(background.end, PROGRAM, self._file)
@@ -195,8 +193,7 @@ class Haproxy:
         """Who served before hands over its sockets, and ends with its last connection. If the new
         one does not begin, it serves on."""
         argv = [program, "-D", "-C", str(self._folder), "-f", str(self._file)]
-        if before := background.running(PROGRAM, self._file):
-            argv += ["-sf", *map(str, before)]
+        before = background.running(PROGRAM, self._file)
         # Sockets of its own would cost the connections that wait at those before. They are gone
         # only if nobody has the control socket: whoever had them was killed.
         # A killed process can still have it for a moment, so each attempt checks again.
@@ -210,6 +207,8 @@ class Haproxy:
                     raise HaproxyError(str(error)) from None
         started = (pid for pid in background.running(PROGRAM, self._file) if pid not in before)
         self._pid = next(started, 0)
+        # Not `-sf`: if a port is in use, that makes the old process stop listening for seconds.
+        _stop_gracefully(before)
 
     def _limits(self) -> ProxyLimits:
         """As many connections as it may have files for. Whoever may, does not serve as root."""
@@ -244,3 +243,9 @@ class Haproxy:
                 self._leaving.pop(server, None)
             elif answer.startswith(_UNDELETABLE):
                 self._leaving[server] = False
+
+
+def _stop_gracefully(pids: Iterable[int]) -> None:
+    for pid in pids:
+        with suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGUSR1)

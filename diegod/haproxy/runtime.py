@@ -73,6 +73,8 @@ async def tell(control: Path, commands: Iterable[str]) -> None:
 
 def is_heard(control: Path) -> bool:
     """Whether a process has this socket, however long it may take to answer."""
+    if not control.exists():
+        return False
     with _short(control) as path, socket.socket(socket.AF_UNIX) as probe:
         probe.setblocking(False)
         try:

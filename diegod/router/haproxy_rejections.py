@@ -39,9 +39,9 @@ class Rejections:
         parts = [each for each in _parts(table) if not self.reason(each)]
         old = [each for each in parts if self._was_accepted(each)]
         new = [each for each in parts if not self._was_accepted(each)]
-        # The changed parts alone make a small configuration, which is checked quickly.
-        await self._bisect(table, [], new, check)
-        if len(self._rejected) == count and old:
+        # A few parts alone make a small configuration, which is checked quickly.
+        await self._bisect(table, None, new, check)
+        if len(self._rejected) == count:
             await self._bisect(table, [], old + new, check)
         return len(self._rejected) > count
 
@@ -50,12 +50,13 @@ class Rejections:
         return before is not None and _without_targets(before) == _without_targets(part)
 
     async def _bisect(
-        self, table: RouteTable, good: list[Part], suspects: Sequence[Part], check: Check
+        self, table: RouteTable, good: list[Part] | None, suspects: Sequence[Part], check: Check
     ) -> None:
-        """Adds each suspect to `good`, or rejects it."""
-        reason = await check(_only(table, [*good, *suspects])) if suspects else ""
+        """Rejects each suspect that fails. `good` collects the others, and is checked with them."""
+        reason = await check(_only(table, [*(good or ()), *suspects])) if suspects else ""
         if not reason:
-            good += suspects
+            if good is not None:
+                good += suspects
         elif len(suspects) == 1:
             self._rejected[_key(suspects[0])] = (_without_targets(suspects[0]), reason)
         else:

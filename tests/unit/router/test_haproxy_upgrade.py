@@ -6,9 +6,15 @@ import sys
 from contextlib import AsyncExitStack
 from pathlib import Path
 
+import pytest
+
 from diegod.contracts.routes import Certificate, HttpRoute, RouteTable
+from diegod.haproxy import checking
+from diegod.haproxy.proxy import PROGRAM
+from diegod.haproxy.state import IDLE_CLOSE_ON_RESPONSE
 from diegod.router.haproxy_emitter import HaproxyEmitter
 from diegod.testing.backend_bench import free_port
+from diegod.world import background
 from tests.unit.router.open_connections import Http2, connected
 from tests.unit.router.real_proxy import needs_haproxy, program
 from tests.unit.router.self_signed import self_signed
@@ -32,6 +38,8 @@ asyncio.run(emitter.emit(RouteTable(http=routes, certificates=(Certificate("web"
 
 
 async def test_clients_of_the_previous_release_get_the_current_routes(folder: Path) -> None:
+    if not checking.accepts_line(background.find_program(PROGRAM) or "", IDLE_CLOSE_ON_RESPONSE):
+        pytest.skip("the previous release cannot run this version of HAProxy")
     port, secure, pem = free_port(), free_port(), self_signed("web.test")
     async with AsyncExitStack() as stack:
         old, new = [await stack.enter_async_context(program(name)) for name in ("old", "new")]
