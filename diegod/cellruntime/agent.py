@@ -59,6 +59,7 @@ from diegod.cellruntime.volumes.manager import CellVolumes
 from diegod.cellruntime.volumes.upkeep import Loop, VolumeUpkeep
 from diegod.contracts.adapters import as_host_repair
 from diegod.contracts.backend import BackendError, ContainerBackend, Owner, ReopensLog
+from diegod.models.network.network_modes import uses_host_network
 from diegod.plugins.types import CheckFactory
 from diegod.v1.record_pb2 import Cell, Resources
 from diegod.world import Clock, Ids
@@ -309,6 +310,8 @@ class Agent:
                 container.definition.domain if container.definition else "",
                 container.definition.rootfs if container.definition else "",
                 container.definition.name if container.definition else "",
+                container.ports,
+                container.definition is None or uses_host_network(container.definition),
             )
             for handle, container in self.machine.containers.items()
             if container.state in MAY_RUN and not container.ended

@@ -43,6 +43,11 @@ COMMANDS: dict[str, list[tuple[str, str, str]]] = {
         ("logs", "shortcuts.logs", "Print the logs of an LRP, instance or task"),
         ("exec", "container_access.exec", "Run a command in a running container"),
         ("cp", "container_access.copy", "Copy files to or from a running container"),
+        (
+            "port-forward",
+            "container_access.port_forward",
+            "Forward local TCP ports to a running container",
+        ),
         ("explain", "observe.explain", "Explain why a container is or is not running"),
         ("story", "observe.story", "Show the history of a task, LRP, instance or cell"),
         (

@@ -6,11 +6,13 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
+from diegod.client.access_logs import AccessLogs
 from diegod.client.audit import Audit
 from diegod.client.brains import Brains
 from diegod.client.cells import Cells
 from diegod.client.connect import Connection, connect
 from diegod.client.domains import Domains
+from diegod.client.forwarded_connection import ForwardedConnection
 from diegod.client.images import ClusterImages
 from diegod.client.imported_images import ImportedImages
 from diegod.client.ingress import Ingress
@@ -30,7 +32,7 @@ from diegod.client.users import Users
 from diegod.client.volumes import Volumes
 from diegod.config.contexts import ClusterTarget, TlsFiles, resolve
 from diegod.v1 import cluster_pb2, record_pb2, stream_pb2
-from diegod.v1.container_pb2 import ExecBeginning, FileTransfer
+from diegod.v1.container_pb2 import ExecBeginning, FileTransfer, PortForward
 from diegod.v1.event_pb2 import WatchReply, WatchRequest
 from diegod.world import Ids, RandomIds
 
@@ -112,6 +114,7 @@ class Client:
         self.registries = Registries(connection.cluster, ids, timeout_s)
         self.settings = ClusterWideSettings(connection.cluster, ids, timeout_s)
         self.users = Users(connection.cluster, ids, timeout_s)
+        self.access_logs = AccessLogs(connection.cluster, timeout_s)
         self.audit = Audit(connection.cluster, timeout_s)
         self.secrets = Secrets(connection.cluster, ids, timeout_s)
         self.imported_images = ImportedImages(connection.cluster, ids, timeout_s)
@@ -191,15 +194,37 @@ class Client:
         """
         return self._remote_program(of, ExecBeginning(files=FileTransfer(path=path, write=True)))
 
+    def forward_port(
+        self,
+        of: record_pb2.Task | record_pb2.ActualLrp,
+        port: int,
+        *,
+        forward_id: str = "",
+        check_only: bool = False,
+    ) -> ForwardedConnection:
+        """Open a TCP connection to a port of a running container, when you read the result.
+
+        Connections with the same `forward_id` share an entry of the audit log. With `check_only`,
+        the result only reports whether the container listens on the port.
+        """
+        forward = PortForward(port=port, check_only=check_only, forward_id=forward_id)
+        begin = self._addressed(of, ExecBeginning(forward=forward))
+        return ForwardedConnection(self.connection.cluster, begin, self.timeout_s)
+
     def _remote_program(
         self, of: record_pb2.Task | record_pb2.ActualLrp, begin: ExecBeginning
     ) -> RemoteProgram:
+        return RemoteProgram(self.connection.cluster, self._addressed(of, begin), self.timeout_s)
+
+    def _addressed(
+        self, of: record_pb2.Task | record_pb2.ActualLrp, begin: ExecBeginning
+    ) -> ExecBeginning:
         begin.conversation_id, begin.cell_id = self._ids.new_id(), of.cell_id
         if isinstance(of, record_pb2.Task):
             begin.task_guid = of.task_guid
         else:
             begin.instance_guid = of.instance_guid
-        return RemoteProgram(self.connection.cluster, begin, self.timeout_s)
+        return begin
 
     def watch(self, request: WatchRequest) -> AsyncIterator[WatchReply]:
         """Yield the raw watch stream of the cluster: current rows, changes and progress marks.

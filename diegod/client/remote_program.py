@@ -88,7 +88,7 @@ class RemoteProgram:
                             self._side.close()
                         else:
                             yield reply
-                        self._side.has_dealt_with(reply.number)
+                        self._acknowledge(reply)
                     lost_at = None
                 if self._is_left:
                     return
@@ -101,6 +101,9 @@ class RemoteProgram:
                 if error.reason not in _RETRYABLE or loop.time() > lost_at + patience_s:
                     raise
                 await asyncio.sleep(_PAUSE_S)
+
+    def _acknowledge(self, reply: ExecReply) -> None:
+        self._side.has_dealt_with(reply.number)
 
     async def _connection(self) -> AsyncIterator[ExecReply]:
         async def requests() -> AsyncIterator[ExecRequest]:

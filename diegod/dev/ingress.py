@@ -14,6 +14,7 @@ from pathlib import Path
 from diegod.dev.layout import HOST, Layout
 from diegod.haproxy.proxy import PROGRAM
 from diegod.process.ports import is_free
+from diegod.router.access_log.serving import serve_access_log
 from diegod.router.haproxy_emitter import HaproxyEmitter
 from diegod.router.registration import keep_registered
 from diegod.router.service import Router
@@ -46,10 +47,12 @@ async def opened(layout: Layout, clock: Clock, ids: Ids) -> AsyncIterator[str]:
     identity = load_identity(layout.router_dir, Role.ROUTER, clock.wall())
     dialer = GrpcDialer(lambda: channel_credentials(identity))
     bbs = RingClient(ClusterClient(dialer, layout.bbs_addresses, clock, ids))
-    emitter = HaproxyEmitter(_folder(layout), {"address": HOST, "http_port": port})
+    settings = {"address": HOST, "http_port": port, "access_log_lines_per_s": 0}
+    emitter = HaproxyEmitter(_folder(layout), settings)
     router = Router(ServiceFeed(bbs), {PROGRAM: emitter}, DOMAIN, users=bbs)
     telling = asyncio.create_task(TrafficReports(bbs, router.requests, from_outside=True).keep())
     registering = asyncio.create_task(keep_registered(bbs, router.registration))
+    serving = asyncio.create_task(serve_access_log(bbs, router.access_log))
     running = asyncio.create_task(router.run())
     try:
         with suppress(TimeoutError):
@@ -60,7 +63,9 @@ async def opened(layout: Layout, clock: Clock, ids: Ids) -> AsyncIterator[str]:
         running.cancel()
         telling.cancel()
         registering.cancel()
-        await asyncio.wait([running, telling, registering])
+        serving.cancel()
+        await asyncio.wait([running, telling, registering, serving])
+        await router.close()
         await bbs.close()
         await dialer.close()
         await remove(layout)

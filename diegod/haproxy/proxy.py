@@ -26,6 +26,8 @@ from diegod.haproxy.traffic import COMMAND, ProxyTally, read_counts
 from diegod.world import background
 
 PROGRAM = "haproxy"
+#: The descriptor at which HAProxy inherits its log pipe.
+LOG_DESCRIPTOR = 9
 #: A removed server's connections are closed only after this long. One that is still being opened
 #: times out before that, and is retried on another server.
 SHUTDOWN_AFTER_S = 1.5
@@ -55,10 +57,15 @@ class Haproxy:
     """`folder` is its own: files of its configuration, and the runtime socket."""
 
     def __init__(
-        self, folder: Path, threads: int = 1, old_processes_max: int | None = None
+        self,
+        folder: Path,
+        threads: int = 1,
+        old_processes_max: int | None = None,
+        log_pipe: Path | None = None,
     ) -> None:
         """`old_processes_max`: how many replaced processes may remain; None: any number."""
         self._folder = folder
+        self._log_pipe = (LOG_DESCRIPTOR, log_pipe) if log_pipe is not None else None
         self._file = folder / checking.CONFIGURATION
         self._control = folder / _CONTROL
         self._threads = threads
@@ -134,6 +141,14 @@ class Haproxy:
             [(_, said)] = await runtime.ask(self._control, [COMMAND])
             tally.take(self._pid, read_counts(said), owner)
 
+    async def info(self) -> dict[str, str]:
+        """The counters of `show info` by name, or nothing if HAProxy does not respond."""
+        try:
+            [(_, lines)] = await runtime.ask(self._control, ["show info"])
+        except runtime.RuntimeRefusedError:
+            return {}
+        return dict(line.partition(": ")[::2] for line in lines.splitlines())
+
     def retire(self) -> None:
         """Make a running proxy stop listening, and exit after its last connection. Blocking."""
         _stop_gracefully(background.running(PROGRAM, self._file))
@@ -200,7 +215,8 @@ class Haproxy:
         for tries_left in reversed(range(_TRIES)):
             hands_over = bool(before) and runtime.is_heard(self._control)
             try:
-                background.begin([*argv, "-x", _CONTROL] if hands_over else argv)
+                handover = ["-x", _CONTROL] if hands_over else []
+                background.begin([*argv, *handover], pipe=self._log_pipe)
                 break
             except background.BackgroundError as error:
                 if not tries_left or not hands_over:

@@ -153,3 +153,7 @@ COMPOSE_NESTING_MAX = 100
 #: The values of one environment file, with their variables expanded.
 EXPANDED_ENVIRONMENT_BYTES_MAX = 16 * KIB * KIB
 DOCUMENT_DEPTH_MAX = 64  # nesting depth of lists and mappings in a spec file
+
+#: The access log lines that a router retains in memory, for all routes together.
+ACCESS_LOG_BYTES_MAX = 32 * KIB * KIB
+ACCESS_LOG_ROUTE_BYTES_MAX = 4 * KIB * KIB  # the access log lines that a router retains per route

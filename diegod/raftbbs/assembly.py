@@ -33,6 +33,7 @@ from diegod.raftbbs.api.internal.route_users import RouteUserService
 from diegod.raftbbs.api.internal.routers import RouterService
 from diegod.raftbbs.api.internal.traffic import TrafficService
 from diegod.raftbbs.api.member_handle import MemberHandle
+from diegod.raftbbs.api.relays.access_logs import AccessLogRelay
 from diegod.raftbbs.api.relays.brain import BrainRelay
 from diegod.raftbbs.api.relays.cached_images import CachedImages
 from diegod.raftbbs.api.relays.containers import ContainerRelay
@@ -196,6 +197,7 @@ def assemble(
             **NetworkNodeService(MemberHandle(member), container_ranges).handlers(),
             **TrafficService(MemberHandle(member), clock.monotonic, earlier_routers).handlers(),
             **IngressService(MemberHandle(member), clock, earlier=earlier_routers).handlers(),
+            **AccessLogRelay(MemberHandle(member), earlier_routers).handlers(),
             **NetworkStatusService(MemberHandle(member), clock.monotonic).handlers(),
         }
     )
@@ -242,7 +244,7 @@ def handlers(
         **MemberService(handle, connected).handlers(),
         **BackupService(handle).handlers(),
         **LogRelay(handle, dialer).handlers(),
-        **ContainerRelay(handle, dialer).handlers(),
+        **ContainerRelay(handle, dialer, wall).handlers(),
         **UsageOfCells(handle, dialer).handlers(),
         **BrainRelay(handle, dialer).handlers(),
     }

@@ -13,6 +13,7 @@ from diegod.haproxy.reloads import ReloadPace
 from diegod.haproxy.slots import Slots
 from diegod.haproxy.traffic import ProxyTally
 from diegod.models.network.traffic import RequestCounts
+from diegod.router.access_log.collector import AccessLog
 from diegod.router.emitter_settings import SettingsReader
 from diegod.router.haproxy_backends import route_backend
 from diegod.router.haproxy_frontends import HEADER_KB, Listeners
@@ -21,9 +22,11 @@ from diegod.router.haproxy_ports import Ports, probe_ports
 from diegod.router.haproxy_rejections import Rejections
 from diegod.router.haproxy_state import RouterProxy, port_name, router_proxy
 from diegod.router.haproxy_upgrade import taking_over
+from diegod.world import RandomIds, SystemClock
 
 _HEADER_KB_RANGE = (16, 512)
 _OLD_PROCESSES, _OLD_PROCESSES_RANGE = 50, (0, 1000)
+_LINES_PER_S, _LINES_PER_S_RANGE = 1000, (0, 100_000)
 
 SCHEMA: Mapping[str, object] = {
     "type": "object",
@@ -56,6 +59,18 @@ SCHEMA: Mapping[str, object] = {
             "default": _OLD_PROCESSES,
             "description": "HAProxy processes that may remain after reloads, for open connections",
         },
+        "access_log": {
+            "type": "boolean",
+            "default": True,
+            "description": "log HTTP requests, for diegod route logs and the log target",
+        },
+        "access_log_lines_per_s": {
+            "type": "integer",
+            "minimum": _LINES_PER_S_RANGE[0],
+            "maximum": _LINES_PER_S_RANGE[1],
+            "default": _LINES_PER_S,
+            "description": "the most access log lines per second for the log target; 0: none",
+        },
     },
 }
 
@@ -79,12 +94,16 @@ class HaproxyEmitter:
             accept_proxy=read.of_type("accept_proxy", bool, False, "true or false"),
             trusted_proxies=read.networks("trusted_proxies"),
             max_header_kb=read.number("max_header_kb", HEADER_KB, *_HEADER_KB_RANGE),
+            has_access_log=read.of_type("access_log", bool, True, "true or false"),
         )
         old_processes_max = read.number("max_old_processes", _OLD_PROCESSES, *_OLD_PROCESSES_RANGE)
+        lines_per_s = read.number("access_log_lines_per_s", _LINES_PER_S, *_LINES_PER_S_RANGE)
         read.done()
+        pipe = state_dir.absolute() / "access-log.pipe" if self._listeners.has_access_log else None
+        self.access_log = AccessLog(pipe, lines_per_s, SystemClock(), RandomIds()) if pipe else None
         self._wants_ipv6 = "address" not in settings
         threads = min(_THREADS_MAX, os.cpu_count() or 1)
-        self._proxy = Haproxy(state_dir, threads, old_processes_max)
+        self._proxy = Haproxy(state_dir, threads, old_processes_max, pipe)
         self._has_started = False
         self._pace = ReloadPace()
         self._rejections = Rejections()
@@ -104,6 +123,9 @@ class HaproxyEmitter:
         return self._route_problems
 
     async def emit(self, table: RouteTable) -> None:
+        if self.access_log is not None:
+            self.access_log.know_instances(table.ports)
+        await self._check_access_log()
         listeners = self._listeners
         if not table.certificates:
             listeners = replace(listeners, https_port=0)
@@ -134,6 +156,7 @@ class HaproxyEmitter:
             raise RouteEmitterError("; ".join(problems))
 
     async def check(self) -> None:
+        await self._check_access_log()
         try:
             await self._proxy.keep_running()
         except HaproxyError as error:
@@ -144,7 +167,16 @@ class HaproxyEmitter:
         return dict(self._tally.counts)
 
     async def close(self) -> None:
-        """It serves on."""
+        """HAProxy continues to serve."""
+        if self.access_log is not None:
+            await self.access_log.close()
+
+    async def _check_access_log(self) -> None:
+        """Call it before a reload: HAProxy needs the pipe, and a new process counts from zero."""
+        if self.access_log is not None:
+            self.access_log.pipe.open()
+            if "DroppedLogs" in (info := await self._proxy.info()):
+                self.access_log.count_dropped(int(info["Pid"]), int(info["DroppedLogs"]))
 
     async def _apply_accepted(self, table: RouteTable, listeners: Listeners) -> bool:
         """Applies every part of the table that HAProxy accepts. Returns whether it reloaded."""

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from diegod.contracts.routes import TcpRoute
 from diegod.haproxy.state import IDLE_CLOSE_ON_RESPONSE, place
 from diegod.router import haproxy_passthrough as passthrough
+from diegod.router.access_log import log_format
 from diegod.router.haproxy_backends import tcp_backend
 from diegod.router.haproxy_certificates import CERTIFICATE_LIST
 from diegod.router.haproxy_forwarded import client_rules, header_rules
@@ -55,6 +56,7 @@ class Listeners:
     ipv6_ports: frozenset[int] = frozenset()  # these also listen on all IPv6 addresses
     max_header_kb: int = HEADER_KB  # of a request or a response
     passthrough_port: int = 0  # the HTTPS port while a route has TLS passthrough, or 0
+    has_access_log: bool = False
 
     @property
     def ports(self) -> frozenset[int]:
@@ -104,6 +106,7 @@ def http_frontend(
     return [
         *lines,
         *(f"    {line}" for line in first),
+        *(f"    {line}" for line in log_format.FRONTEND_LINES if listeners.has_access_log),
         "    http-request set-var(txn.path) path",
         # Removes the port and a trailing dot.
         "    http-request set-var(txn.host)"
@@ -117,6 +120,7 @@ def http_frontend(
         "    http-request set-var(txn.to) "
         f'\'var(txn.host),regsub("^[^.]+","*"),concat(,txn.path,/),{look}\' unless {found}',
         f"    http-request set-var(txn.to) str(/),{look} unless {found}",
+        *(f"    {line}" for line in log_format.SPLIT_MAP_VALUE),
         *(passthrough.misdirected_rules() if names_file else []),
         "    http-request return status 404 content-type text/plain"
         f' string "no route matches this request\\n" unless {found}',

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from diegod.contracts.routes import RouteTable, ServicePort
 from diegod.haproxy.state import ProxyBackend, ProxyState
 from diegod.router import haproxy_passthrough as passthrough
+from diegod.router.access_log.log_format import map_value
 from diegod.router.haproxy_backends import (
     REJECTED,
     http_backends,
@@ -91,9 +92,10 @@ def router_proxy(
         else:
             routes[key] = add_http(name, route.to, rules)
             all_rules += RouteRules(sections=rules.sections, files=rules.files)
+        routes[key] = map_value(routes[key], route.to.domain, route.hostname, route.path)
     for tcp in table.tcp:
         if tcp.external_port in listeners.ports:
-            routes["/"] = add_slot(tcp.to)
+            routes["/"] = map_value(add_slot(tcp.to), tcp.to.domain, "", "/")
         else:
             options = "send-proxy-v2" if tcp.proxy_protocol else ""
             backends[tcp_backend(tcp)] = ProxyBackend(servers_of(tcp.to), ("mode tcp",), options)

@@ -15,6 +15,7 @@ import structlog
 from diegod.contracts.adapters import as_route_emitter
 from diegod.contracts.routes import CountsRequests, RouteEmitter, RouteEmitterError, RouteTable
 from diegod.models.network.traffic import RequestCounts
+from diegod.router.access_log.serving import access_log_of
 from diegod.router.acme import AcmeCertificates
 from diegod.router.certificates import Found, names_of, read_folder
 from diegod.router.registration import registration_of
@@ -70,6 +71,7 @@ class Router:
         self._emitting = {name: _Emitting(emitter) for name, emitter in emitters.items()}
         self._call_max_s = call_max_s
         self.registration = registration_of(domain, emitters.values())
+        self.access_log = access_log_of(emitters.values())
 
     def status(self) -> RouterStatus:
         return RouterStatus(
@@ -88,6 +90,8 @@ class Router:
         """For ever. What serves is told nothing before all services are known again."""
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._feed.follow())
+            if self.access_log is not None:
+                tasks.create_task(self.access_log.collect())
             for name, emitting in self._emitting.items():
                 tasks.create_task(self._keep(name, emitting))
             if self._folder is not None:

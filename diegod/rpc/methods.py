@@ -11,6 +11,7 @@ from typing import Any
 
 from diegod.internal.v1 import blob_pb2, command_pb2, raft_pb2, ring_pb2, volume_copy_pb2
 from diegod.v1 import (
+    access_log_pb2,
     audit_pb2,
     brain_pb2,
     cell_pb2,
@@ -307,6 +308,20 @@ _ROWS: Iterable[Method] = (
         "diegod.v1.LogService/Read", stream_pb2.ReadLogsRequest, stream_pb2.ReadLogsReply,
         CLIENTS | MEMBERS, None, permission=UserAccess.DOMAIN_READER, repeatable=True,
         reply_stream=True, served_by="bbs cell", outlives_record=True,
+    ),
+    Method(  # its handler limits the reply to the user's domains
+        "diegod.v1.AccessLogService/Read", access_log_pb2.ReadAccessLogsRequest,
+        access_log_pb2.ReadAccessLogsReply, CLIENTS, 10.0, permission=UserAccess.ANY_USER,
+        repeatable=True, leader_only=True,
+    ),
+    Method(
+        f"{_RING}/ServeAccessLog", ring_pb2.AccessLogAnswer, ring_pb2.AccessLogQuery,
+        ROUTERS | {"cell"}, None, repeatable=True, leader_only=True, request_stream=True,
+        reply_stream=True, request_bytes_max=4 * MIB,
+    ),
+    Method(
+        f"{_RING}/AuditPortForward", ring_pb2.AuditPortForwardRequest,
+        ring_pb2.AuditPortForwardReply, MEMBERS, 5.0, repeatable=False, leader_only=True,
     ),
     Method(  # a member forwards it in the user's name, so cells need not accept members
         "diegod.v1.ContainerService/Exec", container_pb2.ExecRequest, container_pb2.ExecReply,

@@ -5,6 +5,8 @@ from collections.abc import AsyncIterator, Sequence
 
 from diegod.internal.v1.command_pb2 import Command, Outcome, RegisterRouter
 from diegod.internal.v1.ring_pb2 import (
+    AccessLogAnswer,
+    AccessLogQuery,
     JoinNetworkReply,
     JoinNetworkRequest,
     KeepCertificateReply,
@@ -55,6 +57,7 @@ _REPORT_TRAFFIC = "diegod.internal.v1.RingService/ReportTraffic"
 _REPORT_TRAFFIC_0_2 = "diegod.internal.v1.RingService/TellTraffic"
 _REPORT_ROUTER = "diegod.internal.v1.RingService/ReportRouter"
 _REGISTER_ROUTER = "diegod.internal.v1.RingService/RegisterRouter"
+_SERVE_ACCESS_LOG = "diegod.internal.v1.RingService/ServeAccessLog"
 _RENEW_TIMEOUT_S = 3.0
 
 
@@ -104,6 +107,12 @@ class RingClient:
         """Report this node's router problems and certificates to the leader."""
         reply: ReportRouterReply = await self._client.call(_REPORT_ROUTER, request)
         return reply
+
+    def serve_access_log(
+        self, answers: AsyncIterator[AccessLogAnswer]
+    ) -> AsyncIterator[AccessLogQuery]:
+        """Stream the leader's queries for a router's access log. Raises DomainError."""
+        return self._client.duplex(_SERVE_ACCESS_LOG, answers)
 
     async def read_login(self, host: str) -> ReadLoginReply:
         """Who this cluster is to a registry; for cells alone."""

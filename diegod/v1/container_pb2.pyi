@@ -106,6 +106,7 @@ class ExecBeginning(_message.Message):
     ATTACH_FIELD_NUMBER: _builtins.int
     USER_FIELD_NUMBER: _builtins.int
     WORKING_DIR_FIELD_NUMBER: _builtins.int
+    FORWARD_FIELD_NUMBER: _builtins.int
     task_guid: _builtins.str
     instance_guid: _builtins.str
     cell_id: _builtins.str
@@ -134,6 +135,10 @@ class ExecBeginning(_message.Message):
     def files(self) -> Global___FileTransfer:
         """Copy files instead of running a command"""
 
+    @_builtins.property
+    def forward(self) -> Global___PortForward:
+        """Connect to a TCP port instead of running a command. It needs the cell feature port-forward"""
+
     def __init__(
         self,
         *,
@@ -149,16 +154,46 @@ class ExecBeginning(_message.Message):
         attach: _builtins.bool = ...,
         user: _builtins.str = ...,
         working_dir: _builtins.str = ...,
+        forward: Global___PortForward | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["files", b"files", "instance_guid", b"instance_guid", "of", b"of", "task_guid", b"task_guid", "terminal", b"terminal"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["files", b"files", "forward", b"forward", "instance_guid", b"instance_guid", "of", b"of", "task_guid", b"task_guid", "terminal", b"terminal"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["attach", b"attach", "cell_id", b"cell_id", "command", b"command", "conversation_id", b"conversation_id", "environment", b"environment", "files", b"files", "goes_on", b"goes_on", "instance_guid", b"instance_guid", "of", b"of", "task_guid", b"task_guid", "terminal", b"terminal", "user", b"user", "working_dir", b"working_dir"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["attach", b"attach", "cell_id", b"cell_id", "command", b"command", "conversation_id", b"conversation_id", "environment", b"environment", "files", b"files", "forward", b"forward", "goes_on", b"goes_on", "instance_guid", b"instance_guid", "of", b"of", "task_guid", b"task_guid", "terminal", b"terminal", "user", b"user", "working_dir", b"working_dir"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType_of: _TypeAlias = _typing.Literal["task_guid", "instance_guid"]  # noqa: Y015
     _WhichOneofArgType_of: _TypeAlias = _typing.Literal["of", b"of"]  # noqa: Y015
     def WhichOneof(self, oneof_group: _WhichOneofArgType_of) -> _WhichOneofReturnType_of | None: ...
 
 Global___ExecBeginning: _TypeAlias = ExecBeginning  # noqa: Y015
+
+@_typing.final
+class PortForward(_message.Message):
+    """One TCP connection to the container: `input` is sent to the port, and `output` is received from it."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    PORT_FIELD_NUMBER: _builtins.int
+    CHECK_ONLY_FIELD_NUMBER: _builtins.int
+    FORWARD_ID_FIELD_NUMBER: _builtins.int
+    port: _builtins.int
+    check_only: _builtins.bool
+    """Do not connect. Report only whether the container listens on the port"""
+    forward_id: _builtins.str
+    """At most 128 characters. Connections with the same id share an entry of the audit log"""
+    def __init__(
+        self,
+        *,
+        port: _builtins.int = ...,
+        check_only: _builtins.bool = ...,
+        forward_id: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["check_only", b"check_only", "forward_id", b"forward_id", "port", b"port"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___PortForward: _TypeAlias = PortForward  # noqa: Y015
 
 @_typing.final
 class FileTransfer(_message.Message):
@@ -216,6 +251,7 @@ class ExecReply(_message.Message):
     OUTPUT_FIELD_NUMBER: _builtins.int
     ERRORS_FIELD_NUMBER: _builtins.int
     END_FIELD_NUMBER: _builtins.int
+    OUTPUT_ENDS_FIELD_NUMBER: _builtins.int
     received: _builtins.int
     """The number of the client's last step that the cell has processed"""
     number: _builtins.int
@@ -223,6 +259,8 @@ class ExecReply(_message.Message):
     output: _builtins.bytes
     errors: _builtins.bytes
     """Not used with a terminal, which has a single output stream"""
+    output_ends: _builtins.bool
+    """Only for a port: the container sends no more, and may still receive"""
     @_builtins.property
     def end(self) -> Global___ExecEnd:
         """The last step"""
@@ -235,12 +273,13 @@ class ExecReply(_message.Message):
         output: _builtins.bytes = ...,
         errors: _builtins.bytes = ...,
         end: Global___ExecEnd | None = ...,
+        output_ends: _builtins.bool = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["end", b"end", "errors", b"errors", "output", b"output", "step", b"step"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["end", b"end", "errors", b"errors", "output", b"output", "output_ends", b"output_ends", "step", b"step"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["end", b"end", "errors", b"errors", "number", b"number", "output", b"output", "received", b"received", "step", b"step"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["end", b"end", "errors", b"errors", "number", b"number", "output", b"output", "output_ends", b"output_ends", "received", b"received", "step", b"step"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    _WhichOneofReturnType_step: _TypeAlias = _typing.Literal["output", "errors", "end"]  # noqa: Y015
+    _WhichOneofReturnType_step: _TypeAlias = _typing.Literal["output", "errors", "end", "output_ends"]  # noqa: Y015
     _WhichOneofArgType_step: _TypeAlias = _typing.Literal["step", b"step"]  # noqa: Y015
     def WhichOneof(self, oneof_group: _WhichOneofArgType_step) -> _WhichOneofReturnType_step | None: ...
 

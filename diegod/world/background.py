@@ -49,14 +49,20 @@ def is_one(pid: int, program: str, file: Path) -> bool:
     return False
 
 
-def begin(argv: Sequence[str], open_files_max: int = 0) -> None:
+def begin(
+    argv: Sequence[str], open_files_max: int = 0, pipe: tuple[int, Path] | None = None
+) -> None:
     """Run what goes into the background by itself once it works. It gets nothing of our
-    environment. `open_files_max`: its soft limit; 0: ours. Raises BackgroundError."""
+    environment. `open_files_max`: its soft limit; 0: ours. `pipe`: a descriptor from 3 to 9, and
+    the named pipe that it inherits there. Raises BackgroundError."""
     limited = ("sh", "-c", f'ulimit -Sn {open_files_max}; exec "$@"', "sh")
+    command = [*limited, *argv] if open_files_max else [*argv]
+    if pipe is not None:
+        command[:0] = ("sh", "-c", f'exec "$@" {pipe[0]}<>"$0"', str(pipe[1]))
     with tempfile.TemporaryFile() as said:
         try:
             done = subprocess.run(
-                [*limited, *argv] if open_files_max else argv,
+                command,
                 stdin=subprocess.DEVNULL,
                 stdout=said,
                 stderr=subprocess.STDOUT,

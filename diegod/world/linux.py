@@ -9,6 +9,7 @@ import signal
 
 _PIDFD_SEND_SIGNAL, _PIDFD_OPEN = 424, 434  # the same on x86, Arm, POWER, RISC-V and s390
 _MFD_CLOEXEC = 1
+_CLONE_NEWNET = 0x40000000
 
 
 def pidfd_open(pid: int) -> int:
@@ -28,6 +29,11 @@ def memfd_create(name: str) -> int:
     if hasattr(os, "memfd_create"):
         return os.memfd_create(name)
     return _of_libc("memfd_create", name.encode(), _MFD_CLOEXEC)
+
+
+def enter_network_namespace(descriptor: int) -> None:
+    """Move only the calling thread. Python has `os.setns` from 3.12."""
+    _of_libc("setns", descriptor, _CLONE_NEWNET)
 
 
 def _of_libc(function: str, *arguments: int | bytes | None) -> int:

@@ -46,8 +46,9 @@ PARTS = {
         ("diegod.cellruntime.disk.directories", "LOG_KEEP_BYTES"),
         ("diegod.cellruntime.disk.directories", "STORY_BYTES_MAX"),
         ("diegod.cellruntime.container_access.service", "PROGRAMS_MAX"),
+        ("diegod.cellruntime.container_access.service", "FORWARDS_MAX"),
         ("diegod.cellruntime.container_access.service", "RECONNECT_TIMEOUT_S"),
-        ("diegod.cellruntime.container_access.program", "OUTPUT_BYTES_MAX"),
+        ("diegod.cellruntime.container_access.session", "OUTPUT_BYTES_MAX"),
         ("diegod.cellruntime.container_access.flow", "BYTES_PER_S_MAX"),
     ),
 }

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from diegod.cellruntime.core.keys import InstanceKey, Key, TaskKey
-from diegod.contracts.backend import ContainerBackend
+from diegod.contracts.backend import ContainerBackend, PortSpec
 
 
 @dataclass(frozen=True)
@@ -18,6 +18,8 @@ class ReachableContainer:
     domain: str = ""  # of its definition; empty: the BBS has not said it yet
     rootfs: str = ""  # likewise
     name: str = ""  # of its definition; empty: its guid
+    ports: tuple[PortSpec, ...] = ()
+    may_use_host_network: bool = True  # also while its definition is unknown
 
 
 class ReachableContainers(Protocol):

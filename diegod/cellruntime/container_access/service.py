@@ -1,4 +1,4 @@
-"""The cell's ContainerService: starts exec sessions in containers and reconnects their clients.
+"""The cell's ContainerService: starts exec sessions and port forwards, and reconnects clients.
 
 For a task it uses the latest attempt on this cell. The method table decides who may call it; only
 the user who started a session can reconnect to it.
@@ -14,6 +14,7 @@ import structlog
 
 from diegod.cellruntime.container_access.files import start_archiver
 from diegod.cellruntime.container_access.flow import RateLimiter
+from diegod.cellruntime.container_access.port_session import PortSession
 from diegod.cellruntime.container_access.program import ExecSession, Start
 from diegod.cellruntime.container_access.running import (
     ReachableContainer,
@@ -21,6 +22,7 @@ from diegod.cellruntime.container_access.running import (
     of_instance,
     of_task,
 )
+from diegod.cellruntime.container_access.session import ResumableSession
 from diegod.contracts.adapters import as_interactive_exec
 from diegod.contracts.backend import BackendError, ContainerState
 from diegod.contracts.exec import (
@@ -40,6 +42,9 @@ from diegod.v1.container_pb2 import ExecBeginning, ExecReply, ExecRequest
 RECONNECT_TIMEOUT_S = 15.0
 #: Concurrent `diegod exec` sessions on one cell.
 PROGRAMS_MAX = 400
+#: Concurrent `diegod port-forward` connections on one cell.
+FORWARDS_MAX = 400
+_PORT_MAX = 65535
 #: How often it is looked whether a program runs that is to be given input: during a minute.
 _POLLS_MAX, _PAUSE_S = 3000, 0.02
 _CONVERSATION_ID = re.compile(r"[A-Za-z0-9_-]{16,128}")
@@ -50,7 +55,7 @@ _log = structlog.get_logger("cell")
 @dataclass(frozen=True)
 class _OwnedSession:
     caller: Principal
-    program: ExecSession
+    program: ResumableSession
 
 
 class ContainerService:
@@ -90,7 +95,7 @@ class ContainerService:
         async for reply in program.talk(all_requests()):
             yield reply
 
-    def _program(self, begin: ExecBeginning, caller: Principal) -> ExecSession:
+    def _program(self, begin: ExecBeginning, caller: Principal) -> ResumableSession:
         if not _CONVERSATION_ID.fullmatch(begin.conversation_id):
             raise _invalid(
                 "begin.conversation_id: must be 16 to 128 random letters, digits, - or _"
@@ -104,12 +109,36 @@ class ContainerService:
                 f"the exec session no longer exists on cell {self._cell_id}: the cell restarted, "
                 "or the client was disconnected for too long",
             )
-        return self._start_session(begin, caller)
+        start = self._start_forward if begin.HasField("forward") else self._start_session
+        session = start(begin, caller)
+        self._conversations[begin.conversation_id] = _OwnedSession(caller, session)
+        session.over.add_done_callback(
+            lambda _: self._conversations.pop(begin.conversation_id, None)
+        )
+        return session
+
+    def _count(self, kind: type[ResumableSession]) -> int:
+        return sum(isinstance(each.program, kind) for each in self._conversations.values())
+
+    def _start_forward(self, begin: ExecBeginning, caller: Principal) -> PortSession:
+        forward = begin.forward
+        if not 0 < forward.port <= _PORT_MAX:
+            raise _invalid(f"begin.forward.port: {forward.port} is not a port (1–65535)")
+        if self._count(PortSession) >= FORWARDS_MAX:
+            raise DomainError(
+                Reason.RESOURCE_EXHAUSTED,
+                f"cell {self._cell_id} has reached its limit of {FORWARDS_MAX} forwarded "
+                "connections: close some, or try again later",
+            )
+        container = self._container(begin)
+        if not forward.check_only:
+            _log.info("port.forwarded", handle=container.handle, port=forward.port, by=str(caller))
+        return PortSession(container, forward, self._pace, self._reconnect_timeout_s)
 
     def _start_session(self, begin: ExecBeginning, caller: Principal) -> ExecSession:
         if "\0" in "".join([*begin.command, begin.files.path, begin.user, begin.working_dir]):
             raise _invalid("begin: a path or an argument contains a NUL character")
-        if len(self._conversations) >= PROGRAMS_MAX:
+        if self._count(ExecSession) >= PROGRAMS_MAX:
             raise DomainError(
                 Reason.RESOURCE_EXHAUSTED,
                 f"cell {self._cell_id} has reached its limit of {PROGRAMS_MAX} exec sessions: "
@@ -122,10 +151,6 @@ class ContainerService:
             start = self._transfer(container, begin) or self._command(container, begin)
             handle = container.handle
         program = ExecSession(begin, start, self._pace, self._reconnect_timeout_s)
-        self._conversations[begin.conversation_id] = _OwnedSession(caller, program)
-        program.over.add_done_callback(
-            lambda _: self._conversations.pop(begin.conversation_id, None)
-        )
         _log.info("exec.started", handle=handle, what=_describe(begin), by=str(caller))
         return program
 

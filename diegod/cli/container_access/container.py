@@ -19,6 +19,15 @@ async def find_running(client: "Client", ref: str, command: str) -> Task | Actua
 
     Raises CliError: not found, not running (3), or more than one (2).
     """
+    subject = await find_workload(client, ref, command)
+    if subject.task is not None:
+        return subject.task
+    assert subject.lrp is not None
+    return _instance(subject, subject.lrp.desired_lrp.process_guid)
+
+
+async def find_workload(client: "Client", ref: str, command: str) -> Subject:
+    """Return a running task or an LRP, by its complete name. Raises CliError."""
     subject = await find(client, ref, (TASK, LRP))
     typed = split_instance(ref.removeprefix(f"{subject.kind}:"))[0]
     if subject.task is not None:
@@ -28,12 +37,12 @@ async def find_running(client: "Client", ref: str, command: str) -> Task | Actua
         if task.state != Task.RUNNING:
             state = Task.State.Name(task.state)
             raise CliError(f"task {task.task_guid} is not running ({state})", NOT_FOUND)
-        return task
+        return subject
     assert subject.lrp is not None
     lrp = subject.lrp.desired_lrp
     named(typed, [lrp.process_guid, name_of(lrp)], "LRP", command)
     check_domain(client, lrp, command)
-    return _instance(subject, lrp.process_guid)
+    return subject
 
 
 def _instance(subject: Subject, guid: str) -> ActualLrp:

@@ -1,13 +1,12 @@
 """`diegod audit`: prints the audit log of changes made by users."""
 
 import asyncio
-import re
-from datetime import datetime
 from typing import Annotated
 
 import typer
 
-from diegod.cli.terminal.errors import USAGE, CliError, one_line
+from diegod.cli.terminal.errors import one_line
+from diegod.cli.terminal.moments import since_s
 from diegod.cli.terminal.render import Column, RecordView, print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import single, verb
@@ -17,8 +16,6 @@ from diegod.v1.audit_pb2 import AuditEntry, ListAuditRequest
 
 app = single()
 
-_UNITS_S = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
-_AGO = re.compile(r"(\d{1,9})([smhdw])")
 _LOOK_AGAIN_S = 1.0
 
 
@@ -55,7 +52,7 @@ async def audit(
     now = session.clock.wall()
     request = ListAuditRequest(user=user, entries_max=lines)
     if since:
-        request.since.CopyFrom(stamp(int(_moment(since, now) * NS_PER_S)))
+        request.since.CopyFrom(stamp(int(since_s(since, now) * NS_PER_S)))
     async with session.client() as client:
         reply = await client.audit.list(request)
         print_rows(session, _VIEW, list(reply.entries))
@@ -75,17 +72,6 @@ def _print(session: Session, entry: AuditEntry) -> None:
         )
     else:
         print_row(session, _VIEW, entry)
-
-
-def _moment(text: str, now: float) -> float:
-    """In seconds since 1970; a time without a zone is that of this machine."""
-    if ago := _AGO.fullmatch(text.strip().lower()):
-        return now - int(ago[1]) * _UNITS_S[ago[2]]
-    try:
-        return datetime.fromisoformat(text.strip()).timestamp()
-    except (ValueError, OverflowError, OSError):
-        hint = "Use a duration such as 30m, 12h or 7d, or a timestamp such as 2026-12-24T08:00"
-        raise CliError(f"--since: {one_line(text)} is not a valid time. {hint}", USAGE) from None
 
 
 def _what(entry: AuditEntry) -> str:

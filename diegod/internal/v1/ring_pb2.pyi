@@ -5,6 +5,7 @@ The requests that brains and cells send to the BBS. Not for clients: they may ch
 
 from collections import abc as _abc
 from diegod.internal.v1 import command_pb2 as _command_pb2
+from diegod.v1 import access_log_pb2 as _access_log_pb2
 from diegod.v1 import definition_pb2 as _definition_pb2
 from diegod.v1 import ingress_pb2 as _ingress_pb2
 from diegod.v1 import record_pb2 as _record_pb2
@@ -376,6 +377,102 @@ class ReportTrafficReply(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___ReportTrafficReply: _TypeAlias = ReportTrafficReply  # noqa: Y015
+
+@_typing.final
+class AccessLogQuery(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NUMBER_FIELD_NUMBER: _builtins.int
+    FILTER_FIELD_NUMBER: _builtins.int
+    TAIL_LINES_FIELD_NUMBER: _builtins.int
+    CURSOR_FIELD_NUMBER: _builtins.int
+    number: _builtins.int
+    tail_lines: _builtins.int
+    cursor: _builtins.str
+    @_builtins.property
+    def filter(self) -> _access_log_pb2.AccessLogFilter:
+        """Its domains are limited to those of the user"""
+
+    def __init__(
+        self,
+        *,
+        number: _builtins.int = ...,
+        filter: _access_log_pb2.AccessLogFilter | None = ...,
+        tail_lines: _builtins.int = ...,
+        cursor: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["filter", b"filter"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cursor", b"cursor", "filter", b"filter", "number", b"number", "tail_lines", b"tail_lines"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___AccessLogQuery: _TypeAlias = AccessLogQuery  # noqa: Y015
+
+@_typing.final
+class AccessLogAnswer(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NUMBER_FIELD_NUMBER: _builtins.int
+    LOG_FIELD_NUMBER: _builtins.int
+    number: _builtins.int
+    """The number of the query"""
+    @_builtins.property
+    def log(self) -> _access_log_pb2.RouterAccessLog: ...
+    def __init__(
+        self,
+        *,
+        number: _builtins.int = ...,
+        log: _access_log_pb2.RouterAccessLog | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["log", b"log"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["log", b"log", "number", b"number"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___AccessLogAnswer: _TypeAlias = AccessLogAnswer  # noqa: Y015
+
+@_typing.final
+class AuditPortForwardRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    USER_FIELD_NUMBER: _builtins.int
+    CONTAINER_FIELD_NUMBER: _builtins.int
+    PORT_FIELD_NUMBER: _builtins.int
+    user: _builtins.str
+    container: _builtins.str
+    """Such as db/0, or a task's guid"""
+    port: _builtins.int
+    def __init__(
+        self,
+        *,
+        user: _builtins.str = ...,
+        container: _builtins.str = ...,
+        port: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["container", b"container", "port", b"port", "user", b"user"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___AuditPortForwardRequest: _TypeAlias = AuditPortForwardRequest  # noqa: Y015
+
+@_typing.final
+class AuditPortForwardReply(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    def __init__(
+        self,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___AuditPortForwardReply: _TypeAlias = AuditPortForwardReply  # noqa: Y015
 
 @_typing.final
 class SubmitRequest(_message.Message):

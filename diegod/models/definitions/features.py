@@ -17,6 +17,8 @@ Definition = TaskDefinition | LrpDefinition
 HOST_ACCESS = "host-access"
 #: The cell applies the user and the working directory of an exec request.
 EXEC_OVERRIDES = "exec-overrides"
+#: The cell connects an exec request to a port of the container.
+PORT_FORWARD = "port-forward"
 #: In a request for the service feed: the cell needs the cluster network, not only a proxy's rows.
 CLUSTER_NETWORK = "cluster-network"
 #: The cell resolves names per domain, and applies aliases, host names, extra hosts and networks.
@@ -156,7 +158,11 @@ _OF_ROUTE_FIELD: Mapping[str, str] = {
 
 #: What the nodes of this release report.
 CELL_FEATURES = frozenset(
-    {*_OF_FIELD.values(), *_OF_CONTENT, EXEC_OVERRIDES, HOST_ACCESS, GRANTS, ROUTE_OPTIONS}
+    {
+        *_OF_FIELD.values(),
+        *_OF_CONTENT,
+        *(EXEC_OVERRIDES, PORT_FORWARD, HOST_ACCESS, GRANTS, ROUTE_OPTIONS),
+    }
 )
 ROUTER_FEATURES = frozenset(_OF_ROUTE_FIELD.values())
 

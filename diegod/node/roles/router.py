@@ -21,6 +21,7 @@ from diegod.process import identity
 from diegod.process.endpoints import known_endpoints
 from diegod.process.renewal import keep_certificate, keep_in_touch, kept_in_touch
 from diegod.process.statuses import NOT_CURABLE, StartError
+from diegod.router.access_log.serving import serve_access_log
 from diegod.router.acme import AcmeCertificates
 from diegod.router.lego import Lego
 from diegod.router.registration import keep_registered
@@ -59,8 +60,9 @@ async def run(settings: Settings, clock: Clock, ids: Ids, ready: Ready) -> None:
 
     keeping = keep_in_touch(who.source, cluster, clock, ids, data)
     registering = keep_registered(bbs, router.registration)
+    serving = serve_access_log(bbs, router.access_log)
     telling = asyncio.gather(
-        traffic.keep(), registering, *([mesh.keep()] if mesh is not None else [])
+        traffic.keep(), registering, serving, *([mesh.keep()] if mesh is not None else [])
     )
     announcing = asyncio.create_task(_announce(router, lambda: ready(health)))
     try:
@@ -100,6 +102,7 @@ async def router_beside(
     router = make_router(settings, feed_of(bbs, mesh), sharing, clock)
     keeping.append(TrafficReports(bbs, router.requests, from_outside=True).keep())
     keeping.append(keep_registered(bbs, router.registration))
+    keeping.append(serve_access_log(bbs, router.access_log))
     running = [asyncio.create_task(each) for each in (_run_again_and_again(router), *keeping)]
     try:
         yield

@@ -30,7 +30,8 @@ class AuditTrail:
             self._entries.append(last)
         last.revision = revision
         last.count += 1
-        if len(last.names) < _NAMES_MAX and (name := _name(decision)):
+        name = command.port_forward.container or _name(decision)
+        if name and len(last.names) < _NAMES_MAX:
             last.names.append(name)
 
     def write(self, tables: Tables, transaction: WriteTransaction) -> None:

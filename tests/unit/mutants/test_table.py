@@ -47,6 +47,7 @@ WITHOUT_GUARD = {
     "remove_token",
     "remove_machine",
     "register_router",
+    "port_forward",
     "hold_image",
     "control_schedule",
 }

@@ -1,28 +1,34 @@
 """ContainerService on a member: finds the cell that has the container, and relays the stream."""
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 
+from diegod.models.definitions import features
+from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.api.relays.container_location import locate_container
+from diegod.raftbbs.api.relays.port_forward_audit import PortForwardAudit
 from diegod.raftbbs.api.workloads.restrictions import check_exec
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
 from diegod.rpc.methods import method
 from diegod.security.identity import Principal
-from diegod.v1.container_pb2 import ExecReply, ExecRequest
+from diegod.v1.container_pb2 import ExecBeginning, ExecReply, ExecRequest
+from diegod.v1.record_pb2 import Cell
 
 EXEC = "diegod.v1.ContainerService/Exec"
+_FORWARD_ID_CHARS_MAX = 128
 
 
 class ContainerRelay:
     """Back-pressured: the next step is taken from one side when the other has the last one."""
 
-    def __init__(self, handle: MemberHandle, dialer: Dialer) -> None:
+    def __init__(self, handle: MemberHandle, dialer: Dialer, wall: Callable[[], float]) -> None:
         self._handle = handle
         self._dialer = dialer
+        self._audit = PortForwardAudit(handle, dialer, wall)
 
     def handlers(self) -> Handlers:
-        return {EXEC: self.exec}
+        return {EXEC: self.exec, **self._audit.handlers()}
 
     async def exec(
         self, requests: AsyncIterator[ExecRequest], caller: Principal
@@ -34,6 +40,9 @@ class ContainerRelay:
         if not first.begin.goes_on:
             with self._handle.state() as state:
                 check_exec(state, caller, first.begin, cell)
+            if first.begin.HasField("forward"):
+                _check_forward(first.begin, cell)
+                await self._audit.record(first.begin, caller)
 
         async def heard() -> AsyncIterator[ExecRequest]:
             yield first
@@ -44,3 +53,11 @@ class ContainerRelay:
             cell.address, method(EXEC), heard(), None, caller.uri
         ):
             yield reply
+
+
+def _check_forward(begin: ExecBeginning, cell: Cell) -> None:
+    if len(begin.forward.forward_id) > _FORWARD_ID_CHARS_MAX:
+        message = f"begin.forward.forward_id: is longer than {_FORWARD_ID_CHARS_MAX} characters"
+        raise DomainError(Reason.INVALID_REQUEST, message)
+    if why := features.lacking(features.of_cell(cell), [features.PORT_FORWARD]):
+        raise DomainError(Reason.UNIMPLEMENTED, f"cell {cell.cell_id} {why}")

@@ -9,7 +9,7 @@ from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
 from diegod.models.timestamps import stamp
 from diegod.raftbbs.core.decision import Decision, RecordRemoved, RecordsKept, Refused
-from diegod.raftbbs.core.formats import FORMAT_3
+from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.record_kind import (
     USER,
@@ -41,6 +41,11 @@ def remove(view: View, command: c.RemoveUser, context: CommandContext) -> Decisi
     return RecordRemoved(user, context.revision)
 
 
+def audit_port_forward(view: View, command: c.PortForward, context: CommandContext) -> Decision:
+    """It changes no record, but needs a revision: that is the key of its entry in the audit log."""
+    return RecordsKept((), context.revision)
+
+
 def _user(
     name: str, role: User.Role.ValueType, domains: Iterable[str], context: CommandContext
 ) -> User:
@@ -63,5 +68,9 @@ KIND = RecordKind(
     key=lambda user: user.name,
     key_fields=("name",),
     from_format=FORMAT_3,
-    commands={"save_user": CommandRule(USER, save), "remove_user": CommandRule(USER, remove)},
+    commands={
+        "save_user": CommandRule(USER, save),
+        "remove_user": CommandRule(USER, remove),
+        "port_forward": CommandRule(USER, audit_port_forward, from_format=FORMAT_4),
+    },
 )

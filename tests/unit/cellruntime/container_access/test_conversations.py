@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 import pytest
 import pytest_asyncio
 
-from diegod.cellruntime.container_access import program as inside
+from diegod.cellruntime.container_access import session as inside
 from diegod.models.errors import DomainError, Reason
 from tests.unit.cellruntime.container_access.plain_programs import Cell
 

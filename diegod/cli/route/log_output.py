@@ -1,0 +1,87 @@
+"""Prints access log lines to stdout, and warnings about missing lines to stderr."""
+
+import sys
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Any
+
+from diegod.cli.terminal.errors import one_line
+from diegod.cli.terminal.render import print_json, print_yaml
+from diegod.cli.terminal.session import Output, Session
+from diegod.v1.access_log_pb2 import AccessLogLine, RouterAccessLog
+
+if TYPE_CHECKING:
+    from diegod.client.access_logs import AccessLogBatch
+
+_PROBLEMS = {
+    RouterAccessLog.UNREACHABLE: "is not responding, so its requests are missing. Check that it is "
+    "running, or remove it with diegod machine rm",
+    RouterAccessLog.OUTDATED: "runs a version of diegod without access logs, so its requests are "
+    "missing. Upgrade it",
+    RouterAccessLog.DISABLED: "has no access log, so its requests are missing. It requires the "
+    "emitter haproxy with access_log = true",
+}
+
+
+class AccessLogPrinter:
+    def __init__(self, session: Session) -> None:
+        self._output = session.output
+        self._routers: dict[str, RouterAccessLog] = {}  # as of the previous batch
+
+    def print(self, batch: "AccessLogBatch") -> None:
+        for line in batch.lines:
+            if self._output is Output.JSON:
+                print_json(_form(line))
+            elif self._output is Output.YAML:
+                print_yaml(_form(line))
+            else:
+                print(_text(line, wide=self._output is Output.WIDE))
+        for router_id, state in batch.routers.items():
+            for warning in _warnings(self._routers.get(router_id, RouterAccessLog()), state):
+                sys.stdout.flush()
+                print(f"diegod: router {one_line(router_id)} {warning}", file=sys.stderr)
+            self._routers[router_id] = state if not state.problem else self._still(state)
+
+    def _still(self, state: RouterAccessLog) -> RouterAccessLog:
+        """A router with a problem reports no totals, so its earlier total remains valid."""
+        before = self._routers.get(state.router_id, state)
+        return RouterAccessLog(problem=state.problem, dropped_lines=before.dropped_lines)
+
+
+def _warnings(before: RouterAccessLog, now: RouterAccessLog) -> Iterator[str]:
+    if now.problem != before.problem:
+        unknown = "cannot provide its access log" if now.problem else "is responding again"
+        yield _PROBLEMS.get(now.problem, unknown)
+    if now.restarted:
+        yield "has restarted. Requests from just before the restart may be missing"
+    if now.missed_lines:
+        yield f"discarded {now.missed_lines} lines before this command could read them"
+    dropped = now.dropped_lines - (0 if now.restarted else before.dropped_lines)
+    if dropped > 0:
+        yield f"dropped {dropped} lines (of all routes) while it was overloaded or stopped"
+
+
+def _time(line: AccessLogLine) -> str:
+    return f"{line.at.ToDatetime().isoformat(timespec='milliseconds')}Z"
+
+
+def _text(line: AccessLogLine, *, wide: bool) -> str:
+    """The fields before the reason contain no spaces, so awk and cut can split a line."""
+    fields = [
+        _time(line),
+        line.client,
+        line.method,
+        f"{line.host}{line.path}",
+        str(line.status or ""),
+        f"{line.response_bytes}B",
+        f"{line.duration_ms}ms",
+        line.instance or line.instance_guid,
+        *([line.domain, line.router_id] if wide else []),
+    ]
+    text = f"{' '.join(each or '-' for each in fields)} {line.reason_text}".rstrip()
+    return text if text.isprintable() else one_line(text)
+
+
+def _form(line: AccessLogLine) -> dict[str, Any]:
+    """Every key is always present, and numbers are numbers."""
+    fields = {field.name: getattr(line, field.name) for field in line.DESCRIPTOR.fields}
+    return fields | {"at": _time(line)}

@@ -1,0 +1,111 @@
+"""The access log of one router: reads HAProxy's lines, retains and forwards them, and queries."""
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Protocol, runtime_checkable
+
+import structlog
+
+from diegod.contracts.routes import ServicePort
+from diegod.internal.v1.ring_pb2 import AccessLogQuery
+from diegod.router.access_log import queries
+from diegod.router.access_log.buffers import RouteBuffers
+from diegod.router.access_log.forwarding import LogForwarder
+from diegod.router.access_log.log_format import SEPARATOR, UNSET, line_of_failed_connection
+from diegod.router.access_log.pipe import LogPipe
+from diegod.v1.access_log_pb2 import AccessLogLine, RouterAccessLog
+from diegod.world import Clock, Ids
+
+#: Lines are read in batches, which costs far less than reading each line when it arrives.
+_BATCH_S = 0.05
+_REPORT_EVERY_S = 10.0
+#: Lines outlive their instances, so this many names of removed instances are retained.
+_FORMER_INSTANCES_MAX = 10_000
+
+_log = structlog.get_logger("router")
+
+
+class AccessLog:
+    def __init__(self, pipe: Path, forwarded_per_s: int, clock: Clock, ids: Ids) -> None:
+        self.pipe = LogPipe(pipe)
+        self._clock = clock
+        self._run_id = ids.new_id()
+        self._buffers = RouteBuffers()
+        self._forwarder = LogForwarder(forwarded_per_s, self._name_instance)
+        self._instance_names: dict[str, str] = {}  # by guid; the current instances are last
+        self._dropped_by_pid: dict[int, int] = {}
+        self._dropped_lines = 0
+
+    def know_instances(self, ports: Iterable[ServicePort]) -> None:
+        current = {
+            target.instance_guid: f"{port.process_guid}/{target.index}"
+            for port in ports
+            for target in port.targets
+        }
+        former = [each for each in self._instance_names.items() if each[0] not in current]
+        self._instance_names = dict(former[-_FORMER_INSTANCES_MAX:]) | current
+
+    def count_dropped(self, pid: int, total: int) -> None:
+        """`total`: the lines that this HAProxy process has dropped since it started."""
+        if (count := total - self._dropped_by_pid.get(pid, 0)) > 0:
+            self._dropped_lines += count
+            _log.warning("access_log.dropped", lines=count, why="the router did not read in time")
+        self._dropped_by_pid = {pid: total}
+
+    async def collect(self) -> None:
+        """Runs until it is cancelled."""
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._report_skipped())
+            while True:
+                await self.pipe.wait_for_lines()
+                await asyncio.sleep(_BATCH_S)
+                self._read()
+
+    async def answer(self, query: AccessLogQuery) -> RouterAccessLog:
+        self._read()
+        selection = queries.select(self._buffers, query, self._run_id)
+        log = await asyncio.to_thread(queries.answer, selection)
+        log.dropped_lines = self._dropped_lines
+        for line in log.lines:
+            self._name_instance(line)
+        return log
+
+    async def close(self) -> None:
+        self.pipe.close()
+        await asyncio.to_thread(self._forwarder.close)
+
+    def _read(self) -> None:
+        by_tag: defaultdict[bytes, list[bytes]] = defaultdict(list)
+        for line in self.pipe.read_lines():
+            tag, separator, rest = line.partition(SEPARATOR)
+            if separator:
+                by_tag[tag].append(rest)
+            elif failure := line_of_failed_connection(line, self._clock.wall()):
+                by_tag[UNSET].append(failure)
+        if by_tag:
+            self._buffers.add(by_tag)
+            self._forwarder.forward(by_tag, self._clock.monotonic())
+
+    def _name_instance(self, line: AccessLogLine) -> None:
+        line.instance = self._instance_names.get(line.instance_guid, "")
+
+    async def _report_skipped(self) -> None:
+        reported = self._forwarder.skipped_lines
+        while True:
+            await asyncio.sleep(_REPORT_EVERY_S)
+            if count := self._forwarder.skipped_lines - reported:
+                reported += count
+                rate = self._forwarder.lines_per_s
+                why = f"the log target is slow, or the rate exceeds access_log_lines_per_s ({rate})"
+                _log.warning("access_log.not_forwarded", lines=count, why=why)
+
+
+@runtime_checkable
+class HasAccessLog(Protocol):
+    """An emitter whose proxy logs requests."""
+
+    @property
+    def access_log(self) -> AccessLog | None:
+        """None: it is turned off."""

@@ -1,0 +1,151 @@
+"""The format in which HAProxy logs a request, and its parser. Pure.
+
+A line starts with the tag of its route, so the router can store it without parsing the rest. The
+tag is part of the route's map entry, and so names the domain that owned the route when the request
+arrived. Query strings and headers may contain credentials, and are never logged.
+"""
+
+import re
+import zlib
+from dataclasses import dataclass
+from urllib.parse import quote, unquote
+
+from diegod.haproxy.proxy import LOG_DESCRIPTOR
+from diegod.models.timestamps import stamp
+from diegod.router.access_log.reasons import reason_of, reason_text
+from diegod.v1.access_log_pb2 import AccessLogLine
+
+#: What HAProxy logs for a value that is not set.
+UNSET = b"-"
+SEPARATOR = b"\t"
+#: A write to a pipe is atomic up to 4096 bytes, so lines of several processes never mix.
+_LINE_BYTES_MAX = 4000
+#: The converter `json` escapes the separator, and all bytes that are not printable ASCII.
+_FIELDS = (
+    "%[var(txn.route)]",
+    "%[date(0,us)]",
+    "%ST",
+    "%B",
+    "%Ta",
+    "%Tr",
+    "%ts",
+    "%s",
+    "%ci",
+    "%[var(txn.client)]",
+    "%[var(txn.reason)]",
+    "%[var(txn.method),bytes(0,32),json]",
+    "%[var(txn.host),bytes(0,255),json]",
+    "%[var(txn.path),bytes(0,1024),json]",
+)
+_FORMAT = "\\t".join(_FIELDS)
+FRONTEND_LINES = (
+    f"log fd@{LOG_DESCRIPTOR} len {_LINE_BYTES_MAX} format raw local0 info",
+    f"log-format {_FORMAT}",
+    "option dontlognull",
+    "http-request set-var(txn.method) method",
+)
+#: They follow the lookup in the map of routes, and leave only the backend in `txn.to`.
+SPLIT_MAP_VALUE = (
+    "http-request set-var(txn.route) var(txn.to),field(2,|)",
+    "http-request set-var(txn.to) var(txn.to),field(1,|)",
+)
+
+_ESCAPE = re.compile(rb"\\u00([0-9a-fA-F]{2})|\\(.)")
+_ESCAPED = {b"b": b"\b", b"f": b"\f", b"n": b"\n", b"r": b"\r", b"t": b"\t"}
+_PRINTABLE = bytes(range(0x21, 0x7F))
+#: Java servers put the session id into the path.
+_PRIVATE_PART = re.compile(r"[?#].*|;jsessionid=[^/]*", re.IGNORECASE)
+#: HAProxy logs a connection that fails before its first request in a format of its own.
+_FAILED_CONNECTION = re.compile(rb"(\S+):\d+ \[[^\]]*\] \S+: (.*)")
+
+
+@dataclass(frozen=True)
+class RouteTag:
+    domain: str = ""  # "": the request matched no route
+    hostname: str = ""  # of the route; "": it receives the requests for any host name
+
+
+def map_value(backend: str, domain: str, hostname: str, path: str) -> str:
+    """The value of a route in the map of routes. Each route has its own tag."""
+    return f"{backend}|{quote(domain, '')},{quote(hostname, '*')},{zlib.crc32(path.encode()):x}"
+
+
+def parse_tag(tag: bytes) -> RouteTag:
+    if tag == UNSET:
+        return RouteTag()
+    domain, _, rest = tag.decode(errors="replace").partition(",")
+    return RouteTag(unquote(domain), unquote(rest.partition(",")[0]))
+
+
+@dataclass(slots=True)
+class RawLine:
+    """A line after its tag. The fields are decoded on demand, because most lines are filtered."""
+
+    fields: list[bytes]
+    at_ns: int
+    status: int
+
+    @property
+    def host(self) -> str:
+        return _text(self.fields[11]).rpartition("@")[2]
+
+    @property
+    def path(self) -> str:
+        return _PRIVATE_PART.sub("", _text(self.fields[12]))
+
+    def message(self, route: RouteTag) -> AccessLogLine:
+        size, total_ms, response_ms, state, server, peer, client, word, method = self.fields[2:11]
+        reason = reason_of(
+            self.status,
+            _text(state),
+            _text(word),
+            has_route=bool(route.domain),
+            has_response=not response_ms.startswith(b"-"),
+            has_instance=not server.startswith(b"<"),
+        )
+        return AccessLogLine(
+            at=stamp(self.at_ns),
+            client=_text(client) or _text(peer),
+            method=_text(method),
+            host=self.host,
+            path=self.path,
+            status=self.status,
+            response_bytes=int(size) if size.isdigit() else 0,
+            duration_ms=int(total_ms) if total_ms.isdigit() else 0,
+            instance_guid="" if server.startswith(b"<") else _text(server),
+            domain=route.domain,
+            reason=reason,
+            reason_text=reason_text(reason),
+        )
+
+
+def parse_line(line: bytes) -> RawLine | None:
+    """`line` is without its tag. Returns None if it has another format."""
+    fields = line.split(SEPARATOR)
+    if len(fields) != len(_FIELDS) - 1 or not fields[0].isdigit():
+        return None
+    return RawLine(fields, int(fields[0]) * 1000, int(fields[1]) if fields[1].isdigit() else 0)
+
+
+def line_of_failed_connection(message: bytes, now_s: float) -> bytes | None:
+    """Converts HAProxy's message about a failed handshake to a line without a tag."""
+    found = _FAILED_CONNECTION.fullmatch(message)
+    if found is None:
+        return None
+    word = b"tls_handshake" if b"SSL" in found[2] else b"bad_connection"
+    start = (b"%d" % (now_s * 1e6), b"-1", b"0", b"0", b"-1", b"--", b"<NOSRV>", found[1])
+    return SEPARATOR.join((*start, UNSET, word, UNSET, UNSET, UNSET))
+
+
+def _text(field: bytes) -> str:
+    """Printable ASCII without spaces. Other bytes are percent-encoded."""
+    if field == UNSET:
+        return ""
+    field = field.replace(b"\\/", b"/") if b"\\\\" not in field else field
+    if b"\\" in field:
+        field = _ESCAPE.sub(_unescaped, field)
+    return quote(field, _PRINTABLE) if field.translate(None, _PRINTABLE) else field.decode()
+
+
+def _unescaped(escape: re.Match[bytes]) -> bytes:
+    return bytes([int(escape[1], 16)]) if escape[1] else _ESCAPED.get(escape[2], escape[2])

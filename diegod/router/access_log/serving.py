@@ -1,0 +1,56 @@
+"""Answers the leader's queries for access log lines, over a stream that the router opens."""
+
+import asyncio
+from collections.abc import AsyncIterator, Iterable
+from typing import Protocol
+
+import structlog
+
+from diegod.internal.v1.ring_pb2 import AccessLogAnswer, AccessLogQuery
+from diegod.models.errors import DomainError, Reason
+from diegod.router.access_log.collector import AccessLog, HasAccessLog
+from diegod.v1.access_log_pb2 import RouterAccessLog
+
+_RECONNECT_S = 0.25
+#: For a leader of an earlier release.
+_UNSUPPORTED_S = 5.0
+
+_log = structlog.get_logger("router")
+
+
+class QuerySource(Protocol):
+    def serve_access_log(
+        self, answers: AsyncIterator[AccessLogAnswer]
+    ) -> AsyncIterator[AccessLogQuery]:
+        """Raises DomainError."""
+
+
+def access_log_of(emitters: Iterable[object]) -> AccessLog | None:
+    return next((each.access_log for each in emitters if isinstance(each, HasAccessLog)), None)
+
+
+async def serve_access_log(bbs: QuerySource, log: AccessLog | None) -> None:
+    """Runs until it is cancelled. A router without a log reports that in each answer."""
+    while True:
+        pause_s = _RECONNECT_S
+        try:
+            await _serve_one_stream(bbs, log)
+        except DomainError as error:
+            _log.debug("access_log.disconnected", why=error.message)
+            if error.reason is Reason.UNIMPLEMENTED:
+                pause_s = _UNSUPPORTED_S
+        await asyncio.sleep(pause_s)
+
+
+async def _serve_one_stream(bbs: QuerySource, log: AccessLog | None) -> None:
+    """Queries are answered one by one, so readers occupy at most one thread of the router."""
+    answered: asyncio.Queue[AccessLogAnswer] = asyncio.Queue()
+
+    async def answers() -> AsyncIterator[AccessLogAnswer]:
+        while True:
+            yield await answered.get()
+
+    async for query in bbs.serve_access_log(answers()):
+        disabled = RouterAccessLog(problem=RouterAccessLog.DISABLED)
+        found = disabled if log is None else await log.answer(query)
+        answered.put_nowait(AccessLogAnswer(number=query.number, log=found))
