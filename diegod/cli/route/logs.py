@@ -14,7 +14,7 @@ from diegod.cli.terminal.moments import since_s
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.models.errors import DomainError, Reason
-from diegod.models.network.routes import hostname_problems
+from diegod.models.network.host_names import hostname_problems, split_route
 from diegod.models.timestamps import NS_PER_S, stamp
 from diegod.v1.access_log_pb2 import AccessLogFilter, StatusRange
 
@@ -125,11 +125,11 @@ def _filter_of(address: str) -> AccessLogFilter:
     """Accepts a URL as well, as copied from a browser."""
     if not address:
         return AccessLogFilter()
-    host, slash, path = re.sub(r"^https?://|[?#].*", "", address).partition("/")
-    host = re.sub(r"\.?(:[0-9]+)?$", "", host).lower()
+    without_query = re.sub(r"[?#].*", "", address)
+    host, path = split_route(re.sub(r"^((?:https?://)?[^/:]+):[0-9]+", r"\1", without_query))
     if problem := next(hostname_problems("", host), None):
-        raise CliError(f"{one_line(address)}: {problem}", USAGE)
-    return AccessLogFilter(host=host, path=f"{slash}{path}".removesuffix("/*"))
+        raise CliError(problem.message, USAGE)
+    return AccessLogFilter(host=host, path=path.removesuffix("/*"))
 
 
 def _range(text: str) -> StatusRange:

@@ -27,6 +27,7 @@ _TEXTS = {
     "bad_connection": "the connection failed before its first request",
     # Rules set these words in the variable `txn.reason`.
     "rules_rejected": "HAProxy rejects the route's options. See diegod route ls",
+    "misdirected": "the host name has TLS passthrough, and needs its own connection",
     "no_route": "no route matches the request",
     "maintenance": "the route is in maintenance mode",
     "auth_required": "the user name or password is missing or wrong",

@@ -42,10 +42,11 @@ DIRECTIVES = {
     *("timeout http-keep-alive", "http-request return", "http-request set-var"),
     *("http-request del-header", "http-request set-header", "tcp-request session set-var"),
     *("tcp-request content set-var", "tcp-request content reject"),
+    *("log", "log-format", "option dontlognull"),
     *("tcp-request content set-dst", "tcp-request content set-dst-port"),
     *("tcp-request inspect-delay", "http-request redirect"),
 }
-CONVERTERS = {"concat", "field", "lower", "map_beg", "map_str", "regsub"}
+CONVERTERS = {"bytes", "concat", "field", "json", "lower", "map_beg", "map_str", "regsub"}
 
 
 def generated_lines() -> list[str]:
@@ -59,7 +60,9 @@ def generated_lines() -> list[str]:
         tcp=(TcpRoute(25, web, proxy_protocol=True),),
         acme_thumbprint="x",
     )
-    listeners = Listeners("127.0.0.1", 80, 443, True, ("127.0.0.0/8",), passthrough_port=443)
+    listeners = Listeners(
+        "127.0.0.1", 80, 443, True, ("127.0.0.0/8",), passthrough_port=443, has_access_log=True
+    )
     states: list[ProxyState] = [
         router_proxy(routes, listeners, {port_name(web): 0}, 1, "/map").state,
         ProxyStateBuilder(MapFiles("/a", "/b"), str).state(

@@ -37,6 +37,8 @@ OF_ISOLATION = ("review_cell_isolation", "set_domain_access", "set_isolation_def
 OF_SETTINGS = ("set_setting", "unset_setting")
 #: And that of resources/test_maintenance.py.
 OF_MAINTENANCE = ("set_maintenance",)
+#: And that of api/relays/test_containers.py.
+OF_AUDIT = ("port_forward",)
 
 
 @dataclass(frozen=True)
@@ -354,7 +356,7 @@ def scene(tmp_path: Path) -> Iterator[Scene]:
 
 
 def test_each_command_has_a_good_form() -> None:
-    others = (*ELSEWHERE, *OF_ISOLATION, *OF_SETTINGS, *OF_MAINTENANCE)
+    others = (*ELSEWHERE, *OF_ISOLATION, *OF_SETTINGS, *OF_MAINTENANCE, *OF_AUDIT)
     assert sorted([*GOOD, *others]) == sorted(core.RULES)
 
 

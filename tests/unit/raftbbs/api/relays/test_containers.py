@@ -40,12 +40,12 @@ async def test_both_streams_go_through_for_the_user(tmp_path: Path) -> None:
     async with running(tmp_path / "m1") as bbs:
         await started(bbs)
         cell = Echo()
-        replies = await collected(ContainerRelay(bbs.handle, cell).exec(requests("t1"), ANN))
+        replies = await collected(ContainerRelay(bbs.handle, cell, float).exec(requests("t1"), ANN))
         assert [reply.output for reply in replies] == [b"begun", b"hello"]
         assert cell.asked == [("c1:1801", EXEC, ANN.uri)]
 
 
 async def test_what_has_not_started_is_refused(tmp_path: Path) -> None:
     async with running(tmp_path / "m1") as bbs:
-        replies = ContainerRelay(bbs.handle, Echo()).exec(requests("t9"), ANN)
+        replies = ContainerRelay(bbs.handle, Echo(), float).exec(requests("t9"), ANN)
         assert await refusal_of_stream(replies) is Reason.RESOURCE_NOT_FOUND
