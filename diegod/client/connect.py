@@ -43,6 +43,8 @@ class Connection:
     at: Callable[[str], Cluster] | None = None
     #: Returns one warning for each of the client's certificates that expires within a week.
     endings: Callable[[], Sequence[str]] = tuple
+    #: The user name in the client's certificate.
+    user: str = ""
 
     def member(self, address: str) -> Cluster:
         """Return a connection to the member at `address`, for requests about that member."""
@@ -79,7 +81,7 @@ def connect(target: ClusterTarget) -> Connection:
     def endings() -> Sequence[str]:
         return endings_of(source.latest(), clock.wall())
 
-    return Connection(cluster, dialer.close, probe, at, endings)
+    return Connection(cluster, dialer.close, probe, at, endings, identity.principal.id)
 
 
 def identity_of(files: TlsFiles, now: float, cluster: str | None = None) -> Identity:

@@ -5,13 +5,13 @@ own for what they put there. After the last of these tests it ends, since it tak
 from others.
 """
 
-from collections.abc import Iterator
+from collections.abc import AsyncIterator, Iterator
 from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
-from tests.cluster import ready_program
+from tests.cluster import browser, ready_program
 from tests.cluster.dev import BACKENDS, Dev, dev_cluster
 from tests.cluster.terminal import Terminal, new_terminal
 
@@ -26,6 +26,14 @@ def _program_that_waits() -> Iterator[None]:
 def terminal(tmp_path: Path) -> Terminal:
     """A new user."""
     return new_terminal(tmp_path / "home")
+
+
+@pytest.fixture
+async def tab(tmp_path: Path) -> AsyncIterator[browser.Tab]:
+    if browser.program() is None:
+        pytest.skip("needs chromium")
+    async with browser.chromium(tmp_path / "profile") as tab:
+        yield tab
 
 
 class SharedClusters:

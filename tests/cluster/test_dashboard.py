@@ -1,18 +1,14 @@
 """The dashboard in a real Chromium: a cluster that changes, and texts that want to be markup."""
 
 import signal
-from collections.abc import AsyncIterator
-from pathlib import Path
 
-import pytest
 from google.protobuf.descriptor import FieldDescriptor
 from google.protobuf.message import Message
 
 from diegod.models.descriptors import fields, is_map
 from diegod.v1.event_pb2 import StoryReply
 from diegod.v1.record_pb2 import Change, Transition
-from tests.cluster import browser
-from tests.cluster.browser import Tab, chromium
+from tests.cluster.browser import Tab
 from tests.cluster.dev import ONLY_EXEC, Dev
 from tests.cluster.terminal import ended
 from tests.unit.cli import records
@@ -21,14 +17,6 @@ from tests.unit.cli.dashboard.site import Site, a_cluster, a_site
 MARKUP = "<img src=x onerror=hit()><script>hit()</script>\"'>&lt;b&gt;javascript:hit()"
 #: What leads to a record, so that its page can be asked for.
 _KEYS = ("process_guid", "task_guid", "instance_guid", "cell_id", "name")
-
-
-@pytest.fixture
-async def tab(tmp_path: Path) -> AsyncIterator[Tab]:
-    if browser.program() is None:
-        pytest.skip("needs chromium")
-    async with chromium(tmp_path / "profile") as tab:
-        yield tab
 
 
 def with_markup(message: Message) -> Message:

@@ -50,7 +50,8 @@ async def dashboard(
 ) -> None:
     """Open a live web dashboard for monitoring the cluster.
 
-    Shows cells, instances, services, tasks, schedules and alarms. The dashboard is reachable only
+    Shows cells, services, Compose projects, routes, certificates, volumes, backups, tasks,
+    schedules and alarms, with live CPU, memory and request charts. The dashboard is reachable only
     from this machine and is read-only: for each action it shows the command to run.
 
     Each link works once. Press Enter for a new link, and Ctrl-C to exit.
@@ -61,12 +62,14 @@ async def dashboard(
         diegod dashboard --port 8900 --print-url
     """
     from diegod.cli.dashboard.server import DashboardServer  # takes a moment to import
+    from diegod.cli.dashboard.views import PageViews
 
     host, port = (_HOST, port) if port else _listen(session.environ)
     admission, board = Admission(RandomIds()), Board()
     async with session.client() as client:
         follower = ClusterFollower(client, board, session.clock, session.context)
-        server = DashboardServer(client, board, admission, session.clock, session.context)
+        views = PageViews(client, board, session.clock, session.context, client.connection.user)
+        server = DashboardServer(client, board, admission, session.clock, session.context, views)
         async with follower.following() as end, _served(server, host, port) as place:
 
             def link() -> str:

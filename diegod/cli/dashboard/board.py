@@ -6,7 +6,7 @@ changed cards are queued. Fetching rows belongs in `following`, and sockets in `
 
 import asyncio
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 
 from diegod.cli.dashboard.cards import (
@@ -16,21 +16,22 @@ from diegod.cli.dashboard.cards import (
     lrp_card,
     schedule_card,
     task_card,
-    traffic_card,
 )
+from diegod.cli.dashboard.crashes import crash_groups
+from diegod.cli.dashboard.volume_rows import backed_up_volume
 from diegod.cli.observe.picture import COLORS, color_of
 from diegod.cli.record.views import instance_note
-from diegod.v1.lrp_pb2 import ServiceTraffic
+from diegod.models.lifecycle.canaries import canary_revision
 from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, Task, TaskSchedule
 
 #: Kind and key: ("instance", its guid), ("cluster", "").
 Name = tuple[str, str]
 
-CELL, INSTANCE, LRP, TASK, SCHEDULE, TRAFFIC, CLUSTER = (
-    *("cell", "instance", "lrp", "task", "schedule", "traffic", "cluster"),
+CELL, INSTANCE, LRP, TASK, SCHEDULE, CLUSTER = (
+    *("cell", "instance", "lrp", "task", "schedule", "cluster"),
 )
 #: Asked for now and then; all else is told by a watch.
-_ASKED_FOR = (SCHEDULE, TRAFFIC, CLUSTER)
+_ASKED_FOR = (SCHEDULE, CLUSTER)
 #: Of tasks that are on no cell, the page has the latest ones.
 TASKS_MAX = 300
 _ON_CELLS = (Task.RUNNING, Task.RESOLVING)
@@ -88,13 +89,16 @@ class Board:
         self._lrps: dict[str, DesiredLrp] = {}
         self._instances: dict[str, dict[str, ActualLrp]] = {}  # by process and guid
         self._idle_tasks: dict[str, None] = {}  # the latest last
+        self._backups: dict[str, Task] = {}  # also those that are too old to have a card
         self._readers: set[BoardReader] = set()
+        self._has_readers = asyncio.Event()
         self._unseen: set[Name] = set()
 
     def begin(self) -> None:
         """All rows come once more, up to `complete`: then what did not come is gone."""
         self._unseen = {name for name in self._cards if name[0] not in _ASKED_FOR}
         self._unseen |= {(LRP, guid) for guid in self._lrps}
+        self._unseen |= {(TASK, guid) for guid in self._backups}
 
     def complete(self) -> None:
         gone, self._unseen = self._unseen, set()
@@ -104,7 +108,9 @@ class Board:
                 continue
             for rows in self._instances.values() if kind == INSTANCE else ():
                 rows.pop(key, None)
-            self._idle_tasks.pop(key, None)
+            if kind == TASK:
+                self._idle_tasks.pop(key, None)
+                self._backups.pop(key, None)
             self._put((kind, key), None)
 
     def observe(self, change: Change) -> None:
@@ -124,9 +130,6 @@ class Board:
     def set_schedules(self, schedules: Iterable[TaskSchedule], now: float) -> None:
         self._set_all(SCHEDULE, {each.name: schedule_card(each, now) for each in schedules})
 
-    def set_traffic(self, services: Iterable[ServiceTraffic]) -> None:
-        self._set_all(TRAFFIC, {each.process_guid: traffic_card(each) for each in services})
-
     def set_cluster(self, card: Mapping[str, Any]) -> None:
         self._put((CLUSTER, ""), card)
 
@@ -141,25 +144,42 @@ class Board:
         row = self._lrps.get(key)
         if row is None:
             return None
-        return lrp_card(row, self._instances.get(key, {}).values(), self._colors.of(key))
+        return lrp_card(row, self.instances_of(key), self._colors.of(key))
 
     @property
     def lrps(self) -> Mapping[str, DesiredLrp]:
         return self._lrps
 
+    @property
+    def backups(self) -> Collection[Task]:
+        """The tasks that back up a volume."""
+        return self._backups.values()
+
+    def instances_of(self, process_guid: str) -> Collection[ActualLrp]:
+        return self._instances.get(process_guid, {}).values()
+
     def why_short(self, process_guid: str) -> str:
-        """What the first of its instances says that does not run."""
-        rows = sorted(self._instances.get(process_guid, {}).values(), key=lambda row: row.index)
+        """Explain why an LRP has too few instances. A repeated crash has its count."""
+        rows = sorted(self.instances_of(process_guid), key=lambda row: row.index)
+        for group in crash_groups(rows):
+            if group["is_current"] and group["count"] > 1:
+                return f"{group['count']} crashes: {group['reason']}"
         return next(filter(None, map(instance_note, rows)), "")
 
     def open(self) -> BoardReader:
         """A browser that has seen nothing yet."""
         reader = BoardReader(self, [*self._cards, *((LRP, guid) for guid in self._lrps)])
         self._readers.add(reader)
+        self._has_readers.set()
         return reader
 
     def close(self, reader: BoardReader) -> None:
         self._readers.discard(reader)
+        if not self._readers:
+            self._has_readers.clear()
+
+    async def wait_for_reader(self) -> None:
+        await self._has_readers.wait()
 
     def _set_all(self, kind: str, cards: Mapping[str, Card]) -> None:
         gone = {key for known, key in self._cards if known == kind} - cards.keys()
@@ -175,7 +195,12 @@ class Board:
             self._lrps.pop(guid, None)
             self._colors.forget(guid)
         else:
-            self._lrps[guid] = row
+            before, self._lrps[guid] = self._lrps.get(guid, DesiredLrp()), row
+            if canary_revision(before) != canary_revision(row):
+                for each in self.instances_of(guid):
+                    name = (INSTANCE, each.instance_guid)
+                    self._cards[name] = self._instance_card(each)
+                    self._note(name)
         self._note((LRP, guid))
 
     def _observe_instance(self, row: ActualLrp, is_gone: bool) -> None:
@@ -186,14 +211,20 @@ class Board:
                 del self._instances[row.process_guid]
         else:
             rows[row.instance_guid] = row
-        card = None if is_gone else instance_card(row, self._colors.of(row.process_guid))
-        self._put((INSTANCE, row.instance_guid), card)
+        self._put((INSTANCE, row.instance_guid), None if is_gone else self._instance_card(row))
         if row.process_guid in self._lrps:
             self._note((LRP, row.process_guid))
+
+    def _instance_card(self, row: ActualLrp) -> Card:
+        guid = row.process_guid
+        return instance_card(row, self._colors.of(guid), self._lrps.get(guid))
 
     def _observe_task(self, task: Task, is_gone: bool) -> None:
         guid = task.task_guid
         self._idle_tasks.pop(guid, None)
+        self._backups.pop(guid, None)
+        if not is_gone and backed_up_volume(task):
+            self._backups[guid] = task
         if not is_gone and task.state not in _ON_CELLS:
             self._idle_tasks[guid] = None
             if len(self._idle_tasks) > TASKS_MAX:

@@ -4,9 +4,10 @@ Times are seconds since 1970, because the page computes ages. A card omits value
 can derive from other cards.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Mapping
 from typing import Any
 
+from diegod.cli.dashboard.crashes import crash_groups
 from diegod.cli.observe.picture import cell_note, look, whereabouts
 from diegod.cli.record.views import (
     instance_note,
@@ -18,13 +19,14 @@ from diegod.cli.record.views import (
     task_result,
 )
 from diegod.cli.task.schedule_table import outcome_now, when_text
+from diegod.models.lifecycle.canaries import is_canary
 from diegod.models.lifecycle.instance_counts import instance_counts
 from diegod.models.lifecycle.instance_health import EXITED, health_label
 from diegod.models.network.services import ZONE, names
+from diegod.models.network.traffic_split import canary_share
 from diegod.models.network.workload_names import guid_of, name_of
 from diegod.models.schedules.slots import next_slot
 from diegod.models.timestamps import seconds
-from diegod.v1.lrp_pb2 import ServiceTraffic
 from diegod.v1.record_pb2 import (
     ActualLrp,
     Cell,
@@ -50,13 +52,14 @@ def cell_card(cell: Cell) -> Card:
     }
 
 
-def instance_card(row: ActualLrp, color: int) -> Card:
+def instance_card(row: ActualLrp, color: int, lrp: DesiredLrp | None) -> Card:
     return {
         "name": instance_ref(row),
         "lrp": row.process_guid,
         "index": row.index,
         "color": color,
         "look": look(row),
+        "canary": lrp is not None and is_canary(lrp, row),
         "cell": whereabouts(row),
         "memory_mb": row.needs.resources.memory_mb,
         "ports": port_mappings(row),
@@ -74,11 +77,12 @@ def _instance_note(row: ActualLrp) -> str:
     return ": ".join(filter(None, (health_label(row), why)))
 
 
-def lrp_card(row: DesiredLrp, instances: Iterable[ActualLrp], color: int) -> Card:
+def lrp_card(row: DesiredLrp, instances: Collection[ActualLrp], color: int) -> Card:
     """A row of the watch has no counts: they are those of its instances."""
     counted = DesiredLrp()
     counted.CopyFrom(row)
     counted.counts.CopyFrom(instance_counts(instances))
+    state = _state(counted, instances)
     return {
         "name": row.process_guid,
         "label": _label(row),
@@ -87,6 +91,10 @@ def lrp_card(row: DesiredLrp, instances: Iterable[ActualLrp], color: int) -> Car
         "running": running_of(counted),
         "others": other_states(counted),
         "note": lrp_note(row),
+        "state": state,
+        "is_failing": state in ("crashing", "unhealthy"),
+        "canaries": _canaries(row, instances),
+        "crashes": crash_groups(instances),
         "version": row.version,
         "address": _address(row),
         "created": seconds(row.created_at),
@@ -98,25 +106,29 @@ def _label(row: DesiredLrp | Task) -> str:
 
 
 def _address(row: DesiredLrp) -> str:
-    """From outside, then from a container: by its shortest name."""
+    """Return its shortest DNS name for containers."""
     known_as = names(name_of(row), row.domain) if row.virtual_address else []
-    inside = [f"{name}.{ZONE}" for name in sorted(known_as, key=len)[:1]]
-    outside = [f"{http.hostname}{http.path.rstrip('/')}" for http in row.routes.http]
-    outside += [f"port {tcp.external_port}" for tcp in row.routes.tcp]
-    return ", ".join([*outside, *inside])
+    return f"{min(known_as, key=len)}.{ZONE}" if known_as else ""
 
 
-def traffic_card(traffic: ServiceTraffic) -> Card:
-    """Requests a second; an answer's begin in milliseconds, 0 where nobody knows it."""
-    return {
-        name: {
-            "requests": round(way.requests_per_second, 1),
-            "failed": round(way.failed_per_second, 1),
-            "ms": round(way.mean_answer_ms, 1),
-        }
-        for name, way in (("outside", traffic.outside), ("inside", traffic.inside))
-        if way.requests_per_second or way.failed_per_second
-    }
+def _canaries(row: DesiredLrp, instances: Collection[ActualLrp]) -> Card | None:
+    count = sum(is_canary(row, each) for each in instances)
+    share = canary_share(row, instances)
+    return {"count": count, "share": round(share)} if count and share is not None else None
+
+
+def _state(row: DesiredLrp, instances: Collection[ActualLrp]) -> str:
+    """Summarize an LRP in one word. `row` has its counts."""
+    counts = row.counts
+    if row.stopped or row.removing or not (instances or row.instances):
+        return "stopped"
+    if counts.crashed or any(each.crash_count and not each.routable for each in instances):
+        return "crashing"
+    if counts.unhealthy or counts.suspect:
+        return "unhealthy"
+    if counts.unclaimed or counts.claimed or counts.running + counts.finished < row.instances:
+        return "starting" if counts.claimed else "pending"
+    return "running" if counts.running or counts.evacuating else "exited"
 
 
 def task_card(task: Task) -> Card:

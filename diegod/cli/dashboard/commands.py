@@ -5,9 +5,9 @@ become a command that a user copies.
 """
 
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
-from diegod.v1.record_pb2 import ActualLrp, Cell, DesiredLrp, Rollout, Task, TaskSchedule
+from diegod.v1.record_pb2 import ActualLrp, Cell, DesiredLrp, Rollout, Task, TaskSchedule, Volume
 
 #: What it does, and the words behind `diegod`.
 Command = tuple[str, tuple[str, ...]]
@@ -93,3 +93,38 @@ def of_schedule(schedule: TaskSchedule) -> Iterator[Command]:
     elif schedule.cron:
         yield "pause it", ("task", "schedule", "pause", name)
     yield "show its definition", ("task", "schedule", "show", name, "-o", "yaml")
+
+
+def of_volume(volume: Volume, schedules: Sequence[TaskSchedule]) -> Iterator[Command]:
+    """`schedules`: those that back it up."""
+    name, repository = volume.name, ("--repository", "SECRET")
+    if volume.removing:
+        return
+    yield "show its details", ("volume", "show", name)
+    for each in schedules:
+        yield "run the scheduled backup now", ("task", "dispatch", each.name)
+    if not schedules:
+        yield "back it up now", ("volume", "backup", name, *repository)
+        yield (
+            "back it up every night",
+            ("volume", "backup", name, *repository, "--cron", "0 3 * * *"),
+        )
+    yield "list its snapshots", ("volume", "backups", name, *repository)
+
+
+def of_project(name: str) -> Iterator[Command]:
+    project = ("compose", "-p", name)
+    yield "list its containers", (*project, "ps")
+    yield "follow its logs", (*project, "logs", "-f")
+    yield "restart its services", (*project, "restart")
+    yield "stop its services", (*project, "stop")
+
+
+def of_route(name: str, maintenance_target: str) -> Iterator[Command]:
+    """`maintenance_target`: the host name or route for which maintenance is on, or ""."""
+    yield "show its options", ("route", "show", name)
+    yield "follow its access log", ("route", "logs", name.partition("/")[0], "-f")
+    if maintenance_target:
+        yield "turn maintenance off", ("route", "maintenance", maintenance_target, "off")
+    else:
+        yield "turn maintenance on", ("route", "maintenance", name, "on")

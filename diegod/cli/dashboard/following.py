@@ -13,7 +13,6 @@ from diegod.cli.record.peer_findings import NetworkFinding
 from diegod.models.errors import DomainError
 from diegod.v1.cluster_pb2 import GetStatusReply
 from diegod.v1.event_pb2 import WatchRequest
-from diegod.v1.lrp_pb2 import ServiceTraffic
 from diegod.v1.record_pb2 import Cell, Change
 from diegod.world import Clock
 
@@ -63,9 +62,10 @@ class ClusterFollower:
             await asyncio.sleep(_AGAIN_S)
 
     async def _ask_again(self) -> None:
-        """What no watch tells: alarms, and what became of slots of schedules. Without an end."""
+        """Poll for alarms and schedules, which no watch reports, while a browser is connected."""
         time = asyncio.get_running_loop().time
         while True:
+            await self.board.wait_for_reader()
             began_at = time()
             try:
                 await self._ask()
@@ -97,15 +97,7 @@ class ClusterFollower:
         short = self._short.settled(reply, board.why_short, now)
         found = alarms(reply, short, missing, domains, board.lrps.values(), now, network)
         board.set_schedules(schedules, now)
-        board.set_traffic(await self._traffic())
         board.set_cluster(_summary(reply) | {"alarms": [each.form(self.context) for each in found]})
-
-    async def _traffic(self) -> Sequence[ServiceTraffic]:
-        """Members of an earlier release know nothing of it, and a new leader not yet."""
-        try:
-            return await self.client.lrps.traffic()
-        except DomainError:
-            return ()
 
     async def _network(self) -> Sequence[NetworkFinding]:
         """Only the leader has the cells' reports, and a missing leader has its own alarm."""

@@ -1,6 +1,7 @@
 """The dashboard's HTTP server: authentication and routing. The only module that imports aiohttp.
 
-Every request is a GET. The contents of responses belong in `sheets`, `documents` and `board`.
+Every request is a GET. The contents of responses belong in `board`, `sheets`, `views` and
+`documents`.
 """
 
 import asyncio
@@ -16,6 +17,7 @@ from aiohttp import web
 from diegod.cli.dashboard import documents, sheets
 from diegod.cli.dashboard.auth import Admission, is_for_us
 from diegod.cli.dashboard.board import Board
+from diegod.cli.dashboard.views import PageViews
 from diegod.cli.terminal.errors import NOT_FOUND, CliError, as_cli_error
 from diegod.models.errors import DomainError
 from diegod.specs.json_form import json_form
@@ -68,6 +70,7 @@ class DashboardServer:
     admission: Admission
     clock: Clock
     context: str | None  # for commands that are shown; None: the current one
+    views: PageViews
 
     async def start(self, host: str, port: int) -> tuple[web.AppRunner, int]:
         """What to clean up at the end, and the port. Raises OSError."""
@@ -76,6 +79,8 @@ class DashboardServer:
         app.router.add_get("/sheet/{kind}/{ref:.+}", self._sheet)
         app.router.add_get("/story/{kind}/{ref:.+}", self._story)
         app.router.add_get("/output/{kind}/{ref:.+}", self._output)
+        app.router.add_get("/view/{name}", self._view)
+        app.router.add_get("/view/{name}/{ref:.+}", self._view)
         app.router.add_get("/v1/events", self._events)
         app.router.add_get("/v1/{path:.*}", self._documents)
         app.router.add_get("/{file:[a-z_]*(?:\\.[a-z]+)?}", self._file)
@@ -156,6 +161,12 @@ class DashboardServer:
 
     async def _story(self, request: web.Request) -> web.StreamResponse:
         return _json(await sheets.story(self.client, *_named(request)))
+
+    async def _view(self, request: web.Request) -> web.StreamResponse:
+        view = await self.views.read(request.match_info["name"], request.match_info.get("ref", ""))
+        if view is None:
+            raise web.HTTPNotFound
+        return _json(view)
 
     async def _output(self, request: web.Request) -> web.StreamResponse:
         """The last lines, and what is written from now on, until its container has ended."""

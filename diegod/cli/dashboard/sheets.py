@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from diegod.cli.cell.queries import cell_fields
 from diegod.cli.dashboard import commands
 from diegod.cli.dashboard.commands import Command, command_line, in_domain
+from diegod.cli.dashboard.crashes import with_crashes_folded
 from diegod.cli.lrp.history import version_view
 from diegod.cli.lrp.table import lrp_fields
 from diegod.cli.observe.explain import ActiveBrain, explained, explained_lrp
@@ -81,7 +82,12 @@ async def story(client: "Client", kind: str, ref: str) -> Sheet:
     problems: list[str] = []
     name = ref if kind == LRP and "/" in ref else f"{kind}:{ref}"
     lines = await story_of(client, name, problems.append)
-    return {"table": table("Story", story_view(), lines), "problems": problems}
+    folded = with_crashes_folded(lines)
+    return {
+        "table": table("Story", story_view(), folded),
+        "unfolded": table("Story", story_view(), lines) if len(folded) < len(lines) else None,
+        "problems": problems,
+    }
 
 
 def table(title: str, view: RecordView[R], rows: Sequence[R]) -> Sheet:

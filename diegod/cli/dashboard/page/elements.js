@@ -62,3 +62,22 @@ export function command(text) {
   });
   return make("span", { class: "command" }, code, button);
 }
+
+const UNBROKEN_MAX = 26; // in a table, a shorter text stays on one line
+
+// A span is a string, or { text, link, look, about }: `link` is a page of the dashboard or a site's URL.
+export function fillSpans(parent, spans) {
+  const items = spans.filter(Boolean).map((span, place) => ({ ...(typeof span === "string" ? { text: span } : span), place }));
+  keep(parent, items, (span) => `${span.place} ${Boolean(span.link)}`, (span) => make(span.link ? "a" : "span"), fillSpan);
+}
+
+function fillSpan(element, { text, link, look, about }) {
+  const isSite = /^https?:\/\//.test(link);
+  say(element, text);
+  set(element, "href", (isSite || link?.startsWith("#/")) && link);
+  set(element, "target", isSite && "_blank");
+  set(element, "rel", isSite && "noopener noreferrer");
+  set(element, "class", look || null);
+  set(element, "data-long", text.length > UNBROKEN_MAX && "");
+  set(element, "title", about || (isSite && `Open ${link}`));
+}

@@ -1,9 +1,13 @@
 // The columns of each kind of record, and the pages that list them.
 import { make } from "./elements.js";
-import { amount, moment, rate, since, until } from "./quantities.js";
-import { liveTable } from "./table.js";
+import { filterBox, heading, page } from "./layout.js";
+import { canarySpan, noteSpan } from "./lrp_spans.js";
+import { sparklineColumns, usageColumns } from "./metrics.js";
+import { CHARTS_MS, polled } from "./polling.js";
+import { amount, moment, since, until } from "./quantities.js";
+import { routeSource, routeSpans } from "./routes.js";
 import { all, cluster } from "./store.js";
-import { ofLrp } from "./traffic.js";
+import { liveTable } from "./table.js";
 
 const inOrder = new Intl.Collator("en", { numeric: true }).compare;
 const byName = (a, b) => inOrder(a.name, b.name);
@@ -14,15 +18,16 @@ const age = (title, field) => ({
   title, number: true, ages: true, text: (row) => since(row[field]), about: (row) => moment(row[field]),
 });
 
-const instanceColumns = [
+const instanceColumns = (usage, noteOf) => [
   { title: "Instance", text: (row) => row.name, link: (row) => `#/lrp/${row.name}` },
-  { title: "State", text: (row) => row.look, look: (row) => stateLook(row.look) },
+  { title: "State", spans: (row) => [{ text: row.look, look: stateLook(row.look) }, row.canary && { text: "canary", look: "tag canary" }] },
   { title: "Cell", text: (row) => row.cell, link: (row) => row.cell && `#/cell/${row.cell}` },
-  { title: "Ports", text: (row) => row.ports },
+  ...usage,
+  { title: "Ports", optional: true, text: (row) => row.ports },
   { title: "Routable", text: (row) => (row.routable ? "yes" : "no") },
   age("Since", "since"),
   { title: "Crashes", number: true, text: (row) => String(row.crashes) },
-  { title: "Note", text: (row) => row.note },
+  { title: "Note", optional: true, text: noteOf },
 ];
 
 const cellColumns = [
@@ -35,23 +40,16 @@ const cellColumns = [
   { title: "Note", text: (row) => [row.note, row.why].filter(Boolean).join(": ") },
 ];
 
-const lrpColumns = [
+const lrpColumns = (charts, routes) => [
   { title: "LRP", text: (row) => row.label, link: (row) => `#/lrp/${row.name}`, look: (row) => `process c${row.color}` },
-  { title: "Running", number: true, text: (row) => row.running },
-  { title: "Other states", text: (row) => row.others },
-  { title: "Version", number: true, text: (row) => String(row.version || "") },
-  { title: "Requests", number: true, ages: true, text: (row) => requests(row.name) },
-  { title: "Address", text: (row) => row.address },
+  { title: "Running", spans: (row) => [{ text: row.running, look: row.is_failing && "state failed" }, canarySpan(row)] },
+  ...sparklineColumns(charts, (row) => row.name),
+  { title: "Address", spans: (row) => [...routeSpans(routes, [row.name]), row.address && { text: row.address, look: "line faint", about: "its name for containers" }] },
   { title: "Domain", text: (row) => row.domain },
+  { title: "Version", number: true, text: (row) => String(row.version || "") },
   age("Age", "created"),
-  { title: "Note", text: (row) => row.note },
+  { title: "Note", optional: true, spans: (row) => [noteSpan(row)] },
 ];
-
-function requests(lrp) {
-  const traffic = ofLrp(lrp);
-  if (!traffic) return "";
-  return rate(traffic.requests) + (traffic.failed ? `, ${rate(traffic.failed)} failed` : "");
-}
 
 const taskColumns = [
   { title: "Task", text: (row) => row.label, link: (row) => `#/task/${row.name}` },
@@ -77,29 +75,41 @@ const scheduleColumns = [
 const taskState = (row) => (row.failed ? "failed" : row.state.toLowerCase());
 
 const nothing = {
-  lrp: "No LRPs. Start one with: diegod lrp run web -- COMMAND",
-  task: "No tasks. Start one with: diegod task run echo hello",
-  schedule: "No schedules. To create one, see: diegod task schedule -h",
+  lrp: ["No LRPs. To start one, run:", "diegod lrp run web -- COMMAND"],
+  task: ["No tasks. To start one, run:", "diegod task run echo hello"],
+  schedule: ["No schedules. To create one, see:", "diegod task schedule -h"],
   instance: "No instances.",
   cell: "No cell has registered yet.",
 };
 
-function list(kind, caption, columns, inTheirOrder, isMeant = () => true) {
+function list(kind, caption, columns, inTheirOrder, isMeant = () => true, isFiltered = () => false) {
   const table = liveTable(caption, columns, nothing[kind]);
   return {
     element: table.element,
     update() {
       const rows = [...all(kind)].filter(([, row]) => isMeant(row)).sort(([, a], [, b]) => inTheirOrder(a, b));
-      table.update(rows.map(([key, row]) => Object.assign(row, { key })), (row) => row.key);
+      table.update(rows.map(([key, row]) => Object.assign(row, { key })), (row) => row.key, isFiltered());
     },
   };
 }
 
-export const instances = (isMeant) => list("instance", "Instances", instanceColumns, byName, isMeant);
+export const instances = (isMeant) => list("instance", "Instances", instanceColumns([], (row) => row.note), byName, isMeant);
 export const cells = () => list("cell", "Cells", cellColumns, byName);
-export const lrps = () => list("lrp", "LRPs", lrpColumns, byName);
 export const tasks = (isMeant) => list("task", "Tasks", taskColumns, latestFirst, isMeant);
 export const schedules = () => list("schedule", "Schedules", scheduleColumns, byName);
+
+// The page lists each reason of a crash once, so this table omits it.
+export function instancesOfLrp(guid, charts) {
+  const columns = instanceColumns(usageColumns(charts), (row) => (row.look === "crashed" ? "" : row.note));
+  return list("instance", "Instances", columns, byName, (row) => row.lrp === guid);
+}
+
+export function lrpsPage() {
+  const [charts, routes, filter] = [polled("view/charts", CHARTS_MS), routeSource(), filterBox("Filter LRPs")];
+  const matches = (row) => filter.matches(row.label, row.domain, row.state, row.note);
+  const table = list("lrp", "LRPs", lrpColumns(charts, routes), byName, matches, filter.isActive);
+  return page([charts, routes], heading("LRPs", [], filter.element), table);
+}
 
 // Of many tasks only the latest are here; how many there are is known all the same.
 export function taskPage() {

@@ -1,10 +1,14 @@
 // Selects the page to show, and draws the alarms and the connection status above it.
 import { command, keep, make, say, set } from "./elements.js";
+import { heading, page as pageOf } from "./layout.js";
 import * as lists from "./lists.js";
 import { picture } from "./picture.js";
+import { projectPage, projectsPage } from "./projects.js";
 import { counted } from "./quantities.js";
+import { certificatePage, certificatesPage, routePage, routersPage, routesPage } from "./routes.js";
 import { sheet } from "./sheet.js";
 import { cluster, follow, redraw } from "./store.js";
+import { volumePage, volumesPage } from "./volumes.js";
 
 const REDRAW_MS = 5000; // ages go on while nothing changes
 const main = document.getElementById("main");
@@ -14,40 +18,51 @@ const alarmList = alarmPart.querySelector("ul");
 const narrow = matchMedia("(max-width: 40rem)");
 const connection = document.getElementById("connection");
 let page = null;
+let title = "";
 let state = "connecting";
 
-const titled = (title, part) => ({ ...part, element: make("div", {}, make("h1", {}, title), part.element) });
+const CLUSTER_TABS = [["Boxes", "#/"], ["Table", "#/table"]];
 
-function clusterPage(isTable) {
-  const parts = isTable ? [lists.cells(), lists.instances()] : [picture()];
-  const choice = make(
-    "p", { class: "choice" },
-    make("a", { href: "#/", "aria-current": !isTable && "true" }, "Boxes"),
-    make("a", { href: "#/table", "aria-current": isTable && "true" }, "Table"),
-  );
-  const heading = make("div", { class: "heading" }, make("h1", {}, "Cluster"), choice);
-  return {
-    element: make("div", {}, heading, ...parts.map((part) => part.element)),
-    update: () => parts.forEach((part) => part.update()),
-  };
+// By the first word of the address: [its link in the navigation, the function that creates the page].
+const listPages = new Map(Object.entries({
+  "": ["", () => pageOf([], heading("Cluster", CLUSTER_TABS), picture())],
+  table: ["", () => pageOf([], heading("Cluster", CLUSTER_TABS), lists.cells(), lists.instances())],
+  projects: ["projects", projectsPage],
+  lrps: ["lrps", lists.lrpsPage],
+  routes: ["routes", routesPage],
+  certificates: ["routes", certificatesPage],
+  routers: ["routes", routersPage],
+  volumes: ["volumes", volumesPage],
+  tasks: ["tasks", () => pageOf([], heading("Tasks"), lists.taskPage())],
+  schedules: ["schedules", () => pageOf([], heading("Schedules"), lists.schedules())],
+}));
+const detailPages = new Map(Object.entries({
+  cell: ["", (ref) => sheet("cell", ref)],
+  project: ["projects", projectPage],
+  lrp: ["lrps", (ref) => sheet("lrp", ref)],
+  route: ["routes", routePage],
+  certificate: ["routes", certificatePage],
+  volume: ["volumes", volumePage],
+  task: ["tasks", (ref) => sheet("task", ref)],
+  schedule: ["schedules", (ref) => sheet("schedule", ref)],
+}));
+
+function decoded(text) {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return text;
+  }
 }
 
-const pages = {
-  "": () => clusterPage(false),
-  table: () => clusterPage(true),
-  lrps: () => titled("LRPs", lists.lrps()),
-  tasks: () => titled("Tasks", lists.taskPage()),
-  schedules: () => titled("Schedules", lists.schedules()),
-};
-const sections = { lrp: "lrps", task: "tasks", schedule: "schedules" };
-
 function open(isFirst) {
-  const [kind, ...rest] = decodeURIComponent(location.hash.replace(/^#\/?/, "")).split("/");
-  if (location.hash === "#main") return;
+  if (location.hash === "#main" && page) return;
+  const [kind, ...rest] = location.hash.replace(/^#\/?/, "").split("?")[0].split("/").map(decoded);
+  const [section, create] = (rest.length ? detailPages : listPages).get(kind) ?? listPages.get("");
   page?.close?.();
-  page = rest.length ? sheet(kind, rest.join("/")) : (pages[kind] ?? pages[""])();
+  page = create(rest.join("/"));
   main.replaceChildren(page.element);
-  const section = rest.length ? (sections[kind] ?? "") : kind === "table" ? "" : kind;
+  title = (main.querySelector(".choice [aria-current]:not([href='#/'], [href='#/table'])") ?? main.querySelector("h1")).textContent;
   for (const link of document.querySelectorAll("nav a")) {
     set(link, "aria-current", link.getAttribute("href") === `#/${section}` && "page");
   }
@@ -64,7 +79,7 @@ function draw(names) {
   const { alarms = [], silence = "" } = cluster();
   const count = alarms.length ? counted(alarms.length, "item needs", "items need") : "Nothing needs";
   say(alarmCount, "leader" in cluster() ? `${count} attention` : "…");
-  document.title = alarms.length ? `(${alarms.length}) diegod` : "diegod";
+  document.title = `${alarms.length ? `(${alarms.length}) ` : ""}${title} · diegod`;
   keep(alarmList, alarms, (each) => `${each.about} ${each.command}`, newAlarm, fillAlarm);
   set(connection, "class", state === "live" && !silence ? "live" : "broken");
   say(connection, { live: silence ? `not live: ${silence}` : "live", connecting: "connecting", ended: "disconnected: run diegod dashboard again" }[state]);

@@ -1,5 +1,6 @@
 // Draws the cluster: zones, cells, and one box per instance in the colour of its LRP.
-import { keep, make, say, set } from "./elements.js";
+import { fillSpans, keep, make, say, set } from "./elements.js";
+import { canarySpan } from "./lrp_spans.js";
 import { amount, counted } from "./quantities.js";
 import { all } from "./store.js";
 
@@ -13,6 +14,8 @@ export function picture() {
   const empty = make("p", { class: "nothing" }, "No cell has registered yet.");
   const legend = make("ul", { class: "legend", "aria-label": "Legend of states" });
   for (const look of looks) legend.append(make("li", {}, make("span", { class: `box ${look}` }), look));
+  const canaryKey = make("li", {}, make("span", { class: "box canary" }), "canary");
+  legend.append(canaryKey);
   const processes = make("ul", { class: "legend processes", "aria-label": "Legend of LRP colours" });
   const element = make("div", { class: "picture" }, processes, legend, zones, empty, homeless);
   element.addEventListener("keydown", walk);
@@ -30,7 +33,8 @@ export function picture() {
         });
       });
       const lrps = [...all("lrp").values()].sort((a, b) => inOrder(a.name, b.name));
-      keep(processes, lrps, (lrp) => lrp.name, newProcess, (item, lrp) => say(item.lastChild, lrp.running));
+      keep(processes, lrps, (lrp) => lrp.name, newProcess, (item, lrp) => fillSpans(item.lastChild, [lrp.running, canarySpan(lrp)]));
+      canaryKey.hidden = !lrps.some((lrp) => lrp.canaries);
       const lost = on.get("") ?? [];
       homeless.hidden = lost.length === 0;
       fillCell(homeless.lastChild, nowhere, lost);
@@ -69,7 +73,7 @@ function order(a, b) {
 
 function newProcess(lrp) {
   const name = make("a", { href: `#/lrp/${lrp.name}`, class: `process c${lrp.color}` }, lrp.name);
-  return make("li", {}, name, make("span"));
+  return make("li", {}, name, make("span", { class: "spans" }));
 }
 
 function newZone() {
@@ -109,9 +113,9 @@ function fillCell(part, cell, boxes) {
 function fillBox(element, { card, look, color, link }) {
   if (element.card === card) return;
   element.card = card;
-  set(element, "class", `box ${look}${color === "" ? "" : ` c${color}`}`);
+  set(element, "class", `box ${look}${card.canary ? " canary" : ""}${color === "" ? "" : ` c${color}`}`);
   set(element, "href", link);
-  const text = [card.name, look === "task" ? card.state : look, card.note].filter(Boolean).join(", ");
+  const text = [card.name, look === "task" ? card.state : look, card.canary && "canary", card.note].filter(Boolean).join(", ");
   set(element, "title", text);
   set(element, "aria-label", text);
   if (!element.hasAttribute("tabindex")) element.tabIndex = -1;

@@ -22,12 +22,23 @@ export function until(at) {
   return at > now() ? `in ${length(at - now())}` : "due";
 }
 
+export const expiry = (at) => (at > now() ? `expires in ${length(at - now())}` : `expired ${length(now() - at)} ago`);
+
 const inFull = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "medium" });
 export const moment = (at) => (at ? inFull.format(at * 1000) : "");
 
 export const amount = (mb) => (mb < 10000 ? `${mb} MB` : `${(mb / 1024).toFixed(1)} GB`);
 
-// A rate per second. Rates below 10 have one decimal.
-export const rate = (perSecond) => `${perSecond < 10 ? perSecond.toFixed(1).replace(/\.0$/, "") : Math.round(perSecond)}/s`;
+// Values below 10 have one decimal.
+const rounded = (value) => String(value < 10 ? Number(value.toFixed(1)) : Math.round(value));
+export const rate = (perSecond) => `${perSecond < 10000 ? rounded(perSecond) : `${rounded(perSecond / 1000)}k`}/s`;
+export const percent = (value) => `${rounded(value)}%`;
+export const milliseconds = (ms) => (ms < 1000 ? `${rounded(ms)} ms` : `${rounded(ms / 1000)} s`);
+
+export function bytes(count) {
+  const units = ["B", "KB", "MB", "GB", "TB"];
+  const power = units.findIndex((unit, n) => count < 1000 * 1024 ** n || unit === "TB");
+  return `${rounded(count / 1024 ** power)} ${units[power]}`;
+}
 
 export const counted = (count, one, many = `${one}s`) => `${count} ${count === 1 ? one : many}`;

@@ -1,8 +1,10 @@
 // The detail page of a record: its status, suggested commands, instances, story and output.
-import { command, keep, make, say } from "./elements.js";
+import { keep, make, say } from "./elements.js";
+import { commandList, fieldList } from "./layout.js";
 import * as lists from "./lists.js";
-import { pairs, plainTable } from "./table.js";
-import { trafficPart } from "./traffic.js";
+import { lrpParts } from "./lrp_parts.js";
+import { request } from "./polling.js";
+import { plainTable } from "./table.js";
 
 const AGAIN_MS = 10000; // texts like "in 12s" grow old
 const PAUSE_MS = 1000;
@@ -10,54 +12,45 @@ const LINES_MAX = 2000;
 
 export function sheet(kind, ref) {
   const headline = make("p", { class: "headline" }, "…");
-  const standing = make("dl");
-  const commands = make("ul", { class: "commands" });
-  const about = make("dl");
+  const standing = fieldList((told) => told.standing);
+  const commands = commandList();
+  const about = fieldList((told) => told.fields, "Details");
   const tables = make("div");
-  const story = make("div", {}, make("p", { class: "nothing" }, "…"));
+  const story = storyPart();
   const output = make("pre", { class: "output", tabindex: "0", role: "log", "aria-label": "Output" });
   const outputPart = make("section", { hidden: "" }, make("h2", {}, "Output"), output);
   const live = liveList(kind, ref);
-  const traffic = kind === "lrp" && !ref.includes("/") ? trafficPart(ref) : null;
   const element = make(
     "div", { class: "sheet" },
     make("p", { class: "kind" }, kind === "lrp" ? (ref.includes("/") ? "instance" : "LRP") : kind),
-    make("h1", {}, ref), headline, standing,
-    make("section", {}, make("h2", {}, "Commands"), commands),
-    ...(traffic ? [traffic.element] : []),
+    make("h1", {}, ref), headline, standing.element,
     ...(live ? [live.element] : []),
-    outputPart, tables,
-    story,
-    make("section", {}, make("h2", {}, "Details"), about),
+    commands.element, outputPart, tables, story.element, about.element,
   );
   let source = null;
   let followed = ""; // whose output that is
   let isClosed = false;
   let timer = 0;
-  let shown = "";
+  let isLoadDue = false;
 
   async function load() {
     clearTimeout(timer);
-    const [told, past] = await Promise.all([ask(`sheet/${kind}/${ref}`), ask(`story/${kind}/${ref}`)]);
+    isLoadDue = false;
+    if (document.hidden) return;
+    const [told, past] = await Promise.all([request(`sheet/${kind}/${ref}`), request(`story/${kind}/${ref}`)]);
     if (isClosed) return;
-    timer = setTimeout(load, AGAIN_MS);
+    if (!isLoadDue) timer = setTimeout(load, AGAIN_MS);
     if (told.error) {
       say(headline, told.error);
     } else {
       fill(told);
     }
-    const text = JSON.stringify(past);
-    if (text !== shown && !past.error) {
-      story.replaceChildren(plainTable(past.table), ...past.problems.map((each) => make("p", {}, each)));
-      shown = text;
-    }
+    if (!past.error) story.update(past);
   }
 
   function fill(told) {
     say(headline, told.headline);
-    pairs(standing, told.standing);
-    pairs(about, told.fields);
-    keep(commands, told.commands, (each) => each.command, newCommand, () => {});
+    for (const part of [standing, about, commands]) part.update(told);
     keep(tables, told.tables, (each) => JSON.stringify(each), plainTable, () => {});
     if (told.output && told.output !== followed) {
       followed = told.output;
@@ -67,43 +60,57 @@ export function sheet(kind, ref) {
     }
   }
 
+  document.addEventListener("visibilitychange", load);
   load();
   live?.update();
-  traffic?.update();
   return {
     element,
     update(names) {
       live?.update();
-      traffic?.update();
       const isMeant = [...names].some((name) => name === `${kind}:${ref.split("/")[0]}`);
-      if (!isMeant) return;
+      if (!isMeant || isLoadDue) return; // a record that changes constantly must not delay it
+      isLoadDue = true;
       clearTimeout(timer);
       timer = setTimeout(load, PAUSE_MS);
     },
     close() {
       isClosed = true;
       clearTimeout(timer);
+      document.removeEventListener("visibilitychange", load);
       source?.close();
+      live?.close?.();
     },
   };
 }
 
-const newCommand = (each) => make("li", {}, make("span", {}, each.what), command(each.command));
-
-async function ask(path) {
-  try {
-    const answer = await fetch(path);
-    return await answer.json();
-  } catch {
-    return { error: "no response from the server" };
+// Repeated crashes are folded into one line, and a button shows every event.
+function storyPart() {
+  const content = make("div", {}, make("p", { class: "nothing" }, "…"));
+  const toggle = make("button", { type: "button", class: "unfold", hidden: "" });
+  let isUnfolded = false;
+  let story = null;
+  let shown = "";
+  function update(latest) {
+    story = latest;
+    const table = (isUnfolded && story.unfolded) || story.table;
+    const text = JSON.stringify([table, story.problems]);
+    if (text !== shown) content.replaceChildren(plainTable(table), ...story.problems.map((each) => make("p", {}, each)));
+    shown = text;
+    toggle.hidden = !story.unfolded;
+    say(toggle, isUnfolded ? "Fold repeated crashes" : `Show all ${story.unfolded?.rows.length} events`);
   }
+  toggle.addEventListener("click", () => {
+    isUnfolded = !isUnfolded;
+    update(story);
+  });
+  return { element: make("div", {}, content, toggle), update };
 }
 
 // What belongs to it and changes by itself.
 function liveList(kind, ref) {
   if (kind === "cell") return lists.instances((row) => row.cell === ref);
   if (kind === "schedule") return lists.tasks((row) => row.schedule === ref);
-  if (kind === "lrp" && !ref.includes("/")) return lists.instances((row) => row.lrp === ref);
+  if (kind === "lrp" && !ref.includes("/")) return lrpParts(ref);
   return null;
 }
 

@@ -1,16 +1,13 @@
 // Stores the cards that the server sends, by kind and key, and triggers a redraw when they change.
 import { setClock } from "./quantities.js";
 
-const kinds = ["cell", "instance", "lrp", "task", "schedule", "traffic", "cluster"];
+const kinds = ["cell", "instance", "lrp", "task", "schedule", "cluster"];
 const cards = Object.fromEntries(kinds.map((kind) => [kind, new Map()]));
 const changed = new Set();
 let isDrawing = false;
 let draw = () => {};
 
 export const all = (kind) => cards[kind];
-// Of each LRP, the latest last: [seconds since 1970, requests a second, of them failed].
-export const pastTraffic = new Map();
-const PAST_S = 600;
 export const cluster = () => cards.cluster.get("") ?? {};
 
 // `onChange` gets the names of what changed, at most once a frame of the screen.
@@ -37,17 +34,8 @@ export function follow(onChange, onConnection) {
         changed.add(`${kind}:${key}`);
       }
     }
-    for (const [lrp, ways] of Object.entries(told.cards.traffic ?? {})) remember(lrp, ways, told.now);
     redraw();
   });
-}
-
-function remember(lrp, ways, now) {
-  const sum = (name) => Object.values(ways ?? {}).reduce((total, way) => total + way[name], 0);
-  const past = pastTraffic.get(lrp) ?? [];
-  past.push([now, sum("requests"), sum("failed")]);
-  while (past[0][0] < now - PAST_S) past.shift();
-  pastTraffic.set(lrp, past);
 }
 
 // A connection begins with everything: what it does not name is gone.

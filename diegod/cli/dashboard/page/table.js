@@ -1,61 +1,77 @@
 // Tables whose rows are updated in place.
-import { keep, make, say, set } from "./elements.js";
+import { command, fillSpans, keep, make, say, set } from "./elements.js";
 
 const ROWS_MAX = 200; // at first: nobody reads more at a time, and browsers lay out tables as a whole
 
-// A column: title, text(row); perhaps link(row), about(row), look(row), number: true, and ages: true
-// where the text grows old by itself.
+// A column has a title, and one of these:
+//   text(row), with an optional link(row), about(row) and look(row);
+//   spans(row), for several texts or links in one cell (see `fillSpans`);
+//   draw(cell, row), for anything else.
+// Options: `number` aligns it right, `optional` hides it while it is empty,
+// and `ages` updates a `text` whose row has not changed.
+// `nothing` is the text of the empty table, or [text, command].
 export function liveTable(caption, columns, nothing) {
-  const head = make("tr", {});
-  for (const column of columns) {
-    head.append(make("th", { scope: "col", class: column.number && "number" }, column.title));
-  }
+  const head = make("tr", {}, ...columns.map((column) => make("th", { scope: "col", class: classOf(column) }, column.title)));
   const body = make("tbody");
-  const table = make("table", {}, make("caption", {}, caption), make("thead", {}, head), body);
-  const empty = make("p", { class: "nothing" }, nothing);
-  const more = make("button", { type: "button" });
-  const element = make("div", { class: "table", role: "region", "aria-label": caption, tabindex: "0" }, table, empty, more);
+  const table = make("table", { hidden: "" }, make("caption", {}, caption), make("thead", {}, head), body);
+  const [text, example] = [nothing].flat();
+  const empty = make("p", { class: "nothing", hidden: "" }, text ?? "", ...(example ? [command(example)] : []));
+  const unmatched = make("p", { class: "nothing", hidden: "" }, "Nothing matches the filter.");
+  const more = make("button", { type: "button", hidden: "" });
+  const element = make("div", { class: "table", role: "region", "aria-label": caption, tabindex: "0" }, table, empty, unmatched, more);
   let most = ROWS_MAX;
   let last = [];
   more.addEventListener("click", () => {
     most = Infinity;
     update(...last);
+    element.focus({ preventScroll: true }); // the button is hidden now
   });
-  function update(rows, keyOf) {
-    last = [rows, keyOf];
+  function update(rows, keyOf, isFiltered = false) {
+    last = [rows, keyOf, isFiltered];
     more.hidden = rows.length <= most;
     say(more, `Show all ${rows.length}`);
     keep(body, rows.slice(0, most), keyOf, () => newRow(columns), (line, row) => fill(line, columns, row));
+    columns.forEach((column, place) => column.optional && hideIfEmpty(head, body, place));
     table.hidden = rows.length === 0;
-    empty.hidden = rows.length > 0;
+    empty.hidden = rows.length > 0 || isFiltered;
+    unmatched.hidden = rows.length > 0 || !isFiltered;
+    element.hidden = rows.length === 0 && !nothing;
   }
   return { element, update };
 }
 
+const classOf = (column) => column.number && "number";
+
+function hideIfEmpty(head, body, place) {
+  const cells = [...body.children].map((line) => line.children[place]);
+  const isEmpty = cells.every((cell) => !cell.textContent);
+  for (const cell of [head.children[place], ...cells]) set(cell, "hidden", isEmpty && "");
+}
+
 function newRow(columns) {
-  const line = make("tr");
-  columns.forEach((column, place) => {
-    const inner = column.link ? make("a") : make("span");
-    const cell = place === 0 ? make("th", { scope: "row" }) : make("td");
-    set(cell, "class", column.number && "number");
-    cell.append(inner);
-    line.append(cell);
+  const cells = columns.map((column, place) => {
+    const cell = place === 0 ? make("th", { scope: "row" }) : make("td", { "data-title": column.title });
+    set(cell, "class", classOf(column));
+    cell.append(make("div", { class: "spans" }));
+    return cell;
   });
-  return line;
+  return make("tr", {}, ...cells);
 }
 
 function fill(line, columns, row) {
   const isSame = line.row === row;
   line.row = row;
   columns.forEach((column, place) => {
-    if (isSame && !column.ages) return;
     const inner = line.children[place].firstChild;
-    say(inner, column.text(row));
-    if (isSame) return;
-    if (column.link) set(inner, "href", column.link(row) || null);
-    if (column.about) set(inner, "title", column.about(row));
-    if (column.look) set(inner, "class", column.look(row));
+    if (column.draw) column.draw(inner, row);
+    else if (column.spans) fillSpans(inner, column.spans(row));
+    else if (!isSame || column.ages) fillSpans(inner, [spanOf(column, row)]);
   });
+}
+
+function spanOf(column, row) {
+  const text = column.text(row);
+  return text && { text, link: column.link?.(row), about: column.about?.(row), look: column.look?.(row) };
 }
 
 // Titles and texts as the server has them.
@@ -64,14 +80,4 @@ export function plainTable(told) {
   const table = liveTable(told.title, columns, told.nothing);
   table.update([...told.rows.entries()].map(([number, row]) => Object.assign([...row], { number })), (row) => row.number);
   return table.element;
-}
-
-export function pairs(list, entries) {
-  keep(
-    list,
-    entries,
-    ([name]) => name,
-    ([name]) => make("div", {}, make("dt", {}, name), make("dd")),
-    (line, [, value]) => say(line.lastChild, value),
-  );
 }

@@ -1,9 +1,12 @@
 """What each browser has not been told yet."""
 
+import pytest
+
 from diegod.cli.dashboard.board import TASKS_MAX, Board, ProcessColors
 from diegod.cli.observe.picture import COLORS, color_of
-from diegod.v1.record_pb2 import ActualLrp, Change, Task
+from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, Rollout, Task
 from tests.unit.cli import records
+from tests.unit.cli.dashboard.site import a_backup
 
 
 def changed(**row: object) -> Change:
@@ -52,15 +55,65 @@ def test_an_instance_that_changes_changes_the_count_of_its_lrp() -> None:
     assert board.why_short("web") == "exit 1"
 
 
-def test_an_address_is_told_from_outside_and_from_inside() -> None:
+def test_an_lrp_has_its_shortest_name_for_containers() -> None:
     board, row = Board(), records.an_lrp_row()
     row.virtual_address = "127.1.0.1"
-    row.ClearField("routes")
-    row.routes.http.add(hostname="web.example.com", path="/")
     board.observe(changed(desired_lrp=row))
-    card = board.card(("lrp", "web"))
-    assert card is not None
-    assert card["address"] == "web.example.com, web.internal"
+    assert board.card(("lrp", "web"))["address"] == "web.internal"
+
+
+def test_canaries_are_marked_until_they_are_promoted() -> None:
+    board, row = a_board(), records.an_lrp_row()
+    board.observe(changed(actual_lrp=records.an_instance(2, definition_revision=20)))
+    reader = board.open()
+    reader.take()
+    row.version, row.definition_revision, row.rollout.state = 2, 20, Rollout.CANARIES
+    row.update.canaries, row.update.canary_percent = 1, 10
+    board.observe(changed(desired_lrp=row))
+    cards = reader.take()
+    assert [key for key, card in cards["instance"].items() if card["canary"]] == ["i2"]
+    assert cards["lrp"]["web"]["canaries"] == {"count": 1, "share": 10}
+    row.update.ClearField("canary_percent")
+    board.observe(changed(desired_lrp=row))
+    assert reader.take()["lrp"]["web"]["canaries"] == {"count": 1, "share": 33}
+    promoted = DesiredLrp()
+    promoted.CopyFrom(row)
+    promoted.rollout.promoted = True
+    board.observe(changed(desired_lrp=promoted))
+    cards = reader.take()
+    assert (cards["instance"]["i2"]["canary"], cards["lrp"]["web"]["canaries"]) == (False, None)
+
+
+@pytest.mark.parametrize(
+    ("instance", "state"),
+    [
+        ({}, "running"),
+        ({"crash_count": 4}, "running"),
+        ({"state": ActualLrp.CLAIMED, "routable": False}, "starting"),
+        ({"state": ActualLrp.CLAIMED, "routable": False, "crash_count": 4}, "crashing"),
+        ({"state": ActualLrp.UNCLAIMED}, "pending"),
+        ({"state": ActualLrp.CRASHED}, "crashing"),
+        ({"state": ActualLrp.CRASHED, "finished": True, "routable": False}, "exited"),
+        ({"health": ActualLrp.UNHEALTHY}, "unhealthy"),
+    ],
+)
+def test_the_state_of_an_lrp(instance: dict[str, object], state: str) -> None:
+    board = Board()
+    board.observe(changed(desired_lrp=records.an_lrp_row(instances=1)))
+    board.observe(changed(actual_lrp=records.an_instance(**instance)))
+    assert board.card(("lrp", "web"))["state"] == state
+
+
+def test_a_backup_outlives_its_card_but_not_its_task() -> None:
+    board = Board()
+    board.observe(changed(task=a_backup("backup-data")))
+    for number in range(TASKS_MAX):
+        board.observe(changed(task=records.a_task(f"task-{number}")))
+    assert board.card(("task", "backup-data")) is None
+    assert [each.task_guid for each in board.backups] == ["backup-data"]
+    board.begin()
+    board.complete()
+    assert not board.backups
 
 
 def test_a_slow_browser_gets_the_last_state_alone() -> None:

@@ -26,12 +26,15 @@ def _without_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(following, "_ASK_S", 0.01)
 
 
-def a_follower(cluster: FakeCluster) -> ClusterFollower:
+def a_follower(cluster: FakeCluster, *, has_browser: bool = True) -> ClusterFollower:
     async def close() -> None:
         return None
 
     client = Client.over(Connection(cluster, close))
-    return ClusterFollower(client, Board(), SystemClock(), "prod")
+    board = Board()
+    if has_browser:
+        board.open()
+    return ClusterFollower(client, board, SystemClock(), "prod")
 
 
 def rows(*cells: str) -> WatchReply:
@@ -79,6 +82,16 @@ async def test_alarms_name_the_context_and_a_silence_passes() -> None:
         assert told("alarms") == alarms
         cluster.calls["ClusterService/GetStatus"] = overview
         await until(lambda: told("silence") == "")
+
+
+async def test_the_status_is_polled_only_for_a_browser() -> None:
+    cluster = a_cluster()
+    cluster.watched = [rows("cell-1")]
+    follower = a_follower(cluster, has_browser=False)
+    async with follower.following():
+        assert [name for name, _ in cluster.requests] == ["watch"]
+        follower.board.open()
+        await until(lambda: cluster.asked("ClusterService/GetStatus"))
 
 
 async def test_machines_that_cannot_reach_each_other_are_a_serious_alarm() -> None:

@@ -21,7 +21,10 @@ async def site() -> AsyncIterator[Site]:
         yield site
 
 
-EVERY_PATH = ("/", "/main.js", "/board", "/sheet/lrp/web", "/story/task/x", "/v1/lrps", "/nothing")
+EVERY_PATH = (
+    *("/", "/main.js", "/board", "/sheet/lrp/web", "/story/task/x", "/view/routes"),
+    *("/view/nothing", "/v1/lrps", "/nothing"),
+)
 
 
 async def test_a_stranger_sees_nothing(site: Site) -> None:

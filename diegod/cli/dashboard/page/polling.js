@@ -1,0 +1,48 @@
+// Requests a page's data from the server, and repeats the request while the page is visible.
+import { redraw } from "./store.js";
+
+const SLOWDOWN = 4; // a cluster that responds slowly is queried less often
+
+export async function request(path) {
+  try {
+    const response = await fetch(path);
+    if (response.headers.get("Content-Type")?.startsWith("application/json")) return await response.json();
+    return { error: response.status === 404 ? "not found" : "disconnected: run diegod dashboard again" };
+  } catch {
+    return { error: "no response from the server" };
+  }
+}
+
+// `data` is the last successful response, or null. `error` is set while requests fail.
+export function polled(path, intervalMs = 5000) {
+  let timer = 0;
+  let isLoading = false;
+  let isClosed = false;
+  const source = {
+    data: null,
+    error: "",
+    close() {
+      isClosed = true;
+      clearTimeout(timer);
+      document.removeEventListener("visibilitychange", load);
+    },
+  };
+  async function load() {
+    clearTimeout(timer);
+    if (document.hidden || isLoading) return;
+    isLoading = true;
+    const startedAt = performance.now();
+    const response = await request(path);
+    isLoading = false;
+    if (isClosed) return;
+    source.error = response.error ?? "";
+    if (!source.error) source.data = response;
+    timer = setTimeout(load, Math.max(intervalMs, SLOWDOWN * (performance.now() - startedAt)));
+    redraw();
+  }
+  document.addEventListener("visibilitychange", load);
+  load();
+  return source;
+}
+
+export const CHARTS_MS = 3000;

@@ -1,0 +1,112 @@
+// The pages for volumes and their backups.
+import { commandList, detailPage, fieldList, filterBox, heading, linkTo, page } from "./layout.js";
+import { lrpSpan } from "./lrp_spans.js";
+import { polled } from "./polling.js";
+import { amount, bytes, moment, since, until } from "./quantities.js";
+import { liveTable } from "./table.js";
+
+export const volumeSource = () => polled("view/volumes");
+const ago = (at) => ({ text: `${since(at)} ago`, about: moment(at) });
+const size = (row) => (row.used_mb ? `${amount(row.used_mb)} of ${amount(row.size_mb)}` : amount(row.size_mb));
+const userSpans = (row) => [...row.lrps.map(lrpSpan), ...row.tasks.map((guid) => linkTo("task", guid))];
+const line = (span) => ({ ...span, look: "line" });
+
+const directorySpans = (each) => [
+  linkTo("cell", each.cell),
+  each.problem && { text: each.problem, look: "tag bad" },
+  each.moving_to && { text: `moving to ${each.moving_to}`, look: "tag odd" },
+];
+
+function cellSpans(row) {
+  if (row.removing) return [{ text: "being removed", look: "state odd" }];
+  if (row.shared) return [`any cell with ${row.driver}`];
+  const distinct = new Map(row.directories.map((each) => [`${each.cell} ${each.problem} ${each.moving_to}`, each]));
+  if (distinct.size) return [...distinct.values()].flatMap(directorySpans);
+  return [row.cell ? linkTo("cell", row.cell) : { text: "chosen on first use", look: "faint" }];
+}
+
+function backupSpans({ failure, last_success: success, is_running: isRunning }) {
+  const running = isRunning && { text: "in progress", look: "tag" };
+  if (!failure) return [success ? { ...linkTo("task", success.task), ...ago(success.ended) } : { text: "none recorded", look: "faint" }, running];
+  return [
+    { ...linkTo("task", failure.task, `failed ${since(failure.ended)} ago`), look: "state failed" },
+    running,
+    { text: failure.reason, look: "detail" },
+    { text: success ? `last success ${since(success.ended)} ago` : "no success recorded", look: "detail" },
+  ];
+}
+
+const scheduleSpans = (row) => row.schedules.flatMap((each) => [
+  linkTo("schedule", each.name, each.when),
+  each.paused ? { text: "paused", look: "tag odd" } : { text: `next ${until(each.next)}`, about: moment(each.next), look: "detail" },
+]);
+
+const columns = [
+  { title: "Volume", spans: (row) => [linkTo("volume", row.name)] },
+  { title: "Cell", spans: cellSpans },
+  { title: "Size", number: true, text: size },
+  { title: "Used by", spans: (row) => userSpans(row).map(line) },
+  { title: "Last backup", spans: backupSpans },
+  { title: "Backup schedule", spans: (row) => (row.schedules.length ? scheduleSpans(row) : [{ text: "none", look: "faint" }]) },
+];
+
+// The volumes for which `isMeant` is true, on the page of something else. It is hidden while empty.
+export function volumeTable(source, isMeant) {
+  const table = liveTable("Volumes", columns);
+  return {
+    element: table.element,
+    update: (row) => table.update((source.data?.volumes ?? []).filter((volume) => isMeant(volume, row)), (volume) => volume.name),
+  };
+}
+
+export function volumesPage() {
+  const source = volumeSource();
+  const filter = filterBox("Filter volumes");
+  const nothing = ["No volumes. To create one, run:", "diegod volume create data --size-mb 1g"];
+  const table = liveTable("Volumes", [...columns, { title: "Domain", text: (row) => row.domain }], nothing);
+  const matches = (row) => filter.matches(row.name, row.domain, row.failure ? "failed" : "", ...row.lrps, ...row.directories.map((each) => each.cell));
+  return page([source], heading("Volumes", [], filter.element), {
+    element: table.element,
+    update() {
+      const rows = source.data?.volumes;
+      if (rows) table.update(rows.filter(matches), (row) => row.name, rows.length > 0);
+    },
+  });
+}
+
+export function volumePage(name) {
+  const source = volumeSource();
+  const about = fieldList((row) => [
+    ["cell", cellSpans(row)],
+    ["size", size(row)],
+    ["used by", userSpans(row)],
+    ["last backup", backupSpans(row)],
+    ["backup schedule", row.schedules.length ? scheduleSpans(row) : "none"],
+    ["driver", row.driver],
+    ["domain", row.domain],
+    ["created", ago(row.created)],
+  ]);
+  const backups = liveTable("Recent backups", [
+    { title: "Task", spans: (row) => [linkTo("task", row.task)] },
+    { title: "Result", text: (row) => row.state, look: (row) => `state ${row.state}` },
+    { title: "Started", spans: (row) => [ago(row.created)] },
+    { title: "Directory", number: true, optional: true, text: (row) => String(row.index || "") },
+    { title: "Files", number: true, optional: true, text: (row) => String(row.files ?? "") },
+    { title: "Size", number: true, optional: true, text: (row) => ("bytes" in row ? bytes(row.bytes) : "") },
+    { title: "Reason", optional: true, text: (row) => row.reason },
+  ]);
+  const directories = liveTable("Directories", [
+    { title: "Index", text: (row) => String(row.index) },
+    { title: "Cell", spans: directorySpans },
+    { title: "Used", number: true, optional: true, text: (row) => (row.used_mb ? amount(row.used_mb) : "") },
+    { title: "First used", spans: (row) => [ago(row.since)] },
+    { title: "Note", optional: true, text: (row) => row.move_problem },
+  ]);
+  return detailPage(
+    "volume", name, [source], () => source.data.volumes.find((row) => row.name === name),
+    about,
+    { element: backups.element, update: (row) => backups.update(row.backups, (each) => each.task) },
+    { element: directories.element, update: (row) => directories.update(row.directories, (each) => each.index) },
+    commandList(),
+  );
+}

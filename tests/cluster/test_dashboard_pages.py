@@ -1,0 +1,212 @@
+"""The dashboard's pages for projects, routes, volumes and charts, in a real Chromium."""
+
+import json
+from collections.abc import AsyncIterator
+
+import pytest
+
+from diegod.specs.compose.project import PROJECT_TAG, SERVICE_TAG
+from diegod.v1.container_pb2 import GetUsageReply
+from diegod.v1.event_pb2 import StoryReply
+from diegod.v1.ingress_pb2 import GetIngressReply, IngressCertificate
+from diegod.v1.record_pb2 import ActualLrp, Rollout, Transition
+from diegod.v1.volume_pb2 import ListVolumesReply
+from tests.cluster.browser import Tab
+from tests.cluster.test_dashboard import MARKUP
+from tests.unit.cli import records
+from tests.unit.cli.dashboard.site import Site, a_backup, a_site
+
+LONG_HOST = ".".join(["a-very-long-label-of-a-host-name"] * 5)
+#: The text of the page. A hidden part is omitted.
+TEXT = "document.querySelector('main').innerText"
+#: Each text whose contrast with its background is below 4.5:1, as WCAG defines it.
+LOW_CONTRAST = """(() => {
+  const luminance = (color) => color.match(/[\\d.]+/g).slice(0, 3).map((value) => value / 255)
+    .map((value) => value <= 0.04045 ? value / 12.92 : ((value + 0.055) / 1.055) ** 2.4)
+    .reduce((sum, value, n) => sum + value * [0.2126, 0.7152, 0.0722][n], 0.05);
+  const behind = (element) => {
+    const color = getComputedStyle(element).backgroundColor;
+    return color == "rgba(0, 0, 0, 0)" ? behind(element.parentElement) : color;
+  };
+  return [...document.querySelectorAll("body *")].filter((each) => {
+    const style = getComputedStyle(each);
+    const color = each instanceof SVGElement ? style.fill : style.color;
+    if (each.children.length || !each.textContent) return false;
+    return Math.abs(Math.log(luminance(color) / luminance(behind(each)))) < Math.log(4.5);
+  }).map((each) => each.textContent);
+})()"""
+
+
+@pytest.fixture
+async def site(tab: Tab) -> AsyncIterator[Site]:
+    async with a_site() as site:
+        await tab.open(f"{site.url}/?token={site.admission.new_token()}")
+        await tab.until("document.getElementById('connection')?.textContent == 'live'")
+        yield site
+        assert tab.complaints == []
+        await tab.open("about:blank")
+
+
+async def show(tab: Tab, page: str, *texts: str) -> None:
+    """Open a page, and wait until it contains all texts."""
+    await tab.value(
+        "new Promise((done) => { addEventListener('hashchange', done, { once: true });"
+        f"location.hash = {json.dumps(f'#/{page}')} }}).then(() => true)"
+    )
+    await tab.until(f"{json.dumps(texts)}.every((text) => {TEXT}.includes(text))")
+
+
+def deploy(site: Site, text: str = "connection refused") -> None:
+    """A project with a canary, two crashed instances, routes, a certificate and a failed backup."""
+    calls = site.cluster.calls
+    lrp = calls["LrpService/Get"].desired_lrp
+    lrp.definition.metric_tags.update({PROJECT_TAG: lrp.domain, SERVICE_TAG: text})
+    lrp.needs.volumes.add(volume="data")
+    lrp.needs.resources.cpu_percent = 50
+    lrp.version, lrp.rollout.state = 2, Rollout.CANARIES
+    lrp.update.canaries, lrp.update.canary_percent = 1, 10
+    route = lrp.routes.http[0]
+    route.request_headers["X-Key"], route.response_headers["X-Note"] = "s3cr3t", text
+    for hostname in ("*.example.com", LONG_HOST):
+        lrp.routes.http.add(hostname=hostname, path="/", port=8080)
+    site.add(cell=records.a_cell().cell)
+    site.add(desired_lrp=lrp)
+    site.add(actual_lrp=records.an_instance(0))
+    site.add(actual_lrp=records.an_instance(1, definition_revision=9))
+    crashed = {"state": ActualLrp.CRASHED, "routable": False, "crash_reason": text}
+    for index in (2, 3):
+        row = records.an_instance(index, definition_revision=9, crash_count=6, **crashed)
+        site.add(actual_lrp=row)
+    site.add(task=a_backup("backup-data", failed=True, failure_reason=text))
+    volumes = calls["VolumeService/List"] = ListVolumesReply()
+    volume = volumes.volumes.add(lrps=["web"], volume={"name": "data", "domain": lrp.domain}).volume
+    volume.folders.add(cell_id="cell-1", moving_to="cell-2", move_problem=text)
+    ingress = calls["IngressService/Get"] = GetIngressReply()
+    router = ingress.routers.add(node_id="r1", is_reporting=True, http_port=80, https_port=8443)
+    router.problems.add(hostname="web.example.com", message=text)
+    ingress.certificates.add(
+        name="site",
+        state=IngressCertificate.EXPIRING,
+        hostnames=["*.example.com"],
+        issuer=text,
+        last_error=text,
+        router_ids=["r1"],
+    )
+    usage = calls["ContainerService/GetUsage"] = GetUsageReply()
+    memory = {"memory_bytes": 48 << 20, "memory_bytes_max": 128 << 20}
+    cell = usage.cells.add(cell_id="cell-1")
+    cell.containers.add(instance_guid="i0", process_guid="web", usage=memory)
+
+
+async def test_an_empty_page_names_the_command_to_run(tab: Tab, site: Site) -> None:
+    await show(tab, "projects", "diegod compose up")
+    await show(tab, "routes", "--route web.example.com")
+    await show(tab, "certificates", "[router.acme]")
+    await show(tab, "routers", "diegod --role=router")
+    await show(tab, "volumes", "diegod volume create")
+    await show(tab, "volume/%zz", "does not exist")
+
+
+async def test_every_page_is_readable_and_shows_text_as_text(tab: Tab, site: Site) -> None:
+    deploy(site, MARKUP)
+    pages = (
+        *("projects", "project/default", "lrps", "lrp/web", "routes", "route/web.example.com"),
+        *("certificates", "certificate/site", "routers", "volumes", "volume/data"),
+    )
+    await tab.resize(360, 700)
+    for page in pages:
+        await show(tab, page, MARKUP)
+        assert await tab.value("document.querySelectorAll('img, main script').length") == 0
+        assert "s3cr3t" not in await tab.value("document.body.textContent")
+        assert await tab.value("document.documentElement.scrollWidth") <= 360, page
+        for scheme in ("light", "dark"):
+            await tab.color_scheme(scheme)
+            assert await tab.value(LOW_CONTRAST) == [], (page, scheme)
+
+
+async def test_routes_are_links_and_a_filter_can_be_bookmarked(tab: Tab, site: Site) -> None:
+    deploy(site)
+    await show(tab, "routes", "3 routes")
+    links = "[...document.querySelectorAll('main a[target]')].map((each) => each.href)"
+    assert await tab.value(links) == [f"http://{LONG_HOST}/", "https://web.example.com:8443/"]
+    await tab.value("document.querySelector('.filter').focus()")
+    await tab.tell("Input.insertText", text="request-header")
+    await tab.until(f"{TEXT}.includes('1 of 3 routes')")
+    assert await tab.value("location.hash") == "#/routes?q=request-header"
+    await show(tab, "volumes", "data")
+    await show(tab, "routes?q=request-header", "1 of 3 routes")
+    await tab.value("document.querySelector('a[href^=\"#/route/\"]').focus()")
+    await tab.press("Enter")
+    await tab.until(f"{TEXT}.includes('X-Key: (hidden)')")
+
+
+async def test_canaries_are_marked_and_a_crash_is_shown_once(tab: Tab, site: Site) -> None:
+    deploy(site, "out of memory")
+    await tab.until("document.querySelector('.boxes .canary')?.title == 'web/0, running, canary'")
+    await show(tab, "lrp/web", "1 canary with 10% of the requests", "12 crashes", "web/3")
+    instances = "document.querySelector('[aria-label=Instances]').innerText"
+    assert "out of memory" not in await tab.value(instances)
+    crashes = [Transition(revision=n + 1, state="CRASHED", detail="status 3") for n in range(6)]
+    site.cluster.calls["EventService/Story"] = StoryReply(transitions=crashes)
+    await show(tab, "lrp/web/0", "CRASHED 6 times")
+    story = "document.querySelectorAll('[aria-label=Story] tbody tr').length"
+    assert await tab.value(story) == 1
+    await tab.value("document.querySelector('.unfold').click()")
+    assert await tab.value(story) == 6
+
+
+async def test_the_charts_of_an_lrp_have_units_and_limits(tab: Tab, site: Site) -> None:
+    deploy(site)
+    await show(tab, "volumes", "data")
+    assert not site.cluster.asked("ContainerService/GetUsage")
+    await show(tab, "lrp/web", "highest 48 MB", "limit 128 MB", "limit 50%")
+    axis = "document.querySelectorAll('.chart')[1].querySelectorAll('.grid text')"
+    labels = await tab.value(f"[...{axis}].map((each) => each.textContent)")
+    assert labels == ["0", "32 MB", "64 MB", "96 MB", "128 MB"]
+
+
+async def test_a_chart_has_gaps_and_arrow_keys_select_its_values(tab: Tab, site: Site) -> None:
+    await tab.value("""(async () => {
+      const [{ lineChart }, { now, rate }] = [await import("./chart.js"), await import("./quantities.js")];
+      const lines = [{ field: "values", label: "all", look: "main" }];
+      const chart = lineChart({ title: "Requests", lines, format: rate, least: 1 });
+      document.body.append(chart.element);
+      chart.update({ at: [50, 40, 30, 20, 10].map((ago) => now() - ago), values: [1, 2, null, 4, 5] });
+      chart.element.querySelector("svg").focus();
+    })()""")  # noqa: E501
+    path = await tab.value("document.querySelector('.chart path').getAttribute('d')")
+    assert [letter for letter in path if letter in "ML"] == ["M", "L", "M", "L"]
+    for key, value in (("Home", "1/s"), ("ArrowRight", "2/s"), ("ArrowRight", "\u2013")):
+        await tab.press(key)
+        assert await tab.value("document.querySelector('.keys b').textContent") == value
+
+
+async def test_a_hidden_or_closed_page_stops_polling(tab: Tab, site: Site) -> None:
+    """The test runs the page's timers itself, so it does not wait for them."""
+    counts = await tab.value("""(async () => {
+      const { polled } = await import("./polling.js");
+      let [requests, isHidden, timerSet] = [0, false, () => {}];
+      const original = fetch;
+      window.fetch = (path) => (requests++, original(path));
+      window.setTimeout = (callback) => timerSet(callback);
+      Object.defineProperty(document, "hidden", { get: () => isHidden });
+      const nextTimer = () => new Promise((done) => (timerSet = done));
+      const setHidden = (value) => {
+        isHidden = value;
+        document.dispatchEvent(new Event("visibilitychange"));
+      };
+      const source = polled("view/volumes");
+      (await nextTimer())();
+      const timer = await nextTimer();
+      const counts = [requests];
+      setHidden(true);
+      timer();
+      counts.push(requests);
+      setHidden(false);
+      await nextTimer();
+      counts.push(requests);
+      source.close();
+      setHidden(false);
+      return [...counts, requests];
+    })()""")
+    assert counts == [2, 2, 3, 3]
