@@ -22,6 +22,7 @@ class ProxyServer:
     port: int
     is_draining: bool = False  # open connections go on, and no new ones come
     weight: int = 1  # its share of new connections, 0 to 256
+    number: int = 0  # its place in a consistent hash; 0: HAProxy chooses one
 
     @property
     def effective_weight(self) -> int:
@@ -139,16 +140,19 @@ def _sections(state: ProxyState) -> Mapping[str, tuple[object, ...]]:
 def _server_line(named: tuple[str, ProxyServer], backend: ProxyBackend) -> str:
     name, server = named
     weight = f" weight {server.effective_weight}" if server.effective_weight != 1 else ""
-    options = f" {backend.server_options}" if backend.server_options else ""
-    return f"server {name} {place(server.address, server.port)}{weight}{options}"
+    return f"server {name} {place(server.address, server.port)}{weight}{_options(server, backend)}"
+
+
+def _options(server: ProxyServer, backend: ProxyBackend) -> str:
+    options = (f"id {server.number}" if server.number else "", backend.server_options)
+    return "".join(f" {each}" for each in options if each)
 
 
 def _server_changes(
     name: str, before: ProxyServer | None, after: ProxyServer, backend: ProxyBackend
 ) -> Iterator[str]:
     if before is None:
-        options = f" {backend.server_options}" if backend.server_options else ""
-        yield f"add server {name} {place(after.address, after.port)}{options}"
+        yield f"add server {name} {place(after.address, after.port)}{_options(after, backend)}"
         if after.effective_weight != 1:
             yield f"set server {name} weight {after.effective_weight}"
         yield f"enable server {name}"

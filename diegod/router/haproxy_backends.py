@@ -1,6 +1,8 @@
 """Builds and names the backends of a router's HAProxy. Pure."""
 
 import hashlib
+import zlib
+from dataclasses import replace
 
 from diegod.contracts.routes import HttpRoute, ServicePort, TcpRoute
 from diegod.haproxy.state import ProxyBackend, ProxyServer
@@ -10,6 +12,8 @@ from diegod.router.rules.parts import RouteRules
 #: would send a request that crashes its handler to one instance after another. Each request has
 #: its own connection, because an application may close an idle one while a request is on its way.
 _HTTP = ("mode http", "option http-server-close")
+#: HAProxy's consistent hash uses only the lowest 20 bits of a server's number.
+_SERVER_NUMBERS = 1_000_000
 #: For a route whose rules HAProxy rejects. Without a backend, another route would get its requests.
 REJECTED = RouteRules(
     (
@@ -24,6 +28,8 @@ def http_backends(
     name: str, port: ServicePort | None, rules: RouteRules
 ) -> dict[str, ProxyBackend]:
     servers = servers_of(port) if port is not None else {}
+    if rules.numbers_servers:
+        servers = _numbered(servers)
     options = " ".join(rules.server_options)
     return {name: ProxyBackend(servers, _HTTP + rules.lines, options)}
 
@@ -33,6 +39,17 @@ def servers_of(port: ServicePort) -> dict[str, ProxyServer]:
         each.instance_guid: ProxyServer(each.address, each.port, each.is_draining, each.weight)
         for each in port.targets
     }
+
+
+def _numbered(servers: dict[str, ProxyServer]) -> dict[str, ProxyServer]:
+    """Derives each server's number from its name, so that all routers assign a client alike."""
+    numbers: dict[int, str] = {}
+    for name in sorted(servers):
+        number = zlib.crc32(name.encode()) % _SERVER_NUMBERS + 1
+        while number in numbers:
+            number += 1
+        numbers[number] = name
+    return {name: replace(servers[name], number=number) for number, name in numbers.items()}
 
 
 def slot_backend(number: int) -> str:

@@ -22,8 +22,10 @@ from diegod.router.haproxy_ports import Ports, probe_ports
 from diegod.router.haproxy_rejections import Rejections
 from diegod.router.haproxy_state import RouterProxy, port_name, router_proxy
 from diegod.router.haproxy_upgrade import taking_over
+from diegod.router.rules.https import HttpsDefaults
 from diegod.world import RandomIds, SystemClock
 
+_HSTS_DAYS_MAX, _DAY_S = 3650, 86_400
 _HEADER_KB_RANGE = (16, 512)
 _OLD_PROCESSES, _OLD_PROCESSES_RANGE = 50, (0, 1000)
 _LINES_PER_S, _LINES_PER_S_RANGE = 1000, (0, 100_000)
@@ -44,6 +46,17 @@ SCHEMA: Mapping[str, object] = {
         "trusted_proxies": {
             "type": "array",
             "description": "networks whose X-Forwarded-* and related headers are trusted",
+        },
+        "https_redirect": {
+            "type": "boolean",
+            "description": "redirect HTTP to HTTPS, for host names that have a certificate",
+        },
+        "hsts_days": {
+            "type": "integer",
+            "minimum": 0,
+            "maximum": _HSTS_DAYS_MAX,
+            "default": 0,
+            "description": "how long browsers use only HTTPS for a host name (0: no HSTS header)",
         },
         "max_header_kb": {
             "type": "integer",
@@ -95,6 +108,10 @@ class HaproxyEmitter:
             trusted_proxies=read.networks("trusted_proxies"),
             max_header_kb=read.number("max_header_kb", HEADER_KB, *_HEADER_KB_RANGE),
             has_access_log=read.of_type("access_log", bool, True, "true or false"),
+            https_defaults=HttpsDefaults(
+                redirect=read.of_type("https_redirect", bool, False, "true or false"),
+                hsts_s=read.number("hsts_days", 0, 0, _HSTS_DAYS_MAX) * _DAY_S,
+            ),
         )
         old_processes_max = read.number("max_old_processes", _OLD_PROCESSES, *_OLD_PROCESSES_RANGE)
         lines_per_s = read.number("access_log_lines_per_s", _LINES_PER_S, *_LINES_PER_S_RANGE)

@@ -1,6 +1,6 @@
 """Builds the defaults and the frontends of a router's HAProxy. Pure."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from diegod.contracts.routes import TcpRoute
 from diegod.haproxy.state import IDLE_CLOSE_ON_RESPONSE, place
@@ -10,6 +10,7 @@ from diegod.router.haproxy_backends import tcp_backend
 from diegod.router.haproxy_certificates import CERTIFICATE_LIST
 from diegod.router.haproxy_forwarded import client_rules, header_rules
 from diegod.router.haproxy_handover import IS_TLS, handover_binds, handover_choices, handover_rules
+from diegod.router.rules.https import HttpsDefaults
 
 #: How long a program may take for an answer, and a client for reading it.
 DEFAULTS = """
@@ -57,6 +58,7 @@ class Listeners:
     max_header_kb: int = HEADER_KB  # of a request or a response
     passthrough_port: int = 0  # the HTTPS port while a route has TLS passthrough, or 0
     has_access_log: bool = False
+    https_defaults: HttpsDefaults = field(default_factory=HttpsDefaults)
 
     @property
     def ports(self) -> frozenset[int]:

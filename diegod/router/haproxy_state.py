@@ -10,10 +10,11 @@ change to a route's rules.
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
-from diegod.contracts.routes import RouteTable, ServicePort
+from diegod.contracts.routes import HttpOptions, RouteTable, ServicePort
 from diegod.haproxy.state import ProxyBackend, ProxyState
 from diegod.router import haproxy_passthrough as passthrough
 from diegod.router.access_log.log_format import map_value
+from diegod.router.certificates import names_of
 from diegod.router.haproxy_backends import (
     REJECTED,
     http_backends,
@@ -31,6 +32,7 @@ from diegod.router.haproxy_frontends import (
     tcp_frontends,
 )
 from diegod.router.haproxy_handover import handover_backends
+from diegod.router.rules.https import RouterHttps, certified_names_file, https_rules
 from diegod.router.rules.order import rules_of
 from diegod.router.rules.parts import RouteRules
 
@@ -65,6 +67,16 @@ def router_proxy(
     routes: dict[str, str] = {}
     all_rules = RouteRules()
     tls_port = listeners.passthrough_port
+    https = RouterHttps(
+        listeners.https_defaults,
+        listeners.http_port,
+        listeners.https_port,
+        behind_proxy=bool(listeners.trusted_proxies),
+    )
+    default_rules = https_rules(HttpOptions(), https)
+    if https.defaults.redirect:
+        names = (name for each in table.certificates for name in names_of(each))
+        all_rules = RouteRules(files=certified_names_file(names))
 
     def add_http(name: str, port: ServicePort, rules: RouteRules) -> str:
         added = http_backends(name, port, rules)
@@ -73,13 +85,15 @@ def router_proxy(
         return name
 
     def add_slot(port: ServicePort) -> str:
-        return add_http(slot_backend(slots[port_name(port)]), port, RouteRules())
+        return add_http(slot_backend(slots[port_name(port)]), port, default_rules)
 
     for number in range(slot_count):
-        backends |= http_backends(slot_backend(number), None, RouteRules())
+        backends |= http_backends(slot_backend(number), None, default_rules)
     for route in table.http:
         key, name = f"{route.hostname}{route.path.rstrip('/')}/", route_backend(route)
-        rules = REJECTED if name in rejected else rules_of(route, name)
+        rules = https_rules(route.options, https) + rules_of(route, name)
+        if name in rejected:
+            rules = REJECTED
         if passthrough.is_passthrough(route):
             backends |= http_backends(name, None, passthrough.redirect_rules(tls_port))
             routes[key], tcp_name = name, passthrough.passthrough_backend_name(route)
@@ -87,11 +101,11 @@ def router_proxy(
                 route, is_rejected=name in rejected
             )
             owners[tcp_name] = route.to.process_guid
-        elif rules == RouteRules():
+        elif rules == default_rules:
             routes[key] = add_slot(route.to)
         else:
             routes[key] = add_http(name, route.to, rules)
-            all_rules += RouteRules(sections=rules.sections, files=rules.files)
+            all_rules += RouteRules(sections=rules.sections, files=rules.files, maps=rules.maps)
         routes[key] = map_value(routes[key], route.to.domain, route.hostname, route.path)
     for tcp in table.tcp:
         if tcp.external_port in listeners.ports:
@@ -101,7 +115,7 @@ def router_proxy(
             backends[tcp_backend(tcp)] = ProxyBackend(servers_of(tcp.to), ("mode tcp",), options)
             owners[tcp_backend(tcp)] = tcp.to.process_guid
     ports = [each for each in table.tcp if each.external_port not in listeners.ports]
-    maps, names_file, tls_frontend = {map_file: routes}, "", []
+    maps, names_file, tls_frontend = {map_file: routes, **all_rules.maps}, "", []
     if tls_port:
         names_file = f"{map_file}.sni"
         maps[names_file] = passthrough.server_names(table.http)

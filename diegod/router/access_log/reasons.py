@@ -37,6 +37,7 @@ _TEXTS = {
     "allow_list": "the client's address is not allowed",
     "rate_limit": "the client exceeded the rate limit",
     "body_size": "the request body is too large",
+    "length_required": "the route limits the body size, and the request has no Content-Length",
     "redirect": "the router redirected the request",
 }
 _OF_STATE = {

@@ -45,8 +45,27 @@ DIRECTIVES = {
     *("log", "log-format", "option dontlognull"),
     *("tcp-request content set-dst", "tcp-request content set-dst-port"),
     *("tcp-request inspect-delay", "http-request redirect"),
+    *("balance hdr", "hash-type consistent", "use-server", "http-response add-header"),
+    *("compression algo gzip", "compression type", "http-reuse always", "option http-keep-alive"),
+    *("http-request set-path", "http-request deny", "http-request wait-for-body"),
+    *("http-after-response set-header", "http-after-response del-header"),
 }
-CONVERTERS = {"bytes", "concat", "field", "json", "lower", "map_beg", "map_str", "regsub"}
+CONVERTERS = {"bytes", "concat", "field", "json", "lower", "map_beg", "map_str", "regsub", "strcmp"}
+
+OPTIONS = HttpOptions(
+    https_redirect=True,
+    hsts_s=1,
+    redirect_to="a.test",
+    sticky=True,
+    compress=True,
+    strip_prefix=True,
+    request_headers=(("A", "b"), ("C", "")),
+    response_headers=(("A", "b"), ("C", "")),
+    timeout_ms=1,
+    websocket_timeout_ms=1,
+    max_body_bytes=1,
+    protocol="http2",
+)
 
 
 def generated_lines() -> list[str]:
@@ -55,6 +74,7 @@ def generated_lines() -> list[str]:
     routes = RouteTable(
         http=(
             HttpRoute("a.test", "/", web),
+            HttpRoute("b.test", "/b", web, OPTIONS),
             HttpRoute("tls.test", "/", web, HttpOptions(protocol="tls", allow_from=("::1/128",))),
         ),
         tcp=(TcpRoute(25, web, proxy_protocol=True),),
