@@ -42,6 +42,7 @@ from diegod.cellruntime.executor import Executor
 from diegod.cellruntime.interfaces import (
     CellBbs,
     ContainerRecords,
+    ContainerSockets,
     Directories,
     GrantedPaths,
     Images,
@@ -117,6 +118,7 @@ class Agent:
         host_guard: HostGuard | None = None,
         layers: LayerStore | None = None,
         host_paths: GrantedPaths | None = None,
+        sockets: ContainerSockets | None = None,
     ) -> None:
         """`backend`: the one, or several by name, in order of preference.
 
@@ -147,6 +149,7 @@ class Agent:
             boot_id=boot_id,
             network_namespaces=own_networks,
             host_folders=tuple(cell.host_folders),
+            reads_sockets=sockets is not None,
         )
         self.machine = CellMachine(facts, cell.capacity, host_ports)
         self._registration = Registration(self._cell, bbs, clock, ids, self._emit)
@@ -173,6 +176,7 @@ class Agent:
             host_paths=host_paths,
             emit=self._emit,
             layers=layers,
+            sockets=sockets,
             note=lambda note: self._story.put(note, clock.wall()),
         )
         self._layers = layers

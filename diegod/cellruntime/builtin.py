@@ -80,7 +80,7 @@ def diegod_backends() -> Iterator[BackendPlugin]:
 @hookimpl
 def diegod_checks() -> Iterator[CheckPlugin]:
     yield CheckPlugin("tcp", 1, make_tcp_check, "the port accepts a TCP connection")
-    yield CheckPlugin("http", 1, make_http_check, "an HTTP GET returns status 200")
+    yield CheckPlugin("http", 1, make_http_check, "an HTTP GET returns an accepted status")
     yield CheckPlugin("grpc", 1, make_grpc_check, "the gRPC health service reports SERVING")
     yield CheckPlugin(
         "command", 1, make_command_check, "a command in the container exits with status 0"

@@ -19,7 +19,7 @@ from diegod.cellruntime.concurrency.priority_semaphore import PrioritySemaphore
 from diegod.cellruntime.container_access.running import ReachableContainers
 from diegod.cellruntime.containers.capability_check import require_supported
 from diegod.cellruntime.containers.domain_directories import create_domain_directories
-from diegod.cellruntime.containers.environment import bind_port, container_spec
+from diegod.cellruntime.containers.environment import container_spec
 from diegod.cellruntime.containers.network_options import with_network
 from diegod.cellruntime.containers.run_before import as_if_in, run_before, task_with_command
 from diegod.cellruntime.containers.secrets import ContainerSecrets
@@ -28,10 +28,17 @@ from diegod.cellruntime.core import instructions as i
 from diegod.cellruntime.core.states import CellFacts
 from diegod.cellruntime.core.story import Note
 from diegod.cellruntime.core.work import ContainerWork
-from diegod.cellruntime.failures import one_line, step_failed
+from diegod.cellruntime.failures import step_failed
 from diegod.cellruntime.images.image import Image, Pull
-from diegod.cellruntime.interfaces import CellLease, Directories, GrantedPaths, Images
+from diegod.cellruntime.interfaces import (
+    CellLease,
+    ContainerSockets,
+    Directories,
+    GrantedPaths,
+    Images,
+)
 from diegod.cellruntime.layers.store import LayerStore
+from diegod.cellruntime.prober import Prober
 from diegod.cellruntime.services.service import CellServices
 from diegod.cellruntime.volumes import backup_tasks
 from diegod.cellruntime.volumes.folders import VolumeDirectory
@@ -39,15 +46,12 @@ from diegod.cellruntime.volumes.manager import CellVolumes
 from diegod.contracts.backend import (
     BackendError,
     ContainerSpec,
-    ExecResult,
     Mount,
     NetworkMode,
     Owner,
     ProgramNotFound,
 )
-from diegod.contracts.check import Target
 from diegod.models.definitions.file_layers import layer_references
-from diegod.plugins.registry import name_of_check
 from diegod.plugins.types import CheckFactory
 from diegod.world import Clock
 
@@ -84,6 +88,7 @@ class Executor:
         emit: Callable[[e.Event], None] = lambda event: None,
         layers: LayerStore | None = None,
         note: Callable[[Note], None] = lambda note: None,
+        sockets: ContainerSockets | None = None,
     ) -> None:
         self._layers = layers
         self._note = note
@@ -93,7 +98,7 @@ class Executor:
         self._host_paths = host_paths
         self._services = services
         self._backends = backends
-        self._checks = checks
+        self._prober = Prober(backends, checks, facts, sockets)
         self._directories = directories
         self._lease = lease
         self._clock = clock
@@ -129,7 +134,8 @@ class Executor:
             i.Signal: self._signal,
             i.ReadResult: self._read_result,
             i.Destroy: self._destroy,
-            i.Probe: self._probe,
+            i.Probe: self._prober.probe,
+            i.ReadSockets: self._prober.read_sockets,
         }
 
     async def perform(self, instruction: i.Instruction) -> e.Event | None:
@@ -323,37 +329,11 @@ class Executor:
         if self._host_paths is not None:
             self._host_paths.release(handle)
         self._backends.forget(handle)
+        self._prober.forget(handle)
         self._secrets.forget(handle)
         if waiting := self._waiting.get(handle):
             waiting.cancel()  # its end is of no interest any more
         return e.Destroyed(handle)
-
-    async def _probe(self, instruction: i.Probe) -> e.Event:
-        if (name := name_of_check(instruction.check)) not in self._checks:
-            problem = f'health check type "{name}" is not available on this cell'
-            return e.Probed(instruction.handle, instruction.index, problem, lasts=True)
-        try:
-            problem = await self._probe_once(instruction)
-        except Exception as error:  # the contract: any exception counts as unhealthy
-            problem = one_line(error)
-        return e.Probed(instruction.handle, instruction.index, problem)
-
-    async def _probe_once(self, instruction: i.Probe) -> str:
-        facts = self._facts_of(instruction.handle)
-        ports = {port.container_port: bind_port(port, facts) for port in instruction.ports}
-        handle = instruction.handle
-
-        async def run(argv: Any, timeout_s: float) -> ExecResult:
-            return await self._backends.of(handle).exec(handle, argv, {}, timeout_s)
-
-        target = Target(instruction.address, ports, run)
-        check = self._checks[name_of_check(instruction.check)](instruction.check)
-        try:
-            async with asyncio.timeout(instruction.timeout_s + 1.0):  # a check should end by itself
-                unhealthy = await check.probe(target, instruction.timeout_s)
-        except TimeoutError:
-            return f"the health check timed out after {instruction.timeout_s:g} s"
-        return unhealthy.reason or "unhealthy" if unhealthy else ""
 
     async def _spec(self, work: ContainerWork, image: Image | None) -> ContainerSpec:
         directory = await self._directory(work.handle)

@@ -10,9 +10,10 @@ from pathlib import Path
 from typing import Protocol, TypeVar
 
 from diegod.cellruntime.core.container_record import ContainerRecord
+from diegod.cellruntime.core.sockets import SocketTable
 from diegod.cellruntime.core.work import ContainerWork
 from diegod.cellruntime.images.image import Image, Pull
-from diegod.contracts.backend import Mount
+from diegod.contracts.backend import ContainerStatus, Mount
 from diegod.internal.v1.command_pb2 import Command, Outcome
 from diegod.internal.v1.ring_pb2 import (
     ReadSecretsReply,
@@ -138,3 +139,8 @@ class GrantedPaths(Protocol):
 
     def release(self, handle: str) -> None:
         """The container has been destroyed."""
+
+
+class ContainerSockets(Protocol):
+    async def read(self, status: ContainerStatus, *, with_connections: bool) -> SocketTable | None:
+        """Return the TCP sockets of a running container, or None if they cannot be read."""

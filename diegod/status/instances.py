@@ -4,10 +4,12 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from diegod.models.lifecycle.instance_health import EXITED, health_label
+from diegod.models.lifecycle.listening import listening_problem
 from diegod.models.lifecycle.restart import NeverAgain, RestartAt, backoff_s, restart
 from diegod.models.lifecycle.retirement import may_end
 from diegod.models.lifecycle.standbys import is_standby
 from diegod.models.timestamps import NS_PER_S, seconds
+from diegod.models.validation.defaults import DEFAULT_DRAIN_TIMEOUT_MS
 from diegod.status.facts import (
     RecordStatus,
     StatusFacts,
@@ -46,7 +48,8 @@ def _stopping(row: ActualLrp, facts: StatusFacts, now: float) -> RecordStatus:
     if not facts.is_present(row.cell_id):
         reason = f"stopping, but its cell {row.cell_id} is missing; its record will be removed"
         return in_next_pass(facts, reason, now, held=True)
-    return moving(f"stopping on {row.cell_id}", now + facts.stop_timeout_s)
+    drain_s = DEFAULT_DRAIN_TIMEOUT_MS / 1000 if row.may_finish_requests else 0.0
+    return moving(f"stopping on {row.cell_id}", now + drain_s + facts.stop_timeout_s)
 
 
 def _unwanted(row: ActualLrp, facts: StatusFacts, now: float) -> RecordStatus | None:
@@ -187,6 +190,8 @@ def _claimed(row: ActualLrp, facts: StatusFacts) -> RecordStatus:
     if pull := fetching(facts.cells.get(row.cell_id), row):
         return at_rest(f"starting on {row.cell_id}, which {pull}")
     reason = f"starting on {row.cell_id}"
+    if row.unready_reason:
+        reason += f" ({row.unready_reason})"
     if not facts.start_timeout_s:
         return at_rest(f"{reason}, with no start timeout")
     return moving(reason, seconds(row.since) + facts.start_timeout_s)
@@ -202,7 +207,8 @@ def _running(row: ActualLrp, facts: StatusFacts) -> RecordStatus:
     if row.routable:
         health = f", {health_label(row)}" if row.health else ""
         why = f": {row.health_reason}" if row.health_reason else ""
-        return at_rest(f"running on {row.cell_id}{health}{why}")
+        problem = listening_problem(row.listening)
+        return at_rest(f"running on {row.cell_id}{health}{why}{problem and f', but {problem}'}")
     why = f": {row.unready_reason}" if row.unready_reason else ""
     role = " as a standby" if facts.lrp is not None and is_standby(row, facts.lrp) else ""
     return at_rest(f"running on {row.cell_id}{role}, not routable{why}")

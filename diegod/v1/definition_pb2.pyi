@@ -2015,21 +2015,57 @@ class HttpCheck(_message.Message):
 
     DESCRIPTOR: _descriptor.Descriptor
 
+    @_typing.final
+    class HeadersEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        value: _builtins.str
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: _builtins.str = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
     PORT_FIELD_NUMBER: _builtins.int
     PATH_FIELD_NUMBER: _builtins.int
+    HOST_FIELD_NUMBER: _builtins.int
+    HEADERS_FIELD_NUMBER: _builtins.int
+    STATUSES_FIELD_NUMBER: _builtins.int
     port: _builtins.int
     """The container port to check, from `ports`"""
     path: _builtins.str
     """The path to request"""
+    host: _builtins.str
+    """The Host header. Empty: the instance's address, or, if the app rejects that, a host name of its routes or localhost"""
+    @_builtins.property
+    def headers(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
+        """Additional request headers, such as X-Forwarded-Proto"""
+
+    @_builtins.property
+    def statuses(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The statuses that pass, each as a number or a range, such as "200-399". Empty: 200"""
+
     def __init__(
         self,
         *,
         port: _builtins.int = ...,
         path: _builtins.str = ...,
+        host: _builtins.str = ...,
+        headers: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
+        statuses: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["path", b"path", "port", b"port"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["headers", b"headers", "host", b"host", "path", b"path", "port", b"port", "statuses", b"statuses"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -2163,7 +2199,7 @@ class Check(_message.Message):
 
     @_builtins.property
     def http_check(self) -> Global___HttpCheck:
-        """Passes if an HTTP GET request returns status 200"""
+        """Passes if an HTTP GET request returns an accepted status"""
 
     @_builtins.property
     def command_check(self) -> Global___CommandCheck:
@@ -2613,6 +2649,7 @@ class LrpDefinition(_message.Message):
     NETWORKS_FIELD_NUMBER: _builtins.int
     RESOLVE_TO_SELF_FIELD_NUMBER: _builtins.int
     PUBLISHED_PORTS_FIELD_NUMBER: _builtins.int
+    DRAIN_TIMEOUT_MS_FIELD_NUMBER: _builtins.int
     process_guid: _builtins.str
     """The LRP's identifier in the cluster, of the characters [A-Za-z0-9_-]. In a spec file without `name`, it is the LRP's name"""
     domain: _builtins.str
@@ -2640,7 +2677,7 @@ class LrpDefinition(_message.Message):
     mode: Global___LrpDefinition.Mode.ValueType
     """REPLICATED runs `instances` instances. GLOBAL runs one instance on each eligible cell, and ignores `instances`"""
     drain_ms: _builtins.int
-    """How long an instance receives no new connections before it gets the stop signal. An LRP without ports waits only if this differs from the default; default 3 s"""
+    """The shortest time for which an instance receives no new connections before it gets the stop signal. An LRP without ports waits only if this differs from the default; default 3 s"""
     priority: _builtins.int
     """The scheduling priority. Among pending workloads, those with a higher priority are placed first; default 50"""
     preempt: _builtins.bool
@@ -2651,6 +2688,8 @@ class LrpDefinition(_message.Message):
     """The host name of the containers. Empty: a generated name"""
     resolve_to_self: _builtins.bool
     """Inside an instance, the LRP's name and aliases resolve to that instance, as in Docker, instead of to the service"""
+    drain_timeout_ms: _builtins.int
+    """The longest time that a stopping instance gets to finish its requests, including `drain_ms`. Omitted: 30 s, or only `drain_ms` if that is 0 or if the wait would prolong an outage"""
     @_builtins.property
     def action(self) -> Global___Action:
         """The action that each instance runs"""
@@ -2783,10 +2822,11 @@ class LrpDefinition(_message.Message):
         networks: _abc.Iterable[_builtins.str] | None = ...,
         resolve_to_self: _builtins.bool = ...,
         published_ports: _abc.Iterable[Global___PublishedPort] | None = ...,
+        drain_timeout_ms: _builtins.int | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_cpu_weight", b"_cpu_weight", "_disk_mb", b"_disk_mb", "_drain_ms", b"_drain_ms", "_instances", b"_instances", "_max_pids", b"_max_pids", "_memory_mb", b"_memory_mb", "_priority", b"_priority", "_start_timeout_ms", b"_start_timeout_ms", "_stop_timeout_ms", b"_stop_timeout_ms", "action", b"action", "check_definition", b"check_definition", "container", b"container", "cpu_weight", b"cpu_weight", "crash_policy", b"crash_policy", "disk_mb", b"disk_mb", "drain_ms", b"drain_ms", "instances", b"instances", "max_pids", b"max_pids", "memory_mb", b"memory_mb", "placement", b"placement", "priority", b"priority", "routes", b"routes", "setup", b"setup", "start_timeout_ms", b"start_timeout_ms", "stop_timeout_ms", b"stop_timeout_ms", "update", b"update"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_cpu_weight", b"_cpu_weight", "_disk_mb", b"_disk_mb", "_drain_ms", b"_drain_ms", "_drain_timeout_ms", b"_drain_timeout_ms", "_instances", b"_instances", "_max_pids", b"_max_pids", "_memory_mb", b"_memory_mb", "_priority", b"_priority", "_start_timeout_ms", b"_start_timeout_ms", "_stop_timeout_ms", b"_stop_timeout_ms", "action", b"action", "check_definition", b"check_definition", "container", b"container", "cpu_weight", b"cpu_weight", "crash_policy", b"crash_policy", "disk_mb", b"disk_mb", "drain_ms", b"drain_ms", "drain_timeout_ms", b"drain_timeout_ms", "instances", b"instances", "max_pids", b"max_pids", "memory_mb", b"memory_mb", "placement", b"placement", "priority", b"priority", "routes", b"routes", "setup", b"setup", "start_timeout_ms", b"start_timeout_ms", "stop_timeout_ms", b"stop_timeout_ms", "update", b"update"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_cpu_weight", b"_cpu_weight", "_disk_mb", b"_disk_mb", "_drain_ms", b"_drain_ms", "_instances", b"_instances", "_max_pids", b"_max_pids", "_memory_mb", b"_memory_mb", "_priority", b"_priority", "_start_timeout_ms", b"_start_timeout_ms", "_stop_timeout_ms", b"_stop_timeout_ms", "action", b"action", "aliases", b"aliases", "annotation", b"annotation", "check_definition", b"check_definition", "container", b"container", "cpu_weight", b"cpu_weight", "crash_policy", b"crash_policy", "depends_on", b"depends_on", "disk_mb", b"disk_mb", "domain", b"domain", "drain_ms", b"drain_ms", "egress_rules", b"egress_rules", "environment_variables", b"environment_variables", "extra_hosts", b"extra_hosts", "hostname", b"hostname", "instances", b"instances", "max_pids", b"max_pids", "memory_mb", b"memory_mb", "metric_tags", b"metric_tags", "mode", b"mode", "name", b"name", "networks", b"networks", "placement", b"placement", "placement_tags", b"placement_tags", "ports", b"ports", "preempt", b"preempt", "priority", b"priority", "process_guid", b"process_guid", "published_ports", b"published_ports", "resolve_to_self", b"resolve_to_self", "rootfs", b"rootfs", "routes", b"routes", "secrets", b"secrets", "setup", b"setup", "sidecars", b"sidecars", "start_timeout_ms", b"start_timeout_ms", "stop_signal", b"stop_signal", "stop_timeout_ms", b"stop_timeout_ms", "update", b"update", "volume_mounted_files", b"volume_mounted_files", "volume_mounts", b"volume_mounts"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_cpu_weight", b"_cpu_weight", "_disk_mb", b"_disk_mb", "_drain_ms", b"_drain_ms", "_drain_timeout_ms", b"_drain_timeout_ms", "_instances", b"_instances", "_max_pids", b"_max_pids", "_memory_mb", b"_memory_mb", "_priority", b"_priority", "_start_timeout_ms", b"_start_timeout_ms", "_stop_timeout_ms", b"_stop_timeout_ms", "action", b"action", "aliases", b"aliases", "annotation", b"annotation", "check_definition", b"check_definition", "container", b"container", "cpu_weight", b"cpu_weight", "crash_policy", b"crash_policy", "depends_on", b"depends_on", "disk_mb", b"disk_mb", "domain", b"domain", "drain_ms", b"drain_ms", "drain_timeout_ms", b"drain_timeout_ms", "egress_rules", b"egress_rules", "environment_variables", b"environment_variables", "extra_hosts", b"extra_hosts", "hostname", b"hostname", "instances", b"instances", "max_pids", b"max_pids", "memory_mb", b"memory_mb", "metric_tags", b"metric_tags", "mode", b"mode", "name", b"name", "networks", b"networks", "placement", b"placement", "placement_tags", b"placement_tags", "ports", b"ports", "preempt", b"preempt", "priority", b"priority", "process_guid", b"process_guid", "published_ports", b"published_ports", "resolve_to_self", b"resolve_to_self", "rootfs", b"rootfs", "routes", b"routes", "secrets", b"secrets", "setup", b"setup", "sidecars", b"sidecars", "start_timeout_ms", b"start_timeout_ms", "stop_signal", b"stop_signal", "stop_timeout_ms", b"stop_timeout_ms", "update", b"update", "volume_mounted_files", b"volume_mounted_files", "volume_mounts", b"volume_mounts"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__cpu_weight: _TypeAlias = _typing.Literal["cpu_weight"]  # noqa: Y015
     _WhichOneofArgType__cpu_weight: _TypeAlias = _typing.Literal["_cpu_weight", b"_cpu_weight"]  # noqa: Y015
@@ -2794,6 +2834,8 @@ class LrpDefinition(_message.Message):
     _WhichOneofArgType__disk_mb: _TypeAlias = _typing.Literal["_disk_mb", b"_disk_mb"]  # noqa: Y015
     _WhichOneofReturnType__drain_ms: _TypeAlias = _typing.Literal["drain_ms"]  # noqa: Y015
     _WhichOneofArgType__drain_ms: _TypeAlias = _typing.Literal["_drain_ms", b"_drain_ms"]  # noqa: Y015
+    _WhichOneofReturnType__drain_timeout_ms: _TypeAlias = _typing.Literal["drain_timeout_ms"]  # noqa: Y015
+    _WhichOneofArgType__drain_timeout_ms: _TypeAlias = _typing.Literal["_drain_timeout_ms", b"_drain_timeout_ms"]  # noqa: Y015
     _WhichOneofReturnType__instances: _TypeAlias = _typing.Literal["instances"]  # noqa: Y015
     _WhichOneofArgType__instances: _TypeAlias = _typing.Literal["_instances", b"_instances"]  # noqa: Y015
     _WhichOneofReturnType__max_pids: _TypeAlias = _typing.Literal["max_pids"]  # noqa: Y015
@@ -2812,6 +2854,8 @@ class LrpDefinition(_message.Message):
     def WhichOneof(self, oneof_group: _WhichOneofArgType__disk_mb) -> _WhichOneofReturnType__disk_mb | None: ...
     @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__drain_ms) -> _WhichOneofReturnType__drain_ms | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__drain_timeout_ms) -> _WhichOneofReturnType__drain_timeout_ms | None: ...
     @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__instances) -> _WhichOneofReturnType__instances | None: ...
     @_typing.overload

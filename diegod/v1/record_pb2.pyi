@@ -1581,6 +1581,8 @@ class ActualLrp(_message.Message):
     HEALTH_REASON_FIELD_NUMBER: _builtins.int
     DOMAIN_MEMORY_MB_FIELD_NUMBER: _builtins.int
     GRANTS_FIELD_NUMBER: _builtins.int
+    LISTENING_FIELD_NUMBER: _builtins.int
+    MAY_FINISH_REQUESTS_FIELD_NUMBER: _builtins.int
     process_guid: _builtins.str
     index: _builtins.int
     domain: _builtins.str
@@ -1609,7 +1611,7 @@ class ActualLrp(_message.Message):
     unhealthy_reason: _builtins.str
     """Its liveness checks fail. It is stopped as soon as its LRP can spare it"""
     unready_reason: _builtins.str
-    """Why it is running but not routable, as its check reports it"""
+    """Why it is running but not routable, or, while CLAIMED, not healthy yet, as its check reports it"""
     makes_way_for: _builtins.str
     """The task or instance that preempts it and needs its capacity"""
     for_balance: _builtins.bool
@@ -1622,6 +1624,8 @@ class ActualLrp(_message.Message):
     """While UNHEALTHY: why its status check failed"""
     domain_memory_mb: _builtins.int
     """The memory quota of its domain, which no container may exceed. Sent only to the cell that it is placed on"""
+    may_finish_requests: _builtins.bool
+    """With `stopping`: waiting for its requests to finish prolongs no outage"""
     @_builtins.property
     def needs(self) -> Global___PlacementNeeds: ...
     @_builtins.property
@@ -1653,6 +1657,10 @@ class ActualLrp(_message.Message):
     @_builtins.property
     def grants(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The grants of its domain on its cell. Sent only to the cell that it is placed on"""
+
+    @_builtins.property
+    def listening(self) -> Global___Listening:
+        """While RUNNING: which of its TCP ports accept connections. Unset: unknown"""
 
     def __init__(
         self,
@@ -1694,14 +1702,52 @@ class ActualLrp(_message.Message):
         health_reason: _builtins.str = ...,
         domain_memory_mb: _builtins.int = ...,
         grants: _abc.Iterable[_builtins.str] | None = ...,
+        listening: Global___Listening | None = ...,
+        may_finish_requests: _builtins.bool = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["definition", b"definition", "failed_at", b"failed_at", "needs", b"needs", "net_info", b"net_info", "placed_at", b"placed_at", "provenance", b"provenance", "since", b"since"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["definition", b"definition", "failed_at", b"failed_at", "listening", b"listening", "needs", b"needs", "net_info", b"net_info", "placed_at", b"placed_at", "provenance", b"provenance", "since", b"since"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["adopted_revision", b"adopted_revision", "cell_id", b"cell_id", "cell_incarnation", b"cell_incarnation", "crash_count", b"crash_count", "crash_reason", b"crash_reason", "crashed_on_cell_ids", b"crashed_on_cell_ids", "definition", b"definition", "definition_revision", b"definition_revision", "domain", b"domain", "domain_egress_rules", b"domain_egress_rules", "domain_memory_mb", b"domain_memory_mb", "failed_at", b"failed_at", "finished", b"finished", "for_balance", b"for_balance", "grants", b"grants", "health", b"health", "health_reason", b"health_reason", "index", b"index", "instance_guid", b"instance_guid", "last_cell_id", b"last_cell_id", "makes_way_for", b"makes_way_for", "needs", b"needs", "net_info", b"net_info", "placed_at", b"placed_at", "placed_cell_id", b"placed_cell_id", "placement_error", b"placement_error", "placement_obstacle", b"placement_obstacle", "presence", b"presence", "process_guid", b"process_guid", "provenance", b"provenance", "routable", b"routable", "since", b"since", "state", b"state", "stopping", b"stopping", "unhealthy_reason", b"unhealthy_reason", "unready_reason", b"unready_reason", "zone", b"zone"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["adopted_revision", b"adopted_revision", "cell_id", b"cell_id", "cell_incarnation", b"cell_incarnation", "crash_count", b"crash_count", "crash_reason", b"crash_reason", "crashed_on_cell_ids", b"crashed_on_cell_ids", "definition", b"definition", "definition_revision", b"definition_revision", "domain", b"domain", "domain_egress_rules", b"domain_egress_rules", "domain_memory_mb", b"domain_memory_mb", "failed_at", b"failed_at", "finished", b"finished", "for_balance", b"for_balance", "grants", b"grants", "health", b"health", "health_reason", b"health_reason", "index", b"index", "instance_guid", b"instance_guid", "last_cell_id", b"last_cell_id", "listening", b"listening", "makes_way_for", b"makes_way_for", "may_finish_requests", b"may_finish_requests", "needs", b"needs", "net_info", b"net_info", "placed_at", b"placed_at", "placed_cell_id", b"placed_cell_id", "placement_error", b"placement_error", "placement_obstacle", b"placement_obstacle", "presence", b"presence", "process_guid", b"process_guid", "provenance", b"provenance", "routable", b"routable", "since", b"since", "state", b"state", "stopping", b"stopping", "unhealthy_reason", b"unhealthy_reason", "unready_reason", b"unready_reason", "zone", b"zone"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___ActualLrp: _TypeAlias = ActualLrp  # noqa: Y015
+
+@_typing.final
+class Listening(_message.Message):
+    """The declared TCP ports of an instance, as container ports. An instance with health checks lists only the ports that they probe."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    OPEN_PORTS_FIELD_NUMBER: _builtins.int
+    CLOSED_PORTS_FIELD_NUMBER: _builtins.int
+    LOOPBACK_PORTS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def open_ports(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
+        """They accept connections"""
+
+    @_builtins.property
+    def closed_ports(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
+        """They have not accepted connections since the instance started"""
+
+    @_builtins.property
+    def loopback_ports(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
+        """The closed ports on which it listens only on a loopback address, such as 127.0.0.1"""
+
+    def __init__(
+        self,
+        *,
+        open_ports: _abc.Iterable[_builtins.int] | None = ...,
+        closed_ports: _abc.Iterable[_builtins.int] | None = ...,
+        loopback_ports: _abc.Iterable[_builtins.int] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["closed_ports", b"closed_ports", "loopback_ports", b"loopback_ports", "open_ports", b"open_ports"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___Listening: _TypeAlias = Listening  # noqa: Y015
 
 @_typing.final
 class Cell(_message.Message):

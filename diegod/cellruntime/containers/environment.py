@@ -95,7 +95,7 @@ def environment(work: ContainerWork, facts: CellFacts) -> dict[str, str]:
 
 def bind_port(port: PortSpec, facts: CellFacts) -> int:
     """The port that the program must listen on: its own, or one of the host's."""
-    return port.container_port if facts.network_namespace else port.host_port
+    return facts.bound_port(port)
 
 
 def _default_port(ports: tuple[PortSpec, ...], facts: CellFacts) -> dict[str, str]:

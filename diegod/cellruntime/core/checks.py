@@ -55,6 +55,11 @@ class Checks:
         ]
 
 
+def port_of(check: Check) -> int:
+    """Return the container port that a check connects to, or 0."""
+    return check.tcp_check.port or check.http_check.port or check.grpc_check.port
+
+
 def timeout_s(check: Check) -> float:
     return value_of(check, "timeout_ms") / 1000
 

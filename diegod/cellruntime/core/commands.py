@@ -12,6 +12,7 @@ from diegod.cellruntime.core.states import CellFacts
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.definitions.definition_digest import digest_of
 from diegod.models.errors import Reason
+from diegod.models.lifecycle.listening import listening_problem
 from diegod.models.network.network_modes import uses_host_network
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import ActualLrp, MappedPort, NetInfo
@@ -67,14 +68,16 @@ def claim_instance(container: Container) -> c.Command:
     )
 
 
-def report_address(container: Container, facts: CellFacts) -> c.Command:
+def report_address(container: Container, facts: CellFacts, why: str = "") -> c.Command:
+    """`why`: the reason why its checks fail. The row's revision makes such a report unique."""
     key = container.key
     assert isinstance(key, InstanceKey)
+    suffix = f"-{container.row_revision}" if why else ""
     return c.Command(
-        request_id=f"{container.handle}.address",
+        request_id=f"{container.handle}.address{suffix}",
         cause="started, not healthy yet",
         report_address=c.ReportAddress(
-            instance_guid=key.instance_guid, net_info=net_info(container, facts)
+            instance_guid=key.instance_guid, net_info=net_info(container, facts), unready_reason=why
         ),
     )
 
@@ -95,6 +98,8 @@ def report_health(container: Container, facts: CellFacts, monitor: Monitor) -> c
         cause = f"not ready: {why}"
     elif monitor.status is not None and monitor.status.reason:
         cause = f"unhealthy: {monitor.status.reason}"
+    elif monitor.ports is not None and monitor.ports.listening.closed_ports:
+        cause = listening_problem(monitor.ports.listening)
     else:
         cause = "health checks pass"
     return c.Command(
@@ -118,6 +123,7 @@ def report_unroutable(container: Container, facts: CellFacts, why: str) -> c.Com
             unready_reason=why,
             health=row.health,
             health_reason=row.health_reason,
+            listening=row.listening if row.HasField("listening") else None,
         ),
     )
 
@@ -125,6 +131,7 @@ def report_unroutable(container: Container, facts: CellFacts, why: str) -> c.Com
 def _start_instance(container: Container, facts: CellFacts, monitor: Monitor) -> c.StartInstance:
     key = container.key
     assert isinstance(key, InstanceKey)
+    listening = monitor.ports.listening if monitor.ports else None
     return c.StartInstance(
         instance_guid=key.instance_guid,
         net_info=net_info(container, facts),
@@ -133,6 +140,7 @@ def _start_instance(container: Container, facts: CellFacts, monitor: Monitor) ->
         unready_reason=monitor.unready_reason(),
         health=monitor.status.health if monitor.status else ActualLrp.UNCHECKED,
         health_reason=monitor.status.reason if monitor.status else "",
+        listening=listening if listening and listening.ByteSize() else None,
     )
 
 

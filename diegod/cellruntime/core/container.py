@@ -12,6 +12,7 @@ from diegod.cellruntime.core.container_record import (
     Phase,
     StopRule,
 )
+from diegod.cellruntime.core.draining import Drain
 from diegod.cellruntime.core.health import Monitor
 from diegod.cellruntime.core.image_config import NO_IMAGE, ImageConfig
 from diegod.cellruntime.core.keys import InstanceKey, Key, StrayKey, TaskKey
@@ -103,9 +104,13 @@ class Container:
     killed: bool = False
     #: While STOPPING: those who send requests to it are given a moment before it is asked to end.
     is_let_go: bool = False
+    #: With `is_let_go`: the drain continues while the instance is busy.
+    drain: Drain | None = None
     monitor: Monitor | None = None
     #: The BBS has answered the report of the address, which an earlier release rejects.
     is_address_answered: bool = False
+    #: The last reason that was reported for not being healthy yet.
+    reported_why_starting: str = ""
     #: The BBS did not store its health, because the cluster is not at format 4 yet.
     is_health_ignored: bool = False
     #: It has exited or is about to be destroyed, so its health is no longer reported.

@@ -11,7 +11,9 @@ from diegod.cellruntime.core import instructions as i
 from diegod.cellruntime.core.commands import is_permanent_rejection
 from diegod.cellruntime.core.container import Container, RowView, note_away, note_row
 from diegod.cellruntime.core.container_record import ContainerOutcome, OutcomeKind, Phase
+from diegod.cellruntime.core.draining import POLL_S, Drain, drain_timeout_s
 from diegod.cellruntime.core.lifecycle import State
+from diegod.cellruntime.core.sockets import SocketTable
 from diegod.cellruntime.core.states import CellState
 from diegod.internal.v1.command_pb2 import Outcome
 from diegod.models.validation.defaults import DEFAULT_DRAIN_MS, value_of
@@ -84,23 +86,60 @@ def stop(
     """
     container.verdict = verdict
     container.pending = None
-    container.is_let_go = let_go and _takes_traffic(container)
+    takes_traffic = let_go and _takes_traffic(container)
+    drain_s = _drain_s(container) if takes_traffic else 0.0
+    timeout_s = _drain_timeout_s(s, container) if let_go else 0.0
+    container.drain = Drain(now, now + timeout_s) if timeout_s > drain_s else None
+    container.is_let_go = takes_traffic or container.drain is not None
     container.monitor = None
     s.move(container, State.STOPPING, why)
     if container.is_let_go:
-        drain_s = _drain_s(container)
         s.note(container, f"removed from routing, stopping in {drain_s:g} s: {why}")
         container.wake_at = now + drain_s
     else:
         _send_stop_signal(s, container, why, now)
 
 
+def _drain_timeout_s(s: CellState, container: Container) -> float:
+    """An instance that has just become unready, or that a new agent finds, may be busy too."""
+    definition, row = container.definition, container.row
+    if s.facts.reads_sockets and isinstance(definition, LrpDefinition):
+        return drain_timeout_s(definition, row) if isinstance(row, ActualLrp) else 0.0
+    return 0.0
+
+
+def on_connections_read(
+    s: CellState, container: Container, table: SocketTable | None, now: float
+) -> None:
+    """Continues the drain if the instance is busy, and otherwise sends the stop signal."""
+    drain = container.drain
+    if drain is None:
+        return
+    facts = s.facts.of_backend(container.backend)
+    ports = [facts.bound_port(port) for port in container.ports]
+    busy = drain.count_busy(table, ports, now) if table is not None and not s.host_shuts_down else 0
+    if not busy:
+        _finish_drain(s, container, "the connection drain period is over", now)
+        return
+    if not drain.is_reported:
+        drain.is_reported = True
+        s.note(container, story.draining_line(busy, drain.deadline - now))
+    container.wake_at = min(drain.deadline, now + POLL_S)
+
+
+def _finish_drain(s: CellState, container: Container, why: str, now: float) -> None:
+    container.is_let_go, container.drain = False, None
+    _send_stop_signal(s, container, why, now)
+
+
 def _takes_traffic(container: Container) -> bool:
-    """An LRP without ports is usually a worker, so it drains only if it sets `drain_ms`.
+    """An LRP without ports is usually a worker, so it drains only if it sets a drain time.
 
     Admission stores the default in every definition, so only another value shows that it was set.
     """
     sets_drain = _drain_s(container) != DEFAULT_DRAIN_MS / 1000
+    if isinstance(container.definition, LrpDefinition) and container.definition.drain_timeout_ms:
+        sets_drain = True
     is_routable = container.monitor is not None and container.monitor.routable
     return is_routable and (bool(container.ports) or sets_drain)
 
@@ -122,9 +161,13 @@ def _send_stop_signal(s: CellState, container: Container, why: str, now: float) 
 
 def on_stop_timeout(s: CellState, container: Container, now: float) -> None:
     """Escalates after each timeout: from draining to the stop signal, to KILL, to destroying."""
+    if container.drain is not None and now < container.drain.deadline:
+        container.wake_at = container.drain.deadline
+        s.emit(i.ReadSockets(container.handle, with_connections=True))
+        return
     if container.is_let_go:
-        container.is_let_go = False
-        _send_stop_signal(s, container, "the connection drain period is over", now)
+        why = story.DRAIN_TIMED_OUT if container.drain else "the connection drain period is over"
+        _finish_drain(s, container, why, now)
         return
     if container.killed:
         steps.destroy(s, container, "killed, but its exit was not observed")

@@ -8,6 +8,7 @@ from enum import StrEnum
 
 from diegod.cellruntime.core.container_record import ContainerRecord, Phase
 from diegod.cellruntime.core.image_config import NO_IMAGE, ImageConfig
+from diegod.cellruntime.core.sockets import SocketTable
 from diegod.contracts.backend import ContainerStatus, Exit
 from diegod.internal.v1.command_pb2 import Outcome
 from diegod.models.values import value
@@ -191,6 +192,13 @@ class Probed:
 
 
 @value
+class SocketsRead:
+    handle: str
+    table: SocketTable | None  # None: they cannot be read
+    with_connections: bool = False
+
+
+@value
 class DiskOverrun:
     """It has written more than it may."""
 
@@ -260,6 +268,7 @@ Event = (
     | Destroyed
     | Forgotten
     | Probed
+    | SocketsRead
     | DiskOverrun
     | CutOff
     | StepFailed

@@ -15,6 +15,7 @@ It is routable once each has passed. `failure_threshold` consecutive failures of
 unroutable, and one success of that check makes it routable again.
 
 A status check (`status_check.py`) affects none of this. Its probe has the index after all others.
+Neither does the watch on the container's ports (`port_watch.py`).
 
 Does not belong here: how a probe runs, and what is done when health changes.
 """
@@ -22,6 +23,7 @@ Does not belong here: how a probe runs, and what is done when health changes.
 from dataclasses import dataclass
 
 from diegod.cellruntime.core.checks import STARTUP_INTERVAL_S, Checks, Purpose, Rule
+from diegod.cellruntime.core.port_watch import PortWatch
 from diegod.cellruntime.core.status_check import StatusMonitor
 
 #: An agent that finds a container beyond its start timeout has not looked at it yet.
@@ -82,9 +84,11 @@ class Monitor:
         ready: bool = False,
         min_healthy_s: float = 0.0,
         status: StatusMonitor | None = None,
+        ports: PortWatch | None = None,
     ) -> None:
         """`healthy` and `ready`: what an agent before this one had found."""
         self.status = status
+        self.ports = ports
         self._min_healthy_s = min_healthy_s
         self._healthy_at: float | None = None  # None: not yet, or long ago
         self._tracks = [_Track(rule, ready=ready) for rule in checks.rules()]
@@ -109,6 +113,10 @@ class Monitor:
             return ""
         return _problems([track for track in self._of(Purpose.LIVENESS) if track.has_failed()])
 
+    def why_starting(self) -> str:
+        """Return why the checks of a container that has not been healthy yet fail, if they do."""
+        return "; ".join(each.problem for each in self._first if each.problem and not each.passed)
+
     def why_not_routable(self) -> str:
         return _problems([track for track in self._of(Purpose.READINESS) if not track.ready])
 
@@ -123,6 +131,8 @@ class Monitor:
             times.append(self._give_up_at)
         if self.status is not None and self.status.due_at is not None:
             times.append(self.status.due_at)
+        if self.ports is not None and (due_at := self.ports.next_deadline()) is not None:
+            times.append(due_at)
         return min(times, default=None)
 
     def on_timer(self, now: float) -> list[int]:

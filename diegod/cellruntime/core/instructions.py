@@ -118,6 +118,15 @@ class Probe:
     address: str
     ports: tuple[PortSpec, ...]
     timeout_s: float
+    hostnames: tuple[str, ...] = ()  # of the LRP's routes
+
+
+@value
+class ReadSockets:
+    """List the container's listening TCP sockets, and optionally its connections."""
+
+    handle: str
+    with_connections: bool = False
 
 
 Instruction = (
@@ -135,4 +144,5 @@ Instruction = (
     | Destroy
     | Forget
     | Probe
+    | ReadSockets
 )

@@ -19,12 +19,15 @@ from diegod.cellruntime.core.container_record import ContainerOutcome, OutcomeKi
 from diegod.cellruntime.core.health import HealthChange, Monitor
 from diegod.cellruntime.core.keys import InstanceKey
 from diegod.cellruntime.core.lifecycle import State
+from diegod.cellruntime.core.port_watch import PortWatch
+from diegod.cellruntime.core.sockets import SocketTable
 from diegod.cellruntime.core.states import CellState
 from diegod.cellruntime.core.status_check import StatusMonitor, probe_of
 from diegod.cellruntime.core.tasks import exit_reason, oom_advice
 from diegod.contracts.backend import Exit
 from diegod.internal.v1.command_pb2 import Outcome
 from diegod.models.cluster.epochs import epoch_of
+from diegod.models.lifecycle.listening import listening_problem
 from diegod.models.validation.defaults import value_of
 from diegod.v1.definition_pb2 import Check, LrpDefinition
 from diegod.v1.record_pb2 import ActualLrp
@@ -70,6 +73,10 @@ def on_answered(s: CellState, container: Container, outcome: Outcome, now: float
     note_row(container, row, row.provenance.revision, s.facts.cell_id)
     if pending is not None and pending.command.start_instance.health and not outcome.reason:
         container.is_health_ignored = not row.health
+    if pending is not None and not outcome.reason and (watch := _port_watch_of(container)):
+        sent = pending.command.start_instance
+        if pending.command.HasField("start_instance") and sent.listening != row.listening:
+            watch.on_ignored(now)
     said = pending.command.start_instance.unhealthy_reason if pending else ""
     if said and not row.unhealthy_reason and not row.stopping:
         # Not every member of the BBS knows yet that a brain decides about it.
@@ -138,7 +145,7 @@ def _on_held(s: CellState, container: Container, now: float) -> None:
     _record_epoch(s, container)
     if container.definition is not None and isinstance(container.row, ActualLrp):
         if container.monitor is None:
-            container.monitor = _monitor(container, container.row, now)
+            container.monitor = _monitor(s, container, container.row, now)
             probe_due(s, container, now)
         _report_state(s, container, container.row, now)
 
@@ -164,6 +171,8 @@ def _report_state(s: CellState, container: Container, row: ActualLrp, now: float
         steps.submit(s, container, commands.start_instance(container, s.facts, monitor))
     elif row.state == ActualLrp.CLAIMED and _should_report_address(s, container, row):
         steps.submit(s, container, commands.report_address(container, s.facts))
+    elif row.state == ActualLrp.CLAIMED and (why := _take_why_starting(container, monitor, now)):
+        steps.submit(s, container, commands.report_address(container, s.facts, why))
     elif row.state == ActualLrp.RUNNING and _should_report(container, row, monitor, now):
         steps.submit(s, container, commands.report_health(container, s.facts, monitor))
 
@@ -178,11 +187,23 @@ def _should_report_address(s: CellState, container: Container, row: ActualLrp) -
     return not (is_known or container.is_address_answered)
 
 
+def _take_why_starting(container: Container, monitor: Monitor, now: float) -> str:
+    """Return a new reason for a slow start, at a limited rate. A quick start reports none."""
+    why = monitor.why_starting()
+    last = container.unready_reported_at or container.started_at or now
+    if why == container.reported_why_starting or not why or now < last + _WORDS_EVERY_S:
+        return ""
+    container.reported_why_starting, container.unready_reported_at = why, now
+    return why
+
+
 def _should_report(container: Container, row: ActualLrp, monitor: Monitor, now: float) -> bool:
     """Reasons change often, so only a new unready reason is reported, at a limited rate."""
     if row.routable != monitor.routable:
         return True
     if bool(row.unhealthy_reason) != bool(monitor.why_unhealthy()):
+        return True
+    if monitor.ports is not None and monitor.ports.is_newer_than(row.listening):
         return True
     if monitor.status is not None and row.health != monitor.status.health:
         return not container.is_health_ignored
@@ -204,7 +225,7 @@ def _checks(container: Container) -> Checks:
     return Checks.of(definition.check_definition)
 
 
-def _monitor(container: Container, row: ActualLrp, now: float) -> Monitor:
+def _monitor(s: CellState, container: Container, row: ActualLrp, now: float) -> Monitor:
     """What the BBS has as RUNNING, or as routable, was so before the agent was restarted."""
     is_running = row.state == ActualLrp.RUNNING
     check = container.status_check
@@ -218,7 +239,38 @@ def _monitor(container: Container, row: ActualLrp, now: float) -> Monitor:
         ready=is_running and row.routable,
         min_healthy_s=_min_healthy_s(container),
         status=StatusMonitor(check, started_at, row, now) if check else None,
+        ports=_port_watch(s, container, row, started_at),
     )
+
+
+def _port_watch(
+    s: CellState, container: Container, row: ActualLrp, started_at: float
+) -> PortWatch | None:
+    """A port that is also declared for UDP may have no TCP listener, so it is not watched."""
+    facts = s.facts.of_backend(container.backend)
+    ports = {e.container_port: facts.bound_port(e) for e in container.ports if not e.udp}
+    if not ports or not facts.reads_sockets:
+        return None
+    watch = PortWatch(ports, _checks(container), row.listening, started_at)
+    if row.state != ActualLrp.RUNNING:
+        watch.assume_closed()
+    return watch
+
+
+def _port_watch_of(container: Container) -> PortWatch | None:
+    return container.monitor.ports if container.monitor else None
+
+
+def on_listeners_read(
+    s: CellState, container: Container, table: SocketTable | None, now: float
+) -> None:
+    if (watch := _port_watch_of(container)) is None:
+        return
+    before = watch.listening
+    watch.on_read(table, now)
+    if watch.listening.loopback_ports and not before.loopback_ports:
+        s.note(container, listening_problem(watch.listening))
+    on_running(s, container, now)
 
 
 def _start_timeout_s(container: Container) -> float:
@@ -246,11 +298,18 @@ def probe_due(s: CellState, container: Container, now: float) -> None:
         checks = (*checks, probe_of(container.status_check))
     for index in monitor.on_timer(now):
         s.emit(_probe(container, index, checks[index]))
+    if monitor.ports is not None and monitor.ports.take_read(now):
+        s.emit(i.ReadSockets(container.handle))
+    if monitor.ports is not None and monitor.ports.take_report(now):
+        on_running(s, container, now)
 
 
 def _probe(container: Container, index: int, check: Check) -> i.Probe:
+    definition = container.definition
+    routes = definition.routes.http if isinstance(definition, LrpDefinition) else ()
+    names = tuple(route.hostname for route in routes)
     return i.Probe(
-        container.handle, index, check, container.address, container.ports, timeout_s(check)
+        container.handle, index, check, container.address, container.ports, timeout_s(check), names
     )
 
 

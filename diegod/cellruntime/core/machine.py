@@ -169,6 +169,14 @@ def _on_probed(s: CellState, event: e.Probed, now: float) -> None:
         lrps.on_probed(s, container, event, now)
 
 
+def _on_sockets_read(s: CellState, event: e.SocketsRead, now: float) -> None:
+    if event.with_connections:
+        if container := s.in_state(event.handle, State.STOPPING):
+            ending.on_connections_read(s, container, event.table, now)
+    elif container := s.in_state(event.handle, State.RUNNING):
+        lrps.on_listeners_read(s, container, event.table, now)
+
+
 def _on_disk_overrun(s: CellState, event: e.DiskOverrun, now: float) -> None:
     container = s.in_state(event.handle, State.RUNNING)
     if container is None or container.is_away or container.is_stopping:
@@ -290,6 +298,7 @@ _HANDLERS: dict[type[Any], _Handler] = {
     e.Destroyed: _on_destroyed,
     e.Forgotten: _on_forgotten,
     e.Probed: _on_probed,
+    e.SocketsRead: _on_sockets_read,
     e.DiskOverrun: _on_disk_overrun,
     e.CutOff: _on_cut_off,
     e.StepFailed: _on_step_failed,

@@ -15,6 +15,7 @@ from diegod.cellruntime.core.instructions import Instruction
 from diegod.cellruntime.core.keys import TaskKey
 from diegod.cellruntime.core.lifecycle import State
 from diegod.cellruntime.core.story import Note
+from diegod.contracts.backend import PortSpec
 from diegod.models.values import value
 from diegod.v1.record_pb2 import HostFolder
 
@@ -40,6 +41,11 @@ class CellFacts:
     #: Where there are several backends: whether it is so with each.
     network_namespaces: Mapping[str, bool] = field(default_factory=dict)
     host_folders: tuple[HostFolder, ...] = ()  # that its settings give to containers
+    reads_sockets: bool = False  # the cell can list the sockets of its containers
+
+    def bound_port(self, port: PortSpec) -> int:
+        """Return the port that the process listens on: its own, or one of the host's."""
+        return port.container_port if self.network_namespace else port.host_port
 
     def of_backend(self, name: str) -> "CellFacts":
         """As they are for a container of this backend."""

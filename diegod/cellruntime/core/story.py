@@ -16,6 +16,7 @@ _PLAIN: dict[State, str] = {
     State.ASKING: "prepared",
     State.CREATED: "created",
 }
+DRAIN_TIMED_OUT = "connections are still busy after the drain timeout (--drain-timeout)"
 _ADOPTED = "adopted: found running after the cell's agent restarted"
 
 
@@ -58,6 +59,11 @@ def started_line(pid: int, address: str) -> str:
 
 def signal_line(signal: str, timeout_s: float, why: str) -> str:
     return f"sent {signal}, will kill after {timeout_s:g} s: {why}"
+
+
+def draining_line(connections: int, left_s: float) -> str:
+    counted = "1 busy connection" if connections == 1 else f"{connections} busy connections"
+    return f"waiting up to {left_s:.0f} s for {counted}"
 
 
 def killed_line(timeout_s: float) -> str:

@@ -8,6 +8,7 @@ working rules of its predecessor in place until it can replace them with equal o
 import asyncio
 from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from ipaddress import IPv4Address
 from typing import Any
 
 import structlog
@@ -102,6 +103,9 @@ class CellNetwork:
     @property
     def has_configured_backends(self) -> bool:
         return self._backend_inputs is not None
+
+    def is_container(self, address: IPv4Address) -> bool:
+        return self._plan.is_container(address)
 
     def bridges(self) -> tuple[BridgeNetwork, ...]:
         return tuple(each.bridge_network() for each in self.membership.backends.values())

@@ -92,6 +92,11 @@ class ForwardingPlan:
     def has_containers(self) -> bool:
         return bool(self._containers)
 
+    def is_container(self, address: IPv4Address) -> bool:
+        """Whether the address is in a cell's subnet. The first one there is the cell's own."""
+        subnets = (IPv4Network(e) for path in self._topology.paths.values() for e in path.subnets)
+        return any(address in subnet and address > subnet[1] for subnet in subnets)
+
     def used_cells(self) -> frozenset[str]:
         """Return the cells that have an instance which this cell may send traffic to."""
         return frozenset().union(*(each.cells for each in self._services.values()))

@@ -10,6 +10,7 @@ from diegod.cellruntime.network.elements import Element
 from diegod.cellruntime.network.liveness import Reach
 from diegod.internal.v1.ring_pb2 import Service, ServiceInstance
 from diegod.models.limits import PORT_MAX
+from diegod.models.network.instance_preference import most_ready
 from diegod.models.network.reachability import TCP, UDP
 from diegod.models.network.services import instance_address
 
@@ -112,23 +113,25 @@ def _doubt(each: PlacedInstance) -> int:
 def _in_rotation(placed: Sequence[PlacedInstance]) -> list[PlacedInstance]:
     """The ready instances with the least doubt. A silent machine may only have paused.
 
-    Among them, those that pass their status check are preferred.
+    Among them, those that listen and pass their status check are preferred.
     """
     ready = [each for each in placed if each.instance.state == ServiceInstance.SERVING]
     least = min(map(_doubt, ready), default=0)
     reachable = [each for each in ready if _doubt(each) == least < 3]
-    return [each for each in reachable if not each.instance.unproven] or reachable
+    best = {each.instance_guid for each in most_ready([each.instance for each in reachable])}
+    return [each for each in reachable if each.instance.instance_guid in best]
 
 
 def _best_by_index(placed: Sequence[PlacedInstance]) -> dict[int, PlacedInstance]:
     """While an instance is replaced, its name moves when the successor is at least as usable."""
 
-    def rank(each: PlacedInstance) -> tuple[int, bool, int, bool]:
+    def rank(each: PlacedInstance) -> tuple[int, bool, int, int, bool]:
         instance = each.instance
         return (
             _doubt(each),
             instance.stopping,
             _PREFERENCE.get(instance.state, 3),
+            len(instance.listening.closed_ports),
             instance.unproven,
         )
 

@@ -119,9 +119,10 @@ class ProxyStateBuilder:
             is_draining = each.instance_guid not in chosen
             servers[each.instance_guid] = ProxyServer(ip, host_port, is_draining)
             address = instance_address(service.virtual_address, each.index)
+            is_unproven = each.unproven or bool(each.listening.closed_ports)
             if address and not is_draining:
                 own[f"{address}:{port}"] = f"{ip}|{host_port}"
-            elif address and each.unproven and each.state == ServiceInstance.SERVING:
+            elif address and is_unproven and each.state == ServiceInstance.SERVING:
                 own.setdefault(f"{address}:{port}", f"{ip}|{host_port}")
         return _Port(ProxyBackend(servers), own)
 

@@ -9,6 +9,7 @@ import asyncio
 import hashlib
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, suppress
+from ipaddress import IPv4Address
 from pathlib import Path
 
 from diegod.cellruntime.network import programs
@@ -102,6 +103,10 @@ class CellServices:
     @property
     def is_open(self) -> bool:
         return self._network.is_active or self._proxy.is_open
+
+    def is_container(self, address: IPv4Address) -> bool:
+        """Whether the address belongs to a container in the cluster network."""
+        return self._network.is_container(address)
 
     async def _open_network(self, backends: Mapping[str, SupportsClusterNetwork]) -> None:
         await self._network.open(backends)

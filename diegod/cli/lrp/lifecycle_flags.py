@@ -5,8 +5,8 @@ from typing import Annotated
 
 import typer
 
+from diegod.cli.lrp.timeout_flags import duration_ms
 from diegod.cli.terminal.errors import USAGE, CliError
-from diegod.models.hints.units import number_for
 from diegod.models.lifecycle.docker_restarts import parse_restart, set_restart
 from diegod.v1.definition_pb2 import LrpDefinition, StatusCheck
 
@@ -105,12 +105,5 @@ class LifecycleFlags:
                 check.command[:] = ["/bin/sh", "-c", self.health_cmd]
             for field, text in durations.items():
                 if text:
-                    setattr(check, field, _duration_ms(field, text))
-
-
-def _duration_ms(field: str, text: str) -> int:
-    found = 0 if text in ("0", "0s") else number_for(field, text)
-    if found is None:
-        flag = "--health-" + field.removesuffix("_ms").replace("_", "-")
-        raise CliError(f'{flag}: "{text}" is not a duration, such as 30s or 500ms', USAGE)
-    return min(found, 2**63)  # validation rejects this with any other problems
+                    flag = "--health-" + field.removesuffix("_ms").replace("_", "-")
+                    setattr(check, field, duration_ms(flag, text))

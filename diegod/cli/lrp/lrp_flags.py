@@ -8,9 +8,11 @@ import typer
 from diegod.cli.definition.network_flags import AliasFlags
 from diegod.cli.definition.workload_flags import WorkloadFlags
 from diegod.cli.lrp.flags import CheckFlags, PortFlags
+from diegod.cli.lrp.http_check_flags import HttpCheckFlags
 from diegod.cli.lrp.lifecycle_flags import LifecycleFlags
 from diegod.cli.lrp.policy import UpdatePolicyFlags
 from diegod.cli.lrp.route_flags import RouteFlags
+from diegod.cli.lrp.timeout_flags import TimeoutFlags
 from diegod.cli.terminal.session import Session
 from diegod.v1.definition_pb2 import LrpDefinition
 
@@ -35,6 +37,8 @@ class LrpFlags:
     ports: PortFlags
     routes: RouteFlags
     checks: CheckFlags
+    http_checks: HttpCheckFlags
+    timeouts: TimeoutFlags
     lifecycle: LifecycleFlags
     update_policy: UpdatePolicyFlags
 
@@ -47,5 +51,7 @@ class LrpFlags:
         self.ports.apply(definition)
         self.routes.apply(definition)  # after the ports: a route's default is the first one
         self.checks.apply(definition)
+        self.http_checks.apply(definition)  # after the checks, which --check replaces
+        self.timeouts.apply(definition)
         self.lifecycle.apply(definition)
         self.update_policy.apply(definition)

@@ -14,6 +14,7 @@ from diegod.cli.record.views import instance_ref, instance_state, port_mappings
 from diegod.cli.terminal.errors import DONE, FAILED, NOT_PLACED
 from diegod.cli.terminal.verdict import WaitResult
 from diegod.models.lifecycle.instance_health import EXITED, has_crashed
+from diegod.models.lifecycle.listening import listening_problem
 from diegod.models.lifecycle.restart import RestartAt, fails_update, restart
 from diegod.models.lifecycle.retirement import starts_first
 from diegod.models.lifecycle.standbys import are_all_standbys, is_ready_or_standby
@@ -25,6 +26,8 @@ PLACEMENT_PATIENCE_S = 3.0
 #: A first version has to run for so long. A program that fails as it starts has used up its
 #: immediate restarts by then, or is seen between two of them.
 SETTLING_S = 1.0
+#: An LRP with routes gets this long to listen. After that, the result reports that it does not.
+LISTENING_S = 5.0
 
 
 @dataclass
@@ -213,12 +216,35 @@ class RolloutProgress:
             return None
         if now < self._settled_at() or self._lacks_ready_instance() or self._has_old_instance():
             return None
+        if self._may_listen_soon(now):
+            return None
         guid = self.desired.process_guid
         if self._is_rolled_back():
             what = f"{guid} version {self.version} failed: {self._reason()}"
             back = f"Rolled back: {len(up)} of {wanted} running. See diegod lrp history {guid}"
             return WaitResult(FAILED, f"{what}. {back}")
-        return WaitResult(DONE, self._up_message(len(up), wanted), runs=True)
+        return WaitResult(DONE, self._up_message(len(up), wanted) + self._warning(), runs=True)
+
+    def _not_listening(self) -> list[ActualLrp]:
+        """Return the instances that are up and accept connections on none of their ports."""
+        up = (row for row in self.rows.values() if self._is_up(row))
+        return [row for row in up if row.listening.closed_ports and not row.listening.open_ports]
+
+    def _may_listen_soon(self, now: float) -> bool:
+        if not (self.desired.routes.http or self.desired.routes.tcp):
+            return False
+        return any(
+            now < self.up_since.get(row.instance_guid, now) + LISTENING_S
+            for row in self._not_listening()
+            if not row.listening.loopback_ports and row.instance_guid in self.up_since
+        )
+
+    def _warning(self) -> str:
+        for row in sorted(self._not_listening(), key=lambda row: row.index):
+            if row.listening.loopback_ports:  # its own line has the fix
+                return f", but {instance_ref(row)} listens only on 127.0.0.1"
+            return f", but {instance_ref(row)} is {listening_problem(row.listening)} yet"
+        return ""
 
     def _has_old_instance(self) -> bool:
         """Return whether an instance of another version may still answer requests."""
@@ -317,6 +343,8 @@ class RolloutProgress:
         """When the verdict may change although nothing happens."""
         moments = [since + PLACEMENT_PATIENCE_S for since in self.refused_since.values()]
         moments += [since + SETTLING_S for since in self.up_since.values()]
+        if self._not_listening():
+            moments += [since + LISTENING_S for since in self.up_since.values()]
         return min((each for each in moments if each > now), default=None)
 
 

@@ -80,7 +80,13 @@ def _service(lrp: DesiredLrp) -> str:
 def _check(check: Check) -> str:
     kind = check.WhichOneof("check")
     if kind == "http_check":
-        return f"http:{check.http_check.port}{check.http_check.path}"
+        http = check.http_check
+        options = [
+            *([f"host {http.host}"] if http.host else []),
+            *(f"header {name}" for name in sorted(http.headers)),
+            *([f"status {','.join(http.statuses)}"] if http.statuses else []),
+        ]
+        return f"http:{http.port}{http.path}" + (f" ({', '.join(options)})" if options else "")
     if kind == "tcp_check":
         return f"tcp:{check.tcp_check.port}"
     if kind == "grpc_check":

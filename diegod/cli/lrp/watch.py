@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Protocol
 from diegod.cli.lrp.dependency_wait import DependencyWait
 from diegod.cli.lrp.ending import LrpRemoval
 from diegod.cli.lrp.progress import InstanceReplaced, RolloutProgress
+from diegod.cli.lrp.slow_instances import SlowInstances
 from diegod.cli.record.dependencies import has_unplaced
 from diegod.cli.record.views import instances_text
 from diegod.cli.terminal.errors import CliError
@@ -134,17 +135,21 @@ async def _verdict(
     """Observe until there is one; also while nothing happens, at the watcher's own deadline."""
     clock = session.clock
     begun = False
+    slow = SlowInstances()
     coming = asyncio.ensure_future(anext(replies))
     try:
         while True:
-            at = watcher.deadline(clock.monotonic())
+            deadlines = (watcher.deadline(clock.monotonic()), slow.deadline())
+            at = min((each for each in deadlines if each is not None), default=None)
             timeout_s = None if at is None else max(0.0, at - clock.monotonic())
             await asyncio.wait((coming,), timeout=timeout_s)
             if coming.done():
                 reply = coming.result()
                 coming = asyncio.ensure_future(anext(replies))
                 begun = begun or reply.rows_end
-                _observe(session, watcher, reply)
+                _observe(session, watcher, slow, reply)
+            for line in slow.due_lines(clock.monotonic()):
+                session.say(line)
             verdict = watcher.verdict(clock.monotonic())
             if begun and verdict is not None:
                 return verdict
@@ -152,7 +157,8 @@ async def _verdict(
         coming.cancel()
 
 
-def _observe(session: Session, watcher: LrpWatcher, reply: WatchReply) -> None:
+def _observe(session: Session, watcher: LrpWatcher, slow: SlowInstances, reply: WatchReply) -> None:
     for change in [*reply.rows, *reply.changes]:
-        for line in watcher.observe(change, session.clock.monotonic()):
+        now = session.clock.monotonic()
+        for line in (*watcher.observe(change, now), *slow.observe(change, now)):
             session.say(line)

@@ -11,6 +11,7 @@ from google.protobuf.timestamp_pb2 import Timestamp
 from diegod.cli.terminal.quantities import age, amount_mb
 from diegod.cli.terminal.render import Column, RecordView
 from diegod.models.lifecycle.instance_health import EXITED, has_crashed, health_label
+from diegod.models.lifecycle.listening import listening_problem
 from diegod.models.network.published_ports import port_text
 from diegod.models.network.workload_names import name_of
 from diegod.models.timestamps import seconds
@@ -200,7 +201,11 @@ def instance_note(instance: ActualLrp) -> str:
         return instance.placement_error
     if instance.stopping:
         return "stopping"
-    return instance.crash_reason if has_crashed(instance) else instance.health_reason
+    if has_crashed(instance):
+        return instance.crash_reason
+    if instance.state == ActualLrp.CLAIMED:
+        return instance.unready_reason
+    return "; ".join(filter(None, (instance.health_reason, listening_problem(instance.listening))))
 
 
 def instance_view(now: float, statuses: Mapping[str, str] | None = None) -> RecordView[ActualLrp]:

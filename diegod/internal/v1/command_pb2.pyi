@@ -1223,7 +1223,9 @@ class ReportAddress(_message.Message):
 
     INSTANCE_GUID_FIELD_NUMBER: _builtins.int
     NET_INFO_FIELD_NUMBER: _builtins.int
+    UNREADY_REASON_FIELD_NUMBER: _builtins.int
     instance_guid: _builtins.str
+    unready_reason: _builtins.str
     @_builtins.property
     def net_info(self) -> _record_pb2.NetInfo: ...
     def __init__(
@@ -1231,10 +1233,11 @@ class ReportAddress(_message.Message):
         *,
         instance_guid: _builtins.str = ...,
         net_info: _record_pb2.NetInfo | None = ...,
+        unready_reason: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["net_info", b"net_info"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["instance_guid", b"instance_guid", "net_info", b"net_info"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["instance_guid", b"instance_guid", "net_info", b"net_info", "unready_reason", b"unready_reason"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1251,6 +1254,7 @@ class StartInstance(_message.Message):
     UNREADY_REASON_FIELD_NUMBER: _builtins.int
     HEALTH_FIELD_NUMBER: _builtins.int
     HEALTH_REASON_FIELD_NUMBER: _builtins.int
+    LISTENING_FIELD_NUMBER: _builtins.int
     instance_guid: _builtins.str
     routable: _builtins.bool
     unhealthy_reason: _builtins.str
@@ -1259,6 +1263,8 @@ class StartInstance(_message.Message):
     health_reason: _builtins.str
     @_builtins.property
     def net_info(self) -> _record_pb2.NetInfo: ...
+    @_builtins.property
+    def listening(self) -> _record_pb2.Listening: ...
     def __init__(
         self,
         *,
@@ -1269,10 +1275,11 @@ class StartInstance(_message.Message):
         unready_reason: _builtins.str = ...,
         health: _record_pb2.ActualLrp.Health.ValueType = ...,
         health_reason: _builtins.str = ...,
+        listening: _record_pb2.Listening | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["net_info", b"net_info"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["listening", b"listening", "net_info", b"net_info"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["health", b"health", "health_reason", b"health_reason", "instance_guid", b"instance_guid", "net_info", b"net_info", "routable", b"routable", "unhealthy_reason", b"unhealthy_reason", "unready_reason", b"unready_reason"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["health", b"health", "health_reason", b"health_reason", "instance_guid", b"instance_guid", "listening", b"listening", "net_info", b"net_info", "routable", b"routable", "unhealthy_reason", b"unhealthy_reason", "unready_reason", b"unready_reason"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

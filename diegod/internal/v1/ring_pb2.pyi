@@ -1067,6 +1067,7 @@ class ServiceInstance(_message.Message):
     STOPPING_FIELD_NUMBER: _builtins.int
     UNPROVEN_FIELD_NUMBER: _builtins.int
     DEFINITION_REVISION_FIELD_NUMBER: _builtins.int
+    LISTENING_FIELD_NUMBER: _builtins.int
     instance_guid: _builtins.str
     state: Global___ServiceInstance.State.ValueType
     process_guid: _builtins.str
@@ -1085,6 +1086,8 @@ class ServiceInstance(_message.Message):
     """Sent only to routers and earlier cells"""
     @_builtins.property
     def ports(self) -> _containers.RepeatedCompositeFieldContainer[_record_pb2.MappedPort]: ...
+    @_builtins.property
+    def listening(self) -> _record_pb2.Listening: ...
     def __init__(
         self,
         *,
@@ -1100,10 +1103,11 @@ class ServiceInstance(_message.Message):
         stopping: _builtins.bool = ...,
         unproven: _builtins.bool = ...,
         definition_revision: _builtins.int = ...,
+        listening: _record_pb2.Listening | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["listening", b"listening"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "cell_id", b"cell_id", "container_address", b"container_address", "definition_revision", b"definition_revision", "index", b"index", "instance_guid", b"instance_guid", "ports", b"ports", "process_guid", b"process_guid", "state", b"state", "stopping", b"stopping", "suspect", b"suspect", "unproven", b"unproven"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "cell_id", b"cell_id", "container_address", b"container_address", "definition_revision", b"definition_revision", "index", b"index", "instance_guid", b"instance_guid", "listening", b"listening", "ports", b"ports", "process_guid", b"process_guid", "state", b"state", "stopping", b"stopping", "suspect", b"suspect", "unproven", b"unproven"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -50,6 +50,10 @@ SEPARATE_LIMITS = "separate-limits"
 NEW_PRIVILEGES = "new-privileges"
 #: The router, or a router that the cell runs, applies the options of HTTP routes.
 ROUTE_OPTIONS = "route-options"
+#: The cell applies `drain_timeout_ms`.
+DRAIN_TIMEOUT = "drain-timeout"
+#: The cell applies `host`, `headers` and `statuses` of an HTTP check.
+HTTP_CHECK_OPTIONS = "http-check-options"
 
 #: Field of a task or LRP definition -> the feature that it needs whenever it is set.
 _OF_FIELD: Mapping[str, str] = {
@@ -68,6 +72,7 @@ _OF_FIELD: Mapping[str, str] = {
     "extra_hosts": SCOPED_NAMES,
     "networks": SCOPED_NAMES,
     "published_ports": PUBLISHED_PORTS,
+    "drain_timeout_ms": DRAIN_TIMEOUT,
 }
 
 
@@ -87,6 +92,14 @@ def _has_newer_checks(definition: Definition) -> bool:
     defined = definition.check_definition
     checks = (*defined.checks, *defined.startup_checks, *defined.readiness_checks)
     return any(check.WhichOneof("check") in ("grpc_check", "plugin_check") for check in checks)
+
+
+def _has_http_check_options(definition: Definition) -> bool:
+    if not isinstance(definition, LrpDefinition):
+        return False
+    defined = definition.check_definition
+    checks = (*defined.checks, *defined.startup_checks, *defined.readiness_checks)
+    return any(c.http_check.host or c.http_check.headers or c.http_check.statuses for c in checks)
 
 
 def _has_host_options(definition: Definition) -> bool:
@@ -130,6 +143,7 @@ _OF_CONTENT: Mapping[str, Callable[[Definition], bool]] = {
     SCOPED_NAMES: lambda definition: bool(distinct_name(definition)),
     EXIT_SUCCESS: _handles_success,
     STATUS_CHECKS: _has_status_check,
+    HTTP_CHECK_OPTIONS: _has_http_check_options,
     SEPARATE_LIMITS: _has_separate_limits,
     NEW_PRIVILEGES: lambda definition: definition.container.allow_new_privileges,
     HOST_OPTIONS: _has_host_options,

@@ -16,6 +16,8 @@ FIELDS_OF_FEATURE = {
     features.SCOPED_NAMES: "name, aliases, hostname, extra_hosts and networks",
     features.EXIT_SUCCESS: "--restart and crash_policy.on_success",
     features.STATUS_CHECKS: "status checks",
+    features.HTTP_CHECK_OPTIONS: "host, headers and statuses of an HTTP check",
+    features.DRAIN_TIMEOUT: "values for drain_timeout_ms",
     features.NEW_PRIVILEGES: "values for container.allow_new_privileges",
     features.SEPARATE_LIMITS: "memory_limit_mb, hard_ulimits, oom_score_adj and max_pids: 0",
     features.PUBLISHED_PORTS: "published_ports",

@@ -5,7 +5,8 @@ ORDINARY one that receives traffic is needed unless its LRP can spare it. The br
 retires an instance, and the BBS checks again in `apply`. Diego also stops an evacuating instance
 when its replacement has crashed. Here it keeps serving, because the update may still fail and the
 rollback needs it. A standby (`standbys`) counts as an instance that receives traffic. An
-instance that passes its status check is replaced only by one that passes it too.
+instance that passes its status check is replaced only by one that passes it too, and one
+that listens on a port only by one that listens too.
 
 Does not belong here: deciding that an instance should be stopped.
 """
@@ -14,6 +15,7 @@ from collections.abc import Callable, Collection
 from typing import NamedTuple
 
 from diegod.models.lifecycle.instance_health import passes_status_check
+from diegod.models.lifecycle.listening import missing_ports
 from diegod.models.lifecycle.standbys import is_ready_or_standby
 from diegod.models.timestamps import NS_PER_S, nanoseconds
 from diegod.models.validation.defaults import value_of
@@ -66,6 +68,32 @@ def max_unavailable(desired: DesiredLrp) -> int:
     """How many fewer than desired may serve while they are replaced."""
     given = desired.update.max_unavailable
     return given if starts_first(desired) else max(1, given)
+
+
+def must_listen_first(row: ActualLrp, desired: DesiredLrp, open_ports: Collection[int]) -> bool:
+    """Whether `row` cannot yet replace an instance that listens on `open_ports`.
+
+    A standby may open its ports only after the instance that it replaces has exited.
+    """
+    return not desired.update.allow_standbys and bool(missing_ports(row.listening, open_ports))
+
+
+def may_finish_requests(row: ActualLrp, desired: DesiredLrp | None) -> bool:
+    """Whether an instance that is being stopped can finish its requests without a longer outage.
+
+    An unhealthy instance is unlikely to finish them. Each instance that writes to a volume may be
+    the only one that can serve its data. Without an HTTP route it is probably a database, and is
+    often stopped only to be started again.
+    """
+    if row.state != ActualLrp.RUNNING or row.unhealthy_reason:
+        return False
+    if desired is None or starts_first(desired):
+        return True
+    if not is_wanted(desired, row.index):
+        return not writes_volume(desired) or bool(desired.routes.http)
+    if writes_volume(desired) or _goes_before_new_ones(row, desired):
+        return False
+    return desired.mode == LrpDefinition.GLOBAL or desired.instances > max_unavailable(desired)
 
 
 def may_end(
@@ -136,6 +164,7 @@ def _of_evacuating(
         for other in of_index
         if _is_ordinary(other) and _is_available(other, desired, cell_of)
         if passes_status_check(other) or not passes_status_check(row)
+        if not must_listen_first(other, desired, row.listening.open_ports)
     ]
     if not healthy_at_ns:
         return Permission(False, f"{row.process_guid}/{row.index} has no other ready instance")

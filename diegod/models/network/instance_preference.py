@@ -1,20 +1,36 @@
 """Selects the instances of a service that receive new connections. Pure."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from diegod.internal.v1.ring_pb2 import ServiceInstance
+from diegod.models.lifecycle.listening import missing_ports
 
 
 def preferred(instances: Iterable[ServiceInstance]) -> dict[str, ServiceInstance]:
     """Return the best of the serving instances, by guid.
 
-    Instances on missing cells are used only if there is no other. Among the rest, those whose
-    status check does not pass are used only if there is no other.
+    Instances on missing cells are used only if there is no other. Among the rest, the same applies
+    to those that do not listen yet, and then to those whose status check does not pass.
     """
     serving = [each for each in instances if each.state == ServiceInstance.SERVING]
-    best = min(map(_rank, serving), default=None)
-    return {each.instance_guid: each for each in serving if _rank(each) == best}
+    present = [each for each in serving if not each.suspect] or serving
+    return {each.instance_guid: each for each in most_ready(present)}
 
 
-def _rank(instance: ServiceInstance) -> tuple[bool, bool]:
-    return instance.suspect, instance.unproven
+def most_ready(instances: Sequence[ServiceInstance]) -> list[ServiceInstance]:
+    """Return those that listen on the most ports, and among them those that are proven, if any."""
+    if any(each.listening.closed_ports for each in instances):
+        instances = _most_listening(instances)
+    return [each for each in instances if not each.unproven] or list(instances)
+
+
+def _most_listening(instances: Sequence[ServiceInstance]) -> list[ServiceInstance]:
+    open_ports: set[int] = set()
+    for each in instances:
+        if each.HasField("listening"):
+            open_ports.update(each.listening.open_ports)
+        else:  # its cell does not report them
+            open_ports.update(port.container_port for port in each.ports)
+    missing = [len(missing_ports(each.listening, open_ports)) for each in instances]
+    fewest = min(missing)
+    return [each for each, count in zip(instances, missing, strict=True) if count == fewest]

@@ -23,6 +23,7 @@ from diegod.models.validation.container_rules import container_options
 from diegod.models.validation.defaults import fill_defaults
 from diegod.models.validation.dependency_rules import dependencies
 from diegod.models.validation.egress_rules import egress_rules
+from diegod.models.validation.http_check_rules import http_check_options
 from diegod.models.validation.lifecycle_rules import memory_limit, status_check
 from diegod.models.validation.mount_rules import volume_mounts
 from diegod.models.validation.mounted_files import mounted_files
@@ -147,6 +148,7 @@ def _lrp(lrp: definition_pb2.LrpDefinition) -> Iterator[Problem]:
     yield from rules.stop_signal("stop_signal", lrp.stop_signal)
     yield from rules.between("stop_timeout_ms", lrp.stop_timeout_ms, 0, limits.STOP_TIMEOUT_MS_MAX)
     yield from rules.between("drain_ms", lrp.drain_ms, 0, limits.DRAIN_MS_MAX)
+    yield from rules.between("drain_timeout_ms", lrp.drain_timeout_ms, 0, limits.DRAIN_MS_MAX)
     yield from _crash_policy(lrp.crash_policy)
     yield from _labels(lrp)
     yield from _mode(lrp)
@@ -265,6 +267,7 @@ def _check(path: str, check: definition_pb2.Check, ports: set[int]) -> Iterator[
     elif kind == "http_check":
         yield from _check_port(f"{path}.http_check.port", check.http_check.port, ports)
         yield from rules.url_path(f"{path}.http_check.path", check.http_check.path)
+        yield from http_check_options(f"{path}.http_check", check.http_check)
     elif kind == "grpc_check":
         yield from _check_port(f"{path}.grpc_check.port", check.grpc_check.port, ports)
         yield from rules.grpc_service(f"{path}.grpc_check.service", check.grpc_check.service)

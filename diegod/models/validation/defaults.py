@@ -45,6 +45,8 @@ DEFAULT_LATE_MS = MINUTE_MS
 DEFAULT_RETRY_BACKOFF_MS = MINUTE_MS
 DEFAULT_TIME_ZONE = "UTC"
 DEFAULT_DRAIN_MS = 3000
+#: Not stored in definitions, so that it also applies to those of earlier releases.
+DEFAULT_DRAIN_TIMEOUT_MS = 30_000
 _LRP = {
     "instances": 1,
     "start_timeout_ms": MINUTE_MS,

@@ -4,6 +4,7 @@ import asyncio
 import os
 import platform
 import shutil
+import sys
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from dataclasses import asdict
 from pathlib import Path
@@ -16,6 +17,7 @@ from diegod.cellruntime.container_access.service import ContainerService
 from diegod.cellruntime.container_access.usage import UsageService
 from diegod.cellruntime.containers.host_access import HostGuard
 from diegod.cellruntime.containers.host_paths import HostPaths
+from diegod.cellruntime.containers.socket_table import KernelSockets
 from diegod.cellruntime.disk.directories import FileDirectories
 from diegod.cellruntime.disk.disk_gc import DiskCleaner
 from diegod.cellruntime.images.image_copies import ImageCopies
@@ -154,6 +156,7 @@ async def _serve(
         HostGuard([*protected, *map(Path, _KERNEL_DIRECTORIES)], lambda: listened_to(_ALL_PORTS)),
         layers=layers,
         host_paths=HostPaths(described, protected),
+        sockets=KernelSockets(services_here.is_container) if sys.platform == "linux" else None,
     )
     caller_rules = CallerRules()
     server = Server(

@@ -108,5 +108,6 @@ def _instance(row: ActualLrp) -> ServiceInstance:
         ports=row.net_info.ports,
         suspect=row.presence == ActualLrp.SUSPECT,
         unproven=not passes_status_check(row),
+        listening=row.listening if row.HasField("listening") else None,
         container_address=row.net_info.instance_address,
     )

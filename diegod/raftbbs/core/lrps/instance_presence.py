@@ -8,7 +8,7 @@ sends each command (`scheduler.core`).
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
-from diegod.models.lifecycle.retirement import starts_first
+from diegod.models.lifecycle.retirement import may_finish_requests, starts_first
 from diegod.raftbbs.core.decision import (
     Changed,
     Decision,
@@ -18,7 +18,7 @@ from diegod.raftbbs.core.decision import (
     changed,
     removed,
 )
-from diegod.raftbbs.core.formats import knows_health
+from diegod.raftbbs.core.formats import FORMAT_4, knows_health
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.lrps.desired import being_removed
 from diegod.raftbbs.core.lrps.instance_rows import (
@@ -150,9 +150,7 @@ def _evacuating(view: View, row: ActualLrp) -> Decision:
 def _ended(view: View, row: ActualLrp) -> RowChange:
     if not is_on_present_cell(view, row):
         return RowChange(Change.REMOVED, row)
-    row.stopping = True
-    if knows_health(view):
-        row.routable = False
+    _mark_stopping(view, row)
     return RowChange(Change.CHANGED, row)
 
 
@@ -160,10 +158,16 @@ def _stopping(view: View, row: ActualLrp) -> Decision:
     """Whoever sends requests to it hears that at once; its cell gives them a moment."""
     if row.stopping:
         return Unchanged(row)
+    _mark_stopping(view, row)
+    return changed(row)
+
+
+def _mark_stopping(view: View, row: ActualLrp) -> None:
     row.stopping = True
     if knows_health(view):
         row.routable = False
-    return changed(row)
+    if view.cluster_format() >= FORMAT_4:
+        row.may_finish_requests = may_finish_requests(row, view.desired_lrp(row.process_guid))
 
 
 def _ordinary_again(view: View, row: ActualLrp) -> Decision:

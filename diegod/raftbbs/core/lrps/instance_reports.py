@@ -33,7 +33,7 @@ from diegod.raftbbs.core.lrps.instance_rows import (
 )
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.definition_pb2 import CrashPolicy
-from diegod.v1.record_pb2 import ActualLrp, Change, PlacementObstacle
+from diegod.v1.record_pb2 import ActualLrp, Change, Listening, PlacementObstacle
 
 #: What crashes so soon has failed to start, however little its update asks for.
 _PROVES_NOTHING_MS = 1000
@@ -63,14 +63,21 @@ def claim(view: View, command: c.ClaimInstance, context: CommandContext) -> Deci
 
 
 def report_address(view: View, command: c.ReportAddress, context: CommandContext) -> Decision:
-    """Record the address of an instance that is not healthy yet, so that its peers can reach it."""
+    """Record the address of an instance that is not healthy yet, so that its peers can reach it.
+
+    From format 4 on, also record why its checks fail.
+    """
     row, refusal = held_by_caller(view, command.instance_guid, context)
     if row is None or refusal:
         return refusal or not_found("instance", command.instance_guid)
     if refusal := illegal(row, "report_address"):
         return refusal
-    if row.net_info == command.net_info:
+    why = row.unready_reason
+    if view.cluster_format() >= FORMAT_4 and row.state == ActualLrp.CLAIMED:
+        why = shortened(command.unready_reason)
+    if row.net_info == command.net_info and row.unready_reason == why:
         return Unchanged(row)
+    row.unready_reason = why
     row.net_info.CopyFrom(command.net_info)
     return changed(row)
 
@@ -89,6 +96,7 @@ def start(view: View, command: c.StartInstance, context: CommandContext) -> Deci
     if view.cluster_format() < FORMAT_4:
         command.ClearField("health")
         command.ClearField("health_reason")
+        command.ClearField("listening")
     if _says_nothing_new(row, command):
         return Unchanged(row)
     if row.state != ActualLrp.RUNNING:
@@ -99,7 +107,15 @@ def start(view: View, command: c.StartInstance, context: CommandContext) -> Deci
     row.unhealthy_reason = shortened(command.unhealthy_reason)
     row.unready_reason = shortened(command.unready_reason)
     row.health, row.health_reason = command.health, shortened(command.health_reason)
+    _store_listening(row, command.listening)
     return changed(row)
+
+
+def _store_listening(row: ActualLrp, listening: Listening) -> None:
+    if listening.ByteSize():
+        row.listening.CopyFrom(listening)
+    else:
+        row.ClearField("listening")
 
 
 def crash(view: View, command: c.CrashInstance, context: CommandContext) -> Decision:
@@ -240,6 +256,7 @@ def _says_nothing_new(row: ActualLrp, command: c.StartInstance) -> bool:
         and row.unready_reason == shortened(command.unready_reason)
         and row.health == command.health
         and row.health_reason == shortened(command.health_reason)
+        and row.listening == command.listening
         and row.net_info == command.net_info
     )
 

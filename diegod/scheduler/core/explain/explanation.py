@@ -8,6 +8,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from diegod.models.lifecycle.instance_health import health_label, state_name
+from diegod.models.lifecycle.listening import listening_problem
 from diegod.models.lifecycle.restart import RestartAt, restart
 from diegod.models.timestamps import seconds
 from diegod.scheduler.core.auction.domain_use import DomainUse
@@ -243,7 +244,10 @@ def _of_instance(
         return f"it was running on {row.cell_id}, which is missing"
     if row.state == ActualLrp.CLAIMED:
         pull = fetching(snapshot.cells.get(row.cell_id), row)
-        return f"{row.cell_id} {pull or 'is starting it'}"
+        why = f": {row.unready_reason}" if row.unready_reason else ""
+        return f"{row.cell_id} {pull or 'is starting it'}{why}"
+    if problem := listening_problem(row.listening):
+        return f"it is running on {row.cell_id}, but is {problem}"
     if row.health and row.routable:
         why = f": {row.health_reason}" if row.health_reason else ""
         return f"it is running on {row.cell_id} and is {health_label(row)}{why}"

@@ -12,7 +12,7 @@ from typing import TypeAlias
 
 from diegod.internal.v1.command_pb2 import CreateInstance
 from diegod.models.lifecycle.instance_health import passes_status_check
-from diegod.models.lifecycle.retirement import Permission, may_end
+from diegod.models.lifecycle.retirement import Permission, may_end, must_listen_first
 from diegod.models.lifecycle.standbys import is_ready_or_standby
 from diegod.models.timestamps import NS_PER_S, seconds
 from diegod.scheduler.core.convergence.repairs import RepairPlanner
@@ -166,7 +166,15 @@ class ProcessInstances:
             return False
         if not passes_status_check(row) and self.has_healthy_old:
             return False
+        if self.must_listen_first(row):
+            return False
         return self.planner.is_due(self.key, seconds(row.since) + self.rules.min_healthy_s)
+
+    def must_listen_first(self, row: ActualLrp) -> bool:
+        """Return whether it is new, and does not listen yet although old instances do."""
+        if not row.listening.closed_ports or self.is_old(row):
+            return False
+        return must_listen_first(row, self.desired, self._old_open_ports)
 
     def may_end(self, row: ActualLrp, *, but: ActualLrp | None = None) -> Permission:
         """What the BBS will say, too (`models.lifecycle.retirement`), with what is about to end or
@@ -218,6 +226,11 @@ class ProcessInstances:
         """Whether an old instance passes its status check. Only then do new ones have to."""
         old = (row for row in self.rows() if self.is_old(row))
         return any(passes_status_check(row) and self.is_available(row) for row in old)
+
+    @cached_property
+    def _old_open_ports(self) -> frozenset[int]:
+        old = (row for row in self.rows() if self.is_old(row) and self.is_available(row))
+        return frozenset(port for row in old for port in row.listening.open_ports)
 
     def may_create(self, slot: Slot) -> bool:
         if self.rules.starts_first:

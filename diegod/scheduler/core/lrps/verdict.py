@@ -6,6 +6,7 @@ from typing import TypeAlias
 from diegod.internal.v1.command_pb2 import AwaitPromotion, FailRollout, FinishRollout
 from diegod.models.lifecycle.dependencies import first_gates
 from diegod.models.lifecycle.instance_health import has_crashed
+from diegod.models.lifecycle.listening import listening_problem
 from diegod.models.lifecycle.restart import fails_update
 from diegod.models.lifecycle.rollout_lifecycle import watched_until
 from diegod.models.lifecycle.standbys import are_all_standbys, is_standby
@@ -182,4 +183,7 @@ def _too_slow(
             continue
         name = f"{row.process_guid}/{row.index}"
         return Failed(f"{reason}: {name} is not ready: {row.unready_reason}")
+    for row in filter(process.must_listen_first, process.rows()):
+        name = f"{row.process_guid}/{row.index}"
+        return Failed(f"{reason}: {name} is {listening_problem(row.listening)}")
     return Failed(reason)

@@ -1,0 +1,59 @@
+"""Decides how long a stopping instance drains, and which of its connections are busy.
+
+The drain lasts at least `drain_ms`, in which routers and cells stop sending new connections. It
+then continues while a connection is busy, up to `drain_timeout_ms`.
+
+A router closes its idle connections, so each of its open ones is busy, whatever the protocol and
+whichever HAProxy process holds it. Any other client that is not a container is treated like a
+router. Containers hold idle connections in pools, so the direction of the last data decides there.
+"""
+
+from collections.abc import Collection
+from dataclasses import dataclass
+
+from diegod.cellruntime.core.sockets import Connection, SocketTable
+from diegod.models.validation.defaults import DEFAULT_DRAIN_TIMEOUT_MS, value_of
+from diegod.v1.definition_pb2 import LrpDefinition
+from diegod.v1.record_pb2 import ActualLrp
+
+POLL_S = 0.25
+#: A connection that was silent for this long before the drain started is idle.
+_SILENT_S = 60.0
+#: A response is being streamed if data was sent this recently, long after the request.
+_STREAMING_S = 2.0
+
+
+@dataclass(slots=True)
+class Drain:
+    started_at: float
+    deadline: float
+    is_reported: bool = False  # the container's log has a line about the busy connections
+
+    def count_busy(self, table: SocketTable, ports: Collection[int], now: float) -> int:
+        """`ports` are the declared ones. Other containers can also connect to undeclared ones."""
+        inbound = set(ports)
+        if not table.is_host_network:
+            inbound.update(each.port for each in table.listeners)
+        silent_s = now - self.started_at + max(_SILENT_S, self.deadline - self.started_at)
+        return sum(
+            _is_busy(each, silent_s)
+            for each in table.connections
+            if each.local_port in inbound and (table.is_host_network or not each.is_loopback)
+        )
+
+
+def drain_timeout_s(definition: LrpDefinition, row: ActualLrp) -> float:
+    """Return how long the instance may drain while it is busy."""
+    if definition.HasField("drain_timeout_ms"):
+        return 0.0 if row.unhealthy_reason else definition.drain_timeout_ms / 1000
+    if row.may_finish_requests and definition.ports and value_of(definition, "drain_ms"):
+        return DEFAULT_DRAIN_TIMEOUT_MS / 1000
+    return 0.0
+
+
+def _is_busy(connection: Connection, silent_s: float) -> bool:
+    if min(connection.received_ago_s, connection.sent_ago_s) > silent_s:
+        return False
+    if not connection.is_from_container or connection.is_unanswered or connection.unsent_bytes:
+        return True
+    return connection.sent_ago_s < _STREAMING_S < connection.received_ago_s - connection.sent_ago_s

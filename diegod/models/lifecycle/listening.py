@@ -1,0 +1,41 @@
+"""Interprets `ActualLrp.listening`: which declared ports of an instance accept connections. Pure.
+
+Instances are only compared with each other. An LRP that never listens on a port therefore runs,
+receives traffic and updates as if it had not declared that port. The BBS stores the field only from
+cluster format 4 on, so a rule that reads it needs no check of the format.
+"""
+
+from collections.abc import Collection, Sequence
+
+from diegod.v1.record_pb2 import Listening
+
+
+def missing_ports(listening: Listening, open_elsewhere: Collection[int]) -> Sequence[int]:
+    """Return the closed ports that keep an instance from taking over from the other instances.
+
+    `open_elsewhere` are the ports on which those listen. An update may change a port's number, so
+    an instance that listens on no port at all misses every one of its ports.
+    """
+    if open_elsewhere and not listening.open_ports:
+        return listening.closed_ports
+    return [port for port in listening.closed_ports if port in open_elsewhere]
+
+
+def listening_problem(listening: Listening) -> str:
+    """Describe the closed ports, or return "" if there are none."""
+    if listening.loopback_ports:
+        return loopback_problem(listening.loopback_ports)
+    if listening.closed_ports:
+        return f"not listening on {_ports_text(listening.closed_ports)}"
+    return ""
+
+
+def loopback_problem(ports: Sequence[int]) -> str:
+    return (
+        f"listening on {_ports_text(ports)} only at 127.0.0.1 (localhost), which is unreachable "
+        "from outside the container: configure the app to listen on 0.0.0.0"
+    )
+
+
+def _ports_text(ports: Sequence[int]) -> str:
+    return f"port{'s' if len(ports) > 1 else ''} {', '.join(map(str, ports))}"
