@@ -733,6 +733,7 @@ class GetStatusReply(_message.Message):
     STANDSTILLS_FIELD_NUMBER: _builtins.int
     COLLISIONS_FIELD_NUMBER: _builtins.int
     MAINTENANCE_FIELD_NUMBER: _builtins.int
+    LOOPBACK_LRPS_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
     lrps: _builtins.int
     short_lrps_total: _builtins.int
@@ -796,6 +797,10 @@ class GetStatusReply(_message.Message):
     def maintenance(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The host names and routes (HOST/PATH) in maintenance mode, at most 100"""
 
+    @_builtins.property
+    def loopback_lrps(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The process guids of LRPs with an instance that listens only on a loopback address, at most 100"""
+
     def __init__(
         self,
         *,
@@ -819,10 +824,11 @@ class GetStatusReply(_message.Message):
         standstills: _abc.Iterable[_event_pb2.Standstill] | None = ...,
         collisions: _abc.Iterable[Global___NameCollision] | None = ...,
         maintenance: _abc.Iterable[_builtins.str] | None = ...,
+        loopback_lrps: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["bbs", b"bbs", "mass_loss", b"mass_loss", "oldest_ended_task", b"oldest_ended_task"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["bbs", b"bbs", "brain_id", b"brain_id", "cells", b"cells", "collected_tasks", b"collected_tasks", "collisions", b"collisions", "failing_schedules", b"failing_schedules", "full_domains", b"full_domains", "instances", b"instances", "lrps", b"lrps", "maintenance", b"maintenance", "mass_loss", b"mass_loss", "notices", b"notices", "oldest_ended_task", b"oldest_ended_task", "revision", b"revision", "rollouts", b"rollouts", "short_lrps", b"short_lrps", "short_lrps_total", b"short_lrps_total", "stale_domains", b"stale_domains", "standstills", b"standstills", "tasks", b"tasks"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["bbs", b"bbs", "brain_id", b"brain_id", "cells", b"cells", "collected_tasks", b"collected_tasks", "collisions", b"collisions", "failing_schedules", b"failing_schedules", "full_domains", b"full_domains", "instances", b"instances", "loopback_lrps", b"loopback_lrps", "lrps", b"lrps", "maintenance", b"maintenance", "mass_loss", b"mass_loss", "notices", b"notices", "oldest_ended_task", b"oldest_ended_task", "revision", b"revision", "rollouts", b"rollouts", "short_lrps", b"short_lrps", "short_lrps_total", b"short_lrps_total", "stale_domains", b"stale_domains", "standstills", b"standstills", "tasks", b"tasks"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

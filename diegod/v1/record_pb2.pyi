@@ -1405,6 +1405,7 @@ class InstanceCounts(_message.Message):
     EVACUATING_FIELD_NUMBER: _builtins.int
     FINISHED_FIELD_NUMBER: _builtins.int
     UNHEALTHY_FIELD_NUMBER: _builtins.int
+    LOOPBACK_ONLY_FIELD_NUMBER: _builtins.int
     unclaimed: _builtins.int
     claimed: _builtins.int
     running: _builtins.int
@@ -1416,6 +1417,8 @@ class InstanceCounts(_message.Message):
     """Instances that exited with status 0 and are not restarted. `crashed` excludes them"""
     unhealthy: _builtins.int
     """Those of `running` whose status check fails"""
+    loopback_only: _builtins.int
+    """Those of `running` that listen only on a loopback address"""
     def __init__(
         self,
         *,
@@ -1427,10 +1430,11 @@ class InstanceCounts(_message.Message):
         evacuating: _builtins.int = ...,
         finished: _builtins.int = ...,
         unhealthy: _builtins.int = ...,
+        loopback_only: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["claimed", b"claimed", "crashed", b"crashed", "evacuating", b"evacuating", "finished", b"finished", "running", b"running", "suspect", b"suspect", "unclaimed", b"unclaimed", "unhealthy", b"unhealthy"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["claimed", b"claimed", "crashed", b"crashed", "evacuating", b"evacuating", "finished", b"finished", "loopback_only", b"loopback_only", "running", b"running", "suspect", b"suspect", "unclaimed", b"unclaimed", "unhealthy", b"unhealthy"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -17,6 +17,7 @@ from diegod.v1.definition_pb2 import LrpDefinition, UpdatePolicy
 from diegod.v1.record_pb2 import Job
 from tests.sim import network_mode_check
 from tests.sim.people_tasks import START_DEADLINE_MS, importance, task_definition
+from tests.sim.sockets import PORT
 
 if TYPE_CHECKING:
     from tests.sim.ring import Ring
@@ -206,6 +207,9 @@ def _lrp(
         check.command_check.args.append(guid)
     if guid.startswith(("shop", "agent")) and version % 2:
         policy.on_success = policy.FINISH  # its "crashes" are exits with status 0
+    if guid in ("web-0", "shop-0"):
+        definition.ports.add(container_port=PORT)
+        definition.drain_ms = 500
     if guid == "web-1":
         status = definition.check_definition.status_check
         status.command.extend(["/bin/status", "fail" if version % 3 == 2 else "pass"])

@@ -34,6 +34,7 @@ from tests.sim.rows import Row
 from tests.sim.simulation import Report, SimulatedSystem, one_story, told
 from tests.sim.slot_retries import RetryBook
 from tests.sim.slots import SlotBook
+from tests.sim.sockets import SimSockets
 from tests.sim.status_check import StatusCheck
 from tests.sim.topology import plan_cells
 from tests.sim.workload import Workload
@@ -115,6 +116,7 @@ class Ring(SimulatedSystem):
         self.availability = AvailabilityCheck(self)
         self.lifecycle = lifecycle_check.LifecycleCheck(self)
         self.order = OrderCheck(self)
+        self.sockets = SimSockets(self)
         self.elections = Elections()
         self.slots = SlotBook(self.complain, self.history.rows)
         self.retries = RetryBook(self.complain, self.history.rows)
@@ -139,6 +141,7 @@ class Ring(SimulatedSystem):
         self.availability.judge(command, before, change)
         self.lifecycle.judge(command, before, change)
         self.order.judge(command, before, change)
+        self.sockets.judge(command, before, change)
         self.slots.judge(command, before, change)
         self.retries.judge(command, before, change)
         self.starts.judge(command, before, change)

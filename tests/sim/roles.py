@@ -388,7 +388,7 @@ class SimCell(SimRole):
                 self.os,
                 self.ring.faults_end_s,
                 lambda handle: self.ring.starts.started(self, handle),
-                lambda handle: self.ring.availability.stopped(self, handle),
+                self._on_stop,
                 lambda handle: self.ring.on_starting(self, handle),
                 self.ring.elections,
             )
@@ -428,9 +428,14 @@ class SimCell(SimRole):
             range(20_000, 20_100),
             volumes=self._volumes(client, bbs),
             host_paths=SimHostPaths(),
+            sockets=self.ring.sockets,
         )
         process.main(self.agent.run())
         self.ring.cluster_network.start(self, process, bbs)
+
+    def _on_stop(self, handle: str) -> None:
+        self.ring.availability.stopped(self, handle)
+        self.ring.sockets.stopped(self.name, handle)
 
     def _volumes(self, client: ClusterClient, bbs: RingClient) -> CellVolumes | None:
         if self.volumes_directory is None:

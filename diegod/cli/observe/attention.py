@@ -59,11 +59,15 @@ def held_back(
 
 
 def told(reply: GetStatusReply, now: float) -> Iterator[Concern]:
-    """Report the cells' notices, the BBS's alarms, and name collisions."""
+    """Report the cells' notices, the BBS's alarms, unreachable apps, and name collisions."""
     for each in reply.notices:
         yield Concern(each.cell_id, f"{each.what} ({since(each.at, now)} ago)")
     for alarm in reply.bbs.alarms:
         yield Concern("alarm", alarm)
+    if reply.loopback_lrps:
+        what = f"{listed(reply.loopback_lrps)}: the app listens only on 127.0.0.1."
+        fix = "Configure it to listen on 0.0.0.0."
+        yield Concern("unreachable", f"{what} {fix}", f"diegod explain {reply.loopback_lrps[0]}")
     yield from map(_collision, reply.collisions[:SHOWN_MAX])
     if len(reply.collisions) > SHOWN_MAX:
         more = f"{len(reply.collisions) - SHOWN_MAX} more."

@@ -147,6 +147,7 @@ def other_states(lrp: DesiredLrp) -> str:
         (counts.crashed, "crashed"),
         (counts.finished, EXITED),
         (counts.unhealthy, "unhealthy"),
+        (counts.loopback_only, "listening only on 127.0.0.1"),
         (counts.suspect, "suspect"),
         (counts.evacuating, "evacuating"),
     ]

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable
 
+from diegod.models.lifecycle.listening import is_loopback_only
 from diegod.v1.record_pb2 import ActualLrp, InstanceCounts
 
 
@@ -17,6 +18,7 @@ def instance_counts(instances: Iterable[ActualLrp]) -> InstanceCounts:
             counts.finished += 1
         else:
             counts.unhealthy += row.health == ActualLrp.UNHEALTHY
+            counts.loopback_only += is_loopback_only(row.listening)
             name = ActualLrp.State.Name(row.state).lower()
             setattr(counts, name, getattr(counts, name) + 1)
     return counts

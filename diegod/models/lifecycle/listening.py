@@ -21,6 +21,11 @@ def missing_ports(listening: Listening, open_elsewhere: Collection[int]) -> Sequ
     return [port for port in listening.closed_ports if port in open_elsewhere]
 
 
+def is_loopback_only(listening: Listening) -> bool:
+    """Whether the instance listens, but none of its ports is reachable."""
+    return bool(listening.loopback_ports) and not listening.open_ports
+
+
 def listening_problem(listening: Listening) -> str:
     """Describe the closed ports, or return "" if there are none."""
     if listening.loopback_ports:

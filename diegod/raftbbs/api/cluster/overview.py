@@ -7,6 +7,7 @@ from itertools import islice
 from diegod.models.cluster.brain_lock import BRAIN_LOCK
 from diegod.models.cluster.outages import told
 from diegod.models.lifecycle.instance_health import state_name
+from diegod.models.lifecycle.listening import is_loopback_only
 from diegod.models.network.collisions import Collisions
 from diegod.models.network.maintenance import target_of
 from diegod.models.timestamps import NS_PER_S, nanoseconds
@@ -34,6 +35,7 @@ ROLLOUTS_MAX = 100
 _MAINTENANCE_MAX = 100
 _FAILING_MAX = 100
 _FULL_MAX = 100
+_LOOPBACK_MAX = 100
 _COLLISIONS_MAX = 100
 _NOTICES_MAX = 20
 _NOTICES_OF_NS = 86_400 * NS_PER_S
@@ -44,6 +46,7 @@ class _Counted:
     rows: int = 0
     running: int = 0
     finished: int = 0
+    loopback_only: int = 0
 
 
 async def overview(state: StateView) -> GetStatusReply:
@@ -116,6 +119,7 @@ async def _count_instances(
             counted[actual.process_guid].rows += 1
             counted[actual.process_guid].running += actual.state == ActualLrp.RUNNING
             counted[actual.process_guid].finished += actual.finished
+            counted[actual.process_guid].loopback_only += is_loopback_only(actual.listening)
         else:
             reply.instances[ActualLrp.Presence.Name(actual.presence)] += 1
     return counted
@@ -130,6 +134,8 @@ async def _count_lrps(
         collisions.note(desired)
         if desired.rollout.state != Rollout.DONE and len(reply.rollouts) < ROLLOUTS_MAX:
             reply.rollouts.append(desired.process_guid)
+        if counted[desired.process_guid].loopback_only and len(reply.loopback_lrps) < _LOOPBACK_MAX:
+            reply.loopback_lrps.append(desired.process_guid)
         _note_shortfall(reply, desired, counted[desired.process_guid])
     reply.collisions.extend(collisions.of_lrps())
     if any(user.domains for user in state.users()):  # otherwise a domain is no boundary

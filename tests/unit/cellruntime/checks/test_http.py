@@ -1,4 +1,4 @@
-"""The http check against real connections: 200 and nothing else."""
+"""The http check against real connections."""
 
 import asyncio
 from collections.abc import AsyncIterator, Sequence
@@ -54,11 +54,19 @@ async def test_200_is_healthy_and_the_request_is_an_ordinary_one(site: Site) -> 
     assert "Connection: close" in lines
 
 
-@pytest.mark.parametrize("status", ["404 Not Found", "204 No Content", "302 Found", "500 Oh"])
-async def test_every_other_status_is_unhealthy(site: Site, status: str) -> None:
+@pytest.mark.parametrize(
+    ("status", "hint"),
+    [
+        ("404 Not Found", ""),
+        ("204 No Content", ": check another path, or accept this status with --check-status 204"),
+        ("302 Found", ": check another path, or accept this status with --check-status 302"),
+        ("500 Oh", ""),
+    ],
+)
+async def test_every_other_status_is_unhealthy(site: Site, status: str, hint: str) -> None:
     site.answer = f"HTTP/1.1 {status}\r\nLocation: /\r\n\r\n".encode()
     found = await site.probe()
-    assert found == Unhealthy(f"{status[:3]} from http://127.0.0.1:{site.port}/healthz")
+    assert found == Unhealthy(f"{status[:3]} from http://127.0.0.1:{site.port}/healthz{hint}")
 
 
 @pytest.mark.parametrize(

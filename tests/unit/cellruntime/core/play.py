@@ -92,10 +92,12 @@ def instance(
 class Play:
     """Feeds events and names what comes out: `Prepare t-job-7`, `Submit start_task`, …"""
 
-    def __init__(self, boot_id: str = "", **capacity: int) -> None:
+    def __init__(self, boot_id: str = "", *, reads_sockets: bool = False, **capacity: int) -> None:
         resources = {"memory_mb": 1024, "disk_mb": 1024, "containers": 4} | capacity
         self.machine = CellMachine(
-            CellFacts(ME, "10.0.0.1", network_namespace=True, boot_id=boot_id),
+            CellFacts(
+                ME, "10.0.0.1", network_namespace=True, boot_id=boot_id, reads_sockets=reads_sockets
+            ),
             Resources(**resources),
             range(61000, 61004),
         )

@@ -28,6 +28,10 @@ WITH_A_FEATURE = dict.fromkeys(
     ),
     features.SCOPED_NAMES,
 )
+WITH_A_FEATURE["LrpDefinition.drain_timeout_ms"] = features.DRAIN_TIMEOUT
+WITH_A_FEATURE |= dict.fromkeys(
+    (f"HttpCheck.{name}" for name in ("host", "headers", "statuses")), features.HTTP_CHECK_OPTIONS
+)
 WITH_A_FEATURE |= dict.fromkeys(
     (
         *(f"ContainerOptions.{name}" for name in ("privileged", "devices", "sysctls")),
@@ -88,6 +92,12 @@ OPTIONAL_FOR_CELLS = {"LrpDefinition.resolve_to_self"}
     [
         (TaskDefinition(action={"run": {"path": "true"}}, priority=9), []),
         (LrpDefinition(ports=[{"container_port": 80}], drain_ms=3000), []),
+        (LrpDefinition(drain_timeout_ms=0), ["drain-timeout"]),
+        (LrpDefinition(check_definition={"checks": [{"http_check": {"path": "/"}}]}), []),
+        (
+            LrpDefinition(check_definition={"readiness_checks": [{"http_check": {"host": "a"}}]}),
+            ["http-check-options"],
+        ),
         (TaskDefinition(action={"serial": {}}, terminal=True), ["action-trees", "standard-input"]),
         (LrpDefinition(process_guid="db", name="db", resolve_to_self=True), []),
         (LrpDefinition(process_guid="db-1", name="db"), ["scoped-names"]),

@@ -1,0 +1,114 @@
+"""A stopping instance drains until it is idle, up to a limit."""
+
+from typing import Any
+
+import pytest
+
+from diegod.cellruntime.core import events as e
+from diegod.cellruntime.core.draining import POLL_S
+from diegod.cellruntime.core.sockets import Connection, Listener, SocketTable
+from tests.unit.cellruntime.core.play import TCP, L, Play, instance
+
+READ, SIGNAL = [f"ReadSockets {L}"], [f"Signal INT {L}"]
+FROM_ROUTER = Connection(8080, received_ago_s=20, sent_ago_s=19)
+
+
+def pooled(**fields: Any) -> Connection:
+    return Connection(8080, is_from_container=True, **fields)
+
+
+def stopping(*, may_finish: bool = True, unhealthy: str = "", **definition: int) -> Play:
+    play = Play(reads_sockets=True)
+    play.lrp_running(TCP)
+    row = instance("RUNNING", revision=12, checks=(TCP,), stopping=True, routable=False)
+    row.may_finish_requests, row.unhealthy_reason = may_finish, unhealthy
+    for name, value in definition.items():
+        setattr(row.definition, name, value)
+    play.see(row)
+    return play
+
+
+def read(play: Play, *connections: Connection, is_host_network: bool = False) -> list[str]:
+    table = SocketTable((Listener(8080), Listener(9000)), connections, is_host_network)
+    return play.feed(e.SocketsRead(L, table, with_connections=True))
+
+
+def test_the_drain_ends_with_the_last_request() -> None:
+    play = stopping()
+    assert play.wait(2.9) == []
+    assert play.wait(0.2) == READ
+    assert read(play, FROM_ROUTER) == []
+    assert play.wait(20) == READ
+    assert read(play) == SIGNAL
+
+
+@pytest.mark.parametrize(("definition", "limit_s"), [({}, 30), ({"drain_timeout_ms": 90_000}, 90)])
+def test_a_busy_instance_stops_at_the_limit(definition: dict[str, int], limit_s: int) -> None:
+    play = stopping(**definition)
+    assert play.wait(limit_s - POLL_S) == READ
+    assert read(play, FROM_ROUTER) == []
+    assert play.wait(POLL_S) == SIGNAL
+
+
+def test_a_reading_that_never_arrives_does_not_extend_the_limit() -> None:
+    play = stopping()
+    assert play.wait(3) == READ
+    assert play.wait(27) == SIGNAL
+    assert read(play) == []
+
+
+@pytest.mark.parametrize(
+    ("connection", "is_busy"),
+    [
+        (FROM_ROUTER, True),
+        (Connection(9000), True),  # an undeclared port on which it listens
+        (Connection(41234), False),  # its own connection to a database
+        (Connection(8080, is_loopback=True), False),
+        (Connection(8080, received_ago_s=600, sent_ago_s=600), False),
+        (pooled(received_ago_s=0.5, sent_ago_s=0.4), False),
+        (pooled(received_ago_s=20, sent_ago_s=25, is_unanswered=True), True),
+        (pooled(received_ago_s=20, sent_ago_s=20, unsent_bytes=5000), True),
+        (pooled(received_ago_s=20, sent_ago_s=0.5), True),  # a streamed response
+        (pooled(received_ago_s=20, sent_ago_s=5), False),
+    ],
+)
+def test_which_connections_are_busy(connection: Connection, is_busy: bool) -> None:
+    play = stopping()
+    play.wait(3)
+    assert read(play, connection) == ([] if is_busy else SIGNAL)
+
+
+def test_in_the_hosts_network_only_its_own_ports_count() -> None:
+    play = stopping()
+    play.wait(3)
+    assert read(play, Connection(8080, is_loopback=True), is_host_network=True) == []
+    play.wait(POLL_S)
+    assert read(play, Connection(9000), is_host_network=True) == SIGNAL
+
+
+def test_unreadable_sockets_end_the_drain() -> None:
+    play = stopping()
+    play.wait(3)
+    assert play.feed(e.SocketsRead(L, None, with_connections=True)) == SIGNAL
+
+
+def test_a_late_list_of_listeners_is_not_taken_for_an_idle_instance() -> None:
+    assert stopping().feed(e.SocketsRead(L, SocketTable())) == []
+
+
+def test_an_outage_is_prolonged_only_on_request() -> None:
+    assert stopping(may_finish=False).wait(3) == SIGNAL
+    assert stopping(may_finish=False, drain_timeout_ms=30_000).wait(3) == READ
+    assert stopping(may_finish=False, unhealthy="hung", drain_timeout_ms=30_000).wait(3) == SIGNAL
+
+
+def test_the_drain_can_be_turned_off() -> None:
+    assert stopping(drain_timeout_ms=0).wait(3) == SIGNAL
+    assert stopping(drain_ms=0).wait(0) == SIGNAL
+
+
+def test_a_host_shutdown_ends_the_drain() -> None:
+    play = stopping()
+    play.feed(e.HostShutsDown())
+    play.wait(3)
+    assert read(play, FROM_ROUTER) == SIGNAL
