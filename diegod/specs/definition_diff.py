@@ -65,7 +65,10 @@ def _leaves(message: Message, path: str) -> Iterator[tuple[str, _Leaf]]:
 
 def _field(known: FieldDescriptor, value: Any, path: str) -> Iterator[tuple[str, _Leaf]]:
     secret = bool(known.GetOptions().Extensions[options_pb2.secret])
-    if is_map(known):
+    if known.full_name == "diegod.v1.HttpRoute.error_pages":
+        for status in sorted(value):
+            yield f"{path}.{status}", _Leaf(value[status], f"({len(value[status].encode())} bytes)")
+    elif is_map(known):
         for name in sorted(value):
             yield f"{path}.{name}", _leaf(value[name], secret)
     elif known.is_repeated and known.message_type is None:

@@ -159,3 +159,80 @@ def test_a_monitor_that_reads_the_data_directory_of_docker_is_reported(tmp_path:
     volumes = ["/var/lib/docker/:/var/lib/docker:ro", "/var/lib/docker-data/app:/data"]
     [entry] = converted(tmp_path, web={"image": "cadvisor", "volumes": volumes}).log.breaking
     assert (entry.path, "metrics" in entry.explanation) == ("services.web.volumes[0]", True)
+
+
+@pytest.mark.parametrize(
+    ("settings", "flags"),
+    [
+        ({"redirectScheme.scheme": "https"}, "--https-redirect"),
+        ({"stripprefix.prefixes": "/other, /api/"}, "--strip-prefix"),
+        ({"compress": "true"}, "--compress"),
+        (
+            {"ipwhitelist.sourcerange": "10.0.0.1/8,::1"},
+            "--allow-from 10.0.0.0/8 --allow-from ::1/128",
+        ),
+        ({"ratelimit.average": 6, "ratelimit.period": "1m"}, "--rate-limit 6/1m"),
+        ({"basicauth.users": "ann:hash"}, "--basic-auth m"),
+        ({"buffering.maxRequestBodyBytes": 2_000_000}, "--max-body 2m"),
+        (
+            {"headers.stsSeconds": 60, "headers.customResponseHeaders.Server": ""},
+            "--hsts 60s --response-header Server:",
+        ),
+        ({"headers.customRequestHeaders.X-Name": "a b"}, "--request-header 'X-Name: a b'"),
+        ({"headers.customRequestHeaders.Authorization": "hash"}, ""),
+        ({"stripprefix.prefixes": "/api/v1"}, ""),
+        ({"ipallowlist.sourcerange": "office"}, ""),
+        ({"forwardauth.address": "http://auth"}, ""),
+    ],
+)
+def test_a_middleware_becomes_flags_or_is_reported(
+    tmp_path: Path, settings: dict[str, object], flags: str
+) -> None:
+    shared = {f"traefik.http.middlewares.m.{name}": value for name, value in settings.items()}
+    shared["traefik.http.middlewares.all.chain.middlewares"] = "m@docker,all"
+    labels = {
+        RULE: "Host(`a.example`) && PathPrefix(`/api`)",
+        PORT: 81,
+        "traefik.http.routers.web.middlewares": "all",
+    }
+    found = converted(
+        tmp_path, other={"image": "app", "labels": shared}, web={"image": "app", "labels": labels}
+    )
+    assert (
+        command_of(found)
+        == f"diegod lrp update web -d shop --route a.example/api=81 {flags}".strip()
+    )
+    assert ("cannot express the middlewares m" in explanation(found)) == (not flags)
+    assert "hash" not in explanation(found)
+
+
+def command_of(found: ComposeProject) -> str:
+    [text] = [each.explanation for each in found.log.conversions if "run: " in each.explanation]
+    return text.partition("run: ")[2]
+
+
+def test_a_protected_route_is_added_before_the_route_that_would_expose_it(tmp_path: Path) -> None:
+    labels = {
+        RULE: "Host(`a.example`)",
+        PORT: 81,
+        "traefik.http.services.web.loadbalancer.sticky.cookie": True,
+        "traefik.http.services.web.loadbalancer.server.scheme": "h2c",
+        "traefik.http.routers.admin.rule": "Host(`a.example`) && PathPrefix(`/admin`)",
+        "traefik.http.routers.admin.middlewares": "office",
+        "traefik.http.middlewares.office.ipallowlist.sourcerange": "10.0.0.0/8",
+        "traefik.tcp.routers.db.rule": "HostSNI(`db.example`)",
+        "traefik.tcp.routers.db.tls.passthrough": True,
+        "traefik.tcp.services.db.loadbalancer.server.port": 443,
+    }
+    commands = command_of(converted(tmp_path, web={"image": "app", "labels": labels}))
+    assert commands.replace("diegod lrp update web -d shop --route ", "").split(" && ") == [
+        "a.example/admin=81 --sticky --protocol http2 --allow-from 10.0.0.0/8",
+        "a.example=81 --sticky --protocol http2",
+        "db.example=443 --protocol tls",
+    ]
+
+
+def test_a_route_in_the_extension_needs_no_command(tmp_path: Path) -> None:
+    web = {"image": "app", "labels": {RULE: "Host(`a.example`)"}}
+    found = converted(tmp_path, web={**web, "x-diegod": {"routes": ["a.example=80"]}})
+    assert "lrp update" not in explanation(found)

@@ -8,9 +8,12 @@ from pathlib import Path
 from diegod.internal.v1 import command_pb2 as c
 from diegod.internal.v1.ring_pb2 import ServiceInstance, WatchServicesReply, WatchServicesRequest
 from diegod.models.errors import Reason
+from diegod.models.network.service_directory import ServiceDirectory
 from diegod.raftbbs.api.service_feed.watch import ServiceWatch
+from diegod.router.table import RouteTables
 from diegod.v1.lrp_pb2 import DesireLrpRequest
 from diegod.v1.record_pb2 import ActualLrp, MappedPort, NetInfo
+from tests.unit.raftbbs.api.teams import Teams
 from tests.unit.raftbbs.bbs import ANN, BRAIN, C1, Bbs, an_lrp, refusal_of_stream, running
 
 _PORTS = [{"container_port": 8080}]
@@ -102,3 +105,35 @@ async def test_a_router_gets_only_the_routes_whose_features_it_reports(tmp_path:
             [service] = (await _next(replies)).services
             await replies.aclose()
             assert [each.external_port for each in service.routes.tcp] == ports
+
+
+async def test_an_earlier_router_has_no_target_for_a_protected_route(tmp_path: Path) -> None:
+    """`tests/ingress/test_earlier_release.py` checks this with a router of release 0.2."""
+    http = [{"hostname": "a.test"}, {"hostname": "b.test", "sticky": True}]
+    directory, tables = ServiceDirectory(), RouteTables(lambda address: address, "apps.test")
+
+    def served(reply: WatchServicesReply) -> set[str]:
+        directory.take(reply)
+        return {
+            each.hostname + each.path for each in tables.table(directory).http if each.to.targets
+        }
+
+    async def store(*more: dict[str, object]) -> None:
+        lrp = an_lrp(ports=_PORTS, routes={"http": [*http, *more]})
+        await bbs.lrps.desire(DesireLrpRequest(definition=lrp, replace_route_options=True), ANN)
+
+    everything = {"a.test/", "b.test/", "web.apps.test/", "web.default.apps.test/"}
+    async with running(tmp_path / "m1") as bbs:
+        await Teams(bbs).register()
+        await store()
+        await _started(bbs)
+        async with watching(bbs) as replies:
+            assert served(await _next(replies)) == everything
+            await store({"hostname": "a.test", "path": "/admin", "allow_from": ["::1"]})
+            assert served(await _next(replies)) == {"b.test/"}
+            listed = {each.hostname + each.path for each in tables.table(directory).http}
+            assert listed >= {"a.test/", "a.test/admin"}, "no request falls through"
+            async with watching(bbs) as restarted:
+                assert served(await _next(restarted)) == {"b.test/"}
+            await store({"hostname": "a.test", "path": "/api", "strip_prefix": True})
+            assert served(await _next(replies)) == everything
