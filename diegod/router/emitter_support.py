@@ -45,7 +45,15 @@ def restricted(table: RouteTable, supported: Collection[str]) -> RestrictedTable
     unsupported = sorted(ALL_OPTIONS.difference(supported))
     if not unsupported:
         return RestrictedTable(table, {})
-    missing = [_missing(route.options, unsupported) for route in table.http]
+    restricted_hosts = {
+        each.hostname for each in table.http if each.options.basic_auth or each.options.allow_from
+    }
+    # A rate limit also causes `protected_paths`, but does not restrict who may use a route.
+    others = [name for name in unsupported if name != "protected_paths"]
+    missing = [
+        _missing(route.options, unsupported if route.hostname in restricted_hosts else others)
+        for route in table.http
+    ]
     # A proxy may ignore a route without targets. The same LRP's other routes must not match then.
     unsafe = {
         (route.to.process_guid, host)

@@ -24,12 +24,14 @@ class RouterProcess:
     port: int
     health_port: int
     process: "subprocess.Popen[bytes]"
+    release: Path | None = None  # where another release of diegod is unpacked
 
     def start(self) -> None:
+        other = {} if self.release is None else {"PYTHONPATH": str(self.release)}
         with (self.config.parent / "log").open("ab") as log:
             self.process = subprocess.Popen(
                 [str(PROGRAM), "--role=router", "--config", str(self.config)],
-                env=self.dev.terminal.environ,
+                env=self.dev.terminal.environ | other,
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
@@ -61,10 +63,17 @@ class RouterProcess:
 
 
 @contextmanager
-def router(dev: Dev, folder: Path, port: int, *more: str) -> Iterator[RouterProcess]:
+def router(
+    dev: Dev,
+    folder: Path,
+    port: int,
+    *more: str,
+    node_id: str = "router-1",
+    release: Path | None = None,
+) -> Iterator[RouterProcess]:
     """`more` lines of its settings, of the HAProxy first."""
     dev.run(
-        *("ca", "issue", "router", "router-1", "--dir", str(dev.directory / "ca")),
+        *("ca", "issue", "router", node_id, "--dir", str(dev.directory / "ca")),
         *("--out", str(folder / "tls")),
     ).succeeded()
     cluster = json.loads((dev.directory / "cluster.json").read_text())
@@ -78,7 +87,7 @@ def router(dev: Dev, folder: Path, port: int, *more: str) -> Iterator[RouterProc
         name = {json.dumps(cluster["cluster"])}
         endpoints = {json.dumps(endpoints)}
         [node]
-        id = "router-1"
+        id = "{node_id}"
         run_dir = {json.dumps(str(folder / "run"))}
         data_dir = {json.dumps(str(folder / "data"))}
         [tls]
@@ -91,7 +100,7 @@ def router(dev: Dev, folder: Path, port: int, *more: str) -> Iterator[RouterProc
         """
         + "\n".join(more)
     )
-    made = RouterProcess(dev, config, port, health_port, None)  # type: ignore[arg-type]
+    made = RouterProcess(dev, config, port, health_port, None, release)  # type: ignore[arg-type]
     made.start()
     try:
         yield made

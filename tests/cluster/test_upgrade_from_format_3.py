@@ -125,6 +125,8 @@ async def _check_newer_fields_are_rejected(client):
     lrps[1].container.sysctls["net.core.somaxconn"] = "1024"
     lrps[2].depends_on.add(lrp="other", optional=True)
     lrps[3].update.max_crashes = 5
+    lrps.append(_service("db", "default", "db.test"))
+    lrps[-1].routes.http[0].allow_from.append("192.0.2.0/24")
     for lrp in lrps:
         with pytest.raises(DomainError, match="need cluster format 4"):
             await client.lrps.desire(lrp)

@@ -10,6 +10,7 @@ from collections.abc import Callable, Collection
 
 from diegod.internal.v1.ring_pb2 import Service, WatchServicesReply
 from diegod.models.definitions import features
+from diegod.models.network.claims import wildcard_over
 from diegod.models.network.route_options import essential_fields, is_protected
 from diegod.raftbbs.api.service_feed.rows import add_proxy_rows
 from diegod.raftbbs.store.state import StateView
@@ -49,10 +50,14 @@ def _withheld_by(supported: Collection[str]) -> Callable[[HttpRoute], bool]:
 def _adapt_service(service: Service, is_withheld: Callable[[HttpRoute], bool]) -> bool:
     """Return whether a route of the service is withheld."""
     withheld = [route for route in service.routes.http if is_withheld(route)]
-    # The application may read //admin as /admin, so the other paths of the host name are unsafe.
+    # The application may read //admin as /admin, so all routes that match the host name are unsafe.
     protected_hosts = {route.hostname for route in withheld if is_protected(route)}
+    unsafe_hosts = protected_hosts | set(map(wildcard_over, protected_hosts))
     for route in service.routes.http:
-        if route.hostname in protected_hosts or is_withheld(route):
+        is_unsafe = (
+            route.hostname in unsafe_hosts or wildcard_over(route.hostname) in protected_hosts
+        )
+        if is_unsafe or is_withheld(route):
             route.CopyFrom(HttpRoute(hostname=route.hostname, path=route.path, port=0))
     if protected_hosts:
         service.ports.insert(0, _WITHHELD)  # automatic host names use the first port

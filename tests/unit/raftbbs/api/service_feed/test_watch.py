@@ -109,7 +109,7 @@ async def test_a_router_gets_only_the_routes_whose_features_it_reports(tmp_path:
 
 async def test_an_earlier_router_has_no_target_for_a_protected_route(tmp_path: Path) -> None:
     """`tests/ingress/test_earlier_release.py` checks this with a router of release 0.2."""
-    http = [{"hostname": "a.test"}, {"hostname": "b.test", "sticky": True}]
+    http = [{"hostname": "a.test"}, {"hostname": "*.test"}, {"hostname": "b.test", "sticky": True}]
     directory, tables = ServiceDirectory(), RouteTables(lambda address: address, "apps.test")
 
     def served(reply: WatchServicesReply) -> set[str]:
@@ -122,8 +122,10 @@ async def test_an_earlier_router_has_no_target_for_a_protected_route(tmp_path: P
         lrp = an_lrp(ports=_PORTS, routes={"http": [*http, *more]})
         await bbs.lrps.desire(DesireLrpRequest(definition=lrp, replace_route_options=True), ANN)
 
-    everything = {"a.test/", "b.test/", "web.apps.test/", "web.default.apps.test/"}
+    everything = {"*.test/", "a.test/", "b.test/", "web.apps.test/", "web.default.apps.test/"}
     async with running(tmp_path / "m1") as bbs:
+        await bbs.with_brain()
+        await bbs.in_latest_format()
         await Teams(bbs).register()
         await store()
         await _started(bbs)

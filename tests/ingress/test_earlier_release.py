@@ -1,0 +1,80 @@
+"""A router and a client of release 0.2 next to current ones never expose a protected route."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from diegod.process.ports import free_ports
+from tests.cluster.mixed import unpack_release
+from tests.cluster.router_process import router
+from tests.cluster.waiting import until
+from tests.ingress.site import ZONE, Site
+
+pytestmark = pytest.mark.timeout(600)
+ELSEWHERE = "192.0.2.0/24"
+
+
+@pytest.fixture(scope="module")
+def release(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    directory = tmp_path_factory.mktemp("release")
+    unpack_release(3, directory)
+    return directory
+
+
+@pytest.fixture
+def earlier(site: Site, release: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
+    """The same site, through a router of the earlier release."""
+    [port], settings = free_ports(1), ("[router]", 'domain = "apps.test"')
+    directory = tmp_path_factory.mktemp("old")
+    with router(site.dev, directory, port, *settings, node_id="old", release=release) as process:
+        until("the earlier router is ready", process.is_ready)
+        yield replace(site, router=process)
+
+
+def test_an_earlier_router_serves_conveniences_and_withholds_protected_routes(site, earlier):
+    host = site.start("mixed", "django", "--response-header", "X-Option: on")
+    other, fallback = f"other.{ZONE}", f"*.{ZONE}"
+    site.run("lrp", "update", "mixed", "--route", other)
+    site.start("fallback", "express", "--route", fallback, "--publish", f"{earlier.http_port}:8080")
+    for name in (host, other, "mixed.apps.test", "anything.test"):
+        until(f"the earlier router serves {name}", lambda: earlier.request(name).status == 200)  # noqa: B023
+    assert "X-Option" not in earlier.request(host).headers
+    assert "router old runs an earlier release" in site.run("route", "show", host).err
+
+    added = site.run(
+        "lrp", "update", "mixed", "--route", f"{host}/admin", "--allow-from", ELSEWHERE
+    )
+    assert f"does not serve {host}/admin, which requires allow-from" in added.err
+    until("the route is withheld", lambda: earlier.request(host, "/admin").status == 503)
+    until("the route is protected", lambda: site.request(host, "/admin").status == 403)
+
+    def statuses() -> list[int]:
+        requests = (
+            (host, "/admin"),
+            (host, "//admin"),
+            ("mixed.apps.test", "/admin"),
+            (other, "/"),
+        )
+        return [earlier.request(*each).status for each in requests]
+
+    until("the other routes are withheld", lambda: statuses() == [503, 503, 503, 200])
+    assert site.request(host).headers["X-Option"] == "on"
+
+    site.run("lrp", "update", "mixed", "-e", "VERSION=2")
+    until("the new instance serves", lambda: earlier.request(other).json["version"] == "2")
+    assert statuses() == [503, 503, 503, 200]
+
+    site.run("route", "set", f"{host}/admin", "--unset", "allow-from")
+    until("the route is served again", lambda: 503 not in statuses())
+
+
+def test_an_earlier_client_retains_the_options(site, release):
+    host = site.start("scripted", "express", "--allow-from", ELSEWHERE)
+    terminal = site.dev.terminal.with_environ(PYTHONPATH=str(release))
+    assert "0.2.0" in terminal.shell("diegod version").out.splitlines()[0]
+    terminal.shell(f"diegod lrp update scripted --route {host} --annotation a").succeeded()
+    terminal.shell("diegod lrp show scripted -o yaml | diegod lrp apply -").succeeded()
+    assert site.run("route", "show", host, "-o", "json").record["allow_from"] == [ELSEWHERE]
+    assert site.request(host).status == 403
