@@ -40,7 +40,7 @@ def adapt(reply: WatchServicesReply, supported: Collection[str], state: StateVie
     for instance in reply.instances:
         # Without an entry for a port, a router would use the instance's only port instead.
         if instance.process_guid in with_extra_port:
-            instance.ports.append(_WITHHELD)
+            instance.ports.add(name=_WITHHELD.name, container_port=0, host_port=0)
 
 
 def _withheld_by(supported: Collection[str]) -> Callable[[HttpRoute], bool]:
