@@ -48,6 +48,8 @@ STATUS_CHECKS = "status-checks"
 SEPARATE_LIMITS = "separate-limits"
 #: The cell applies `allow_new_privileges`.
 NEW_PRIVILEGES = "new-privileges"
+#: The router applies `update.canary_percent`. Other routers treat all instances equally.
+CANARY_SHARE = "canary-share"
 #: The router, or a router that the cell runs, applies the options of HTTP routes.
 ROUTE_OPTIONS = "route-options"
 #: The cell applies `drain_timeout_ms`.
@@ -178,7 +180,7 @@ CELL_FEATURES = frozenset(
         *(EXEC_OVERRIDES, PORT_FORWARD, HOST_ACCESS, GRANTS, ROUTE_OPTIONS),
     }
 )
-ROUTER_FEATURES = frozenset(_OF_ROUTE_FIELD.values())
+ROUTER_FEATURES = frozenset({*_OF_ROUTE_FIELD.values(), CANARY_SHARE})
 
 # Nodes of cluster format 3 report no features. These two sets never change.
 _CELL_OF_FORMAT_3 = frozenset(
