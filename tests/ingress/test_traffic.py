@@ -34,17 +34,18 @@ server.wait_for_termination()
 
 @contextmanager
 def steady_client(site: Site, host: str) -> Iterator[None]:
-    """Send requests on one keep-alive HTTPS connection. Each must succeed."""
+    """Send requests on a keep-alive HTTPS connection. Each must succeed."""
     stop = threading.Event()
 
     def send() -> Counter[int]:
         statuses: Counter[int] = Counter()
-        with closing(site.connect(host, tls=True)) as connection:
-            while not statuses or not stop.wait(0.01):
-                connection.request("POST", "/", b"order")
-                response = connection.getresponse()
-                response.read()
-                statuses[response.status] += 1
+        while not statuses or not stop.is_set():
+            with closing(site.connect(host, tls=True)) as connection:
+                while connection.sock and not (statuses and stop.wait(0.01)):
+                    connection.request("POST", "/", b"order")
+                    response = connection.getresponse()  # after a reload, it may close `sock`
+                    response.read()
+                    statuses[response.status] += 1
         return statuses
 
     with ThreadPoolExecutor(1) as pool:
@@ -116,7 +117,7 @@ def test_a_route_moves_without_a_failed_request(site: Site) -> None:
         assert site.request(host).headers["X-Site"] == "shop"
         assert json.load(slow.getresponse())["version"] == "1"
         stale = site.dev.run(*run_green, "--", *COMMANDS["express"])
-        assert stale.status == 3
+        assert stale.status == 4
         assert f"diegod lrp update green --route-rm {host}" in stale.err
         site.run("route", "move", host, "blue")
         wait_for_share(site, host, "1", 100)

@@ -81,6 +81,7 @@ async def taken_routes(client: "Client", documents: Iterable[Document]) -> list[
     }
     return [
         f"{own[1]}: {claim} is already routed to {owners[claim][1]} in domain {owners[claim][0]}"
+        ". Remove it from the file, or move it with diegod route move"
         for claim, own in wanted.items()
         if owners.get(claim, own) != own
     ]

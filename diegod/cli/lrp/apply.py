@@ -178,5 +178,7 @@ async def update(
             require_stable_instance(new)
         await require_grants(client, [new])
         revision = before.provenance.revision
-        stored = await store(session, client, new, at=revision, cause="diegod lrp update")
+        stored = await store(
+            session, client, new, at=revision, cause="diegod lrp update", removes_routes=True
+        )
         await watched(session, client, [stored], detach=detach)

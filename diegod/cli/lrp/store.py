@@ -34,8 +34,12 @@ async def store(
     *,
     at: int | None,
     cause: str = "diegod lrp apply",
+    removes_routes: bool = False,
 ) -> DesiredLrp:
-    """Desire it, if it is still as it was when somebody looked: at `at`, or now."""
+    """Desire it, if it is still as it was when somebody looked: at `at`, or now.
+
+    `removes_routes`: the user has named each route that the definition no longer has.
+    """
     guid = name_of(definition)
     await check_format(client, [definition])
     found = await stored_lrp(client, definition)
@@ -47,10 +51,10 @@ async def store(
                 "Run diegod lrp plan again",
                 REFUSED,
             )
-        if found:
-            require_moved_routes(found.desired_lrp, definition)
     else:
         revision = at
+    if found and not removes_routes:
+        require_moved_routes(found.desired_lrp, definition)
     reply = await client.lrps.desire(
         definition, expected_revision=revision, cause=cause, by_name=True
     )

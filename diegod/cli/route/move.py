@@ -1,7 +1,9 @@
 """`diegod route move`: moves routes to another LRP in one step."""
 
+from collections.abc import Mapping
+from contextlib import suppress
 from textwrap import shorten
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -12,11 +14,16 @@ from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
+from diegod.models.errors import DomainError
 from diegod.models.network.host_names import hostname_problems, split_route
-from diegod.models.network.moved_routes import routes_by_claim
+from diegod.models.network.moved_routes import AnyRoute, routes_by_claim
+from diegod.models.network.route_options import PROTECTION
 from diegod.models.network.routes import claims
 from diegod.models.network.workload_names import name_of
-from diegod.v1.definition_pb2 import Routes
+from diegod.v1.definition_pb2 import HttpRoute, Routes
+
+if TYPE_CHECKING:
+    from diegod.client import Client
 
 _PORT_MAX = 65535
 _CAUSE_CHARACTERS_MAX = 200
@@ -68,15 +75,38 @@ async def move(
         reply = await client.lrps.move_routes(
             wanted, before.process_guid, port=port or 0, force=force, cause=cause
         )
-    name, had = name_of(before), set(claims(before.routes))
-    now = routes_by_claim(reply.desired_lrp.routes)
+        name, had = name_of(before), set(claims(before.routes))
+        now = routes_by_claim(reply.desired_lrp.routes)
+        moved = {claim: now[claim] for claim in claims(wanted) if claim in now and claim not in had}
+        warnings = await _exposure_warnings(client, moved)
     for claim in dict.fromkeys(claims(wanted)):
         if claim in had:
             session.say(f"{claim}: no change, {name} already has it")
-        elif claim in now:
+        elif claim in moved:
             session.say(f"{claim}: moved to port {now[claim].port} of {name}")
+    for warning in warnings:
+        session.say(f"warning: {warning}")
     if session.output not in (Output.TABLE, Output.WIDE):
         print_rows(session, lrp_view(0), [reply.desired_lrp])
+
+
+async def _exposure_warnings(client: "Client", moved: Mapping[str, AnyRoute]) -> list[str]:
+    """A route's protection also covers the automatic host names of the LRP that has the route."""
+    protected = [
+        claim
+        for claim, route in moved.items()
+        if isinstance(route, HttpRoute) and any(getattr(route, each) for each in PROTECTION)
+    ]
+    if not protected:
+        return []
+    with suppress(DomainError):  # the move has succeeded, and the warning is given in any doubt
+        if not any(each.domain for each in (await client.ingress.get()).routers):
+            return []
+    return [
+        f"{claim} no longer protects the automatic host names of the LRP that had it. If that LRP "
+        "must not be public, stop it with diegod lrp stop"
+        for claim in protected
+    ]
 
 
 def _parsed(texts: list[str]) -> Routes:

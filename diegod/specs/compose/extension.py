@@ -1,13 +1,18 @@
 """Reads a service's `x-diegod`, which holds the settings that Compose has no key for."""
 
 from diegod.models.hints.did_you_mean import unknown
+from diegod.specs.compose.canaries import read_canaries, read_canary_percent
 from diegod.specs.compose.conversion_report import Conversion
 from diegod.specs.compose.http_routes import read_routes
 from diegod.specs.compose.parts import is_nothing, mapping
 from diegod.specs.compose.service import ComposeService, ServiceFieldReader
 
 EXTENSION = "x-diegod"
-_FIELDS: dict[str, ServiceFieldReader] = {"routes": read_routes}
+_FIELDS: dict[str, ServiceFieldReader] = {
+    "routes": read_routes,
+    "canaries": read_canaries,
+    "canary_percent": read_canary_percent,
+}
 
 
 def read_extension(service: ComposeService) -> None:

@@ -15,6 +15,7 @@ from diegod.models.network.workload_names import name_of
 from diegod.raftbbs.core.decision import Changed, Decision, Refused, RowChange, Unchanged
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.lrps.desired import being_removed
+from diegod.raftbbs.core.lrps.moved_maintenance import domain_changes
 from diegod.raftbbs.core.lrps.passthrough_hosts import shared_host
 from diegod.raftbbs.core.resources import owners
 from diegod.raftbbs.core.view import CommandContext, View
@@ -55,8 +56,12 @@ def move(view: View, command: c.MoveRoutes, context: CommandContext) -> Decision
             f"{name_of(target)} has no ready instance, so its requests would fail. Wait until it "
             "is ready, or use --force",
         )
+    domains = domain_changes(view, target, sources, context)
+    if isinstance(domains, Refused):
+        return domains
     # The sources are first: the store releases their routes before it records the new owner.
-    return Changed(tuple(RowChange(Change.CHANGED, row) for row in (*sources.values(), target)))
+    lrps = (RowChange(Change.CHANGED, row) for row in (*sources.values(), target))
+    return Changed((*domains, *lrps))
 
 
 def _denied(view: View, source: DesiredLrp, context: CommandContext) -> Refused | None:

@@ -10,7 +10,16 @@ from diegod.models.network.allow_rules import changed_access, missing_rules, rul
 from diegod.models.timestamps import NS_PER_S, set_stamp, stamp
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.raftbbs.core.cells.isolation import isolation_refusal
-from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed, created, removed
+from diegod.raftbbs.core.decision import (
+    Changed,
+    Decision,
+    Refused,
+    RowChange,
+    Unchanged,
+    changed,
+    created,
+    removed,
+)
 from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.record_kind import USER, Carried, CommandRule, RecordKind
@@ -18,7 +27,7 @@ from diegod.raftbbs.core.resources.jobs import merged_jobs
 from diegod.raftbbs.core.resources.maintenance import changed_entries
 from diegod.raftbbs.core.view import CommandContext, Opening, View
 from diegod.v1.definition_pb2 import DomainQuota
-from diegod.v1.record_pb2 import Domain
+from diegod.v1.record_pb2 import Domain, RouteMaintenance
 
 
 def upsert_domain(view: View, command: c.UpsertDomain, context: CommandContext) -> Decision:
@@ -88,14 +97,23 @@ def set_maintenance(view: View, command: c.SetMaintenance, context: CommandConte
     entries = changed_entries(view, old or domain, command, context)
     if isinstance(entries, Refused):
         return entries
+    changes = with_maintenance(view, command.domain, entries, context)
+    return Changed(changes) if changes else Unchanged(domain)
+
+
+def with_maintenance(
+    view: View, name: str, entries: list[RouteMaintenance], context: CommandContext
+) -> tuple[RowChange, ...]:
+    """Return the change that gives the domain these entries, unless it has them."""
+    old, domain = view.domain(name), view.domain(name) or Domain(domain=name)
     if entries == list(domain.maintenance):
-        return Unchanged(domain)
+        return ()
     domain.ClearField("maintenance")
     domain.maintenance.extend(entries)
-    return _stored(old, domain, context)
+    return _stored(old, domain, context).changes
 
 
-def _stored(old: Domain | None, domain: Domain, context: CommandContext) -> Decision:
+def _stored(old: Domain | None, domain: Domain, context: CommandContext) -> Changed:
     if old is not None:
         return changed(domain)
     if domain.domain != DEFAULT_DOMAIN:

@@ -63,12 +63,12 @@ def test_what_compose_can_not_say_is_told() -> None:
     given.action.run.path = "httpd"
     given.ports.add(container_port=80)
     given.check_definition.checks.add().tcp_check.port = 80
-    given.update.canaries = 1
+    given.update.allow_standbys = True
     text, notes = exported([given])
     assert "image: busybox" in text
     assert notes == [
         "web: preloaded:busybox is not a registry image: set `image` to one",
         "web: tcp_check has no equivalent in Compose: write the check as a command",
         "web: disk_mb has no equivalent in Compose",
-        "web: update.canaries has no equivalent in Compose",
+        "web: update.allow_standbys has no equivalent in Compose",
     ]

@@ -258,3 +258,18 @@ async def test_a_rollback_does_not_restore_a_path_route_of_a_passthrough_host(te
     await teams.lrp(SHOP, passthrough("vault", "vault.test"))
     await roll_back(teams, "docs")
     assert not (await get(teams, "docs")).routes.http
+
+
+async def test_maintenance_mode_follows_the_routes_to_another_domain(teams):
+    def entries(domain):
+        with teams.bbs.handle.state() as state:
+            return [(each.path, list(each.allow_from)) for each in state.domain(domain).maintenance]
+
+    await teams.lrp(BLOG, service("blog", "blog"))
+    office = ["192.0.2.0/24"]
+    on = c.SetMaintenance(domain="shop", hostname="shop.test", enabled=True, allow_from=office)
+    await teams.bbs.done(SHOP, set_maintenance=on)
+    await move(teams, "blog", SITE, caller=BOTH)
+    assert (entries("shop"), entries("blog")) == ([("", office)], [("/", office)])
+    await move(teams, "blog", "shop.test/api", caller=BOTH)
+    assert (entries("shop"), entries("blog")) == ([], [("/", office), ("/api", office)])
