@@ -136,6 +136,15 @@ async def _check_newer_fields_are_rejected(client):
         await client.schedules.desire(TaskScheduleDefinition(name="late", task=task))
 
 
+async def _check_traffic_changes_are_rejected(client):
+    """The old member knows neither the command nor the abandoned canaries of a rollout."""
+    lrp = _service("db", "default", "db.test")
+    lrp.update.canaries, lrp.update.canary_percent = 1, 5
+    for request in (client.lrps.desire(lrp), client.lrps.move_routes(lrp.routes, "first")):
+        with pytest.raises(DomainError, match="cluster format 4"):
+            await request
+
+
 async def _virtual_addresses(client):
     return [row.virtual_address for row in await client.lrps.list() if not row.ports]
 
@@ -228,6 +237,7 @@ async def test_an_upgrade_from_format_3(mixed):
         await _check_standbys_are_rejected(admin, "upgrade every BBS member")
         await _check_names_are_rejected(admin, "upgrade every BBS member")
         await _check_newer_fields_are_rejected(admin)
+        await _check_traffic_changes_are_rejected(admin)
     assert too_new.value.reason is Reason.INVALID_REQUEST
     await _compare_states(mixed)
     assert {await mixed.cluster_format(id_) for id_ in MEMBERS} == {3}

@@ -238,6 +238,7 @@ def test_task_run_has_every_container_flag_of_lrp_run() -> None:
         *("name", "-n", "-p", "--route", "--publish", "--alias"),
         *("--check", "--check-interval-ms", "--check-timeout-ms", "--check-failures"),
         *("--max-in-flight", "--max-unavailable", "--canaries", "--min-healthy-ms"),
+        "--canary-percent",
         *("--order", "--on-failure", "--allow-standbys", "--restart", "--no-healthcheck"),
         *("--health-cmd", "--health-interval", "--health-timeout", "--health-retries"),
         *("--health-start-period", "--health-start-interval"),

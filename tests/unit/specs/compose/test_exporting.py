@@ -28,6 +28,8 @@ def again(folder: Path, given: list[LrpDefinition]) -> dict[str, LrpDefinition]:
         "ports: [80, 443]",
         "ports: ['8080:80', 443]",
         "ports: [53, 53/udp]",
+        "x-diegod: {canaries: 2}",
+        "x-diegod: {canary_percent: 0, canaries: 1}",
         "healthcheck: {test: [CMD, ok], interval: 10s, start_period: 2m}",
         "healthcheck: {test: ok}",
         "healthcheck: {disable: true}",
