@@ -31,6 +31,7 @@ VIOLATIONS = (
     ("diegod/node/__init__.py", "import aiohttp", "Two doors: aiohttp"),
     ("diegod/cli/__init__.py", "import ruamel.yaml", "One door: ruamel.yaml"),
     ("diegod/scheduler/__init__.py", "import cronsim", "One door: cronsim"),
+    ("diegod/router/__init__.py", "import idna", "imports idna"),
     ("diegod/node/__init__.py", "import pluggy", "One door: pluggy"),
     ("diegod/raftbbs/__init__.py", "import numpy", "Two doors: numpy"),
     ("diegod/cellruntime/__init__.py", "import grpc", "One door: gRPC"),

@@ -16,7 +16,7 @@ from diegod.models.network.route_options import (
 )
 from diegod.models.network.routes import route_name
 from diegod.models.network.workload_names import name_of
-from diegod.v1.definition_pb2 import HttpRoute
+from diegod.v1.definition_pb2 import HttpRoute, Routes
 from diegod.v1.record_pb2 import DesiredLrp
 
 if TYPE_CHECKING:
@@ -39,6 +39,15 @@ async def warn_about_routes(
         warnings += await _routers_without_shares(client)
     for warning in [*warnings, *await router_warnings(client, latest.http)]:
         session.say(f"warning: {warning}")
+
+
+def lost_options(before: Routes, after: Routes) -> Iterator[str]:
+    """Describe each route that has lost an option, for a command that does not name options."""
+    for route in after.http:
+        old = same_route(route, before) or HttpRoute()
+        if lost := [each for each in option_fields(old) if each not in option_fields(route)]:
+            names = ", ".join(OPTION_NAMES[each] for each in lost)
+            yield f"warning: {route_name(route)} no longer has the options {names}"
 
 
 def _removed_protection(before: DesiredLrp, after: DesiredLrp) -> Iterator[str]:

@@ -8,6 +8,7 @@ from diegod.cli.definition.files import SpecFilesArgument, read_lrps
 from diegod.cli.definition.flags import DEFAULT_ROOTFS, admitted
 from diegod.cli.definition.grant_check import grant_obstacles, require_grants
 from diegod.cli.definition.plans import WOULD_CHANGE, ExitCodeOption, print_plans, refuse
+from diegod.cli.definition.route_warnings import lost_options
 from diegod.cli.lrp.command import NameThenOptions
 from diegod.cli.lrp.group import DetachOption, NameArgument, app
 from diegod.cli.lrp.lrp_flags import LrpFlags
@@ -73,6 +74,8 @@ async def run(
             session.say(
                 f"{route_name(route)} stays protected. To change that, use diegod route set --unset"
             )
+        for line in lost_options(before.definition.routes, definition.routes):
+            session.say(line)
         revision = before.provenance.revision or None
         stored = [await store(session, client, definition, at=revision, cause="diegod lrp run")]
         await watched(session, client, stored, detach=detach)

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from diegod.cli.definition.route_warnings import lost_options
 from diegod.cli.lrp.group import (
     DetachOption,
     DetachStopOption,
@@ -77,6 +78,8 @@ async def _roll(
             said = "{name}: the waiting version is discarded, and version {version} stays"
         text = said.format(name=desired.process_guid, version=desired.version)
         session.say(f"{desired.process_guid}: no change" if reply.unchanged else text)
+        for line in lost_options(before.routes, desired.routes) if before else ():
+            session.say(line)
         if not detach:
             await wait_until_up(session, client, desired)
     print_changed(session, [desired])
@@ -168,7 +171,7 @@ async def rollback(
 
     The earlier definition is rolled out as a new version. `lrp history` lists the versions. If a
     new version still waits for its dependencies, the command discards it; without --to, it does
-    nothing else.
+    nothing else. Routes retain their basic authentication and allow-lists.
 
     Examples:
         # Roll back to the last stable version
