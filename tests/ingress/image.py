@@ -29,7 +29,7 @@ COMMANDS = {
 
 def archive() -> Path:
     """Return the root file system as a tar file. It is rebuilt when an application changes."""
-    sources = [Path(__file__), *sorted(each for each in APPS.iterdir() if each.is_file())]
+    sources = [Path(__file__), *sorted(APPS.glob("*_site.*"))]
     digest = hashlib.sha256(b"".join(each.read_bytes() for each in sources)).hexdigest()
     file = _CACHE / f"root-{digest[:16]}.tar"
     _CACHE.mkdir(parents=True, exist_ok=True)

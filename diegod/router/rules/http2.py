@@ -12,5 +12,5 @@ def http2_rules(route: HttpRoute, _name: str) -> RouteRules:
     if route.options.protocol != "http2":
         return RouteRules()
     return RouteRules(
-        ("option http-keep-alive", "http-reuse always"), ("proto h2", "pool-purge-delay 1s")
+        ("option http-keep-alive", "http-reuse always"), ("proto h2", "pool-purge-delay 500ms")
     )

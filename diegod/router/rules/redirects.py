@@ -17,9 +17,14 @@ def redirect_rules(route: HttpRoute, _name: str) -> RouteRules:
 
 
 def redirect_lines(prefix: str, condition: str) -> tuple[str, ...]:
-    """Status 308 preserves the method and body. Older clients understand only 301."""
+    """Status 308 preserves the method and body. Older clients understand only 301.
+
+    HAProxy resets an HTTP/2 stream that it answers before the body has arrived, and curl then
+    discards the response. So it first waits for as much of the body as its buffer holds.
+    """
     return (
         f"http-request set-var(txn.reason) str(redirect) if {condition}",
         f"http-request redirect prefix {prefix} code 301 if {{ method GET HEAD }} {condition}",
+        f"http-request wait-for-body time 30s if {condition}",
         f"http-request redirect prefix {prefix} code 308 if {condition}",
     )

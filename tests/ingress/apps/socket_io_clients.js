@@ -1,10 +1,13 @@
-// node socket_io_clients.js URL HOST COUNT: connects clients with the default transports, and prints
-// one JSON list with the transport that each client ended up with, or its error.
+// node socket_io_clients.js URL COUNT: connects clients with the default transports to 127.0.0.1,
+// and prints one JSON list with the transport that each client ended up with, or its error.
 const { io } = require("socket.io-client");
-const [url, host, count] = process.argv.slice(2);
+const [url, count] = process.argv.slice(2);
+const address = { address: "127.0.0.1", family: 4 };
+const lookup = (_, options, done) => (options.all ? done(null, [address]) : done(null, address.address, 4));
+const agent = new (require("http").Agent)({ lookup });
 
 function converse() {
-  const socket = io(url, { reconnection: false, forceNew: true, extraHeaders: { Host: host } });
+  const socket = io(url, { reconnection: false, forceNew: true, agent });
   return new Promise((resolve) => {
     socket.on("connect_error", (error) => resolve(error.message));
     socket.on("disconnect", resolve);
