@@ -1,0 +1,133 @@
+"""Draining, apps that listen late or only on localhost, and HTTP checks, with real apps."""
+
+import json
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from tests.cluster.waiting import until
+from tests.ingress.image import COMMANDS
+from tests.ingress.site import IMAGE, ZONE, Site
+
+pytestmark = pytest.mark.timeout(600)
+
+#: Keeps a connection to the app open. Its argument is the path of the second request.
+_POOLED_CLIENT = """
+import sys, time, http.client
+connection = http.client.HTTPConnection("pooled", 8080)
+for path in ("/", sys.argv[1]):
+    connection.request("GET", path)
+    if path != "/":
+        print("sent", flush=True)
+    print("status", connection.getresponse().read() and "ok", path, flush=True)
+time.sleep(600)
+"""
+
+
+def run_without_check(site: Site, name: str, app: str, *flags: str) -> str:
+    """Return the command's output."""
+    site.started.append(name)
+    options = ("--image", IMAGE, "-m", "256", "--port", "8080", "--min-healthy-ms", "200")
+    done = site.run("lrp", "run", name, *options, *flags, "--", *COMMANDS[app])
+    return done.out + done.err
+
+
+def story(site: Site, name: str) -> str:
+    done = site.run("lrp", "logs", name)
+    return done.out + done.err
+
+
+def test_silent_requests_survive_an_update_and_a_reload_of_the_router(site: Site) -> None:
+    host = site.start("slow", "express")
+    connections = [site.connect(host, tls=tls) for tls in (False, True)]
+    try:
+        for connection, method in zip(connections, ("GET", "POST"), strict=True):
+            connection.request(method, "/slow?s=20")
+        site.run("route", "set", host, "--response-header", "X-Reloaded: yes")
+        until("the reload", lambda: "X-Reloaded" in site.request(host).headers)
+        site.run("lrp", "update", "slow", "-e", "VERSION=2")
+        responses = [each.getresponse() for each in connections]
+        assert [each.status for each in responses] == [200, 200]
+        assert [json.load(each)["version"] for each in responses] == ["1", "1"]
+    finally:
+        for connection in connections:
+            connection.close()
+
+
+def test_the_drain_timeout_limits_a_response_that_never_finishes(site: Site) -> None:
+    host = site.start("endless", "express", "--drain-timeout", "5s")
+    connection = site.connect(host)
+    try:
+        connection.request("GET", "/events")
+        assert connection.getresponse().readline() == b"data: first\n"
+        site.run("lrp", "stop", "endless")
+    finally:
+        connection.close()
+
+
+def test_another_containers_request_finishes_and_its_idle_connection_is_ignored(site: Site) -> None:
+    """If an idle connection extended the drain, the stop would take an hour."""
+    host = site.start(
+        "pooled",
+        "django",
+        "--drain-timeout",
+        "1h",
+        "-e",
+        "GUNICORN_CMD_ARGS=--keep-alive 600",
+        "--stop-timeout",
+        "0",
+    )
+    site.started.append("client")
+    client = ("python3", "-c", _POOLED_CLIENT, "/slow?s=10")
+    site.run("lrp", "run", "client", "--image", IMAGE, "--detach", "--", *client)
+    idle = site.connect(host)
+    try:
+        idle.request("GET", "/")
+        idle.getresponse().read()
+        until("the slow request", lambda: "sent" in site.dev.run("lrp", "logs", "client").out)
+        site.run("lrp", "stop", "pooled")
+    finally:
+        idle.close()
+    assert "status ok /slow" in story(site, "client")
+
+
+def test_without_a_check_an_update_waits_until_the_new_instance_listens(site: Site) -> None:
+    host = f"late.{ZONE}"
+    run_without_check(site, "late", "express", "--route", host, "--port", "9999")
+    until("the first version", lambda: site.request(host).status == 200)
+    with ThreadPoolExecutor(1) as pool:
+        changes = ("-e", "VERSION=2", "-e", "DELAY_S=12")
+        update = pool.submit(site.run, "lrp", "update", "late", *changes)
+        statuses = set()
+        while not update.done():
+            statuses.add(site.request(host, "/slow?s=0.1", method="POST").status)
+    assert statuses == {200}
+    assert site.request(host).json["version"] == "2"
+    assert "not listening on port" in update.result().out + update.result().err
+
+
+def test_an_lrp_that_never_listens_runs_and_updates(site: Site) -> None:
+    site.started.append("deaf")
+    flags = ("--image", IMAGE, "--port", "8080", "--min-healthy-ms", "200", "--start-timeout", "1s")
+    site.run("lrp", "run", "deaf", *flags, "--", "python3", "-c", "import time; time.sleep(600)")
+    site.run("lrp", "update", "deaf", "-e", "VERSION=2")
+    [row] = map(json.loads, site.run("lrp", "ps", "deaf", "-o", "json").out.splitlines())
+    assert (row["state"], row["routable"], row["crash_count"]) == ("RUNNING", True, 0)
+    assert row["listening"]["closed_ports"] == [8080]
+
+
+def test_an_app_on_localhost_is_named(site: Site) -> None:
+    run_without_check(site, "local", "express", "-e", "ADDRESS=127.0.0.1")
+    until("the hint", lambda: "listen on 0.0.0.0" in site.run("lrp", "ps", "local").out)
+    for command in (("lrp", "show", "local"), ("explain", "local"), ("status",)):
+        assert "listen on 0.0.0.0" in site.dev.run(*command).out, command
+
+
+def test_django_passes_a_check_with_allowed_hosts_and_forced_https(site: Site) -> None:
+    host = f"picky.{ZONE}"
+    flags = ("--route", host, "-e", f"ALLOWED_HOSTS={host}", "-e", "FORCE_SSL=1", "--detach")
+    run_without_check(site, "picky", "django", *flags, "--check", "http:8080")
+    hint = "--check-header 'X-Forwarded-Proto: https'"
+    until("the hint", lambda: hint in site.run("lrp", "ps", "picky").out)
+    site.run("lrp", "update", "picky", "--check-header", "X-Forwarded-Proto: https")
+    until("the site", lambda: site.request(host, tls=True).status == 200)
