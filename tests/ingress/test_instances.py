@@ -2,7 +2,9 @@
 
 import json
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 
+import grpc
 import pytest
 
 from tests.cluster.waiting import until
@@ -38,20 +40,27 @@ def story(site: Site, name: str) -> str:
 
 
 def test_silent_requests_survive_an_update_and_a_reload_of_the_router(site: Site) -> None:
+    """If the router's idle HTTP/2 connection extended a drain, the removal would take an hour."""
     host = site.start("slow", "express")
-    connections = [site.connect(host, tls=tls) for tls in (False, True)]
-    try:
-        for connection, method in zip(connections, ("GET", "POST"), strict=True):
-            connection.request(method, "/slow?s=20")
+    rpc_host = site.start("rpc", "grpc", "--protocol", "http2", "--drain-timeout", "1h")
+    options = [("grpc.default_authority", rpc_host)]
+    with (
+        closing(site.connect(host, tls=True)) as connection,
+        grpc.insecure_channel(f"127.0.0.1:{site.http_port}", options) as channel,
+    ):
+        connection.request("POST", "/slow?s=20")
+        describe = channel.unary_unary("/Site/Describe")
+        call = describe.future(b"20")
+        assert describe(b"0") == b"0 1"  # the app was the last to send on the shared connection
         site.run("route", "set", host, "--response-header", "X-Reloaded: yes")
         until("the reload", lambda: "X-Reloaded" in site.request(host).headers)
+        site.run("lrp", "update", "rpc", "-e", "VERSION=2", "--detach")
         site.run("lrp", "update", "slow", "-e", "VERSION=2")
-        responses = [each.getresponse() for each in connections]
-        assert [each.status for each in responses] == [200, 200]
-        assert [json.load(each)["version"] for each in responses] == ["1", "1"]
-    finally:
-        for connection in connections:
-            connection.close()
+        response = connection.getresponse()
+        assert (response.status, json.load(response)["version"]) == (200, "1")
+        assert call.result() == b"0 1"
+        until("the new version", lambda: describe(b"0") == b"0 2")
+        site.run("lrp", "rm", "rpc")
 
 
 def test_the_drain_timeout_limits_a_response_that_never_finishes(site: Site) -> None:
@@ -121,6 +130,24 @@ def test_an_app_on_localhost_is_named(site: Site) -> None:
     until("the hint", lambda: "listen on 0.0.0.0" in site.run("lrp", "ps", "local").out)
     for command in (("lrp", "show", "local"), ("explain", "local"), ("status",)):
         assert "listen on 0.0.0.0" in site.dev.run(*command).out, command
+
+
+def test_an_update_to_an_app_on_localhost_is_rolled_back(site: Site) -> None:
+    host = site.start("moved", "express")
+    path, *arguments = COMMANDS["express"]
+    spec = {
+        "process_guid": "moved",
+        "rootfs": f"docker://{IMAGE}",
+        "action": {"run": {"path": path, "args": arguments}},
+        "environment_variables": {"ADDRESS": "127.0.0.1"},
+        "ports": [{"container_port": 8080}],
+        "routes": {"http": [{"hostname": host}]},
+        "update": {"min_healthy_ms": 200, "progress_deadline_ms": 5000},
+    }
+    done = site.dev.run("lrp", "apply", "-f", "-", given=json.dumps(spec).encode(), timeout_s=180)
+    assert done.status == 1
+    assert "no instance became healthy" in done.err
+    assert site.request(host).status == 200
 
 
 def test_django_passes_a_check_with_allowed_hosts_and_forced_https(site: Site) -> None:

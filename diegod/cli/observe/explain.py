@@ -24,6 +24,7 @@ from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import single, verb
 from diegod.models.errors import DomainError, Reason
 from diegod.models.lifecycle.instance_health import EXITED
+from diegod.models.lifecycle.listening import is_reachable
 from diegod.models.lifecycle.standbys import is_standby
 from diegod.v1.brain_pb2 import ExplainReply
 from diegod.v1.cell_pb2 import CellStatus
@@ -298,7 +299,7 @@ def _standbys(lrp: DesiredLrp, instances: Iterable[ActualLrp]) -> str:
 
 def _serving(instances: Iterable[ActualLrp]) -> int:
     """Indexes: an instance and the one that takes its place are not two."""
-    serving = (row for row in instances if row.state == ActualLrp.RUNNING and row.routable)
+    serving = (row for row in instances if row.state == ActualLrp.RUNNING and is_reachable(row))
     return len({row.index for row in serving})
 
 

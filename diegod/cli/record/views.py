@@ -11,7 +11,7 @@ from google.protobuf.timestamp_pb2 import Timestamp
 from diegod.cli.terminal.quantities import age, amount_mb
 from diegod.cli.terminal.render import Column, RecordView
 from diegod.models.lifecycle.instance_health import EXITED, has_crashed, health_label
-from diegod.models.lifecycle.listening import listening_problem
+from diegod.models.lifecycle.listening import is_reachable, listening_problem
 from diegod.models.network.published_ports import port_text
 from diegod.models.network.workload_names import name_of
 from diegod.models.timestamps import seconds
@@ -217,7 +217,7 @@ def instance_view(now: float, statuses: Mapping[str, str] | None = None) -> Reco
             Column("STATE", instance_state),
             Column("CELL", lambda i: i.cell_id or i.placed_cell_id),
             Column("PORTS", port_mappings),
-            Column("ROUTABLE", lambda i: "yes" if i.routable else "no"),
+            Column("ROUTABLE", lambda i: "yes" if is_reachable(i) else "no"),
             Column("SINCE", lambda i: since(i.since, now)),
             Column("CRASHES", lambda i: str(i.crash_count)),
             Column("NOTE", instance_note),

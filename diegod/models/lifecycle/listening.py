@@ -7,7 +7,7 @@ cluster format 4 on, so a rule that reads it needs no check of the format.
 
 from collections.abc import Collection, Sequence
 
-from diegod.v1.record_pb2 import Listening
+from diegod.v1.record_pb2 import ActualLrp, Listening
 
 
 def missing_ports(listening: Listening, open_elsewhere: Collection[int]) -> Sequence[int]:
@@ -24,6 +24,11 @@ def missing_ports(listening: Listening, open_elsewhere: Collection[int]) -> Sequ
 def is_loopback_only(listening: Listening) -> bool:
     """Whether the instance listens, but none of its ports is reachable."""
     return bool(listening.loopback_ports) and not listening.open_ports
+
+
+def is_reachable(row: ActualLrp) -> bool:
+    """Whether to show an instance as routable. Connections to a loopback listener are refused."""
+    return row.routable and not is_loopback_only(row.listening)
 
 
 def listening_problem(listening: Listening) -> str:

@@ -40,13 +40,17 @@ def _use_liveness_check(definition: LrpDefinition) -> None:
         timeout_ms=status.timeout_ms or _TIMEOUT_MS,
         failure_threshold=min(status.retries or _RETRIES, limits.FAILURE_THRESHOLD_MAX),
     )
-    definition.ClearField("check_definition")
+    definition.check_definition.ClearField("status_check")
+    if not definition.check_definition.checks:  # `x-diegod.http_check` stays
+        definition.ClearField("check_definition")
     if not command:
         return
     check.command_check.path = command[0]
     check.command_check.args.extend(command[1:])
     definition.check_definition.checks.append(check)
     unhealthy_after_ms = start_period_ms + check.failure_threshold * check.interval_ms
+    if definition.HasField("start_timeout_ms"):
+        return
     definition.start_timeout_ms = min(
         limits.START_TIMEOUT_MS_MAX, max(limits.MINUTE_MS, unhealthy_after_ms)
     )

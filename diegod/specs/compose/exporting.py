@@ -17,6 +17,7 @@ from diegod.specs.compose.canaries import exported_canaries
 from diegod.specs.compose.configs import SECRET_KEY
 from diegod.specs.compose.extension import EXTENSION
 from diegod.specs.compose.http_routes import exported_routes
+from diegod.specs.compose.instance_settings import exported_settings
 from diegod.specs.compose.memory import KEPT_LIMIT_TAG, RESERVED_MB
 from diegod.specs.compose.project import EXPOSED_TAG, PORTS_TAG, PROJECT_TAG, SERVICE_TAG
 from diegod.specs.compose.route_tags import ROUTES_TAG
@@ -41,7 +42,7 @@ _SAID = (
     *("cpu_weight", "max_pids", "environment_variables", "check_definition.checks"),
     *("ports", "routes", "name", "aliases", "hostname", "extra_hosts", "networks"),
     *("resolve_to_self", "published_ports", "container.network_mode", "container.network_of"),
-    "container.internal",
+    *("container.internal", "drain_timeout_ms"),
     *("check_definition.status_check", "crash_policy.on_success", "update.max_crashes"),
     *("container.memory_limit_mb", "container.hard_ulimits", "container.oom_score_adj"),
     *("start_timeout_ms", "stop_signal", "stop_timeout_ms", "metric_tags", "depends_on"),
@@ -247,7 +248,9 @@ class _Exported:
     def healthcheck(self) -> dict[str, Any]:
         if status := _status_check(self._given.check_definition.status_check):
             return status
-        for check in self._given.check_definition.checks:
+        checks = self._given.check_definition.checks
+        in_extension = next((each for each in checks if each.HasField("http_check")), None)
+        for check in (each for each in checks if each != in_extension):
             if check.HasField("command_check"):
                 return self._check(check)
             kind = check.WhichOneof("check")
@@ -342,7 +345,7 @@ class _Exported:
     def extension(self) -> dict[str, Any]:
         fields = {"routes": exported_routes(self._given)}
         given = {key: value for key, value in fields.items() if value}
-        return given | exported_canaries(self._given.update)
+        return given | exported_canaries(self._given.update) | exported_settings(self._given)
 
     def deploy(self) -> dict[str, Any]:
         update, default = self._given.update, UpdatePolicy()

@@ -4,6 +4,7 @@ from diegod.models.hints.did_you_mean import unknown
 from diegod.specs.compose.canaries import read_canaries, read_canary_percent
 from diegod.specs.compose.conversion_report import Conversion
 from diegod.specs.compose.http_routes import read_routes
+from diegod.specs.compose.instance_settings import INSTANCE_FIELDS
 from diegod.specs.compose.parts import is_nothing, mapping
 from diegod.specs.compose.service import ComposeService, ServiceFieldReader
 
@@ -12,6 +13,7 @@ _FIELDS: dict[str, ServiceFieldReader] = {
     "routes": read_routes,
     "canaries": read_canaries,
     "canary_percent": read_canary_percent,
+    **INSTANCE_FIELDS,
 }
 
 
