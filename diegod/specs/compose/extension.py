@@ -24,6 +24,8 @@ def read_extension(service: ComposeService) -> None:
     with service.log.refusing(part.place, f"{service.path}.{EXTENSION}"):
         given = mapping(part)
         members = {key: each for key, each in given.members.items() if not is_nothing(each)}
+        # An HTTP check defaults to the port of the first route.
+        members = dict(sorted(members.items(), key=lambda each: each[0] != "routes"))
         for key in service.each(members, _FIELDS, EXTENSION):
             here = f"{service.path}.{EXTENSION}.{key}"
             service.log.add(given.keys[key], here, Conversion.REFUSED, unknown(key, _FIELDS))

@@ -65,16 +65,15 @@ def claim(view: View, command: c.ClaimInstance, context: CommandContext) -> Deci
 def report_address(view: View, command: c.ReportAddress, context: CommandContext) -> Decision:
     """Record the address of an instance that is not healthy yet, so that its peers can reach it.
 
-    From format 4 on, also record why its checks fail.
+    Also record why its checks fail.
     """
     row, refusal = held_by_caller(view, command.instance_guid, context)
     if row is None or refusal:
         return refusal or not_found("instance", command.instance_guid)
     if refusal := illegal(row, "report_address"):
         return refusal
-    why = row.unready_reason
-    if view.cluster_format() >= FORMAT_4 and row.state == ActualLrp.CLAIMED:
-        why = shortened(command.unready_reason)
+    is_starting = row.state == ActualLrp.CLAIMED
+    why = shortened(command.unready_reason) if is_starting else row.unready_reason
     if row.net_info == command.net_info and row.unready_reason == why:
         return Unchanged(row)
     row.unready_reason = why

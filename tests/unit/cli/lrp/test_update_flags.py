@@ -235,6 +235,8 @@ def test_lrp_run_has_every_container_flag_of_task_run() -> None:
 
 def test_task_run_has_every_container_flag_of_lrp_run() -> None:
     only_for_lrps = {
+        *("--start-timeout", "--drain-timeout", "--stop-timeout"),
+        *("--check-host", "--check-header", "--check-status"),
         *("name", "-n", "-p", "--route", "--publish", "--alias"),
         *("--check", "--check-interval-ms", "--check-timeout-ms", "--check-failures"),
         *("--max-in-flight", "--max-unavailable", "--canaries", "--min-healthy-ms"),

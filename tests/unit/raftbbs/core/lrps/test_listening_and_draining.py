@@ -26,7 +26,9 @@ def test_the_reason_for_a_slow_start(tmp_path: Path, cluster_format: int) -> Non
     guid = placed(board).instance_guid
     board.say("cell/c1", claim_instance=c.ClaimInstance(instance_guid=guid))
     report = c.ReportAddress(instance_guid=guid, unready_reason="refused")
-    stored = board.say("cell/c1", report_address=report).actual_lrp
+    board.say("cell/c1", report_address=report)
+    stored = board.state().actual_lrp(guid)
+    assert stored is not None
     assert stored.state == ActualLrp.CLAIMED
     assert stored.unready_reason == ("refused" if cluster_format == 4 else "")
     started = board.say("cell/c1", start_instance=c.StartInstance(instance_guid=guid)).actual_lrp
