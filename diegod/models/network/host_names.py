@@ -2,7 +2,6 @@
 
 import re
 from collections.abc import Iterator
-from urllib.parse import quote
 
 from diegod.models import limits
 from diegod.models.errors import Problem
@@ -29,7 +28,11 @@ def ascii_hostname(text: str) -> str:
 
 def ascii_path(text: str) -> str:
     """Percent-encode the characters that are not ASCII, as a browser does."""
-    return _NOT_ASCII.sub(lambda found: quote(found[0], errors="replace"), text)
+    return _NOT_ASCII.sub(lambda found: _percent_encoded(found[0]), text)
+
+
+def _percent_encoded(text: str) -> str:
+    return "".join(f"%{byte:02X}" for byte in text.encode(errors="replace"))
 
 
 def without_scheme(text: str) -> str:
