@@ -37,9 +37,9 @@ def test_an_earlier_router_serves_conveniences_and_withholds_protected_routes(si
     host = site.start("mixed", "django", "--response-header", "X-Option: on")
     other, fallback = f"other.{ZONE}", f"*.{ZONE}"
     site.run("lrp", "update", "mixed", "--route", other)
-    site.start("fallback", "express", "--route", fallback, "--publish", f"{earlier.http_port}:8080")
-    for name in (host, other, "mixed.apps.test", "anything.test"):
-        until(f"the earlier router serves {name}", lambda: earlier.request(name).status == 200)  # noqa: B023
+    site.start("fallback", "express", "--route", fallback)
+    names = (host, other, "mixed.apps.test", f"anything.{ZONE}")
+    until("the earlier router serves", lambda: {earlier.request(n).status for n in names} == {200})
     assert "X-Option" not in earlier.request(host).headers
     assert "router old runs an earlier release" in site.run("route", "show", host).err
 
