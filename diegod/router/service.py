@@ -18,6 +18,7 @@ from diegod.models.network.traffic import RequestCounts
 from diegod.router.access_log.serving import access_log_of
 from diegod.router.acme import AcmeCertificates
 from diegod.router.certificates import Found, names_of, read_folder
+from diegod.router.emitter_support import options_of_emitter, restricted
 from diegod.router.registration import registration_of
 from diegod.router.route_users import RouteUserCache, RouteUserSource
 from diegod.router.table import RouteTables
@@ -39,6 +40,15 @@ class _Emitting:
     news: asyncio.Event = field(default_factory=asyncio.Event)
     problem: str = ""
     told: asyncio.Event = field(default_factory=asyncio.Event)  # it has been told once
+    withheld: Mapping[str, str] = field(default_factory=dict)  # host name -> the reason
+
+    def own_table(self, name: str, table: RouteTable) -> RouteTable:
+        """Return the part of the table that this emitter can serve, and record the rest."""
+        own = restricted(table, options_of_emitter(self.emitter))
+        if own.problems and own.problems != self.withheld:
+            _log.warning("routes.withheld", emitter=name, hostnames=sorted(own.problems))
+        self.withheld = own.problems
+        return own.table
 
 
 @dataclass(frozen=True)
@@ -171,7 +181,7 @@ class Router:
         while True:
             if emitting.news.is_set():
                 emitting.news.clear()
-                problem = await self._problem(emitter.emit(self._table))
+                problem = await self._problem(emitter.emit(emitting.own_table(name, self._table)))
             else:
                 problem = await self._problem(emitter.check())
             if problem != emitting.problem:
