@@ -31,6 +31,8 @@ _LOG_TARGET = re.compile(
 _TAG = re.compile(r"[!-~]{1,128}")
 _KEY_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
 _DOMAIN = re.compile(r"[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*")
+_WILDCARD = re.compile(rf"\*\.(?=.*\.){_DOMAIN.pattern}")
+_DNS_PROVIDER = re.compile(r"[a-z0-9][a-z0-9-]{0,63}")
 _EMAIL = re.compile(r"[A-Za-z0-9][A-Za-z0-9._+-]*@[A-Za-z0-9.-]+")
 _PORT_RANGE = re.compile(r"([0-9]{1,5})-([0-9]{1,5})")
 
@@ -283,6 +285,18 @@ def optional_domain(value: Any) -> str:
     return (
         _matching(value, _DOMAIN, "a domain name, such as apps.example.com") if value != "" else ""
     )
+
+
+def wildcard_name(value: Any) -> str:
+    return _matching(value, _WILDCARD, "a wildcard name in lower case, such as *.example.com")
+
+
+def optional_dns_provider(value: Any) -> str:
+    """The code of one of lego's DNS providers, or "" for none."""
+    if value == "manual":
+        raise ValueError('"manual" requires a terminal: use a provider with an API, or "exec"')
+    expected = "the code of a lego DNS provider, such as cloudflare"
+    return _matching(value, _DNS_PROVIDER, expected) if value != "" else ""
 
 
 def optional_email(value: Any) -> str:

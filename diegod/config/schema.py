@@ -440,6 +440,42 @@ class CellSettings:
 
 
 @dataclass(frozen=True, kw_only=True)
+class AcmeDnsSettings:
+    provider: str = setting(
+        "",
+        rules.optional_dns_provider,
+        "the lego DNS provider that validates wildcard certificates (DNS-01), such as cloudflare; "
+        "`lego dnshelp` lists them. Empty: no wildcard certificates",
+    )
+    credentials_file: str = setting(
+        "",
+        rules.optional_path,
+        "a file with the provider's variables, one NAME=VALUE per line; lego gets no others",
+    )
+    wildcards: tuple[str, ...] = setting(
+        (),
+        rules.list_of(rules.wildcard_name),
+        "the wildcard certificates that routers may order, such as *.example.com; empty: only "
+        "those for `[router] domain`",
+    )
+    resolvers: tuple[str, ...] = setting(
+        (),
+        rules.list_of(rules.address),
+        "the DNS resolvers that lego queries, as HOST:PORT; empty: those of the system",
+    )
+    check_propagation: bool = setting(
+        True,
+        rules.boolean,
+        "wait until all authoritative DNS servers have the challenge record",
+    )
+    timeout_s: float = setting(
+        600.0,
+        rules.seconds(1, 7200),
+        "the maximum duration of one order, including DNS propagation",
+    )
+
+
+@dataclass(frozen=True, kw_only=True)
 class AcmeSettings:
     email: str = setting(
         "",
@@ -457,6 +493,13 @@ class AcmeSettings:
         rules.optional_path,
         "a CA certificate to trust for the ACME server, if the system does not trust it",
     )
+    automatic_per_week: int = setting(
+        20,
+        rules.whole_number(0, 100_000),
+        "the maximum number of new certificates in seven days for the automatic host names of "
+        "`[router] domain`; renewals do not count. 0: these names get no certificates",
+    )
+    dns: AcmeDnsSettings = section(AcmeDnsSettings)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -582,7 +625,22 @@ def contradictions(settings: Settings) -> list[tuple[tuple[str, ...], str]]:
     for key, path in (("data_dir", settings.node.data_dir), ("run_dir", settings.node.run_dir)):
         if not rules.is_absolute(path):
             found.append((("node", key), f'"{path}" is not an absolute path'))
+    found += _contradictions_of_dns(settings.router)
     return found + _contradictions_of_keys(settings.bbs.encryption)
+
+
+def _contradictions_of_dns(router: RouterSettings) -> list[tuple[tuple[str, ...], str]]:
+    section, dns = ("router", "acme", "dns"), router.acme.dns
+    if dns == AcmeDnsSettings():
+        return []
+    if not dns.provider:
+        return [((*section, "provider"), "is required: `lego dnshelp` lists the providers")]
+    if not router.acme.email:
+        return [(("router", "acme", "email"), "is required with [router.acme.dns]")]
+    if not dns.wildcards and not router.domain:
+        message = 'is required unless [router] domain is set: use a list like ["*.example.com"]'
+        return [((*section, "wildcards"), message)]
+    return []
 
 
 def _contradictions_of_keys(

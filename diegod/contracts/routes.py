@@ -132,10 +132,13 @@ class TcpRoute:
 
 @dataclass(frozen=True)
 class Certificate:
-    """A TLS certificate for HTTPS. Read the host names that it covers from the certificate."""
+    """A TLS certificate for HTTPS."""
 
     name: str  # its file name, without the extension
     pem: str = field(repr=False)  # the certificate, its chain and its private key
+    #: The names to serve it for; an exact name overrides a wildcard. Two certificates share a name
+    #: only if their key types differ. Empty: the names in the certificate.
+    hostnames: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -145,7 +148,7 @@ class RouteTable:
     ports: tuple[ServicePort, ...] = ()  # the ports of all services, including those with no route
     http: tuple[HttpRoute, ...] = ()
     tcp: tuple[TcpRoute, ...] = ()
-    certificates: tuple[Certificate, ...] = ()
+    certificates: tuple[Certificate, ...] = ()  # the first is for clients that send no SNI
     #: The thumbprint of the routers' ACME account, or "" if they have none. The emitter must answer
     #: GET /.well-known/acme-challenge/TOKEN on port 80 with "TOKEN.THUMBPRINT" for any host name.
     acme_thumbprint: str = ""

@@ -17,6 +17,7 @@ from diegod.process.ports import is_free
 from diegod.router.access_log.serving import serve_access_log
 from diegod.router.haproxy_emitter import HaproxyEmitter
 from diegod.router.registration import keep_registered
+from diegod.router.reporting import keep_reporting
 from diegod.router.service import Router
 from diegod.rpc.channel import GrpcDialer
 from diegod.rpc.client import ClusterClient
@@ -51,7 +52,9 @@ async def opened(layout: Layout, clock: Clock, ids: Ids) -> AsyncIterator[str]:
     emitter = HaproxyEmitter(_folder(layout), settings)
     router = Router(ServiceFeed(bbs), {PROGRAM: emitter}, DOMAIN, users=bbs)
     telling = asyncio.create_task(TrafficReports(bbs, router.requests, from_outside=True).keep())
-    registering = asyncio.create_task(keep_registered(bbs, router.registration))
+    registering = asyncio.gather(
+        keep_registered(bbs, router.registration), keep_reporting(bbs, router.report)
+    )
     serving = asyncio.create_task(serve_access_log(bbs, router.access_log))
     running = asyncio.create_task(router.run())
     try:

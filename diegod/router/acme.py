@@ -1,33 +1,39 @@
 """Automatic HTTPS certificates: one router orders each of them, and the BBS shares it with all.
 
 Before a router orders, it records that in a new version that follows the one it last read, so only
-one of several routers succeeds. A failed order is retried with increasing delays, because CAs limit
-the rate of failures. Each router polls the stored certificates.
+one of several routers succeeds. Each router polls the stored certificates. Does not belong here:
+which certificates are ordered, and when (`https.plan`).
 """
 
 import asyncio
-from collections.abc import Callable, Collection, Mapping, Sequence
-from ipaddress import ip_address
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from typing import Protocol
 
 import structlog
 
-from diegod.contracts.routes import Certificate
 from diegod.internal.v1.ring_pb2 import SharedCertificate
 from diegod.models.errors import DomainError
-from diegod.router.certificates import is_past_two_thirds
+from diegod.router.https.needs import HostNames
+from diegod.router.https.plan import (
+    AcmePolicy,
+    PlannedOrder,
+    plan_orders,
+    renewal_time,
+    retry_delay_s,
+)
+from diegod.router.https.stored import StoredOrder, stored_number, stored_order
 from diegod.router.lego import OrderError
 from diegod.security.acme_account import new_account_key, thumbprint
 from diegod.security.errors import SecurityError
 from diegod.world import Clock
 
 ACCOUNT = "account"
-_LOOK_EVERY_S = 10.0
-_ORDER_MAX_S = 600.0
-_KEPT_WITHIN_S = 240.0  # an order takes the rest of that time at most
-_FIRST_PAUSE_S = 900.0
-_LONGEST_PAUSE_S = 86_400.0
-_OF_NOBODY = ("localhost", "internal", "local")
+_POLL_S = 10.0
+#: The router serves no new routes until its first read succeeds.
+_FIRST_READ_RETRY_S = 1.0
+_STORE_WITHIN_S = 240.0
+_NO_FAILURE = {"not_before": b"", "failures": b"", "problem": b""}
 
 _log = structlog.get_logger("router")
 
@@ -43,6 +49,8 @@ class SharedCertificates(Protocol):
 class CertificateAuthority(Protocol):
     """See `router.lego`."""
 
+    def timeout_s(self, hostname: str) -> float: ...
+
     async def order(self, hostname: str, account_key: bytes) -> str: ...
 
 
@@ -51,125 +59,170 @@ class AcmeCertificates:
         self,
         shared: SharedCertificates,
         authority: CertificateAuthority,
+        policy: AcmePolicy,
+        router_id: str,
         clock: Clock,
-        look_every_s: float = _LOOK_EVERY_S,
+        poll_s: float = _POLL_S,
     ) -> None:
         self._shared = shared
         self._authority = authority
+        self._router_id = router_id
         self._clock = clock
-        self._look_every_s = look_every_s
+        self._poll_s = poll_s
+        self._account = SharedCertificate()
+        self._wake = asyncio.Event()
+        self._ordering: dict[bool, str] = {}  # whether it is a wildcard -> the secret
+        self._attempted: set[str] = set()  # the secrets that this process has ordered
+        self._needed: set[str] = set()  # the secrets whose failure it clears when the need ends
+        self.policy = policy
         self.thumbprint = ""
-        self.certificates: tuple[Certificate, ...] = ()
-        self.problem = ""
+        self.stored: Mapping[str, StoredOrder] = {}  # by secret
+        self.has_read = asyncio.Event()
+        self.problem = ""  # with the BBS or the account, not with an order
 
-    async def keep(
-        self, hostnames: Callable[[], Collection[str]], changed: Callable[[], None]
-    ) -> None:
-        """For ever. `hostnames`: those that need one now."""
-        while True:
-            before = (self.thumbprint, self.certificates)
-            try:
-                known = await self._read()
-                if (self.thumbprint, self.certificates) != before:
-                    changed()
-                await self._order_one(known, hostnames())
-            except (DomainError, SecurityError) as error:
-                self.problem = str(error)
-            await asyncio.sleep(self._look_every_s)
+    async def keep(self, names: Callable[[], HostNames], on_read: Callable[[], None]) -> None:
+        """Run until cancelled. `names` returns those that need a certificate now."""
+        async with asyncio.TaskGroup() as tasks:
+            while True:
+                self._wake.clear()
+                wait_s = self._poll_s
+                try:
+                    await self._read(on_read)
+                    planned = self.plan(names())
+                    await self._clear_unneeded_failures(planned)
+                    await self._start_orders(planned, tasks)
+                    now = self._clock.wall()
+                    wait_s = min([wait_s, *(e.due_s - now for e in planned if e.due_s > now)])
+                    self.problem = ""
+                except (DomainError, SecurityError) as error:
+                    if str(error) != self.problem:
+                        _log.warning("certificates.sync_failed", why=str(error))
+                    self.problem = str(error)
+                with suppress(TimeoutError):
+                    is_first = not self.has_read.is_set()
+                    async with asyncio.timeout(_FIRST_READ_RETRY_S if is_first else wait_s):
+                        await self._wake.wait()
 
-    async def _read(self) -> Mapping[str, SharedCertificate]:
+    def plan(self, names: HostNames) -> list[PlannedOrder]:
+        return plan_orders(names, self.stored, self.policy, self._clock.wall())
+
+    async def _read(self, on_read: Callable[[], None]) -> None:
+        """The certificates are served even if the account is unusable."""
         known = {each.name: each for each in await self._shared.read_certificates()}
-        if ACCOUNT not in known:
-            values = {"key": new_account_key(), "since": _moment(self._clock.wall())}
-            await self._shared.keep_certificate(SharedCertificate(name=ACCOUNT, values=values))
-            known = {each.name: each for each in await self._shared.read_certificates()}
-        self.thumbprint = thumbprint(known[ACCOUNT].values["key"])
-        self.certificates = tuple(
-            Certificate(name, each.values["pem"].decode())
-            for name, each in sorted(known.items())
-            if each.values["pem"]
-        )
-        problems = {name: each.values["problem"].decode() for name, each in known.items()}
-        self.problem = "; ".join(f"{name}: {told}" for name, told in problems.items() if told)
-        return known
-
-    async def _order_one(
-        self, known: Mapping[str, SharedCertificate], hostnames: Collection[str]
-    ) -> None:
-        """One at a time. Not before the other routers can answer for the account as well."""
-        now = self._clock.wall()
-        if now < _time(known[ACCOUNT].values["since"]) + 2 * self._look_every_s:
-            return
-        for name in sorted(filter(is_public, hostnames)):
-            present = known.get(name, SharedCertificate(name=name))
-            if not is_due(present.values, now):
-                continue
-            claim = {"not_before": _moment(now + _ORDER_MAX_S)}
-            if await self._keep(present, 0, claim):
-                await self._order(present, known[ACCOUNT].values["key"])
-                return
-
-    async def _order(self, present: SharedCertificate, account_key: bytes) -> None:
-        name, failures = present.name, int(present.values["failures"] or b"0")
+        account = known.pop(ACCOUNT, None)
+        self.stored = {name: stored_order(each) for name, each in known.items()}
         try:
-            pem = await self._authority.order(name, account_key)
-        except OrderError as error:
-            pause_s = min(_LONGEST_PAUSE_S, _FIRST_PAUSE_S * 2 ** min(failures, 10))
-            _log.warning("certificate.order_failed", hostname=name, why=str(error), again_s=pause_s)
-            values = {
-                "not_before": _moment(self._clock.wall() + pause_s),
-                "problem": str(error).encode(),
-                "failures": b"%d" % (failures + 1),
-            }
-            await self._keep(present, 1, values)
-        else:
-            _log.info("certificate.ordered", hostname=name)
-            good = {"pem": pem.encode(), "not_before": b"", "failures": b"", "problem": b""}
-            await self._keep_in_time(present, good)
+            self._account = account or await self._create_account()
+            self.thumbprint = thumbprint(self._account.values["key"])
+        finally:
+            on_read()
+            self.has_read.set()
 
-    async def _keep_in_time(self, present: SharedCertificate, values: Mapping[str, bytes]) -> None:
-        """Not lost to a change of leaders: authorities count what is ordered."""
-        until_s = self._clock.monotonic() + _KEPT_WITHIN_S
-        while True:
-            try:
-                await self._keep(present, 1, values)
+    async def _create_account(self) -> SharedCertificate:
+        """Another router may store its account first."""
+        values = {"key": new_account_key(), "since": b"%d" % self._clock.wall()}
+        await self._shared.keep_certificate(SharedCertificate(name=ACCOUNT, values=values))
+        return await self._current(ACCOUNT)
+
+    async def _current(self, secret: str) -> SharedCertificate:
+        found = (each for each in await self._shared.read_certificates() if each.name == secret)
+        return next(found, SharedCertificate(name=secret))
+
+    async def _clear_unneeded_failures(self, planned: Sequence[PlannedOrder]) -> None:
+        """Only once, because a router with other settings may still need the certificate."""
+        needed = {each.stored.secret for each in planned}
+        for secret in self._needed - needed - set(self._ordering.values()):
+            order = self.stored.get(secret)
+            if order is None or not order.problem or await self._update(order, _NO_FAILURE):
+                self._needed.discard(secret)
+        self._needed |= needed
+
+    async def _start_orders(
+        self, planned: Sequence[PlannedOrder], tasks: asyncio.TaskGroup
+    ) -> None:
+        """One order at a time for each challenge type, so that a slow DNS zone delays no other."""
+        now = self._clock.wall()
+        since_s = stored_number(self._account.values["since"].decode(errors="replace"))
+        if now < since_s + 2 * self._poll_s:
+            return  # the other routers cannot answer challenges for a new account yet
+        has_started_automatic = False
+        for each in planned:
+            is_wildcard = each.stored.hostname.startswith("*.")
+            if is_wildcard in self._ordering or not self._is_due(each, now):
+                continue
+            if each.is_automatic and has_started_automatic:
+                continue  # the plan has not counted that order against the weekly limit
+            if not await self._claim(each, now):
+                self._wake.set()  # another router was first, so the plan is out of date
                 return
-            except DomainError:
-                if self._clock.monotonic() >= until_s:
-                    raise
-            await asyncio.sleep(self._look_every_s)
+            has_started_automatic |= each.is_automatic
+            self._ordering[is_wildcard] = each.stored.secret
+            tasks.create_task(self._order(each.stored))
 
-    async def _keep(
-        self, present: SharedCertificate, later: int, values: Mapping[str, bytes]
-    ) -> bool:
-        """The other values stay as they are."""
-        version = present.version + later
-        new = SharedCertificate(name=present.name, version=version, values=values)
+    def _is_due(self, planned: PlannedOrder, now: float) -> bool:
+        """A restarted router repeats its own last attempt: it was interrupted, or an admin may
+        have corrected the settings."""
+        order = planned.stored
+        if order.ordered_by == self._router_id and order.secret not in self._attempted:
+            return now >= renewal_time(order, self.policy.server)
+        return now >= planned.due_s
+
+    async def _claim(self, planned: PlannedOrder, now: float) -> bool:
+        order = planned.stored
+        until_s = now + self._authority.timeout_s(order.hostname) + _STORE_WITHIN_S
+        values = {**self._identity(order), "not_before": b"%d" % until_s}
+        if planned.is_automatic and not order.version:
+            values["automatic_since"] = b"%d" % now
+        is_claimed = await self._update(order, values)
+        if is_claimed:
+            self._attempted.add(order.secret)
+        return is_claimed
+
+    async def _order(self, order: StoredOrder) -> None:
+        try:
+            await self._store_result(order, await self._result(order))
+        finally:
+            del self._ordering[order.hostname.startswith("*.")]
+            self._wake.set()
+
+    async def _result(self, order: StoredOrder) -> Mapping[str, bytes]:
+        try:
+            pem = await self._authority.order(order.hostname, self._account.values["key"])
+        except OrderError as error:
+            delay_s = retry_delay_s(order)
+            _log.warning(
+                "certificate.order_failed", hostname=order.hostname, why=str(error), again_s=delay_s
+            )
+            return {
+                "not_before": b"%d" % (self._clock.wall() + delay_s),
+                "problem": str(error).encode(),
+                "failures": b"%d" % (order.failures + 1),
+            }
+        _log.info("certificate.ordered", hostname=order.hostname)
+        return {**_NO_FAILURE, "pem": pem.encode(), "issued_by": self.policy.server.encode()}
+
+    async def _store_result(self, order: StoredOrder, result: Mapping[str, bytes]) -> None:
+        """CAs count the certificates that they issue, so one must survive a change of leader."""
+        until_s = self._clock.monotonic() + _STORE_WITHIN_S
+        why = "the secret keeps changing"
+        while self._clock.monotonic() < until_s:
+            try:
+                current = stored_order(await self._current(order.secret))
+                if await self._update(current, {**self._identity(order), **result}):
+                    return
+            except DomainError as error:
+                why = error.message
+            await asyncio.sleep(self._poll_s)
+        _log.warning("certificate.store_failed", hostname=order.hostname, why=why)
+
+    def _identity(self, order: StoredOrder) -> dict[str, bytes]:
+        return {
+            "hostname": order.hostname.encode(),
+            "server": self.policy.server.encode(),
+            "ordered_by": self._router_id.encode(),
+        }
+
+    async def _update(self, order: StoredOrder, values: Mapping[str, bytes]) -> bool:
+        """The other values are unchanged. False: the secret has a newer version."""
+        new = SharedCertificate(name=order.secret, version=order.version, values=values)
         return await self._shared.keep_certificate(new)
-
-
-def is_due(values: Mapping[str, bytes], now: float) -> bool:
-    """Whether to order one: there is none, or two thirds of its life are over; and nobody does it
-    already, or has failed a short while ago."""
-    if now < _time(values.get("not_before", b"")):
-        return False
-    pem = values.get("pem", b"").decode()
-    return not pem or is_past_two_thirds(pem, now)
-
-
-def is_public(hostname: str) -> bool:
-    """Whether an authority may know this name. For `*.example.com` it would ask the name server."""
-    try:
-        ip_address(hostname)
-    except ValueError:
-        _, dot, last = hostname.rpartition(".")
-        return bool(dot) and "*" not in hostname and last not in _OF_NOBODY
-    return False
-
-
-def _moment(at_s: float) -> bytes:
-    return b"%d" % at_s
-
-
-def _time(value: bytes) -> float:
-    return float(value or b"0")

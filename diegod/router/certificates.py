@@ -10,14 +10,9 @@ from pathlib import Path
 from tempfile import NamedTemporaryFile
 
 from diegod.contracts.routes import Certificate
-from diegod.security.certificate import (
-    alternative_names,
-    hosts_of,
-    not_after_s,
-    not_before_s,
-    parse_certificate,
-)
+from diegod.security.errors import SecurityError
 from diegod.security.files import as_meant
+from diegod.security.https_certificates import facts_of
 
 _BEGIN = "-----BEGIN CERTIFICATE-----"
 _KEY = "PRIVATE KEY-----"
@@ -50,18 +45,6 @@ def read_folder(folder: Path) -> Found:
     return Found(tuple(certificates), tuple(problems))
 
 
-def names_of(certificate: Certificate) -> list[str]:
-    """The host names that it is good for."""
-    return hosts_of(alternative_names(parse_certificate(_first(certificate.pem))))
-
-
-def is_past_two_thirds(pem: str, now: float) -> bool:
-    """Of its life: time for another one."""
-    parsed = parse_certificate(_first(pem))
-    begin, end = not_before_s(parsed), not_after_s(parsed)
-    return now >= begin + (end - begin) * 2 / 3
-
-
 def problem_of(pem: str) -> str:
     """Why no server can use this certificate with its key; "": it can."""
     if _BEGIN not in pem:
@@ -77,12 +60,11 @@ def problem_of(pem: str) -> str:
         except (ssl.SSLError, ValueError) as error:
             reason = getattr(error, "reason", "") or str(error)
             return f"cannot be used: {reason.lower().replace('_', ' ')}"
+    try:
+        facts_of(pem)
+    except SecurityError as error:
+        return str(error)
     return ""
-
-
-def _first(pem: str) -> bytes:
-    """The certificate itself: its key may stand before it."""
-    return pem[pem.index(_BEGIN) :].encode()
 
 
 def _parts(file: Path) -> Iterator[str]:

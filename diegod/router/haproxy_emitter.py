@@ -23,6 +23,7 @@ from diegod.router.haproxy_rejections import Rejections
 from diegod.router.haproxy_state import RouterProxy, port_name, router_proxy
 from diegod.router.haproxy_upgrade import taking_over
 from diegod.router.rules.https import HttpsDefaults
+from diegod.security.https_certificates import new_placeholder
 from diegod.world import RandomIds, SystemClock
 
 _HSTS_DAYS_MAX, _DAY_S = 3650, 86_400
@@ -57,6 +58,10 @@ SCHEMA: Mapping[str, object] = {
             "maximum": _HSTS_DAYS_MAX,
             "default": 0,
             "description": "how long browsers use only HTTPS for a host name (0: no HSTS header)",
+        },
+        "strict_sni": {
+            "type": "boolean",
+            "description": "reject TLS clients that request no host name with a certificate",
         },
         "max_header_kb": {
             "type": "integer",
@@ -106,6 +111,7 @@ class HaproxyEmitter:
             https_port=read.port("https_port", 443),
             accept_proxy=read.of_type("accept_proxy", bool, False, "true or false"),
             trusted_proxies=read.networks("trusted_proxies"),
+            strict_sni=read.of_type("strict_sni", bool, False, "true or false"),
             max_header_kb=read.number("max_header_kb", HEADER_KB, *_HEADER_KB_RANGE),
             has_access_log=read.of_type("access_log", bool, True, "true or false"),
             https_defaults=HttpsDefaults(
@@ -139,10 +145,17 @@ class HaproxyEmitter:
         """Why a route is answered with status 503, by host name."""
         return self._route_problems
 
+    @property
+    def http_and_https_port(self) -> tuple[int, int]:
+        return self._listeners.http_port, self._listeners.https_port
+
     async def emit(self, table: RouteTable) -> None:
         if self.access_log is not None:
             self.access_log.know_instances(table.ports)
         await self._check_access_log()
+        if table.certificates and not (self._listeners.placeholder or self._listeners.strict_sni):
+            placeholder = await asyncio.to_thread(new_placeholder)
+            self._listeners = replace(self._listeners, placeholder=placeholder)
         listeners = self._listeners
         if not table.certificates:
             listeners = replace(listeners, https_port=0)

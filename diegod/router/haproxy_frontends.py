@@ -56,6 +56,8 @@ class Listeners:
     trusted_proxies: tuple[str, ...] = ()  # whose X-Forwarded-For is believed
     ipv6_ports: frozenset[int] = frozenset()  # these also listen on all IPv6 addresses
     max_header_kb: int = HEADER_KB  # of a request or a response
+    strict_sni: bool = False  # reject TLS handshakes for names without a certificate
+    placeholder: str = field(default="", repr=False)  # the certificate for those names
     passthrough_port: int = 0  # the HTTPS port while a route has TLS passthrough, or 0
     has_access_log: bool = False
     https_defaults: HttpsDefaults = field(default_factory=HttpsDefaults)
@@ -90,6 +92,7 @@ def http_frontend(
     lines = ["frontend http", *listeners.binds(listeners.http_port)]
     if listeners.https_port:
         tls = f"ssl crt-list {CERTIFICATE_LIST} alpn h2,http/1.1"
+        tls += " strict-sni" if listeners.strict_sni else ""
         lines += [] if names_file else listeners.binds(listeners.https_port, tls)
         lines.append(passthrough.termination_bind(tls))
     challenge = _CHALLENGE % acme_thumbprint

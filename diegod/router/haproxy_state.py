@@ -14,7 +14,6 @@ from diegod.contracts.routes import HttpOptions, RouteTable, ServicePort
 from diegod.haproxy.state import ProxyBackend, ProxyState
 from diegod.router import haproxy_passthrough as passthrough
 from diegod.router.access_log.log_format import map_value
-from diegod.router.certificates import names_of
 from diegod.router.haproxy_backends import (
     REJECTED,
     http_backends,
@@ -23,7 +22,7 @@ from diegod.router.haproxy_backends import (
     slot_backend,
     tcp_backend,
 )
-from diegod.router.haproxy_certificates import certificate_files
+from diegod.router.haproxy_certificates import certificate_files, served_names
 from diegod.router.haproxy_frontends import (
     DEFAULTS,
     Listeners,
@@ -75,7 +74,7 @@ def router_proxy(
     )
     default_rules = https_rules(HttpOptions(), https)
     if https.defaults.redirect:
-        names = (name for each in table.certificates for name in names_of(each))
+        names = served_names(table)
         all_rules = RouteRules(files=certified_names_file(names))
 
     def add_http(name: str, port: ServicePort, rules: RouteRules) -> str:
@@ -139,7 +138,7 @@ def router_proxy(
         "\n".join(frame),
         backends,
         maps,
-        files={**all_rules.files, **certificate_files(table.certificates)},
+        files={**all_rules.files, **certificate_files(table, listeners.placeholder)},
         running_servers=running,
         global_lines=buffer_lines(header_kb),
     )

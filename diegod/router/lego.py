@@ -1,24 +1,34 @@
 """Orders ACME certificates by running lego, version 4 or 5.
 
-The routers answer the challenge themselves (`RouteTable.acme_thumbprint`), so lego must use their
-account key. The challenge files that lego writes for a web server are not used.
+The routers answer an HTTP-01 challenge themselves (`RouteTable.acme_thumbprint`), so lego must use
+their account key. The challenge files that lego writes for a web server are not used. A wildcard is
+ordered by DNS-01, through one of lego's providers.
 """
 
 import asyncio
 import json
 import os
-from collections.abc import Sequence
-from dataclasses import dataclass
+import re
+import signal
+import sys
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from urllib.parse import urlsplit
 
+from diegod.router.dns_provider import CredentialsError, DnsProvider, without_credentials
 from diegod.world import background
 
 PROGRAM = "lego"
 _ORDER_S = 300.0
 #: The error type of RFC 8555 for a key that has no account.
 _NO_ACCOUNT = "urn:ietf:params:acme:error:accountDoesNotExist"
+_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+#: The router's variables that an HTTP-01 order gets: proxies, trusted CAs and account binding.
+_INHERITED = re.compile(r"(?i:(https?|no)_proxy)|SSL_CERT_(FILE|DIR)|LEGO_(CA_|EAB).*")
+_TIMESTAMP = re.compile(r"^\d{4}/\d\d/\d\d \d\d:\d\d:\d\d ")
 
 
 class OrderError(Exception):
@@ -30,61 +40,129 @@ class _NoAccountError(OrderError):
 
 
 @dataclass(frozen=True)
+class _LegoCommand:
+    """Runs lego in a temporary directory, with only these variables."""
+
+    program: str
+    directory: Path
+    environment: Mapping[str, str] = field(repr=False)
+    credentials: Mapping[str, str] = field(default_factory=dict, repr=False)
+
+    async def run(self, *arguments: str, confirmation: bytes = b"") -> str:
+        """Return the output. Raises OrderError."""
+        process = await asyncio.create_subprocess_exec(
+            self.program,
+            *arguments,
+            cwd=self.directory,
+            env={**self.environment, **self.credentials},
+            stdin=asyncio.subprocess.PIPE if confirmation else asyncio.subprocess.DEVNULL,
+            stdout=asyncio.subprocess.PIPE,
+            stderr=asyncio.subprocess.STDOUT,
+            start_new_session=True,
+        )
+        try:
+            process_output, _ = await process.communicate(confirmation or None)
+        finally:
+            if process.returncode is None:
+                _kill(process)
+                await process.wait()
+        output = process_output.decode(errors="replace")
+        if process.returncode:
+            reason = _reason(without_credentials(output, self.credentials))
+            raise (_NoAccountError if _NO_ACCOUNT in output else OrderError)(reason)
+        return output
+
+
+@dataclass(frozen=True)
 class Lego:
     """The account's address and the CA. `ca_file`: the CAs that its TLS certificate comes from."""
 
     email: str
     server: str
     ca_file: str = ""
+    dns: DnsProvider | None = None
+
+    def timeout_s(self, hostname: str) -> float:
+        dns = self._provider(hostname)
+        return dns.timeout_s if dns is not None else _ORDER_S
 
     async def order(self, hostname: str, account_key: bytes) -> str:
-        """The certificate, its chain and its key. Raises OrderError."""
+        """Return the certificate, its chain and its key. Raises OrderError."""
         program = background.find_program(PROGRAM)
         if program is None:
             raise OrderError("lego is not in PATH. On Debian: apt-get install lego")
         try:
-            async with asyncio.timeout(_ORDER_S):
-                return await self._ordered(program, hostname, account_key)
+            with TemporaryDirectory(prefix="diegod-acme-") as directory:
+                async with asyncio.timeout(self.timeout_s(hostname)):
+                    lego = await self._command(program, Path(directory), hostname)
+                    return await self._order(lego, hostname, account_key)
         except TimeoutError:
-            raise OrderError(f"lego did not finish within {_ORDER_S:g} s") from None
+            raise OrderError(f"lego did not finish within {self.timeout_s(hostname):g} s") from None
         except OSError as error:
             raise OrderError(f"cannot run lego: {error.strerror or error}") from None
+        except CredentialsError as error:
+            raise OrderError(str(error)) from None
 
-    async def _ordered(self, program: str, hostname: str, account_key: bytes) -> str:
-        with TemporaryDirectory(prefix="diegod-acme-") as made:
-            path = Path(made)
+    def _provider(self, hostname: str) -> DnsProvider | None:
+        return self.dns if hostname.startswith("*.") else None
+
+    async def _command(self, program: str, directory: Path, hostname: str) -> _LegoCommand:
+        own = {"PATH": _PATH, "HOME": str(directory)}
+        if self.ca_file:
+            own["LEGO_CA_CERTIFICATES"] = self.ca_file
+        dns = self._provider(hostname)
+        if dns is None:
+            inherited = {k: v for k, v in os.environ.items() if _INHERITED.fullmatch(k)}
+            return _LegoCommand(program, directory, inherited | own)
+        lego = _LegoCommand(program, directory, own)
+        try:
+            provider_help = await lego.run("dnshelp", "-c", dns.name)
+        except OrderError as error:
+            raise OrderError(
+                f"lego rejects the DNS provider {dns.name} ({error}). To list the providers, run: "
+                "lego dnshelp"
+            ) from None
+        return replace(lego, credentials=await asyncio.to_thread(dns.variables, provider_help))
+
+    async def _order(self, lego: _LegoCommand, hostname: str, account_key: bytes) -> str:
+        path = lego.directory
+        # Debian's builds print no version number. From 5 on, `run` has all flags.
+        is_lego_5 = "--accept-tos" in await lego.run("run", "--help")
+        flags = [*self._account_flags(path), "--accept-tos", "--key-type", "ec256", "--pem"]
+        flags += ["--domains", hostname]
+        if (dns := self._provider(hostname)) is not None:
+            flags += dns.flags(is_lego_5=is_lego_5)
+        else:
             (path / "web").mkdir()
-            flags = [*self._account_flags(path), "--accept-tos", "--key-type", "ec256", "--pem"]
-            flags += ["--http", "--http.webroot", str(path / "web"), "--domains", hostname]
-            # Debian's builds print no version number. From 5 on, `run` has all flags.
-            if "--accept-tos" in await self._run([program, "run", "--help"]):
-                await self._order_with_5(program, path, flags, account_key)
-            else:
-                self._write_key(self._account_directory(path) / "keys", account_key)
-                await self._run([program, *flags, "run"])
-            try:
-                return (path / "certificates" / f"{hostname}.pem").read_text()
-            except OSError as error:
-                raise OrderError(f"lego wrote no certificate: {error.strerror}") from None
+            flags += ["--http", "--http.webroot", str(path / "web")]
+        if is_lego_5:
+            await self._order_with_5(lego, flags, account_key)
+        else:
+            self._write_key(self._account_directory(path) / "keys", account_key)
+            await lego.run(*flags, "run")
+        try:
+            return (path / "certificates" / f"{hostname.replace('*', '_')}.pem").read_text()
+        except OSError as error:
+            raise OrderError(f"lego wrote no certificate: {error.strerror}") from None
 
     async def _order_with_5(
-        self, program: str, path: Path, flags: Sequence[str], account_key: bytes
+        self, lego: _LegoCommand, flags: Sequence[str], account_key: bytes
     ) -> None:
         """Without account.json, lego 5 replaces the key. With it, lego looks the account up by the
         key and never registers it. So a new account is registered with a key of lego's own, and
         then rolled over to ours."""
-        directory = self._account_directory(path)
+        directory = self._account_directory(lego.directory)
         key_file = self._write_key(directory, account_key)
         account = {"id": self.email, "email": self.email, "server": self.server}
         (directory / "account.json").write_text(json.dumps(account))
         try:
-            await self._run([program, "run", *flags])
+            await lego.run("run", *flags)
         except _NoAccountError:
-            new = self._account_flags(path / "new")
-            await self._run([program, "accounts", "register", *new, "--accept-tos"])
-            rollover = [program, "accounts", "keyrollover", *new, "--private-key", str(key_file)]
-            await self._run(rollover, confirmation=b"Y\n")
-            await self._run([program, "run", *flags])
+            new = self._account_flags(lego.directory / "new")
+            await lego.run("accounts", "register", *new, "--accept-tos")
+            rollover = ["accounts", "keyrollover", *new, "--private-key", str(key_file)]
+            await lego.run(*rollover, confirmation=b"Y\n")
+            await lego.run("run", *flags)
 
     def _account_flags(self, path: Path) -> list[str]:
         return ["--path", str(path), "--server", self.server, "--email", self.email]
@@ -98,30 +176,19 @@ class Lego:
         file.write_bytes(account_key)
         return file
 
-    async def _run(self, command: Sequence[str], confirmation: bytes = b"") -> str:
-        """Returns the output. Raises OrderError."""
-        own = {"LEGO_CA_CERTIFICATES": self.ca_file} if self.ca_file else {}
-        process = await asyncio.create_subprocess_exec(
-            *command,
-            env={**os.environ, **own},
-            stdin=asyncio.subprocess.PIPE if confirmation else asyncio.subprocess.DEVNULL,
-            stdout=asyncio.subprocess.PIPE,
-            stderr=asyncio.subprocess.STDOUT,
-        )
-        try:
-            process_output, _ = await process.communicate(confirmation or None)
-        finally:
-            if process.returncode is None:
-                process.kill()
-                await process.wait()
-        output = process_output.decode(errors="replace")
-        if process.returncode:
-            raise (_NoAccountError if _NO_ACCOUNT in output else OrderError)(_reason(output))
-        return output
+
+def _kill(process: asyncio.subprocess.Process) -> None:
+    """Also kill the programs that a DNS provider has started."""
+    with suppress(ProcessLookupError):
+        if sys.platform == "win32":
+            process.kill()
+        else:
+            os.killpg(process.pid, signal.SIGKILL)
 
 
 def _reason(output: str) -> str:
-    """The last line that reports an error, or else the last line."""
-    lines = [line.strip() for line in output.splitlines() if line.strip()]
-    errors = [line for line in lines if "error" in line.lower()]
-    return " ".join((errors or lines or ["lego printed nothing"])[-1].split())[:500]
+    """The last line that reports an error, or else the last line. It may quote a web server."""
+    lines = [_TIMESTAMP.sub("", line).strip() for line in output.splitlines() if line.strip()]
+    errors = [line for line in lines if "error" in line.lower() and not line.endswith(":")]
+    reason = " ".join((errors or lines or ["lego printed nothing"])[-1].split())[:500]
+    return "".join(each if each.isprintable() else "?" for each in reason)

@@ -5,29 +5,30 @@ and a failure is reported in the router's status.
 """
 
 import asyncio
-from collections.abc import Awaitable, Mapping
+from collections.abc import Awaitable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from pathlib import Path
 
 import structlog
 
 from diegod.contracts.adapters import as_route_emitter
 from diegod.contracts.routes import CountsRequests, RouteEmitter, RouteEmitterError, RouteTable
+from diegod.internal.v1.ring_pb2 import RouterReport
 from diegod.models.network.traffic import RequestCounts
 from diegod.router.access_log.serving import access_log_of
-from diegod.router.acme import AcmeCertificates
-from diegod.router.certificates import Found, names_of, read_folder
 from diegod.router.emitter_support import options_of_emitter, restricted
+from diegod.router.https.served import ServedCertificates
 from diegod.router.registration import registration_of
+from diegod.router.reporting import report_of
 from diegod.router.route_users import RouteUserCache, RouteUserSource
 from diegod.router.table import RouteTables
 from diegod.rpc.service_feed import ServiceFeed
 from diegod.rpc.traffic import Counts
+from diegod.v1.ingress_pb2 import IngressCertificate
+from diegod.world import SystemClock
 
 _LOOK_EVERY_S = 2.0
 _CALL_MAX_S = 30.0
-_CERTIFICATES_EVERY_S = 10.0
 
 _log = structlog.get_logger("router")
 
@@ -57,6 +58,7 @@ class RouterStatus:
     http_routes: int
     tcp_routes: int
     problems: Mapping[str, str]  # by emitter; "": there is none
+    certificates: Sequence[IngressCertificate] = ()
 
 
 class Router:
@@ -65,15 +67,12 @@ class Router:
         feed: ServiceFeed,
         emitters: Mapping[str, RouteEmitter],
         domain: str = "",
-        certificates: Path | None = None,
-        acme: AcmeCertificates | None = None,
+        https: ServedCertificates | None = None,
         call_max_s: float = _CALL_MAX_S,
         users: RouteUserSource | None = None,
     ) -> None:
-        """`domain`: see `RouteTables`. `certificates`: the folder that has them, if any."""
-        self._folder = certificates
-        self._found = Found()
-        self._acme = acme
+        """`domain`: see `RouteTables`. Without `https`, it serves no certificates."""
+        self._https = https or ServedCertificates(SystemClock(), domain)
         self._feed = feed
         self._users = RouteUserCache(users, feed.directory)
         self._tables = RouteTables(self._feed.ip_of, domain, self._users.auth_of)
@@ -89,30 +88,35 @@ class Router:
             len(self._table.http),
             len(self._table.tcp),
             {
-                "certificates": "; ".join(self._found.problems),
-                "acme": self._acme.problem if self._acme is not None else "",
+                "certificates": "; ".join(self._https.file_problems),
                 "basic-auth": "; ".join(self._users.problems().values()),
                 **{name: each.problem for name, each in self._emitting.items()},
             },
+            self._https.states,
         )
 
+    def report(self, other_problems: Mapping[str, str] | None = None) -> RouterReport:
+        """`other_problems`: those of the parts that run next to the router, by name."""
+        problems = {**self.status().problems, **(other_problems or {})}
+        of_hosts = {"basic-auth": self._users.problems()}
+        emitters = {name: each.emitter for name, each in self._emitting.items()}
+        return report_of(problems, of_hosts, emitters, self._https)
+
     async def run(self) -> None:
-        """For ever. What serves is told nothing before all services are known again."""
+        """Run until cancelled. Emitters wait until services and certificates are known."""
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._feed.follow())
             if self.access_log is not None:
                 tasks.create_task(self.access_log.collect())
             for name, emitting in self._emitting.items():
                 tasks.create_task(self._keep(name, emitting))
-            if self._folder is not None:
-                self._found = await asyncio.to_thread(read_folder, self._folder)
-                tasks.create_task(self._keep_certificates(self._folder))
             await self._feed.whole.wait()
             await self._users.load()
             tasks.create_task(self._users.poll(self._feed.news.set))
             self._feed.news.set()
-            if self._acme is not None:
-                tasks.create_task(self._acme.keep(self._without_certificate, self._feed.news.set))
+            await self._https.start(
+                tasks, lambda: self._feed.directory.services.values(), self._feed.news.set
+            )
             while True:
                 await self._feed.news.wait()
                 self._feed.news.clear()
@@ -124,20 +128,11 @@ class Router:
                     emitting.news.set()
 
     def _whole_table(self) -> RouteTable:
-        table, certificates = self._tables.table(self._feed.directory), self._found.certificates
-        if self._acme is None:
-            return replace(table, certificates=certificates)
         return replace(
-            table,
-            certificates=(*certificates, *self._acme.certificates),
-            acme_thumbprint=self._acme.thumbprint,
+            self._tables.table(self._feed.directory),
+            certificates=self._https.certificates,
+            acme_thumbprint=self._https.thumbprint,
         )
-
-    def _without_certificate(self) -> set[str]:
-        """Host names of routes that no file has one for."""
-        covered = {name for each in self._found.certificates for name in names_of(each)}
-        names = self._tables.hostnames(self._feed.directory)
-        return {name for name in names if not {name, f"*.{name.partition('.')[2]}"} & covered}
 
     async def begun(self) -> None:
         """Returns when each emitter has been told what there is, whatever it made of it."""
@@ -164,16 +159,6 @@ class Router:
         for each in self._emitting.values():
             with suppress(Exception):
                 await each.emitter.close()
-
-    async def _keep_certificates(self, folder: Path) -> None:
-        while True:
-            await asyncio.sleep(_CERTIFICATES_EVERY_S)
-            found = await asyncio.to_thread(read_folder, folder)
-            if found.problems != self._found.problems:
-                _log.warning("certificates.problem", problems=found.problems)
-            if found != self._found:
-                self._found = found
-                self._feed.news.set()
 
     async def _keep(self, name: str, emitting: _Emitting) -> None:
         emitter = as_route_emitter(emitting.emitter)

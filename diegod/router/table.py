@@ -78,12 +78,6 @@ class RouteTables:
             tcp=tuple(tcp[port] for port in sorted(tcp)),
         )
 
-    @staticmethod
-    def hostnames(directory: ServiceDirectory) -> set[str]:
-        """Of all routes that somebody has asked for."""
-        services = directory.services.values()
-        return {route.hostname for each in services for route in each.routes.http}
-
     def _options(
         self, directory: ServiceDirectory, to: ServicePort, route: definition_pb2.HttpRoute
     ) -> HttpOptions:

@@ -75,9 +75,10 @@ class AlertWatch:
 
     async def _look(self, seen: SnapshotWatch, lease: LockLease) -> None:
         members = await self._members.alarms()
+        ingress = await self._members.ingress()
         now = seen.now()
-        found = signs(seen.snapshot, now, members)
-        over = gone(self._known, found, members)
+        found = signs(seen.snapshot, now, members, ingress)
+        over = gone(self._known, found, members, ingress)
         self._over_since = {sign: self._over_since.get(sign, now) for sign in over}
         alerts = reviewed(self._known, found, self._over_since, now)
         await asyncio.gather(*(self._tell(each, alerts) for each in self._sender.addresses))

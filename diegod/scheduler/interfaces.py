@@ -9,6 +9,7 @@ from diegod.scheduler.core.alerts.alerting import MemberReport
 from diegod.scheduler.core.convergence.callback_message import CallbackResponse
 from diegod.v1.definition_pb2 import EgressRule
 from diegod.v1.event_pb2 import WatchReply, WatchRequest
+from diegod.v1.ingress_pb2 import GetIngressReply
 
 
 class BrainBbs(Protocol):
@@ -39,6 +40,9 @@ class AlertSender(Protocol):
 class MembersOfBbs(Protocol):
     async def alarms(self) -> Sequence[MemberReport]:
         """What each member of the BBS says of itself. Raises DomainError: nobody answers."""
+
+    async def ingress(self) -> GetIngressReply | None:
+        """The routers' reports, or None if the leader does not return them."""
 
 
 class CallbackSender(Protocol):

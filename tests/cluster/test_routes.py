@@ -14,11 +14,11 @@ from diegod.process.ports import free_ports
 from diegod.security.certificate import alternative_names, hosts_of, parse_certificate
 from diegod.world.background import find_program
 from tests.cluster.dev import BEST_BACKEND, Dev
+from tests.cluster.pebble import pebble
 from tests.cluster.router_process import router
 from tests.cluster.served import serve
 from tests.cluster.steady_asking import asked_all_the_time
 from tests.cluster.waiting import until
-from tests.unit.router.test_acme import pebble
 
 pytestmark = pytest.mark.skipif(find_program(HAPROXY) is None, reason="needs haproxy")
 
@@ -63,18 +63,18 @@ def test_no_request_is_lost_through_a_route(dev: Dev, tmp_path: Path) -> None:
 @pytest.mark.parametrize("dev", [BEST_BACKEND], indirect=True)
 def test_a_route_gets_its_certificate_by_itself(dev: Dev, tmp_path: Path) -> None:
     http, https = free_ports(2)
-    with pebble(tmp_path, http) as directory:
-        acme = ["[router.acme]", 'email = "ops@example.com"', f'server = "{directory}"']
-        acme.append(f'ca_file = "{tmp_path}/pebble.pem"')
-        with router(dev, tmp_path, http, f"https_port = {https}", *acme):
-            serve(dev, 1, "--route", "shop.example.com", guid="shop")
-            try:
-                subject = until("HTTPS", lambda: names_at(https, "shop.example.com"), 60.0)
-                assert subject == ["shop.example.com"]
-                kept = dev.run("secret", "ls", "-d", "router.certificates", "-o", "json").records
-                assert {each["name"] for each in kept} == {"account", "shop.example.com"}
-            finally:
-                dev.run("lrp", "rm", "-y", "shop").succeeded()
+    with (
+        pebble(tmp_path, http) as ca,
+        router(dev, tmp_path, http, f"https_port = {https}", *ca.settings()),
+    ):
+        serve(dev, 1, "--route", "shop.example.com", guid="shop")
+        try:
+            subject = until("HTTPS", lambda: names_at(https, "shop.example.com"), 60.0)
+            assert subject == ["shop.example.com"]
+            kept = dev.run("secret", "ls", "-d", "router.certificates", "-o", "json").records
+            assert {each["name"] for each in kept} == {"account", "shop.example.com"}
+        finally:
+            dev.run("lrp", "rm", "-y", "shop").succeeded()
 
 
 def names_at(port: int, hostname: str) -> list[str]:

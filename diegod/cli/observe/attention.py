@@ -7,11 +7,13 @@
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
+from diegod.cli.record.ingress_findings import certificate_findings, router_findings
 from diegod.cli.record.peer_findings import NetworkFinding
 from diegod.cli.record.views import since
 from diegod.models.timestamps import seconds
 from diegod.v1.cluster_pb2 import GetStatusReply, MassLoss, NameCollision
 from diegod.v1.domain_pb2 import DomainStatus
+from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.record_pb2 import Cell
 
 SHOWN_MAX = 5
@@ -81,6 +83,17 @@ def network_concerns(findings: Sequence[NetworkFinding]) -> Iterator[Concern]:
         yield Concern(each.about, f"{each.text}. To fix: {each.fix}" if each.fix else each.text)
     if len(notes) > _NETWORK_NOTES_MAX:
         yield Concern("network", f"{len(notes) - _NETWORK_NOTES_MAX} more.", "diegod doctor")
+
+
+def ingress_concerns(reply: GetIngressReply, now: float) -> Iterator[Concern]:
+    """Report the first few problems of routers, and of certificates."""
+    for about, findings in (
+        ("router problem", list(router_findings(reply, now))),
+        ("certificate problem", list(certificate_findings(reply, now))),
+    ):
+        yield from (Concern(about, each) for each in findings[:SHOWN_MAX])
+        if len(findings) > SHOWN_MAX:
+            yield Concern(about, f"{len(findings) - SHOWN_MAX} more.", "diegod route ls")
 
 
 def _collision(collision: NameCollision) -> Concern:

@@ -11,12 +11,14 @@ from diegod.cli.observe.attention import (
     Concern,
     counted,
     held_back,
+    ingress_concerns,
     listed,
     missing_cells,
     network_concerns,
     told,
 )
 from diegod.cli.observe.explain_text import together
+from diegod.cli.record.ingress_texts import certificate_text, read_ingress
 from diegod.cli.record.network_findings import isolation_advice, network_findings, read_network
 from diegod.cli.record.peer_findings import NetworkFinding
 from diegod.cli.record.views import since
@@ -30,6 +32,7 @@ from diegod.specs.json_form import json_form
 from diegod.v1.brain_pb2 import Crowding
 from diegod.v1.cell_pb2 import ControlCellRequest
 from diegod.v1.cluster_pb2 import GetNetworkReply, GetStatusReply, LrpShortfall
+from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.record_pb2 import Cell
 
 if TYPE_CHECKING:
@@ -71,6 +74,7 @@ async def status(
         cells = [each.cell for each in await client.cells.list()] if reply.cells else []
         missing = [cell for cell in cells if cell.state == Cell.MISSING]
         network, findings = await _network(session, client, cells)
+        ingress = await read_ingress(session, client) if reply.bbs.leader_id else GetIngressReply()
         is_read = session.output in (Output.TABLE, Output.WIDE)
         crowded = await _crowded(client) if is_read and reply.brain_id else []
     if not is_read:
@@ -78,7 +82,11 @@ async def status(
         view: RecordView[GetStatusReply] = RecordView(
             columns=[],
             name=lambda reply: reply.bbs.cluster_id,
-            form=lambda reply: {**json_form(reply), "network": of_network},
+            form=lambda reply: {
+                **json_form(reply),
+                "network": of_network,
+                "ingress": json_form(ingress),
+            },
         )
         print_row(session, view, reply)
     else:
@@ -86,7 +94,9 @@ async def status(
         concerns += [Concern("not spread", together(each)) for each in crowded[:SHOWN_MAX]]
         concerns += told(reply, now)
         concerns += network_concerns(findings)
-        print_fields([*_fields(reply, now), *((each.about, each.line) for each in concerns)])
+        concerns += ingress_concerns(ingress, now)
+        fields = [*_fields(reply, now), *_ingress_fields(ingress, now, session.output)]
+        print_fields([*fields, *((each.about, each.line) for each in concerns)])
         if reply.short_lrps:
             print()
             print_rows(session, _SHORTFALLS, list(reply.short_lrps))
@@ -155,6 +165,24 @@ def _fields(reply: GetStatusReply, now: float) -> Iterator[tuple[str, str]]:
     yield "expired tasks", str(reply.collected_tasks)
     yield "LRPs", f"{reply.lrps}, {reply.short_lrps_total} with too few instances"
     yield "instances", counted(reply.instances)
+
+
+def _ingress_fields(
+    ingress: GetIngressReply, now: float, output: Output
+) -> Iterator[tuple[str, str]]:
+    """The certificates that expire first are shown, or all of them with -o wide."""
+    if ingress.routers:
+        silent = [each.node_id for each in ingress.routers if not each.is_reporting]
+        missing = f", no report from {listed(silent)}" if silent else ""
+        yield "routers", f"{len(ingress.routers) - len(silent)} reporting{missing}"
+    issued = [each for each in ingress.certificates if each.HasField("not_after")]
+    issued.sort(key=lambda each: each.not_after.seconds)
+    ordered = [*issued, *(each for each in ingress.certificates if not each.HasField("not_after"))]
+    shown = ordered if output is Output.WIDE else ordered[:SHOWN_MAX]
+    for each in shown:
+        yield "certificate", f"{each.name}: {certificate_text(each, now)}"
+    if len(ordered) > len(shown):
+        yield "certificate", f"{len(ordered) - len(shown)} more. diegod status -o wide"
 
 
 _SHORTFALLS: RecordView[LrpShortfall] = RecordView(

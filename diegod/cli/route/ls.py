@@ -1,19 +1,25 @@
 """`diegod route ls`: lists the ingress routes and their target LRPs."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 
+from diegod.cli.record.ingress_findings import certificate_findings, router_findings
+from diegod.cli.record.ingress_texts import read_ingress, route_certificate_text
 from diegod.cli.record.views import identity_columns, running_of
 from diegod.cli.route.group import app
 from diegod.cli.terminal.render import Column, RecordView, print_rows
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.models.lifecycle.canaries import canary_percent
+from diegod.models.network.certificate_states import CertificatesByHost
 from diegod.models.network.maintenance import entry_for
 from diegod.models.network.route_option_text import options_summary
 from diegod.models.network.routes import claims, http_claim
 from diegod.models.network.workload_names import name_of
+from diegod.specs.json_form import json_form
+from diegod.v1.definition_pb2 import HttpRoute
 from diegod.v1.domain_pb2 import DomainStatus
+from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.record_pb2 import DesiredLrp
 
 
@@ -28,6 +34,8 @@ class RouteRow:
     canary_percent: int | None = None  # while canaries with a share wait for promotion
     options: tuple[str, ...] = ()
     maintenance: bool = False
+    certificate: str = ""  # a summary; empty if the route needs none, or no router serves HTTPS
+    certificates: tuple[Mapping[str, object], ...] = ()
 
 
 _VIEW: RecordView[RouteRow] = RecordView(
@@ -54,6 +62,12 @@ _VIEW: RecordView[RouteRow] = RecordView(
             needed_by=lambda each: bool(each.options),
             only_if_needed=True,
         ),
+        Column(
+            "CERTIFICATE",
+            lambda each: each.certificate,
+            needed_by=lambda each: bool(each.certificate),
+            only_if_needed=True,
+        ),
         *identity_columns(
             lambda each: each.domain,
             lambda each: each.process_guid if each.process_guid != each.name else "",
@@ -67,11 +81,22 @@ _VIEW: RecordView[RouteRow] = RecordView(
 
 @verb(app, "ls", aliases=["list"])
 async def ls(session: Session) -> None:
-    """List all routes and their target LRPs."""
+    """List all routes and their target LRPs.
+
+    If routers serve HTTPS, each route shows the issuer and the expiry of its certificate. The
+    problems of certificates and routers follow the list, on standard error.
+    """
     async with session.client() as client:
-        rows = [row for lrp in await client.lrps.list() for row in _routes(lrp)]
+        lrps, ingress = await client.lrps.list(), await read_ingress(session, client)
+        rows = [row for lrp in lrps for row in _routes(lrp)]
         rows = _with_maintenance(rows, await client.domains.list() if rows else [])
+    now = session.clock.wall()
+    rows = _with_certificates(rows, lrps, ingress, now)
     print_rows(session, _VIEW, sorted(rows, key=lambda each: each.route))
+    for finding in certificate_findings(ingress, now):
+        session.say(f"certificate {finding}")
+    for finding in router_findings(ingress, now):
+        session.say(f"router {finding}")
 
 
 def _routes(lrp: DesiredLrp) -> Iterator[RouteRow]:
@@ -98,3 +123,22 @@ def _with_maintenance(rows: list[RouteRow], domains: Sequence[DomainStatus]) -> 
         return entry_for(entries.get(row.domain, ()), hostname, slash + path) is not None
 
     return [replace(row, maintenance=is_closed(row)) for row in rows]
+
+
+def _with_certificates(
+    rows: list[RouteRow], lrps: Sequence[DesiredLrp], ingress: GetIngressReply, now: float
+) -> list[RouteRow]:
+    """With TLS passthrough, the application has the certificate."""
+    by_host = CertificatesByHost(ingress.certificates)
+    found = {
+        http_claim(route.hostname, route.path): by_host.of(route.hostname)
+        for lrp in lrps
+        for route in lrp.routes.http
+        if ingress.certificates and route.protocol != HttpRoute.TLS
+    }
+
+    def completed(row: RouteRow) -> RouteRow:
+        text = route_certificate_text(found[row.route], now)
+        return replace(row, certificate=text, certificates=tuple(map(json_form, found[row.route])))
+
+    return [completed(row) if row.route in found else row for row in rows]

@@ -17,6 +17,7 @@ def own_paths(settings: Settings) -> list[Path]:
         *(settings.node.data_dir, settings.node.run_dir, settings.tls.dir),
         *settings.bbs.encryption.keys.values(),
         *(settings.bbs.backup.directory, settings.router.certificates, settings.alerts.to_file),
+        settings.router.acme.dns.credentials_file,
         *(given.get("path") for given in cell.volumes.drivers.values()),
         *cell.protected_paths,
     )

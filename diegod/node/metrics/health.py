@@ -9,9 +9,11 @@ from math import inf
 from typing import TYPE_CHECKING
 
 from diegod.config.schema import BackupSettings
+from diegod.models.network.certificate_states import alarm_time
 from diegod.security.credentials import IdentitySource
 from diegod.security.expiry import ExpiryTracker
 from diegod.telemetry.health import Figure, Health, Measured
+from diegod.v1.ingress_pb2 import IngressCertificate
 
 if TYPE_CHECKING:  # a process loads the role that it runs, and no other
     from diegod.cellruntime.agent import AgentStatus
@@ -144,8 +146,13 @@ def of_brain(status: "BrainStatus", source: IdentitySource, measure: Measure) ->
     )
 
 
-def of_cell(status: "AgentStatus", source: IdentitySource, measure: Measure) -> Health:
-    """A cell is ready while it may take new work."""
+def of_cell(
+    status: "AgentStatus",
+    source: IdentitySource,
+    measure: Measure,
+    https: Sequence[IngressCertificate] = (),
+) -> Health:
+    """A cell is ready while it may take new work. `https`: the certificates of its router."""
     problem = "" if status.registered else "the cell is not registered"
     if status.registered and not status.lease_held:
         problem = "the cell's lease has expired"
@@ -164,6 +171,7 @@ def of_cell(status: "AgentStatus", source: IdentitySource, measure: Measure) -> 
             Figure("cell_starts_total", status.starts, "containers started"),
             Figure("cell_crashes_total", status.crashes, "LRP instances that crashed on this cell"),
             *_by_state(states),
+            *_of_https(https),
             *of_certificates(source),
         ),
         measure,
@@ -189,9 +197,41 @@ def of_router(status: "RouterStatus", source: IdentitySource, traffic: "Counts")
                 "router_emitters_failing", len(problems), "route emitters that report a problem"
             ),
             *_of_requests(traffic),
+            *_of_https(status.certificates),
             *of_certificates(source),
         ),
     )
+
+
+def _of_https(certificates: Sequence[IngressCertificate]) -> Iterator[Figure]:
+    """Of certificates with the same name and source, the one that expires first is reported."""
+    groups: dict[tuple[str, str], list[IngressCertificate]] = {}
+    for each in certificates:
+        source = IngressCertificate.Source.Name(each.source).lower()
+        groups.setdefault((each.name, source), []).append(each)
+    for (name, source), group in sorted(groups.items()):
+        labels = {"certificate": name, "source": source}
+        if source == "acme":
+            yield Figure(
+                "https_certificate_order_failing",
+                float(any(each.last_error for each in group)),
+                "1 if the last ACME order of a certificate failed",
+                labels,
+            )
+        if issued := [(e.not_after.seconds, e.not_before.seconds) for e in group if e.fingerprint]:
+            not_after_s, not_before_s = min(issued)
+            yield Figure(
+                "https_certificate_expiry_timestamp_seconds",
+                not_after_s,
+                "Unix time at which a served HTTPS certificate expires",
+                labels,
+            )
+            yield Figure(
+                "https_certificate_alarm_timestamp_seconds",
+                alarm_time(not_before_s, not_after_s),
+                "Unix time from which a served HTTPS certificate counts as expiring",
+                labels,
+            )
 
 
 def _of_requests(traffic: "Counts") -> Iterator[Figure]:

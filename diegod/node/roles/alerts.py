@@ -18,10 +18,12 @@ from diegod.rpc.methods import method
 from diegod.scheduler.core.alerts.alerting import MemberReport
 from diegod.telemetry.alert_addresses import shown_host
 from diegod.v1.cluster_pb2 import BbsMember, GetBbsStatusReply, GetBbsStatusRequest
+from diegod.v1.ingress_pb2 import GetIngressReply, GetIngressRequest
 from diegod.world.text_files import TextError, pasted, read_bytes
 
 _TOLD_WITHIN_S = 60.0
 _ANSWER_S = 3.0
+_INGRESS = "diegod.v1.IngressService/Get"
 _STATUS = "diegod.v1.ClusterService/GetBbsStatus"
 
 
@@ -115,6 +117,13 @@ class AskedMembers:
     async def alarms(self) -> Sequence[MemberReport]:
         known: GetBbsStatusReply = await self._client.call(_STATUS, GetBbsStatusRequest())
         return await asyncio.gather(*map(self._report, known.members))
+
+    async def ingress(self) -> GetIngressReply | None:
+        try:
+            reply: GetIngressReply = await self._client.call(_INGRESS, GetIngressRequest())
+        except DomainError:  # the other alerts do not depend on it
+            return None
+        return reply
 
     async def _report(self, member: BbsMember) -> MemberReport:
         try:

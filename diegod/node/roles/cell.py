@@ -54,6 +54,7 @@ from diegod.process.host_shutdown import is_shutting_down
 from diegod.process.ports import listened_to, unusable
 from diegod.process.renewal import keep_in_touch, kept_in_touch
 from diegod.process.statuses import NOT_CURABLE, StartError
+from diegod.router.service import Router
 from diegod.rpc.client import ClusterClient
 from diegod.rpc.methods import served_by
 from diegod.rpc.revocation import CallerRules
@@ -61,6 +62,7 @@ from diegod.rpc.ring import RingClient
 from diegod.rpc.server import PortInUse, Server
 from diegod.rpc.traffic import TrafficReports
 from diegod.security.identity import Role
+from diegod.telemetry.health import Health
 from diegod.v1.record_pb2 import Cell, HostFolder, Resources
 from diegod.world import Clock, Ids
 
@@ -183,7 +185,12 @@ async def _serve(
             raise unusable(settings.node.bind, settings.cell.port) from None
         notify.tell_serving()
         figures = CellFigures(data, agent, images, directories, _in_thread, lambda: traffic.counts)
-        health = lambda: of_cell(agent.status(), who.source, figures.measure)  # noqa: E731
+        router: Router | None = None
+
+        def health() -> Health:
+            https = router.status().certificates if router is not None else ()
+            return of_cell(agent.status(), who.source, figures.measure, https)
+
         announcing = asyncio.create_task(
             _announce(agent, services_here, settings, lambda: ready(health))
         )
@@ -199,7 +206,10 @@ async def _serve(
         encrypting = asyncio.create_task(mesh.keep()) if mesh is not None else None
         in_touch = keep_in_touch(who.source, client, clock, ids, data, caller_rules)
         try:
-            async with kept_in_touch(in_touch), router_beside(settings, bbs, clock, ids, mesh):
+            async with (
+                kept_in_touch(in_touch),
+                router_beside(settings, bbs, clock, ids, mesh) as router,
+            ):
                 await run_until_cancelled(agent, is_shutting_down)
         finally:
             if encrypting is not None:

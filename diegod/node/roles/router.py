@@ -22,9 +22,13 @@ from diegod.process.endpoints import known_endpoints
 from diegod.process.renewal import keep_certificate, keep_in_touch, kept_in_touch
 from diegod.process.statuses import NOT_CURABLE, StartError
 from diegod.router.access_log.serving import serve_access_log
-from diegod.router.acme import AcmeCertificates
+from diegod.router.acme import AcmeCertificates, SharedCertificates
+from diegod.router.dns_provider import DnsProvider
+from diegod.router.https.plan import AcmePolicy
+from diegod.router.https.served import ServedCertificates
 from diegod.router.lego import Lego
 from diegod.router.registration import keep_registered
+from diegod.router.reporting import keep_reporting
 from diegod.router.service import Router
 from diegod.rpc.client import ClusterClient
 from diegod.rpc.ring import RingClient
@@ -59,7 +63,9 @@ async def run(settings: Settings, clock: Clock, ids: Ids, ready: Ready) -> None:
         return of_router(status, who.source, traffic.counts)
 
     keeping = keep_in_touch(who.source, cluster, clock, ids, data)
-    registering = keep_registered(bbs, router.registration)
+    registering = asyncio.gather(
+        keep_registered(bbs, router.registration), _keep_reporting(bbs, router, mesh)
+    )
     serving = serve_access_log(bbs, router.access_log)
     telling = asyncio.gather(
         traffic.keep(), registering, serving, *([mesh.keep()] if mesh is not None else [])
@@ -76,6 +82,10 @@ async def run(settings: Settings, clock: Clock, ids: Ids, ready: Ready) -> None:
         await dialer.close()
 
 
+async def _keep_reporting(bbs: RingClient, router: Router, mesh: Mesh | None) -> None:
+    await keep_reporting(bbs, lambda: router.report({"mesh": mesh.problem if mesh else ""}))
+
+
 async def _announce(router: Router, ready: Callable[[], None]) -> None:
     """Ready is a router that has told its emitters what there is."""
     await router.begun()
@@ -86,11 +96,11 @@ async def _announce(router: Router, ready: Callable[[], None]) -> None:
 @asynccontextmanager
 async def router_beside(
     settings: Settings, bbs: RingClient, clock: Clock, ids: Ids, mesh: Mesh | None
-) -> AsyncIterator[None]:
+) -> AsyncIterator[Router | None]:
     """Runs with a cell, where its settings say so. Private keys are for routers alone, so a cell
     that shares certificates needs one for that role as well. Raises StartError."""
     if not settings.cell.router:
-        yield
+        yield None
         return
     dialer, sharing, keeping = None, bbs, []
     if settings.router.acme.email:
@@ -103,9 +113,10 @@ async def router_beside(
     keeping.append(TrafficReports(bbs, router.requests, from_outside=True).keep())
     keeping.append(keep_registered(bbs, router.registration))
     keeping.append(serve_access_log(bbs, router.access_log))
+    keeping.append(_keep_reporting(bbs, router, mesh))
     running = [asyncio.create_task(each) for each in (_run_again_and_again(router), *keeping)]
     try:
-        yield
+        yield router
     finally:
         for each in running:
             each.cancel()
@@ -130,17 +141,32 @@ def make_router(settings: Settings, feed: ServiceFeed, sharing: RingClient, cloc
     named = settings.router.emitters or _DEFAULT
     folder = router_folder(settings)
     emitters = {name: _emitter(name, given, folder / name) for name, given in named.items()}
-    certificates, acme = settings.router.certificates, settings.router.acme
     return Router(
         feed,
         emitters,
         settings.router.domain,
-        Path(certificates) if certificates else None,
-        AcmeCertificates(sharing, Lego(acme.email, acme.server, acme.ca_file), clock)
-        if acme.email
-        else None,
+        _served_certificates(settings, sharing, clock),
         users=sharing,
     )
+
+
+def _served_certificates(
+    settings: Settings, sharing: SharedCertificates, clock: Clock
+) -> ServedCertificates:
+    domain, acme, dns = settings.router.domain, settings.router.acme, settings.router.acme.dns
+    directory = Path(settings.router.certificates) if settings.router.certificates else None
+    if not acme.email:
+        return ServedCertificates(clock, domain, directory)
+    provider, wildcards = None, frozenset[str]()
+    if dns.provider:
+        provider = DnsProvider(
+            dns.provider, dns.credentials_file, dns.resolvers, dns.check_propagation, dns.timeout_s
+        )
+        wildcards = frozenset(dns.wildcards or [f"*.{domain}"])
+    lego = Lego(acme.email, acme.server, acme.ca_file, provider)
+    policy = AcmePolicy(acme.server, wildcards, domain, acme.automatic_per_week)
+    orders = AcmeCertificates(sharing, lego, policy, settings.node.id, clock)
+    return ServedCertificates(clock, domain, directory, orders)
 
 
 def router_folder(settings: Settings) -> Path:

@@ -112,6 +112,13 @@ groups:
           summary: "the certificate {{ $labels.certificate }} expires in {{ $value | humanizeDuration }}"
           runbook: diegod alerts show DiegodCertificateEnds
 
+      - alert: DiegodHttpsCertificateExpiring
+        expr: time() - min by (job, certificate) (diegod_https_certificate_alarm_timestamp_seconds) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "the HTTPS certificate {{ $labels.certificate }} expires soon, or has expired"
+          runbook: diegod alerts show DiegodHttpsCertificateExpiring
+
       - alert: DiegodCellMissing
         expr: max by (job) (diegod_brain_missing_cells and diegod_brain_active == 1) > 0
         for: 1m

@@ -16,6 +16,7 @@ from diegod.v1.domain_pb2 import ListDomainsReply, UpsertDomainReply
 from diegod.v1.event_pb2 import WatchReply
 from diegod.v1.image_pb2 import ImageUser, ListCachedImagesReply
 from diegod.v1.imported_image_pb2 import ListImportedImagesReply
+from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.lrp_pb2 import (
     ControlLrpReply,
     DesireLrpReply,
@@ -171,6 +172,7 @@ def answering(cluster: FakeCluster) -> FakeCluster:
         "CellService/Get": GetCellReply(cell=records.a_cell()),
         "ClusterService/GetBbsStatus": records.a_status(),
         "ClusterService/GetStatus": records.an_overview(),
+        "IngressService/Get": GetIngressReply(),
         "ClusterService/GetNetwork": records.a_network(2, policy=_POLICY, problems=[_BLOCKED]),
         "BrainService/Explain": ExplainReply(),
         "ClusterService/RemoveMember": RemoveMemberReply(members_revision=13),

@@ -1,208 +1,213 @@
-"""Certificates by ACME: which are ordered, by whom, and once with an authority that is one."""
+"""Routers order ACME certificates together: once, for the right CA, and again after a failure."""
 
 import asyncio
-import json
-import os
-import ssl
-import subprocess
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
-from pathlib import Path
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
 
-import pytest
-
-from diegod.contracts.routes import RouteTable
-from diegod.haproxy.proxy import PROGRAM
 from diegod.internal.v1.ring_pb2 import SharedCertificate
 from diegod.models.errors import DomainError, Reason
-from diegod.process.ports import free_ports, is_free
-from diegod.router.acme import ACCOUNT, AcmeCertificates, is_due, is_public
-from diegod.router.haproxy_emitter import HaproxyEmitter
-from diegod.router.lego import Lego, OrderError
-from diegod.world import SystemClock, background
-from tests.cluster.waiting import until
+from diegod.router.acme import AcmeCertificates
+from diegod.router.https.needs import HostNames
+from diegod.router.https.plan import AcmePolicy
+from diegod.router.lego import OrderError
+from diegod.security.acme_account import new_account_key
+from diegod.world import SystemClock
 from tests.unit.router.self_signed import self_signed
 
-DAY_S = 86_400.0
+STAGING, PRODUCTION = "https://staging.example.com/dir", "https://ca.example.com/dir"
+NAME = "a.example.com"
 
 
-class Board:
-    """What the BBS keeps for routers."""
+class SecretStore:
+    """The BBS's compare-and-set on secrets."""
 
     def __init__(self) -> None:
-        self.kept: dict[str, SharedCertificate] = {}
+        account = SharedCertificate(name="account", version=1, values={"key": new_account_key()})
+        self.secrets = {"account": account}
+        self.is_unavailable = False
 
     async def read_certificates(self) -> Sequence[SharedCertificate]:
-        return [SharedCertificate.FromString(e.SerializeToString()) for e in self.kept.values()]
+        if self.is_unavailable:
+            raise DomainError(Reason.UNAVAILABLE, "no leader")
+        found = [SharedCertificate.FromString(e.SerializeToString()) for e in self.secrets.values()]
+        await asyncio.sleep(0)  # other routers read the same versions
+        return found
 
     async def keep_certificate(self, certificate: SharedCertificate) -> bool:
-        before = self.kept.get(certificate.name, SharedCertificate(name=certificate.name))
+        name = certificate.name
+        before = self.secrets.get(name, SharedCertificate())
         if before.version != certificate.version:
             return False
         values = {**before.values, **certificate.values}
-        version = before.version + 1
-        self.kept[before.name] = SharedCertificate(name=before.name, version=version, values=values)
+        self.secrets[name] = SharedCertificate(name=name, version=before.version + 1, values=values)
         return True
 
 
+@dataclass
 class FakeAuthority:
-    def __init__(self, *answers: str) -> None:
-        self.answers = list(answers)
-        self.asked: list[str] = []
+    error: str = ""
+    ordered: list[str] = field(default_factory=list)
+    may_finish: Callable[[str], bool] = lambda hostname: True
+
+    def timeout_s(self, hostname: str) -> float:
+        return 300.0
 
     async def order(self, hostname: str, account_key: bytes) -> str:
-        self.asked.append(hostname)
-        await asyncio.sleep(0.01)
-        answer = self.answers.pop(0)
-        if not answer.startswith("-----"):
-            raise OrderError(answer)
-        return answer
+        self.ordered.append(hostname)
+        await eventually(lambda: self.may_finish(hostname))
+        if self.error:
+            raise OrderError(self.error)
+        return self_signed(hostname)
 
 
-async def kept(acme: AcmeCertificates, *hostnames: str, until_s: float = 0.3) -> None:
-    news: list[str] = []
-    keeping = asyncio.create_task(acme.keep(lambda: hostnames, lambda: news.append("changed")))
-    await asyncio.sleep(until_s)
-    keeping.cancel()
-    assert news
+@dataclass
+class RunningAcme:
+    acme: AcmeCertificates
+    names: HostNames
+    reads: int = 0
+
+    def count_read(self) -> None:
+        self.reads += 1
+
+    async def settle(self) -> None:
+        """Wait for several rounds, in which a further order would have started."""
+        reads = self.reads + 5
+        await eventually(lambda: self.reads >= reads)
+
+    def issued(self) -> dict[str, str]:
+        return {name: each.issued_by for name, each in self.acme.stored.items() if each.facts}
+
+    def problems(self) -> list[str]:
+        return [each.problem for each in self.acme.stored.values() if each.problem]
 
 
-async def test_of_several_routers_one_orders() -> None:
-    board, authority = Board(), FakeAuthority(self_signed("a.example.com"))
-    routers = [AcmeCertificates(board, authority, SystemClock(), 0.02) for _ in range(3)]
-    await asyncio.gather(
-        *(kept(each, "a.example.com", "*.example.com", until_s=1.5) for each in routers)
-    )
-    assert authority.asked == ["a.example.com"]
-    assert {each.thumbprint for each in routers} == {routers[0].thumbprint}
-    assert [[c.name for c in each.certificates] for each in routers] == [["a.example.com"]] * 3
+async def eventually(condition: Callable[[], object]) -> None:
+    async with asyncio.timeout(60):
+        while not condition():
+            await asyncio.sleep(0.001)
 
 
-async def test_what_was_ordered_outlives_a_change_of_leaders() -> None:
-    class Away(Board):
-        failures = 3
-
-        async def keep_certificate(self, certificate: SharedCertificate) -> bool:
-            if certificate.values.get("pem") and self.failures:
-                self.failures -= 1
-                raise DomainError(Reason.UNAVAILABLE, "nobody leads")
-            return await super().keep_certificate(certificate)
-
-    board, authority = Away(), FakeAuthority(self_signed("a.example.com"))
-    await kept(
-        AcmeCertificates(board, authority, SystemClock(), 0.02), "a.example.com", until_s=1.5
-    )
-    assert board.kept["a.example.com"].values["pem"]
-
-
-async def test_what_fails_is_told_and_rests() -> None:
-    board, authority = Board(), FakeAuthority("no such name")
-    acme = AcmeCertificates(board, authority, SystemClock(), 0.02)
-    await kept(acme, "a.example.com", until_s=1.5)
-    assert authority.asked == ["a.example.com"]
-    assert acme.problem == "a.example.com: no such name"
-    assert (
-        890 < float(board.kept["a.example.com"].values["not_before"]) - SystemClock().wall() < 901
-    )
-
-
-@pytest.mark.parametrize(
-    ("values", "days", "due"),
-    [
-        ({}, 0.0, True),
-        ({"not_before": b"99999999999"}, 0.0, False),
-        ({"pem": self_signed("a", days=45).encode()}, 29.0, False),
-        ({"pem": self_signed("a", days=45).encode()}, 31.0, True),
-    ],
-)
-def test_renewed_at_two_thirds_of_their_life(
-    values: Mapping[str, bytes], days: float, due: bool
-) -> None:
-    assert is_due(values, SystemClock().wall() + days * DAY_S) == due
-
-
-@pytest.mark.parametrize(
-    ("name", "public"),
-    [
-        ("shop.example.com", True),
-        ("*.example.com", False),
-        ("web.localhost", False),
-        ("web", False),
-        ("192.0.2.1", False),
-    ],
-)
-def test_names_that_an_authority_may_know(name: str, public: bool) -> None:
-    assert is_public(name) == public
-
-
-async def test_a_full_disk_is_a_reason_and_no_end(monkeypatch: pytest.MonkeyPatch) -> None:
-    def full(**asked: object) -> None:
-        raise OSError(28, "No space left on device")
-
-    monkeypatch.setattr("diegod.router.lego.TemporaryDirectory", full)
-    monkeypatch.setattr(background, "find_program", lambda name: "/bin/false")
-    with pytest.raises(OrderError, match="No space left"):
-        await Lego("a@b.org", "https://127.0.0.1").order("a.example.com", b"")
-
-
-@contextmanager
-def pebble(folder: Path, http_port: int) -> Iterator[str]:
-    """An authority for tests, to which every name is this machine. The address of its directory."""
-    port, management, dns, dns_management = free_ports(4)
-    (folder / "pebble.pem").write_text(self_signed("localhost"))
-    config = {
-        "listenAddress": f"127.0.0.1:{port}",
-        "managementListenAddress": f"127.0.0.1:{management}",
-        "certificate": str(folder / "pebble.pem"),
-        "privateKey": str(folder / "pebble.pem"),
-        "httpPort": http_port,
-        "tlsPort": http_port,
-    }
-    (folder / "pebble.json").write_text(json.dumps({"pebble": config}))
-    names = ["pebble-challtestsrv", "-defaultIPv4", "127.0.0.1", "-defaultIPv6", ""]
-    names += ["-dns01", f"127.0.0.1:{dns}", "-management", f"127.0.0.1:{dns_management}"]
-    names += ["-http01", "", "-https01", "", "-tlsalpn01", ""]
-    authority = ["pebble", "-config", str(folder / "pebble.json"), "-dnsserver", f"127.0.0.1:{dns}"]
-    environment = {**os.environ, "PEBBLE_VA_NOSLEEP": "1", "PEBBLE_WFE_NONCEREJECT": "0"}
-    with (folder / "pebble.log").open("wb") as log:
-        running = [
-            subprocess.Popen(words, env=environment, stdout=log, stderr=log)
-            for words in (names, authority)
-        ]
+@asynccontextmanager
+async def running(
+    store: SecretStore,
+    authority: FakeAuthority,
+    router_id: str = "r1",
+    policy: AcmePolicy = AcmePolicy(PRODUCTION),  # noqa: B008
+    names: HostNames = HostNames(frozenset({NAME})),  # noqa: B008
+) -> AsyncIterator[RunningAcme]:
+    acme = AcmeCertificates(store, authority, policy, router_id, SystemClock(), 0.002)
+    router = RunningAcme(acme, names)
+    task = asyncio.create_task(acme.keep(lambda: router.names, router.count_read))
     try:
-        until("pebble listens", lambda: not is_free("127.0.0.1", port))
-        yield f"https://localhost:{port}/dir"
+        yield router
+        assert not task.done()
     finally:
-        for process in running:
-            process.kill()
-            process.wait()
+        task.cancel()
+        await asyncio.wait([task])
 
 
-@pytest.mark.skipif(
-    not all(map(background.find_program, ("lego", "pebble", "pebble-challtestsrv", PROGRAM))),
-    reason="needs lego, pebble and haproxy",
-)
-async def test_an_authority_believes_the_routers(tmp_path: Path) -> None:
-    """The challenge is answered by a HAProxy that knows nothing of lego."""
-    [http_port] = free_ports(1)
-    emitter = HaproxyEmitter(tmp_path / "ha", {"address": "127.0.0.1", "http_port": http_port})
-    try:
-        with pebble(tmp_path, http_port) as directory:
-            authority = Lego("ops@example.com", directory, str(tmp_path / "pebble.pem"))
-            acme = AcmeCertificates(Board(), authority, SystemClock(), 0.5)
-            changed = asyncio.Event()
-            keeping = asyncio.create_task(acme.keep(lambda: ["shop.example.com"], changed.set))
-            async with asyncio.timeout(60):
-                while not acme.certificates:
-                    await changed.wait()
-                    changed.clear()
-                    await emitter.emit(RouteTable(acme_thumbprint=acme.thumbprint))
-                    assert not acme.problem, acme.problem
-            keeping.cancel()
-        [certificate] = acme.certificates
-        (tmp_path / "shop.pem").write_text(certificate.pem)
-        ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_cert_chain(tmp_path / "shop.pem")
-        assert certificate.name == "shop.example.com"
-        assert ACCOUNT not in [each.name for each in acme.certificates]
-    finally:
-        background.end(PROGRAM, tmp_path / "ha/haproxy.cfg")
+async def test_one_of_several_routers_creates_the_account_and_one_orders() -> None:
+    store, ca = SecretStore(), FakeAuthority()
+    store.secrets.clear()
+    async with running(store, ca, "r1") as one, running(store, ca, "r2") as two:
+        await eventually(lambda: one.issued() and two.issued())
+        await one.settle()
+        assert one.acme.thumbprint == two.acme.thumbprint != ""
+    assert ca.ordered == [NAME]
+
+
+async def test_a_certificate_survives_a_change_of_leader_and_an_edit_of_its_secret() -> None:
+    store, ca = SecretStore(), FakeAuthority(may_finish=lambda _: store.is_unavailable)
+    async with running(store, ca) as router:
+        await eventually(lambda: ca.ordered)
+        store.is_unavailable = True
+        store.secrets[NAME].version += 1
+        await eventually(lambda: router.acme.problem == "no leader")
+        ca.may_finish, store.is_unavailable = lambda _: True, False
+        await eventually(router.issued)
+    assert ca.ordered == [NAME]
+
+
+async def test_a_failure_delays_the_next_order_and_is_forgotten_with_its_route() -> None:
+    store, ca = SecretStore(), FakeAuthority("no such name")
+    async with running(store, ca) as router:
+        await eventually(router.problems)
+        await router.settle()
+        assert (ca.ordered, router.problems()) == ([NAME], ["no such name"])
+        names, router.names = router.names, HostNames()
+        await eventually(lambda: not router.problems())
+        ca.error, router.names = "", names
+        await eventually(router.issued)
+
+
+async def test_a_router_that_never_needed_a_name_leaves_its_failure() -> None:
+    store, ca = SecretStore(), FakeAuthority("no such name")
+    async with running(store, ca) as one, running(store, ca, "r2", names=HostNames()) as two:
+        await eventually(two.problems)
+        await two.settle()
+        await one.settle()
+    assert ca.ordered == [NAME]
+
+
+async def test_only_the_restarted_router_repeats_its_interrupted_order() -> None:
+    store, ca = SecretStore(), FakeAuthority(may_finish=lambda _: False)
+    async with running(store, ca, "r1"):
+        await eventually(lambda: ca.ordered)
+    ca.may_finish = lambda _: True
+    async with running(store, ca, "r2") as other:
+        await other.settle()
+        assert ca.ordered == [NAME]
+        async with running(store, ca, "r1"):
+            await eventually(other.issued)
+    async with running(store, ca, "r1") as router:
+        await router.settle()
+    assert ca.ordered == [NAME, NAME]
+
+
+async def test_routers_with_different_cas_each_order_once() -> None:
+    store, staging, production = SecretStore(), FakeAuthority(), FakeAuthority()
+    async with (
+        running(store, staging, "r1", AcmePolicy(STAGING)) as one,
+        running(store, production, "r2") as two,
+    ):
+        await eventually(lambda: len(one.issued()) == 2)
+        await one.settle()
+        await two.settle()
+        assert sorted(two.issued().values()) == [PRODUCTION, STAGING]
+    assert staging.ordered == production.ordered == [NAME]
+
+
+async def test_a_certificate_of_an_unknown_ca_is_stored_until_it_is_replaced() -> None:
+    store, ca = SecretStore(), FakeAuthority("rate limited")
+    pem = self_signed(NAME, organization="(STAGING) Let's Encrypt")
+    store.secrets[NAME] = SharedCertificate(name=NAME, version=2, values={"pem": pem.encode()})
+    async with running(store, ca) as router:
+        await eventually(router.problems)
+        assert router.acme.stored[NAME].pem == pem
+    ca.error = ""
+    async with running(store, ca) as router:
+        await eventually(lambda: router.issued() == {NAME: PRODUCTION})
+
+
+async def test_a_slow_dns_order_delays_no_http_order() -> None:
+    ca = FakeAuthority(may_finish=lambda hostname: hostname == NAME)
+    policy = AcmePolicy(PRODUCTION, frozenset({"*.example.org"}))
+    names = HostNames(frozenset({"*.example.org", NAME}))
+    async with running(SecretStore(), ca, policy=policy, names=names) as router:
+        await eventually(router.issued)
+    assert ca.ordered == ["*.example.org", NAME]
+
+
+async def test_routers_share_the_weekly_limit_of_automatic_names() -> None:
+    store, ca = SecretStore(), FakeAuthority()
+    policy = AcmePolicy(PRODUCTION, domain="apps.example.com", automatic_per_week=2)
+    names = HostNames(automatic=frozenset(f"{n}.apps.example.com" for n in "abcde"))
+    async with (
+        running(store, ca, "r1", policy, names) as one,
+        running(store, ca, "r2", policy, names) as two,
+    ):
+        await eventually(lambda: len(one.issued()) == 2)
+        await one.settle()
+        await two.settle()
+    assert sorted(ca.ordered) == ["a.apps.example.com", "b.apps.example.com"]

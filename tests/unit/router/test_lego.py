@@ -1,7 +1,7 @@
 """The command lines of lego 5, against a stand-in: Debian and conda-forge have no lego 5.
 
-The stand-in treats flags and accounts as lego 5.3 does. `test_acme.py` orders from a real CA with
-whichever lego is in PATH.
+The stand-in treats flags and accounts as lego 5.3 does. `test_lego_dns.py` orders from a real CA
+with whichever lego is in PATH.
 """
 
 import sys

@@ -6,6 +6,7 @@ from diegod.models.errors import DomainError, Reason
 from diegod.scheduler.alert_watch import GATHERED_S, AlertWatch
 from diegod.scheduler.core.alerts.alerting import MISSING_AFTER_S, OVER_AFTER_S, MemberReport
 from diegod.v1.cluster_pb2 import Alarm
+from diegod.v1.ingress_pb2 import GetIngressReply, IngressCertificate
 from diegod.world.ids import SeededIds
 from tests.unit.scheduler.in_memory_bbs import LOCK, BrainTestClient
 from tests.unit.scheduler.test_brain import Cluster, play
@@ -25,6 +26,7 @@ class Mailbox:
         self.tries = 0
         self.members = [MemberReport("bbs-1", ())]
         self.is_cut_off = False
+        self.routers: GetIngressReply | None = GetIngressReply()
 
     async def send(self, address: str, title: str, text: str) -> str:
         self.tries += 1
@@ -37,6 +39,9 @@ class Mailbox:
         if self.is_cut_off:
             raise DomainError(Reason.UNAVAILABLE, "nobody answers")
         return self.members
+
+    async def ingress(self) -> GetIngressReply | None:
+        return self.routers
 
     def watch(self, bbs: BrainTestClient, clock: LoopClock, ids: SeededIds) -> AlertWatch:
         return AlertWatch("prod", bbs, self, self, clock, ids, LOOK_S)
@@ -67,6 +72,30 @@ def test_once_at_its_beginning_and_once_at_its_end() -> None:
         )
         await cluster.until(lambda: not cluster.board.lock(LOCK).alerts, LOOK_S)
         await cluster.stays(box.heard(2), 600)
+
+    play(scenario, cells_look_every_s=LOOK_S)
+
+
+def test_an_expiring_certificate_is_resolved_only_by_a_complete_report() -> None:
+    box = Mailbox()
+    certificate = IngressCertificate(
+        name="shop.example.com", state=IngressCertificate.EXPIRING, fingerprint="ab" * 32
+    )
+
+    async def scenario(cluster: Cluster) -> None:
+        box.routers = GetIngressReply(certificates=[certificate])
+        cluster.start(alerts=box.watch)
+        await cluster.until(box.heard(1), 2 * LOOK_S)
+        await cluster.until(lambda: cluster.board.lock(LOCK).alerts, LOOK_S)
+        assert "shop.example.com" in box.told[0][1]
+        assert "diegod alerts show DiegodHttpsCertificateExpiring" in box.told[0][2]
+        assert "shop" not in cluster.board.lock(LOCK).alerts[0].about  # every user can read it
+        for unknown in (None, GetIngressReply(is_partial=True)):
+            box.routers = unknown
+            await cluster.stays(box.heard(1), 2 * OVER_AFTER_S)
+        box.routers = GetIngressReply()
+        await cluster.until(box.heard(2), OVER_AFTER_S + 3 * LOOK_S)
+        assert "resolved" in box.told[1][1]
 
     play(scenario, cells_look_every_s=LOOK_S)
 

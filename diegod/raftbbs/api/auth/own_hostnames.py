@@ -19,7 +19,7 @@ def hide_ingress(reply: GetIngressReply, domains: Collection[str], state: StateV
     suffixes = {router.domain for router in reply.routers} - {""}
     own = {
         hostname
-        for lrp in state.scan(DesiredLrp)
+        for _, lrp in state.tables.desired_lrps.scan(state.transaction)
         if lrp.domain in domains
         for hostname in _hostnames(lrp, suffixes)
     }

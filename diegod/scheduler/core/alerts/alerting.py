@@ -9,10 +9,12 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from diegod.models.network.certificate_states import ALARMING
 from diegod.models.timestamps import NS_PER_S, seconds, stamp
 from diegod.scheduler.core.alerts.problems import LastWork, is_looping, last_work, why_failed
 from diegod.scheduler.core.snapshot import ClusterSnapshot
 from diegod.v1.cluster_pb2 import Alarm
+from diegod.v1.ingress_pb2 import GetIngressReply, IngressCertificate
 from diegod.v1.record_pb2 import Alert, Cell
 
 #: A cell that is away for less has perhaps been restarted.
@@ -28,6 +30,7 @@ _OF_ALARM = {
     "certificate": "DiegodCertificateEnds",
     "disk": "DiegodBbsDiskFull",
 }
+_HTTPS_CERTIFICATE = "DiegodHttpsCertificateExpiring"
 _OTHER_ALARM = "DiegodBbsAlarm"
 #: The prefix of `Alarm.about` for a member's own certificates. Released members send this value.
 _OWN = "our own"
@@ -49,7 +52,10 @@ class MemberReport:
 
 
 def signs(
-    snapshot: ClusterSnapshot, now: float, members: Sequence[MemberReport]
+    snapshot: ClusterSnapshot,
+    now: float,
+    members: Sequence[MemberReport],
+    ingress: GetIngressReply | None = None,
 ) -> Mapping[AlertKey, str]:
     """All that people should know of at this moment, with a sentence each."""
     found = {**_of_cells(snapshot, now), **_of_lrps(snapshot, now)}
@@ -59,6 +65,7 @@ def signs(
             found[AlertKey("DiegodScheduleFailed", name)] = f"schedule {name} has failed: {why}"
     for member in members:
         found.update(_of_member(member))
+    found.update(_of_https(ingress.certificates if ingress is not None else ()))
     return {sign: found[sign][:WHAT_MAX] for sign in sorted(found)[:ALERTS_MAX]}
 
 
@@ -99,6 +106,21 @@ def _of_member(member: MemberReport) -> Iterator[tuple[AlertKey, str]]:
         yield AlertKey(_OF_ALARM.get(alarm.kind, _OTHER_ALARM), about), alarm.what
 
 
+def _of_https(certificates: Sequence[IngressCertificate]) -> Iterator[tuple[AlertKey, str]]:
+    """Every user can read what an alert is about, so that is a fingerprint and not a host name."""
+    for each in certificates:
+        if each.state not in ALARMING:
+            continue
+        is_early = each.state == IngressCertificate.NOT_YET_VALID
+        at = (each.not_before if is_early else each.not_after).ToDatetime()
+        what = (
+            f"the HTTPS certificate {each.name} is valid only {'from' if is_early else 'until'} "
+            f"{at:%Y-%m-%d %H:%M} UTC"
+        )
+        reason = f": {each.last_error}" if each.last_error else ""
+        yield AlertKey(_HTTPS_CERTIFICATE, each.fingerprint[:16]), what + reason
+
+
 def reviewed(
     known: Sequence[Alert],
     found: Mapping[AlertKey, str],
@@ -126,11 +148,17 @@ def reviewed(
 
 
 def gone(
-    known: Sequence[Alert], found: Collection[AlertKey], members: Sequence[MemberReport]
+    known: Sequence[Alert],
+    found: Collection[AlertKey],
+    members: Sequence[MemberReport],
+    ingress: GetIngressReply | None = None,
 ) -> Iterator[AlertKey]:
     """What goes on no more. Of members that say nothing nobody knows."""
     is_silent = any(member.alarms is None for member in members)
+    knows_certificates = ingress is not None and not ingress.is_partial
     for alert in known:
+        if alert.name == _HTTPS_CERTIFICATE and not knows_certificates:
+            continue
         is_alarm = alert.name in (*_OF_ALARM.values(), _OTHER_ALARM)
         if sign_of(alert) not in found and not (is_alarm and is_silent):
             yield sign_of(alert)

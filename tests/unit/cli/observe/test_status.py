@@ -6,6 +6,7 @@ from diegod.models.errors import DomainError, Reason
 from diegod.v1.brain_pb2 import Crowding, ExplainReply
 from diegod.v1.cell_pb2 import ControlCellReply, ControlCellRequest, ListCellsReply
 from diegod.v1.cluster_pb2 import GetStatusReply
+from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.record_pb2 import Cell
 from tests.unit.cli import records
 from tests.unit.cli.conftest import Run
@@ -20,6 +21,7 @@ def losing(cluster: FakeCluster) -> FakeCluster:
     cluster.calls = {
         "ClusterService/GetStatus": overview,
         "ClusterService/GetNetwork": records.a_network(),
+        "IngressService/Get": GetIngressReply(),
         "DomainService/List": records.domains(),
         "CellService/Control": ControlCellReply(),
         "BrainService/Explain": ExplainReply(),

@@ -10,6 +10,7 @@ from diegod.cli.record.peer_findings import NetworkFinding, peer_findings
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.cell_pb2 import GetCellReply, ListCellsReply
 from diegod.v1.cluster_pb2 import GetStatusReply
+from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.lrp_pb2 import ListInstancesReply
 from diegod.v1.record_pb2 import Cell, ContainerSubnet, NetworkPolicy, PeerProblem
 from diegod.v1.task_pb2 import ListTasksReply
@@ -128,6 +129,7 @@ def test_isolation_is_recommended_once_users_are_restricted() -> None:
 def split(cluster: FakeCluster) -> FakeCluster:
     cluster.calls = {
         "ClusterService/GetStatus": GetStatusReply(bbs=a_status(), cells={"PRESENT": 2}),
+        "IngressService/Get": GetIngressReply(),
         "ClusterService/GetNetwork": a_network(2, problems=[problem(1, 2, BLOCKED)]),
         "CellService/Get": GetCellReply(cell=a_cell()),
     }

@@ -58,6 +58,11 @@ CASES = {
     "DiegodBbsDiskFull": Case(
         {"diegod_bbs_free_disk_bytes": "1e9x9"}, {"diegod_bbs_free_disk_bytes": "9e9x9"}, 6
     ),
+    "DiegodHttpsCertificateExpiring": Case(
+        {"diegod_https_certificate_alarm_timestamp_seconds": "120x9"},
+        {"diegod_https_certificate_alarm_timestamp_seconds": "120 900x9"},
+        4,
+    ),
     "DiegodBackupOld": Case(
         {
             "diegod_bbs_backup_timestamp_seconds": "60x99",

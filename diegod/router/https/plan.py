@@ -1,0 +1,117 @@
+"""Decides which ACME certificates a router orders, and when. Pure.
+
+A wildcard is ordered only if an admin has listed it. Otherwise, any user who can add a route could
+get certificates in every zone that the DNS credentials control.
+"""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
+from math import inf
+
+from diegod.models.network.certificate_states import alarm_time, wildcard_for
+from diegod.router.https.needs import HostNames
+from diegod.router.https.stored import StoredOrder, order_for
+
+WEEK_S = 7 * 86_400.0
+_FIRST_RETRY_S = 900.0
+_RETRY_S_MAX = 86_400.0
+_RETRY_S_MIN = 10.0
+
+
+@dataclass(frozen=True)
+class AcmePolicy:
+    server: str
+    wildcards: frozenset[str] = frozenset()  # that may be ordered by DNS-01
+    domain: str = ""  # of the automatic host names
+    automatic_per_week: int = 20
+
+    def wildcard_of(self, hostname: str, *, is_automatic: bool) -> str:
+        """Return the allowed wildcard that covers a name, or ""."""
+        wildcard = wildcard_for(hostname)
+        # NAME.DOMAIN.apps.example.com needs one wildcard for each diegod domain.
+        is_implied = is_automatic and f"*.{self.domain}" in self.wildcards
+        return wildcard if is_implied or wildcard in self.wildcards else ""
+
+
+@dataclass(frozen=True)
+class PlannedOrder:
+    stored: StoredOrder
+    due_s: float  # 0: now; inf: never
+    is_automatic: bool = False
+    obstacle: str = ""  # why this router does not start it
+
+
+def plan_orders(
+    names: HostNames, stored: Mapping[str, StoredOrder], policy: AcmePolicy, now: float
+) -> list[PlannedOrder]:
+    """Return one order for each needed certificate: first those for routes."""
+    planned: dict[str, PlannedOrder] = {}
+    for hostname, is_automatic in _certificate_names(names, stored, policy, now):
+        if hostname not in planned:
+            order = order_for(hostname, policy.server, stored)
+            planned[hostname] = PlannedOrder(order, due_time(order, policy.server), is_automatic)
+    for hostname in names.routed:
+        if hostname.startswith("*.") and hostname not in planned:
+            why = "a wildcard requires DNS-01: add it to wildcards under [router.acme.dns]"
+            planned[hostname] = PlannedOrder(StoredOrder("", hostname), inf, obstacle=why)
+    recent = sorted(
+        each.automatic_since_s
+        for each in stored.values()
+        if each.server == policy.server and each.automatic_since_s > now - WEEK_S
+    )
+    return [_limited(each, recent, policy.automatic_per_week) for each in planned.values()]
+
+
+def due_time(order: StoredOrder, server: str) -> float:
+    """A certificate is renewed after two thirds of its lifetime, or at once for another CA."""
+    # A failure that release 0.2 recorded may have come from another CA.
+    not_before_s = 0.0 if order.problem and not order.server else order.not_before_s
+    return max(not_before_s, renewal_time(order, server))
+
+
+def renewal_time(order: StoredOrder, server: str) -> float:
+    if order.facts is None or order.issued_by != server:
+        return 0.0
+    return order.facts.not_after_s - order.facts.lifetime_s / 3
+
+
+def retry_delay_s(order: StoredOrder) -> float:
+    """CAs limit the rate of failures, but a renewal gets several attempts before the expiry."""
+    longest_s = _RETRY_S_MAX
+    if order.facts is not None:
+        longest_s = min(longest_s, max(_RETRY_S_MIN, order.facts.lifetime_s / 24))
+    return min(longest_s, _FIRST_RETRY_S * 2.0 ** min(order.failures, 10))
+
+
+def _certificate_names(
+    names: HostNames, stored: Mapping[str, StoredOrder], policy: AcmePolicy, now: float
+) -> Iterator[tuple[str, bool]]:
+    for hostname in sorted(names.routed):
+        wildcard = policy.wildcard_of(hostname, is_automatic=False)
+        if wildcard:
+            yield wildcard, False
+        if not hostname.startswith("*.") and (
+            not wildcard or _has_failed(order_for(wildcard, policy.server, stored), now)
+        ):
+            yield hostname, False
+    automatic = names.automatic if policy.automatic_per_week else ()
+    for hostname in sorted(automatic, key=lambda each: (each.count("."), each)):
+        yield policy.wildcard_of(hostname, is_automatic=True) or hostname, True
+
+
+def _has_failed(order: StoredOrder, now: float) -> bool:
+    """Then the routes below the wildcard get their own certificates by HTTP-01."""
+    facts = order.facts
+    is_usable = facts is not None and now < alarm_time(facts.not_before_s, facts.not_after_s)
+    return bool(order.problem) and not is_usable
+
+
+def _limited(order: PlannedOrder, recent: list[float], per_week: int) -> PlannedOrder:
+    """Automatic names must not use up the CA's weekly limit, which routes also need."""
+    if not order.is_automatic or order.stored.version or len(recent) < per_week:
+        return order
+    why = (
+        f"the limit of {per_week} new certificates a week for automatic host names is reached: "
+        "use DNS-01, or raise automatic_per_week under [router.acme]"
+    )
+    return replace(order, due_s=recent[-per_week] + WEEK_S, obstacle=why)
