@@ -142,10 +142,15 @@ async def test_routes_are_links_and_a_filter_can_be_bookmarked(tab: Tab, site: S
 
 async def test_canaries_are_marked_and_a_crash_is_shown_once(tab: Tab, site: Site) -> None:
     deploy(site, "out of memory")
+    reply = site.cluster.calls["LrpService/Get"]
+    paused = Rollout(state=Rollout.PAUSED, reason="web/2 crashed 6 times: out of memory")
+    reply.desired_lrp.rollout.CopyFrom(paused)
+    del reply.instances[:]
+    reply.instances.extend(site.board.instances_of("web"))
     await tab.until("document.querySelector('.boxes .canary')?.title == 'web/0, running, canary'")
     await show(tab, "lrp/web", "1 canary with 10% of the requests", "12 crashes", "web/3")
-    instances = "document.querySelector('[aria-label=Instances]').innerText"
-    assert "out of memory" not in await tab.value(instances)
+    await tab.until(f"{TEXT}.includes('web/2 crashed 6 times')")
+    assert (await tab.value(TEXT)).count("out of memory") == 1
     crashes = [Transition(revision=n + 1, state="CRASHED", detail="status 3") for n in range(6)]
     site.cluster.calls["EventService/Story"] = StoryReply(transitions=crashes)
     await show(tab, "lrp/web/0", "CRASHED 6 times")
@@ -153,6 +158,12 @@ async def test_canaries_are_marked_and_a_crash_is_shown_once(tab: Tab, site: Sit
     assert await tab.value(story) == 1
     await tab.value("document.querySelector('.unfold').click()")
     assert await tab.value(story) == 6
+
+
+async def test_alarms_about_the_same_thing_are_all_listed(tab: Tab, site: Site) -> None:
+    alarms = [{"about": "certificate problem", "text": name, "command": ""} for name in "ab"]
+    site.board.set_cluster({"leader": "bbs-1", "alarms": alarms})
+    await tab.until("document.querySelectorAll('#alarms li').length == 2")
 
 
 async def test_the_charts_of_an_lrp_have_units_and_limits(tab: Tab, site: Site) -> None:

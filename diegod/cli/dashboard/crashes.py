@@ -42,6 +42,19 @@ def _group(rows: Sequence[ActualLrp]) -> Mapping[str, Any]:
     }
 
 
+def without_reasons(text: str, instances: Iterable[ActualLrp]) -> str:
+    """Remove the reasons that `crash_groups` lists from a text that quotes them.
+
+    `web/0 crashed 9 times: out of memory` becomes `web/0 crashed 9 times`.
+    """
+    for group in crash_groups(instances):
+        summary, separator, output = group["reason"].partition(";")
+        parts = map(re.escape, re.split(r"\d+", output))
+        reason = re.escape(summary + separator) + r"\d+".join(parts)
+        text = re.sub(rf" \({reason}\)|: {reason}(?=$|[:)])", "", text) if summary else text
+    return text
+
+
 def with_crashes_folded(lines: Sequence[Line]) -> list[Line]:
     """Replace each series of equal crashes, and the restarts between them, with one line."""
     folded: list[Line] = []

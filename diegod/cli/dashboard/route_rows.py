@@ -3,6 +3,7 @@
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
 
+from diegod.cli.definition.route_warnings import unsupported_option_warnings
 from diegod.models.network.certificate_states import CertificatesByHost
 from diegod.models.network.maintenance import entry_for, target_of
 from diegod.models.network.route_option_text import option_texts, options_summary
@@ -98,7 +99,10 @@ class RouteRows:
             "options": list(option_texts(route)),
             "maintenance": None if entry is None else _maintenance(entry),
             "certificate": None if certificate is None else _certificate_key(certificate),
-            "problems": self._problems.get(route.hostname, []),
+            "problems": [
+                *self._problems.get(route.hostname, []),
+                *unsupported_option_warnings(self._ingress, [route]),
+            ],
         }
 
 
@@ -155,7 +159,16 @@ def _certificate(certificate: IngressCertificate) -> _Row:
     }
 
 
-def router_row(router: IngressRouter) -> _Row:
+def router_rows(ingress: GetIngressReply) -> list[_Row]:
+    """A router of release 0.2 reports nothing, but the BBS knows that it is connected."""
+    earlier = [
+        IngressRouter(node_id=node_id, is_reporting=True, version="0.2")
+        for node_id in ingress.earlier_router_ids
+    ]
+    return [_router(each) for each in (*ingress.routers, *earlier)]
+
+
+def _router(router: IngressRouter) -> _Row:
     return {
         "name": router.node_id,
         "is_reporting": router.is_reporting,

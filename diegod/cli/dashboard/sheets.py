@@ -4,12 +4,13 @@ The texts are the same as those of the commands. Data that updates live belongs 
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from diegod.cli.cell.queries import cell_fields
 from diegod.cli.dashboard import commands
 from diegod.cli.dashboard.commands import Command, command_line, in_domain
-from diegod.cli.dashboard.crashes import with_crashes_folded
+from diegod.cli.dashboard.crashes import with_crashes_folded, without_reasons
 from diegod.cli.lrp.history import version_view
 from diegod.cli.lrp.table import lrp_fields
 from diegod.cli.observe.explain import ActiveBrain, explained, explained_lrp
@@ -33,6 +34,8 @@ R = TypeVar("R")
 Sheet = Mapping[str, Any]
 
 KINDS = (LRP, TASK, CELL, SCHEDULE)
+#: The fields that would repeat the reason of a crash, which the page shows in one place.
+_QUOTING_CRASHES = ("status", "reason", "state", "cause")
 
 
 async def subject_of(client: "Client", kind: str, ref: str) -> Subject:
@@ -55,19 +58,23 @@ async def sheet(client: "Client", kind: str, ref: str, now: float, context: str 
     around = await read_cluster_facts(client)
     brain = ActiveBrain(client)
     tables, domain = [], _other_domain(client, subject)
+    instances = subject.instances if subject.lrp is not None else []
     if subject.lrp is not None and subject.index is None:
         first = await explained_lrp(client, subject.lrp, around, brain, now)
         versions = (await client.lrps.history(ref)).versions
+        for each in versions:
+            each.reason = without_reasons(each.reason, instances)
         tables = [table("Versions", version_view(now), versions)]
     else:
         first = (await explained(client, subject, around, brain, now))[0]
+        instances = instances if first.failed_because else []
     refusing = [each for each in first.placement.filters if each.refused] if first.placement else []
     if refusing and not first.cell:
         tables.append(table("Why it cannot be placed", filter_view(), refusing))
     return {
         "headline": headline(first),
-        "standing": _filled(fields(first, now)),
-        "fields": _filled(_fields(subject, now)),
+        "standing": _filled(fields(first, now), instances),
+        "fields": _filled(_fields(subject, now), instances),
         "tables": tables,
         "commands": [
             {"what": what, "command": command_line(in_domain(words, domain), context)}
@@ -82,6 +89,9 @@ async def story(client: "Client", kind: str, ref: str) -> Sheet:
     problems: list[str] = []
     name = ref if kind == LRP and "/" in ref else f"{kind}:{ref}"
     lines = await story_of(client, name, problems.append)
+    if kind == LRP and "/" not in ref:
+        instances = (await client.lrps.get(ref)).instances
+        lines = [replace(line, why=without_reasons(line.why, instances)) for line in lines]
     folded = with_crashes_folded(lines)
     return {
         "table": table("Story", story_view(), folded),
@@ -120,8 +130,14 @@ def _container(of: Task | ActualLrp | None) -> str:
     return of.task_guid if isinstance(of, Task) else of.instance_guid
 
 
-def _filled(pairs: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
-    return [(name, value) for name, value in pairs if value]
+def _filled(
+    pairs: Iterable[tuple[str, str]], instances: Sequence[ActualLrp]
+) -> list[tuple[str, str]]:
+    return [
+        (name, without_reasons(value, instances) if name in _QUOTING_CRASHES else value)
+        for name, value in pairs
+        if value
+    ]
 
 
 def _fields(subject: Subject, now: float) -> Iterable[tuple[str, str]]:

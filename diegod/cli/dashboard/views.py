@@ -11,7 +11,7 @@ from diegod.cli.dashboard import commands
 from diegod.cli.dashboard.board import Board
 from diegod.cli.dashboard.chart_sampler import ChartSampler
 from diegod.cli.dashboard.projects import ProjectFinder
-from diegod.cli.dashboard.route_rows import RouteRows, certificate_rows, router_row
+from diegod.cli.dashboard.route_rows import RouteRows, certificate_rows, router_rows
 from diegod.cli.dashboard.volume_rows import backed_up_volume, volume_row
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.ingress_pb2 import GetIngressReply
@@ -25,7 +25,7 @@ _View = Mapping[str, Any]
 _IsOwn = Callable[[str], bool]
 _NO_ROUTERS = (
     "No router has reported its ports and certificates, so routes have no links. Either no router "
-    "is running, or the cluster runs release 0.2."
+    "is running, or the routers or BBS members run release 0.2."
 )
 
 
@@ -83,7 +83,7 @@ class PageViews:
                 if is_own(row["domain"])
             ],
             "certificates": certificate_rows(ingress),
-            "routers": [router_row(each) for each in ingress.routers],
+            "routers": router_rows(ingress),
             "note": note,
         }
 

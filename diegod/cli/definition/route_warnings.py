@@ -17,6 +17,7 @@ from diegod.models.network.route_options import (
 from diegod.models.network.routes import route_name
 from diegod.models.network.workload_names import name_of
 from diegod.v1.definition_pb2 import HttpRoute, Routes
+from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.record_pb2 import DesiredLrp
 
 if TYPE_CHECKING:
@@ -84,6 +85,10 @@ async def router_warnings(client: "Client", routes: Sequence[HttpRoute]) -> list
         ingress = await client.ingress.get()
     except DomainError as error:  # the command itself has succeeded
         return [f"cannot check whether the routers support the route options: {error.message}"]
+    return unsupported_option_warnings(ingress, routes)
+
+
+def unsupported_option_warnings(ingress: GetIngressReply, routes: Sequence[HttpRoute]) -> list[str]:
     lacking = [
         (f"router {node_id} runs an earlier release", [*OPTION_NAMES])
         for node_id in ingress.earlier_router_ids

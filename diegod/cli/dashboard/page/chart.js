@@ -54,7 +54,8 @@ export function lineChart({ title, lines, format, least, isBinary = false, nothi
     x = (at) => right - ((right - left) * Math.max(0, end - at)) / windowS;
     const y = (value) => bottom - ((bottom - MARGIN.top) * value) / (count * step);
 
-    const ticks = Array.from({ length: count + 1 }, (_, n) => n);
+    const isEmpty = columns.flat().every((value) => value === null);
+    const ticks = Array.from({ length: isEmpty ? 1 : count + 1 }, (_, n) => n);
     keep(grid, ticks, (n) => n, () => draw("g", {}, draw("line"), draw("text")), ({ children: [line, label] }, n) => {
       place(line, { x1: left, x2: right, y1: y(n * step), y2: y(n * step) });
       place(label, { x: left - 6, y: y(n * step) + 4 });
@@ -74,7 +75,7 @@ export function lineChart({ title, lines, format, least, isBinary = false, nothi
     say(limitLabel, limit ? `limit ${format(limit)}` : "");
     set(limitMark, "visibility", !limit && "hidden");
     place(empty, { x: (left + right) / 2 });
-    say(empty, columns.flat().every((value) => value === null) ? nothing : "");
+    say(empty, isEmpty ? nothing : "");
 
     const selected = series.at.indexOf(selectedAt);
     const texts = columns.map((column) => column.at(selected) ?? null).map((value) => (value === null ? "–" : format(value)));

@@ -1,8 +1,8 @@
-// The live parts of an LRP's page: its project, canaries, crashes, charts, instances, routes and volumes.
+// The live parts of the pages of an LRP and an instance: links, crashes, charts, routes and volumes.
 import { fillSpans, keep, make, say, set } from "./elements.js";
 import { fieldList, linkTo, page } from "./layout.js";
 import * as lists from "./lists.js";
-import { canarySpan } from "./lrp_spans.js";
+import { canarySpan, lrpSpan } from "./lrp_spans.js";
 import { lrpCharts } from "./metrics.js";
 import { CHARTS_MS, polled } from "./polling.js";
 import { projectSource } from "./projects.js";
@@ -42,4 +42,12 @@ export function lrpParts(guid) {
     routeTable(routes, (route) => route.lrp === guid, false),
     volumeTable(volumes, (volume) => volume.lrps.includes(guid)),
   );
+}
+
+export function instanceLinks(name) {
+  const card = () => [...all("instance").values()].find((each) => each.name === name);
+  return fieldList(() => [
+    ["LRP", [lrpSpan(name.split("/")[0]), card()?.canary && canarySpan(all("lrp").get(card().lrp))]],
+    ["cell", card()?.cell && linkTo("cell", card().cell)],
+  ]);
 }

@@ -80,7 +80,9 @@ function draw(names) {
   const count = alarms.length ? counted(alarms.length, "item needs", "items need") : "Nothing needs";
   say(alarmCount, "leader" in cluster() ? `${count} attention` : "…");
   document.title = `${alarms.length ? `(${alarms.length}) ` : ""}${title} · diegod`;
-  keep(alarmList, alarms, (each) => `${each.about} ${each.command}`, newAlarm, fillAlarm);
+  const alike = Map.groupBy(alarms, (each) => `${each.about} ${each.command}`);
+  const keys = new Map([...alike].flatMap(([key, group]) => group.map((each, place) => [each, `${place} ${key}`])));
+  keep(alarmList, alarms, (each) => keys.get(each), newAlarm, fillAlarm);
   set(connection, "class", state === "live" && !silence ? "live" : "broken");
   say(connection, { live: silence ? `not live: ${silence}` : "live", connecting: "connecting", ended: "disconnected: run diegod dashboard again" }[state]);
 }

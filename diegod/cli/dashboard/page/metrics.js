@@ -11,12 +11,12 @@ const perInstance = (name) => [
 
 // `source`: the polled view `charts/GUID`.
 export function lrpCharts(source) {
-  const cpu = lineChart({ title: "CPU per instance", lines: perInstance("cpu"), format: percent, least: 4, nothing: "no data yet" });
+  const cpu = lineChart({ title: "CPU per instance", lines: perInstance("cpu"), format: percent, least: 4, nothing: "no data" });
   const memory = lineChart({
-    title: "Memory per instance", lines: perInstance("memory"), format: bytes, least: 4 * MB, isBinary: true, nothing: "no data yet",
+    title: "Memory per instance", lines: perInstance("memory"), format: bytes, least: 4 * MB, isBinary: true, nothing: "no data",
   });
   const requests = lineChart({
-    title: "Requests", format: rate, least: 2, nothing: "no data yet",
+    title: "Requests", format: rate, least: 2, nothing: "no data",
     lines: [{ field: "requests", label: "all", look: "main" }, { field: "failed", label: "failed", look: "failed" }],
   });
   const response = lineChart({

@@ -122,7 +122,7 @@ export function certificatesPage() {
 
 export function routersPage() {
   const state = (row) => (row.is_reporting
-    ? [{ text: "reporting", look: "state good" }]
+    ? [{ text: "connected", look: "state good" }]
     : [{ text: row.reported ? `no report for ${since(row.reported)}` : "no report", look: "state failed" }]);
   const columns = [
     { title: "Router", text: (row) => row.name },

@@ -2,7 +2,7 @@
 import { keep, make, say } from "./elements.js";
 import { commandList, fieldList } from "./layout.js";
 import * as lists from "./lists.js";
-import { lrpParts } from "./lrp_parts.js";
+import { instanceLinks, lrpParts } from "./lrp_parts.js";
 import { request } from "./polling.js";
 import { plainTable } from "./table.js";
 
@@ -106,12 +106,12 @@ function storyPart() {
   return { element: make("div", {}, content, toggle), update };
 }
 
-// What belongs to it and changes by itself.
+// The parts that are updated from the cards.
 function liveList(kind, ref) {
   if (kind === "cell") return lists.instances((row) => row.cell === ref);
   if (kind === "schedule") return lists.tasks((row) => row.schedule === ref);
   if (kind === "lrp" && !ref.includes("/")) return lrpParts(ref);
-  return null;
+  return kind === "lrp" ? instanceLinks(ref) : null;
 }
 
 // Whoever reads the end goes on reading the end; whoever has scrolled up stays there.

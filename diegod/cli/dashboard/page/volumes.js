@@ -74,6 +74,9 @@ export function volumesPage() {
   });
 }
 
+// The fields of the page already describe a single directory.
+const hasDetails = (directories) => directories.length > 1 || directories.some((each) => each.move_problem);
+
 export function volumePage(name) {
   const source = volumeSource();
   const about = fieldList((row) => [
@@ -106,7 +109,7 @@ export function volumePage(name) {
     "volume", name, [source], () => source.data.volumes.find((row) => row.name === name),
     about,
     { element: backups.element, update: (row) => backups.update(row.backups, (each) => each.task) },
-    { element: directories.element, update: (row) => directories.update(row.directories, (each) => each.index) },
+    { element: directories.element, update: (row) => directories.update(hasDetails(row.directories) ? row.directories : [], (each) => each.index) },
     commandList(),
   );
 }

@@ -1,6 +1,8 @@
 """A repeated crash is shown once, with a count."""
 
-from diegod.cli.dashboard.crashes import crash_groups, with_crashes_folded
+import pytest
+
+from diegod.cli.dashboard.crashes import crash_groups, with_crashes_folded, without_reasons
 from diegod.cli.observe.story_lines import Line, of_transition
 from diegod.raftbbs.store.stories import KEPT
 from diegod.v1.record_pb2 import ActualLrp, Change, Transition
@@ -44,6 +46,23 @@ def test_instances_are_grouped_by_reason() -> None:
         (1, False),
     ]
     assert (len(groups[0]["instances"]), groups[0]["more"]) == (8, 2)
+
+
+@pytest.mark.parametrize(
+    ("text", "shortened"),
+    [
+        (
+            f"paused (crashed 9 times: {REFUSED.format(1)}). Resume",
+            "paused (crashed 9 times). Resume",
+        ),
+        (f"restarted after 9 crashes ({REFUSED.format(2)})", "restarted after 9 crashes"),
+        ("crashed once: exited with status 1", "crashed once"),
+        ("crashed once: exited with status 137", "crashed once: exited with status 137"),
+    ],
+)
+def test_other_texts_do_not_repeat_a_listed_reason(text: str, shortened: str) -> None:
+    rows = [crashed(0, 9, REFUSED.format(7)), crashed(1, 1, "exited with status 1")]
+    assert without_reasons(text, rows) == shortened
 
 
 def test_a_crash_loop_is_one_line() -> None:
