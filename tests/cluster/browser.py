@@ -20,6 +20,8 @@ _OPTIONS = (
     "--remote-debugging-port=0",
 )  # fmt: skip
 _ENDPOINT = re.compile(rb"DevTools listening on (ws://\S+)")
+#: Chromium aborts its requests when a container of any test starts. The page repeats them.
+_NETWORK_CHANGED = "net::ERR_NETWORK_CHANGED"
 _START_S, _ANSWER_S, _UNTIL_S = 30.0, 20.0, 10.0
 
 
@@ -48,7 +50,8 @@ class Tab:
                 thrown = told["params"]["exceptionDetails"]
                 self.complaints.append(thrown.get("exception", thrown).get("description", ""))
             elif told["method"] == "Log.entryAdded":
-                self.complaints.append(told["params"]["entry"]["text"])
+                text = told["params"]["entry"]["text"]
+                self.complaints += [] if _NETWORK_CHANGED in text else [text]
 
     async def tell(self, method: str, **params: Any) -> Any:
         number = next(self._numbers)
@@ -70,7 +73,8 @@ class Tab:
             await self.tell(f"{domain}.enable")
 
     async def open(self, url: str) -> None:
-        await self.tell("Page.navigate", url=url)
+        while (await self.tell("Page.navigate", url=url)).get("errorText") == _NETWORK_CHANGED:
+            pass
 
     async def value(self, expression: str) -> Any:
         """Of a JavaScript expression; a promise is waited for."""

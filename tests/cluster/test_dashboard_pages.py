@@ -4,7 +4,9 @@ import json
 from collections.abc import AsyncIterator
 
 import pytest
+from aiohttp import web
 
+from diegod.cli.dashboard.server import DashboardServer
 from diegod.specs.compose.project import PROJECT_TAG, SERVICE_TAG
 from diegod.v1.container_pb2 import GetUsageReply
 from diegod.v1.event_pb2 import StoryReply
@@ -96,6 +98,24 @@ def deploy(site: Site, text: str = "connection refused") -> None:
     memory = {"memory_bytes": 48 << 20, "memory_bytes_max": 128 << 20}
     cell = usage.cells.add(cell_id="cell-1")
     cell.containers.add(instance_guid="i0", process_guid="web", usage=memory)
+
+
+@pytest.mark.parametrize("file", ["chart.js", "style.css"])
+async def test_the_page_reloads_if_a_file_fails_to_load(tab: Tab, monkeypatch, file: str) -> None:
+    serve, failing = DashboardServer._file, {file}
+
+    async def fail_once(self, request):
+        if request.match_info["file"] in failing:
+            failing.clear()
+            raise web.HTTPServiceUnavailable
+        return await serve(self, request)
+
+    monkeypatch.setattr(DashboardServer, "_file", fail_once)
+    async with a_site() as site:
+        await tab.open(f"{site.url}/?token={site.admission.new_token()}#/volumes")
+        is_styled = "getComputedStyle(document.body).marginTop == '0px'"
+        await tab.until(f"{is_styled} && {TEXT}.includes('No volumes')")
+    assert not failing
 
 
 async def test_an_empty_page_names_the_command_to_run(tab: Tab, site: Site) -> None:

@@ -5,7 +5,7 @@ const SLOWDOWN = 4; // a cluster that responds slowly is queried less often
 
 export async function request(path) {
   try {
-    const response = await fetch(path);
+    const response = await fetch(path).catch(() => fetch(path)); // load.js explains why one may fail
     if (response.headers.get("Content-Type")?.startsWith("application/json")) return await response.json();
     return { error: response.status === 404 ? "not found" : "disconnected: run diegod dashboard again" };
   } catch {
