@@ -217,8 +217,7 @@ async def test_a_hidden_or_closed_page_stops_polling(tab: Tab, site: Site) -> No
     counts = await tab.value("""(async () => {
       const { polled } = await import("./polling.js");
       let [requests, isHidden, timerSet] = [0, false, () => {}];
-      const original = fetch;
-      window.fetch = (path) => (requests++, original(path));
+      window.fetch = async () => (requests++, Response.json({}));
       window.setTimeout = (callback) => timerSet(callback);
       Object.defineProperty(document, "hidden", { get: () => isHidden });
       const nextTimer = () => new Promise((done) => (timerSet = done));
