@@ -58,7 +58,7 @@ async def show(tab: Tab, page: str, *texts: str) -> None:
     await tab.until(f"{json.dumps(texts)}.every((text) => {TEXT}.includes(text))")
 
 
-def deploy(site: Site, text: str = "connection refused") -> None:
+def deploy(site: Site, text: str = "timed out", crash: str = "out of memory") -> None:
     """A project with a canary, two crashed instances, routes, a certificate and a failed backup."""
     calls = site.cluster.calls
     lrp = calls["LrpService/Get"].desired_lrp
@@ -75,7 +75,7 @@ def deploy(site: Site, text: str = "connection refused") -> None:
     site.add(desired_lrp=lrp)
     site.add(actual_lrp=records.an_instance(0))
     site.add(actual_lrp=records.an_instance(1, definition_revision=9))
-    crashed = {"state": ActualLrp.CRASHED, "routable": False, "crash_reason": text}
+    crashed = {"state": ActualLrp.CRASHED, "routable": False, "crash_reason": crash}
     for index in (2, 3):
         row = records.an_instance(index, definition_revision=9, crash_count=6, **crashed)
         site.add(actual_lrp=row)
@@ -128,7 +128,7 @@ async def test_an_empty_page_names_the_command_to_run(tab: Tab, site: Site) -> N
 
 
 async def test_every_page_is_readable_and_shows_text_as_text(tab: Tab, site: Site) -> None:
-    deploy(site, MARKUP)
+    deploy(site, MARKUP, MARKUP)
     pages = (
         *("projects", "project/default", "lrps", "lrp/web", "routes", "route/web.example.com"),
         *("certificates", "certificate/site", "routers", "volumes", "volume/data"),
@@ -161,7 +161,7 @@ async def test_routes_are_links_and_a_filter_can_be_bookmarked(tab: Tab, site: S
 
 
 async def test_canaries_are_marked_and_a_crash_is_shown_once(tab: Tab, site: Site) -> None:
-    deploy(site, "out of memory")
+    deploy(site)
     reply = site.cluster.calls["LrpService/Get"]
     paused = Rollout(state=Rollout.PAUSED, reason="web/2 crashed 6 times: out of memory")
     reply.desired_lrp.rollout.CopyFrom(paused)
