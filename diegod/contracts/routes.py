@@ -31,6 +31,7 @@ class RouteTarget:
     #: Its share of new requests, relative to the other targets that are not draining: 0 to 256.
     #: With 0, only clients that already stick to the target may reach it. Since interface 1.5.
     weight: int = 1
+    is_canary: bool = False  # one of the canaries that have a share. Since interface 1.5
 
 
 @dataclass(frozen=True)

@@ -4,8 +4,9 @@ import hashlib
 import zlib
 from dataclasses import replace
 
-from diegod.contracts.routes import HttpRoute, ServicePort, TcpRoute
+from diegod.contracts.routes import HttpRoute, RouteTarget, ServicePort, TcpRoute
 from diegod.haproxy.state import ProxyBackend, ProxyServer
+from diegod.models.network.traffic_split import WEIGHT_MAX
 from diegod.router.rules.parts import RouteRules
 
 #: Only connection failures are retried. HAProxy has one counter for all kinds of retries, so it
@@ -14,6 +15,8 @@ from diegod.router.rules.parts import RouteRules
 _HTTP = ("mode http", "option http-server-close")
 #: HAProxy's consistent hash uses only the lowest 20 bits of a server's number.
 _SERVER_NUMBERS = 1_000_000
+#: The weight of an instance in a consistent hash. A canary can have four times as much.
+_HASH_WEIGHT = 64
 #: For a route whose rules HAProxy rejects. Without a backend, another route would get its requests.
 REJECTED = RouteRules(
     (
@@ -28,8 +31,8 @@ def http_backends(
     name: str, port: ServicePort | None, rules: RouteRules
 ) -> dict[str, ProxyBackend]:
     servers = servers_of(port) if port is not None else {}
-    if rules.numbers_servers:
-        servers = _numbered(servers)
+    if rules.numbers_servers and port is not None:
+        servers = _numbered(servers_of(_with_hash_weights(port)))
     options = " ".join(rules.server_options)
     return {name: ProxyBackend(servers, _HTTP + rules.lines, options)}
 
@@ -39,6 +42,22 @@ def servers_of(port: ServicePort) -> dict[str, ProxyServer]:
         each.instance_guid: ProxyServer(each.address, each.port, each.is_draining, each.weight)
         for each in port.targets
     }
+
+
+def _with_hash_weights(port: ServicePort) -> ServicePort:
+    """Scales the weights so that only those of canaries change with their share.
+
+    A consistent hash reassigns clients between any two servers whose weights change.
+    """
+    ready = [each for each in port.targets if not each.is_draining]
+    highest = max((each.weight for each in ready), default=0) or 1
+    usual = max((each.weight for each in ready if not each.is_canary), default=0) or highest
+    factor = min(_HASH_WEIGHT / usual, WEIGHT_MAX / highest)
+
+    def scaled(target: RouteTarget) -> RouteTarget:
+        return replace(target, weight=target.weight and max(1, round(target.weight * factor)))
+
+    return replace(port, targets=tuple(map(scaled, port.targets)))
 
 
 def _numbered(servers: dict[str, ProxyServer]) -> dict[str, ProxyServer]:

@@ -7,11 +7,12 @@ socket, to the HTTP frontend. The PROXY protocol carries the client's address to
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from diegod.contracts.routes import HttpRoute
+from diegod.contracts.routes import HttpOptions, HttpRoute
 from diegod.haproxy.quoting import word
 from diegod.haproxy.state import ProxyBackend
 from diegod.models.network.claims import wildcard_over
 from diegod.router.haproxy_backends import route_backend, servers_of
+from diegod.router.rules.https import RouterHttps, https_rules
 from diegod.router.rules.parts import RouteRules
 
 #: The backend for the connections that the router decrypts.
@@ -20,7 +21,6 @@ TERMINATE = "terminate"
 IS_PASSTHROUGH = "{ var(txn.sni_to) -m beg pass- }"
 _SOCKET = "unix@terminate.sock"
 _IS_HTTPS = "{ var(txn.proto) -m str https }"
-_HTTPS_PORT = 443
 
 
 def is_passthrough(route: HttpRoute) -> bool:
@@ -93,22 +93,18 @@ def misdirected_rules() -> list[str]:
     ]
 
 
-def redirect_rules(https_port: int) -> RouteRules:
+def redirect_rules(router: RouterHttps) -> RouteRules:
     """For the requests that match a passthrough route. None of them reaches its TLS port.
 
     An HTTPS request gets here if a wildcard has passthrough, and its own host name has routes for
     other paths only.
     """
-    port = "" if https_port in (0, _HTTPS_PORT) else f":{https_port}"
-    return RouteRules(
-        (
-            f"http-request set-var(txn.reason) str(no_route) if {_IS_HTTPS}",
-            "http-request return status 404 content-type text/plain"
-            f' string "no route matches this request\\n" if {_IS_HTTPS}',
-            "http-request set-var(txn.reason) str(redirect)",
-            f"http-request redirect prefix https://%[var(txn.host)]{port} code 308",
-        )
+    not_found = (
+        f"http-request set-var(txn.reason) str(no_route) if {_IS_HTTPS}",
+        "http-request return status 404 content-type text/plain"
+        f' string "no route matches this request\\n" if {_IS_HTTPS}',
     )
+    return RouteRules(not_found) + https_rules(HttpOptions(https_redirect=True, hsts_s=0), router)
 
 
 def _lookup(keyword: str, name: str, result: str, map_file: str) -> Iterator[str]:

@@ -8,7 +8,7 @@ change to a route's rules.
 """
 
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from diegod.contracts.routes import HttpOptions, RouteTable, ServicePort
 from diegod.haproxy.state import ProxyBackend, ProxyState
@@ -94,7 +94,8 @@ def router_proxy(
         if name in rejected:
             rules = REJECTED
         if passthrough.is_passthrough(route):
-            backends |= http_backends(name, None, passthrough.redirect_rules(tls_port))
+            redirect = passthrough.redirect_rules(replace(https, https_port=tls_port))
+            backends |= http_backends(name, None, redirect)
             routes[key], tcp_name = name, passthrough.passthrough_backend_name(route)
             backends[tcp_name] = passthrough.passthrough_backend(
                 route, is_rejected=name in rejected

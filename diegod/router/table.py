@@ -131,7 +131,9 @@ class RouteTables:
         for each, ip, host_port in reachable:
             guid = each.instance_guid
             is_draining = guid not in chosen
-            yield RouteTarget(guid, each.index, ip, host_port, is_draining, shares.get(guid, 1))
+            is_canary = 0 != service.split.canary_revision == each.definition_revision
+            weight = shares.get(guid, 1)
+            yield RouteTarget(guid, each.index, ip, host_port, is_draining, weight, is_canary)
 
 
 def _add_automatic(

@@ -148,7 +148,7 @@ def test_a_grpc_server_checks_client_certificates_through_the_router(site: Site)
         identity = {"private_key": client, "certificate_chain": client}
         until("the server reads the client's name", lambda: name(**identity) == b"ann")
         assert name() is None
-        assert site.request(host).status == 308
+        assert site.request(host).status == 301
         assert site.request(other, tls=True, headers={"Host": host}).status == 421
         assert site.request(other, tls=True).json["client"] == "127.0.0.1"
         site.run("lrp", "update", "vault", "--route-rm", host)

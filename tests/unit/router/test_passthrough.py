@@ -121,7 +121,7 @@ async def test_the_server_name_decides_who_terminates_tls(bench: Bench) -> None:
     for host in ("vault.example.com", "a.tenants.example.com"):
         assert " 421 " in await bench.get(host, sni="web.example.com")
         location = f"location: https://{host}:{bench.https_port}/a?b=%20c\r\n"
-        assert location in await bench.get(host, "/a?b=%20c", tls=False)
+        assert location in await bench.get(f"{host}:{bench.http_port}", "/a?b=%20c", tls=False)
     assert (await bench.emitter.requests())["vault"].requests == 3
 
 
@@ -134,7 +134,7 @@ async def test_the_application_receives_its_own_acme_challenges(bench: Bench) ->
     await bench.emitter.emit(
         RouteTable(http=routes, certificates=CERTIFICATES, acme_thumbprint="T")
     )
-    assert " 308 " in await bench.get("a.example.com", CHALLENGE, tls=False)
+    assert " 301 " in await bench.get("a.example.com", CHALLENGE, tls=False)
     assert "\r\n\r\nweb" in await bench.get("b.example.com", CHALLENGE, tls=False)
     assert " 421 " in await bench.get("b.example.com", CHALLENGE, sni="c.example.com")
     assert (await bench.get("c.example.com", CHALLENGE, tls=False)).endswith("token.T")

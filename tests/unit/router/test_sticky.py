@@ -52,3 +52,19 @@ async def test_clients_without_cookies_get_the_same_instance_from_every_router(f
         other = EchoRouter(folder)
         await other.serve(sticky(web, *web.targets))
         assert await assigned(other) == instances
+
+
+async def test_a_new_share_moves_clients_only_to_or_from_the_canary(folder: Path) -> None:
+    router = EchoRouter(folder)
+    with echo_service(instances=3) as web:
+        *others, canary = web.targets
+        await router.serve(sticky(web, *others))
+        before, on_canary = await assigned(router), []
+        for other_weight, canary_weight in ((1, 0), (19, 2), (3, 2), (1, 2)):  # 0%, 5%, 25%, 50%
+            targets = [replace(each, weight=other_weight) for each in others]
+            targets.append(replace(canary, weight=canary_weight, is_canary=True))
+            await router.serve(sticky(web, *targets))
+            now = await assigned(router)
+            assert all(new in (old, "web-2") for old, new in zip(before, now, strict=True))
+            on_canary.append(now.count("web-2"))
+        assert 0 == on_canary[0] <= on_canary[1] <= on_canary[2] < on_canary[3] < len(SOURCES)

@@ -115,3 +115,13 @@ def test_a_name_adds_a_host_name_below_its_domain_only() -> None:
         "db-1.shop.apps.test": "db-1",
         "db.shop.apps.test": "db-1",
     }
+
+
+def test_the_ready_canaries_share_their_percentage() -> None:
+    web = service("web", HttpRoute(hostname="a", path="/", port=8080))
+    web.split.canary_revision, web.split.canary_percent = 9, 10
+    old, canary, unready = instance("web", 0), instance("web", 1), instance("web", 2, DRAINING)
+    canary.definition_revision = unready.definition_revision = 9
+    targets = made(web, old, canary, unready).http[0].to.targets
+    ready = [(each.weight, each.is_canary) for each in targets if not each.is_draining]
+    assert ready == [(9, False), (1, True)]
