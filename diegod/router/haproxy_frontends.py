@@ -38,6 +38,8 @@ _CHALLENGE = (
     " if { path_reg ^/\\.well-known/acme-challenge/[A-Za-z0-9_-]+$ }"
 )
 
+#: With "Host: web.test/public", a request for /admin would match the route of /public.
+_HAS_INVALID_HOST = "{ req.fhdr(host) -m sub / , }"
 HEADER_KB = 64
 _HEADER_LINES_MAX = 1024
 _BYTES_PER_HEADER_LINE = 8
@@ -118,9 +120,9 @@ def http_frontend(
         """ 'req.hdr(host),regsub(":[0-9]*$",""),regsub("[.]$",""),lower'""",
         *(passthrough.host_rules(names_file) if names_file else []),
         *([challenge] if acme_thumbprint else []),
-        # With "Host: web.test/public", a request for /admin would match the route of /public.
+        f"    http-request set-var(txn.reason) str(bad_request) if {_HAS_INVALID_HOST}",
         "    http-request return status 400 content-type text/plain"
-        ' string "the Host header is invalid\\n" if { req.fhdr(host) -m sub / , }',
+        f' string "the Host header is invalid\\n" if {_HAS_INVALID_HOST}',
         f"    http-request set-var(txn.to) var(txn.host),concat(,txn.path,/),{look}",
         "    http-request set-var(txn.to) "
         f'\'var(txn.host),regsub("^[^.]+","*"),concat(,txn.path,/),{look}\' unless {found}',

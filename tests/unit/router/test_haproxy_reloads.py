@@ -60,7 +60,9 @@ async def test_open_connections_get_the_current_routes_and_instances(folder: Pat
         plain, removed = await kept_alive(stack, port), await kept_alive(stack, port)
         tls = await kept_alive(stack, secure, "http/1.1")
         h2 = Http2(*await stack.enter_async_context(connected(secure, "h2", "127.0.0.2")))
-        assert (await h2.get("web.test")).startswith("a\n")
+        other = Http2(*await stack.enter_async_context(connected(secure, "h2", "127.0.0.3")))
+        for each in (h2, other):
+            assert (await each.get("web.test")).startswith("a\n")
 
         for number in range(3):
             route = HttpRoute("web.test", "/", new, versioned(number))
@@ -82,6 +84,7 @@ async def test_open_connections_get_the_current_routes_and_instances(folder: Pat
                 "x-forwarded-for: 127.0.0.2",
                 f"x-forwarded-proto: {scheme}",
             ]
+        assert "x-forwarded-for: 127.0.0.3\n" in await other.get("web.test")
         assert (await next_response(removed, port, "removed.test")).startswith("no route")
         assert (await h2.get("removed.test")).startswith("no route")
 
