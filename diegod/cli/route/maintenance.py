@@ -76,9 +76,6 @@ async def maintenance(
             session.say(f"{hostname}{path}: maintenance mode {state} in domain {domain}")
         if denied:
             raise denied[0]
-        if enabled and (earlier := (await client.ingress.get()).earlier_router_ids):
-            names = ", ".join(earlier)
-            session.say(f"warning: these routers ignore maintenance mode until upgraded: {names}")
     if session.output not in (Output.TABLE, Output.WIDE):
         print_rows(session, row_view(), rows)
 

@@ -23,6 +23,8 @@ _SHA1 = re.compile(r"\{SHA\}([A-Za-z0-9+/]{27}=)")
 _DEFAULT_ROUNDS = 5000
 #: The start of a hash in any well-known format, also with the doubled $ of a Compose file.
 _HASH = r"(?:\$\$?(?:apr1|2[abxy]|[1567y]|gy|argon2\w*|scrypt|pbkdf2[\w-]*)\$|\{(?:S?SHA|PLAIN)\})"
+#: The keys of an htpasswd file in the secrets of Compose, ingress-nginx and Traefik.
+_FILE_KEYS = ("value", "auth", "users")
 _USER_NAME = re.compile(r"[^\x00-\x1f\x7f:]{1,255}")
 _CREATE = "Create the entry with: htpasswd -nB USER"
 
@@ -70,7 +72,7 @@ def _users_of_key(key: str, value: bytes, salt: str) -> Iterator[tuple[str, Rout
         text = value.decode("utf-8-sig").rstrip("\r\n")
     except UnicodeDecodeError:
         raise UnusableSecretError(f"{place} is not UTF-8 text") from None
-    if not (key.endswith("htpasswd") or "\n" in text or re.match(f"[^:]+:{_HASH}", text)):
+    if not _is_file(key, text):
         is_hash = re.match(_HASH, text)
         yield place, (_hashed if is_hash else _plain)(place, key, text, salt)
         return
@@ -82,6 +84,12 @@ def _users_of_key(key: str, value: bytes, salt: str) -> Iterator[tuple[str, Rout
         if not colon or not _USER_NAME.fullmatch(name):
             raise UnusableSecretError(f"{place} is not of the form USER:HASH. {_CREATE}")
         yield place, _hashed(place, name, rest.partition(":")[0], salt)  # a comment may follow
+
+
+def _is_file(key: str, text: str) -> bool:
+    if key.endswith("htpasswd") or (key in _FILE_KEYS and ":" in text):
+        return True
+    return "\n" in text or re.match(f"[^:]+:{_HASH}", text) is not None
 
 
 def _plain(place: str, name: str, password: str, salt: str) -> RouteUser:

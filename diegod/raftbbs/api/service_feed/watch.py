@@ -16,13 +16,13 @@ from diegod.raftbbs.api.cluster.earlier_routers import EarlierRouters
 from diegod.raftbbs.api.member_handle import MemberHandle, unhurried
 from diegod.raftbbs.api.service_feed.network_stream import PROGRESS_S, NetworkStreams
 from diegod.raftbbs.api.service_feed.rows import ROWS_PER_REPLY, add_proxy_rows
-from diegod.raftbbs.api.service_feed.withheld_routes import adapt
+from diegod.raftbbs.api.service_feed.withheld_routes import adapt, resend_for_maintenance
 from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.feed import FeedWatcher, Interest
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal, Role
-from diegod.v1.record_pb2 import ActualLrp, Change, Domain
+from diegod.v1.record_pb2 import ActualLrp, Change, Domain, RouteMaintenance
 
 _INTEREST = Interest(frozenset({"desired_lrp", "actual_lrp", "domain"}))
 #: Raising the format is not a change of a row, but the cells join the network right after it.
@@ -63,7 +63,15 @@ class ServiceWatch:
                     self._earlier.notice(caller.id)
                 yield reply
 
-    def _adapted(self, reply: WatchServicesReply, supported: frozenset[str]) -> WatchServicesReply:
+    def _adapted(
+        self,
+        reply: WatchServicesReply,
+        supported: frozenset[str],
+        maintenance: dict[str, list[RouteMaintenance]],
+    ) -> WatchServicesReply:
+        if features.ROUTE_OPTIONS not in supported and reply.maintenance:
+            with self._handle.state() as state:
+                resend_for_maintenance(reply, maintenance, state)
         if not supported >= features.ROUTER_FEATURES and (reply.services or reply.instances):
             with self._handle.state() as state:
                 adapt(reply, supported, state)
@@ -79,13 +87,14 @@ class ServiceWatch:
         feed, supported = self._handle.member.feed, features.of_router(request.features)
         # Subscribed before anything is read: what happens meanwhile waits in the queue.
         watcher = feed.subscribe(_UNTIL_NETWORK if wants_network else _INTEREST)
+        maintenance: dict[str, list[RouteMaintenance]] = {}
         try:
             position = request.from_revision
             async for reply in self._beginning(request.from_revision):
                 position = max(position, reply.revision)
-                yield self._adapted(reply, supported)
+                yield self._adapted(reply, supported, maintenance)
             async for reply in self._live(watcher, position):
-                yield self._adapted(reply, supported)
+                yield self._adapted(reply, supported, maintenance)
         finally:
             feed.unsubscribe(watcher)
 

@@ -1,6 +1,7 @@
 """Basic authentication and maintenance mode, from a real BBS member to a route table."""
 
 import asyncio
+from contextlib import aclosing
 from pathlib import Path
 
 from diegod.contracts.routes import MaintenanceMode
@@ -129,3 +130,23 @@ async def test_maintenance_reaches_routers_and_only_closes_its_domain(tmp_path: 
             await stream.aclose()
         audit = (await teams.call(ADMIN, "AuditService/List", user=SHOP.id)).entries
         assert [e.cause for e in audit] == [f"maintenance {e} for a.test" for e in ("on", "off")]
+
+
+async def test_a_router_of_an_earlier_release_closes_a_route_in_maintenance(tmp_path: Path) -> None:
+    async def ports() -> dict[str, int]:
+        while not directory.take(await anext(stream)):
+            pass
+        table = RouteTables(str, "localhost").table(directory)
+        return {each.hostname: each.to.port for each in table.http}
+
+    async with two_teams(tmp_path / "m1") as teams, asyncio.timeout(30):
+        await teams.lrp(SHOP, service("web", "shop", "a.test", "b.test"))
+        directory, watch = ServiceDirectory(), teams.handlers[f"{_RING}/WatchServices"]
+        async with aclosing(watch(ring.WatchServicesRequest(), ROUTER)) as stream:
+            before = await ports()
+            assert set(before.values()) == {80}
+            for enabled in (True, False):
+                given = {"domain": "shop", "hostname": "a.test", "enabled": enabled}
+                await teams.call(SHOP, "DomainService/SetMaintenance", **given)
+                withheld = dict.fromkeys(before, 0) | {"b.test": 80}
+                assert await ports() == (withheld if enabled else before)
