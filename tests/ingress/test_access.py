@@ -1,0 +1,112 @@
+"""Basic authentication, allow-lists, rate limits, maintenance and error pages with real apps."""
+
+import base64
+import json
+from collections import Counter
+from pathlib import Path
+
+import pytest
+
+from tests.cluster.waiting import until
+from tests.ingress.site import Site
+from tests.unit.models.network.password_hashes import APR1, HTPASSWD, PASSWORD
+
+pytestmark = pytest.mark.timeout(600)
+
+
+def login(user: str, password: str = PASSWORD) -> dict[str, str]:
+    return {"Authorization": f"Basic {base64.b64encode(f'{user}:{password}'.encode()).decode()}"}
+
+
+def test_basic_authentication_follows_its_secret(site: Site) -> None:
+    def status(user: str, password: str = PASSWORD) -> int:
+        return site.request(host, tls=True, headers=login(user, password)).status
+
+    site.run("secret", "set", "staff", "htpasswd=-", given=HTPASSWD.encode())
+    host = site.start("private", "django", "--basic-auth", "staff")
+    until("the application responds", lambda: status("bcrypt") == 200)
+    assert site.request(host, tls=True).headers["WWW-Authenticate"].startswith("Basic realm=")
+    assert status("bcrypt", "wrong") == 401
+    assert "authorization" not in site.request(host, headers=login("sha512")).json["headers"]
+    site.run("secret", "set", "staff", "ann=-", given=b"first\n")
+    until("the new user can sign in", lambda: status("ann", "first") == 200)
+    site.run("secret", "set", "staff", "ann=-", given=b"second\n")
+    until("the old password is rejected", lambda: status("ann", "first") == 401)
+    assert "still used" in site.dev.run("secret", "rm", "staff").err
+    broken = site.dev.run("secret", "set", "staff", "bob=-", given=APR1.encode())
+    assert "htpasswd -nB" in broken.err
+
+    site.router.kill()
+    site.router.start()
+    seen = Counter[int]()
+
+    def has_restarted() -> bool:
+        seen[status("ann", "second")] += 1
+        return site.router.is_ready()
+
+    until("the router has restarted", has_restarted)
+    assert (seen.keys(), status("ann", "second")) == ({200}, 200)
+
+
+def test_a_rollback_to_a_deleted_secret_closes_the_route(site: Site) -> None:
+    site.run("secret", "set", "former", "ann=-", given=PASSWORD.encode())
+    host = site.start("former", "express", "--basic-auth", "former")
+    site.run("lrp", "update", "former", "--env", "VERSION=2")
+    site.run("route", "set", host, "--unset", "basic-auth")
+    site.run("secret", "rm", "former")
+    until("the route is open", lambda: site.request(host).status == 200)
+    site.run("lrp", "rollback", "former")
+    until("the route is closed", lambda: b"Signing in" in site.request(host).body)
+    assert site.request(host, headers=login("ann")).status == 503
+    until("status reports it", lambda: 'secret "former"' in site.run("status").out)
+    site.run("secret", "set", "former", "ann=-", given=PASSWORD.encode())
+    until("the route works", lambda: site.request(host, headers=login("ann")).status == 200)
+    until("the router is ready", site.router.is_ready)
+
+
+def test_express_gets_no_spelling_of_a_path_with_an_allow_list(site: Site) -> None:
+    host = site.start("office", "express")
+    assert site.request(host, "/PAGE").body.startswith(b"<p>")  # Express ignores case
+    site.run("lrp", "update", "office", "--route", f"{host}/page", "--allow-from", "192.0.2.0/24")
+    until("the path is protected", lambda: site.request(host, "/page").status == 403)
+    forged = {"X-Forwarded-For": "192.0.2.1", "X-Real-IP": "192.0.2.1"}
+    for path in ("/page", "/PAGE", "/page/", "//page", "/%70age", "/x/../page", "/page;x"):
+        assert site.request(host, path, headers=forged, tls=True).status == 403, path
+    assert site.request(host, "/a//b/../%63;d").json["path"] == "/a//b/../%63;d"
+    site.run("route", "set", f"{host}/page", "--allow-from", "127.0.0.1")
+    until("the client is allowed", lambda: site.request(host, "/page").status == 200)
+
+
+def test_maintenance_and_error_pages_outlast_updates(site: Site, tmp_path: Path) -> None:
+    def status() -> int:
+        return site.request(host, tls=True).status
+
+    (tmp_path / "page.html").write_text("<h1>Sorry, 100% our fault</h1>\n")
+    page = (tmp_path / "page.html").read_bytes()
+    flags = [f"--error-page={each}={tmp_path}/page.html" for each in (413, 429, 503, 504)]
+    host = site.start("shop", "django", *flags, "--response-timeout", "2s", "--max-body", "1m")
+    assert site.request(host, "/status/503").body == b"from Django"
+    timed_out = site.request(host, "/slow?s=4")
+    assert (timed_out.status, timed_out.body) == (504, page)
+    too_large = site.request(host, method="POST", headers={"Content-Length": "9000000"})
+    assert (too_large.status, too_large.body) == (413, page)
+
+    site.run("route", "maintenance", host, "on")
+    until("the site is closed", lambda: site.request(host).body == page)
+    assert host in site.run("status").out
+    site.run("lrp", "update", "shop", "--env", "VERSION=2")
+    assert status() == 503
+    site.run("lrp", "rollback", "shop")
+    closed = site.request(host)
+    assert (closed.status, closed.headers["Retry-After"], closed.body) == (503, "60", page)
+    routes = map(json.loads, site.run("route", "ls", "-o", "json").out.splitlines())
+    assert [each["route"] for each in routes if each["maintenance"]] == [f"{host}/"]
+    site.run("route", "maintenance", host, "on", "--allow-from", "127.0.0.0/8")
+    until("the operator reaches the site", lambda: status() == 200)
+    site.run("route", "maintenance", host, "off")
+    assert f"maintenance off for {host}" in site.run("audit").out
+
+    site.run("route", "set", host, "--rate-limit", "3/1h")
+    until("the limit applies", lambda: status() == 429)
+    limited = site.request(host, method="POST")
+    assert (limited.status, limited.headers["Retry-After"], limited.body) == (429, "3600", page)
