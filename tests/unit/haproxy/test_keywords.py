@@ -9,8 +9,12 @@ import re
 
 from diegod.cellruntime.services.proxying import MapFiles, ProxyListeners, ProxyStateBuilder
 from diegod.contracts.routes import (
+    BasicAuth,
+    BasicAuthUser,
+    ClientRateLimit,
     HttpOptions,
     HttpRoute,
+    MaintenanceMode,
     RouteTable,
     RouteTarget,
     ServicePort,
@@ -44,6 +48,8 @@ DIRECTIVES = {
     *("tcp-request content set-var", "tcp-request content reject"),
     *("log", "log-format", "option dontlognull"),
     *("tcp-request content set-dst", "tcp-request content set-dst-port"),
+    *("http-request set-map", "http-error", "userlist", "user"),
+    *("stick-table", "http-request sc-inc-gpc0", *(f"http-request track-sc{n}" for n in range(3))),
     *("tcp-request inspect-delay", "http-request redirect"),
     *("balance hdr", "hash-type consistent", "use-server", "http-response add-header"),
     *("compression algo gzip", "compression type", "http-reuse always", "option http-keep-alive"),
@@ -51,6 +57,8 @@ DIRECTIVES = {
     *("http-after-response set-header", "http-after-response del-header"),
 }
 CONVERTERS = {"bytes", "concat", "field", "json", "lower", "map_beg", "map_str", "regsub", "strcmp"}
+CONVERTERS |= {"hex", "hmac", "ipmask", "length", "secure_memcmp", "sha1", "table_gpc0_rate"}
+CONVERTERS |= {"url_dec"}
 
 OPTIONS = HttpOptions(
     https_redirect=True,
@@ -66,6 +74,15 @@ OPTIONS = HttpOptions(
     max_body_bytes=1,
     protocol="http2",
 )
+_USERS = (BasicAuthUser("a", "crypt", "x"), BasicAuthUser("b", "sha1", "x"))
+_ACCESS = HttpOptions(
+    basic_auth=BasicAuth("default/staff", _USERS, "salt"),
+    allow_from=("::1",),
+    rate_limit=ClientRateLimit(1, 1000, ""),
+    maintenance=MaintenanceMode(("::1",)),
+    protected_paths=("/admin",),
+    error_pages=((503, "x"),),
+)
 
 
 def generated_lines() -> list[str]:
@@ -75,6 +92,7 @@ def generated_lines() -> list[str]:
         http=(
             HttpRoute("a.test", "/", web),
             HttpRoute("b.test", "/b", web, OPTIONS),
+            HttpRoute("access.test", "/", web, _ACCESS),
             HttpRoute("tls.test", "/", web, HttpOptions(protocol="tls", allow_from=("::1/128",))),
         ),
         tcp=(TcpRoute(25, web, proxy_protocol=True),),
