@@ -2,11 +2,17 @@
 
 import base64
 import json
+import re
 from collections import Counter
+from contextlib import closing
+from http.client import HTTPConnection
 from pathlib import Path
 
 import pytest
 
+from diegod.process.ports import free_ports
+from tests.cluster.roles import Processes, new_site, write_settings
+from tests.cluster.terminal import new_terminal
 from tests.cluster.waiting import until
 from tests.ingress.site import Site
 from tests.unit.models.network.password_hashes import APR1, HTPASSWD, PASSWORD
@@ -16,6 +22,16 @@ pytestmark = pytest.mark.timeout(600)
 
 def login(user: str, password: str = PASSWORD) -> dict[str, str]:
     return {"Authorization": f"Basic {base64.b64encode(f'{user}:{password}'.encode()).decode()}"}
+
+
+def http_status(port: int, host: str, path: str, headers: dict[str, str]) -> int:
+    """Return 0 if nothing listens on the port."""
+    with closing(HTTPConnection("127.0.0.1", port, timeout=30)) as connection:
+        try:
+            connection.request("GET", path, headers={"Host": host, **headers})
+        except ConnectionRefusedError:
+            return 0
+        return connection.getresponse().status
 
 
 def test_basic_authentication_follows_its_secret(site: Site) -> None:
@@ -28,6 +44,8 @@ def test_basic_authentication_follows_its_secret(site: Site) -> None:
     assert site.request(host, tls=True).headers["WWW-Authenticate"].startswith("Basic realm=")
     assert status("bcrypt", "wrong") == 401
     assert "authorization" not in site.request(host, headers=login("sha512")).json["headers"]
+    site.run("route", "set", host, "--https-redirect")
+    until("HTTP is redirected before the prompt", lambda: site.request(host).status == 301)
     site.run("secret", "set", "staff", "ann=-", given=b"first\n")
     until("the new user can sign in", lambda: status("ann", "first") == 200)
     site.run("secret", "set", "staff", "ann=-", given=b"second\n")
@@ -46,6 +64,45 @@ def test_basic_authentication_follows_its_secret(site: Site) -> None:
 
     until("the router has restarted", has_restarted)
     assert (seen.keys(), status("ann", "second")) == ({200}, 200)
+
+
+def test_the_router_of_diegod_dev_protects_automatic_host_names(site: Site) -> None:
+    def status(path: str, headers: dict[str, str]) -> int:
+        return http_status(port, "local.localhost", path, headers)
+
+    port = int(re.findall(r"http://NAME\.localhost:([0-9]+)", site.dev.output)[0])
+    site.run("secret", "set", "local", "ann=-", given=PASSWORD.encode())
+    host = site.start("local", "express")
+    site.run("lrp", "update", "local", "--route", f"{host}/page", "--basic-auth", "local")
+    until("the automatic name needs a password", lambda: status("/page", {}) == 401)
+    assert (status("/page", login("ann")), status("/PAGE", {}), status("/", {})) == (200, 403, 200)
+    site.run("route", "maintenance", "local.localhost", "on")
+    until("the automatic name is closed", lambda: status("/", {}) == 503)
+    site.run("route", "maintenance", "local.localhost", "off")
+
+
+def test_a_cell_that_runs_a_router_needs_no_router_certificate(tmp_path: Path) -> None:
+    site, [port] = new_site(new_terminal(tmp_path / "home")), free_ports(1)
+    site.add("bbs", "bbs-1")
+    cell = site.add("cell", "cell-1")
+    site.issue("user", "alice", site.folder / "alice")
+    site.furnish()
+    settings = site.settings(cell)
+    settings["cell"]["router"] = True
+    settings["router.emitters.haproxy"] = {"address": "127.0.0.1", "http_port": port}
+    write_settings(cell, settings)
+    site.init_stores()
+    processes = Processes(site)
+    try:
+        processes.start("bbs-1", "cell-1")
+        user = site.user()
+        user.run("secret", "set", "staff", "ann=-", given=PASSWORD.encode()).succeeded()
+        flags = ("-n", "0", "--port", "80", "--route", "a.test", "--basic-auth", "staff")
+        user.run("lrp", "run", "web", *flags, "--", "/bin/true").succeeded()
+        until("the route needs a password", lambda: http_status(port, "a.test", "/", {}) == 401)
+        assert http_status(port, "a.test", "/", login("ann")) == 503  # it has no instance
+    finally:
+        processes.end()
 
 
 def test_a_rollback_to_a_deleted_secret_closes_the_route(site: Site) -> None:

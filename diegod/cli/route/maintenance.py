@@ -16,6 +16,8 @@ from diegod.models.errors import DomainError, Reason
 from diegod.models.network.host_names import hostname_problems, split_route
 from diegod.models.network.route_option_rules import network_problem
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
+from diegod.v1.definition_pb2 import HttpRoute
+from diegod.v1.record_pb2 import RouteMaintenance
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -26,7 +28,7 @@ class Switch(StrEnum):
     OFF = "off"
 
 
-@verb(app, "maintenance")
+@verb(app, "maintenance", finds_names=True)
 async def maintenance(
     session: Session,
     route: Annotated[
@@ -96,16 +98,21 @@ async def _domains_of(client: "Client", hostname: str, path: str, enabled: bool)
     """
     if isinstance(client.domain, FlaggedDomain) and client.domain:
         return [client.domain]
-    paths = (path.rstrip("/") or "/",) if path else None
     routes = [(lrp.domain, each) for lrp in await client.lrps.list() for each in lrp.routes.http]
-    found = {d for d, e in routes if e.hostname == hostname and (not paths or e.path in paths)}
+    closed = []
     if not enabled:  # the route may have been removed since
-        rows = (status.domain for status in await client.domains.list())
-        closed = {
-            row.domain
-            for row in rows
-            for e in row.maintenance
-            if e.hostname == hostname and (not paths or e.path in paths)
-        }
-        found = closed or found
-    return sorted(found) or [client.domain or DEFAULT_DOMAIN]
+        rows = [status.domain for status in await client.domains.list()]
+        closed = [(row.domain, each) for row in rows for each in row.maintenance]
+    found = (
+        _matching(closed, hostname, path)
+        or _matching(routes, hostname, path)
+        or _matching(routes, hostname, "")
+    )
+    return found or [client.domain or DEFAULT_DOMAIN]
+
+
+def _matching(
+    by_domain: Sequence[tuple[str, HttpRoute | RouteMaintenance]], hostname: str, path: str
+) -> list[str]:
+    wanted = path and (path.rstrip("/") or "/")
+    return sorted({d for d, e in by_domain if e.hostname == hostname and wanted in ("", e.path)})

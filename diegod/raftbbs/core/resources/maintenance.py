@@ -65,7 +65,7 @@ def _unknown_route(view: View, command: c.SetMaintenance) -> Refused | None:
         return None
     return Refused(
         Reason.RESOURCE_NOT_FOUND,
-        f"domain {command.domain} has no route {command.hostname}{command.path}: "
+        f'route "{command.hostname}{command.path}" not found in domain {command.domain}: '
         "diegod route ls lists the routes",
     )
 
