@@ -221,10 +221,10 @@ class Haproxy:
             except background.BackgroundError as error:
                 if not tries_left or not hands_over:
                     raise HaproxyError(str(error)) from None
-        started = (pid for pid in background.running(PROGRAM, self._file) if pid not in before)
-        self._pid = next(started, 0)
         # Not `-sf`: if a port is in use, that makes the old process stop listening for seconds.
         _stop_gracefully(before)
+        started = (pid for pid in background.running(PROGRAM, self._file) if pid not in before)
+        self._pid = next(started, 0)
 
     def _limits(self) -> ProxyLimits:
         """As many connections as it may have files for. Whoever may, does not serve as root."""

@@ -1,6 +1,8 @@
 """A dev cluster with a separate router that serves HTTP and HTTPS, and clients for it."""
 
+import fcntl
 import json
+import os
 import socket
 import ssl
 from collections.abc import Iterator, Mapping
@@ -73,8 +75,19 @@ class Site:
         while self.started:
             self.dev.run("lrp", "rm", self.started.pop(), timeout_s=_COMMAND_S)
 
+    def await_reload(self) -> None:
+        """During a reload, both HAProxy processes accept connections for a moment. A test that has
+        seen a change must not see the old routes afterwards."""
+        for directory in self.router.config.parent.glob("run/router-*/haproxy"):
+            descriptor = os.open(directory, os.O_RDONLY)
+            try:
+                fcntl.flock(descriptor, fcntl.LOCK_SH)
+            finally:
+                os.close(descriptor)
+
     def connect(self, host: str, *, tls: bool = False) -> HTTPConnection:
         """Open a keep-alive connection to the router. With TLS, the certificate is verified."""
+        self.await_reload()
         port = self.https_port if tls else self.http_port
         connection = HTTPConnection(host, port, timeout=_REQUEST_S)
         connection.auto_open = 0  # it would look up the host name

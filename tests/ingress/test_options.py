@@ -16,6 +16,7 @@ pytestmark = pytest.mark.timeout(600)
 
 def curl(site: Site, url: str, *options: str) -> str:
     """Follows redirects and verifies the certificate. Every host name leads to the router."""
+    site.await_reload()
     command = ["curl", "-sSL", "--noproxy", "*", "--connect-to", "::127.0.0.1:"]
     command += ["--cacert", str(site.trusted_pem), *options, url]
     return subprocess.run(command, capture_output=True, text=True, check=True, timeout=60).stdout

@@ -1,9 +1,11 @@
-"""`python -m tests.steady [--requests N] [--backend runc|exec]`
+"""`python -m tests.steady [--requests N] [--backend runc|exec] [--only cluster|ingress]`
 
 A service with ten instances runs on three machines. One client sends requests through a router, and
 another from a container to the service's name (not with exec, which has no names). Meanwhile the
 service is updated and scaled, a cell is drained, and parts of the cluster are killed. Finally a
 machine is lost. The exit status is 0 if only requests in flight on that machine failed. Needs root.
+
+The part `ingress` follows, in which no request may fail. See `tests.steady.ingress`.
 """
 
 import argparse
@@ -31,6 +33,7 @@ from tests.cluster.steady_asking import Asked, asked_all_the_time, in_container,
 from tests.cluster.steady_client import CLIENTS
 from tests.cluster.terminal import new_terminal
 from tests.cluster.waiting import until
+from tests.steady import ingress
 from tests.steady.moves import GUID, INSTANCES, ROUTER, Moves
 
 _KEPT = Path(__file__).parents[2] / ".cache" / "steady"
@@ -50,13 +53,14 @@ def main(arguments: Sequence[str]) -> int:
     signal.signal(signal.SIGTERM, _exit)
     directory = Path(tempfile.mkdtemp(prefix="diegod-steady."))
     started = time.monotonic()
-    settings = {f"cell-{n}": {"cell": {"backends": [options.backend]}} for n in (1, 2, 3)}
     has_passed = False
     try:
-        terminal = new_terminal(directory / "home")
-        with machines(3) as made, site_on(terminal, made, settings, members=3) as site:
-            _report(f"{options.requests} requests per client, backend {options.backend}")
-            has_passed = _run(site, _deploy(site, options.backend), options.requests)
+        results = []
+        if options.only != "ingress":
+            results.append(_run_cluster(directory, options.backend, options.requests))
+        if options.only != "cluster":
+            results.append(ingress.run(directory / "ingress", _report))
+        has_passed = all(results)
     finally:
         if not has_passed:
             _save_logs(directory)
@@ -64,6 +68,14 @@ def main(arguments: Sequence[str]) -> int:
         shutil.rmtree(directory, ignore_errors=True)
     _report(f"{time.monotonic() - started:.0f} s in total")
     return 0 if has_passed else 1
+
+
+def _run_cluster(directory: Path, backend: str, requests: int) -> bool:
+    settings = {f"cell-{n}": {"cell": {"backends": [backend]}} for n in (1, 2, 3)}
+    terminal = new_terminal(directory / "home")
+    with machines(3) as made, site_on(terminal, made, settings, members=3) as site:
+        _report(f"{requests} requests per client, backend {backend}")
+        return _run(site, _deploy(site, backend), requests)
 
 
 def _deploy(site: SiteOnMachines, backend: str) -> dict[str, Client]:
@@ -146,7 +158,7 @@ def _summarize(by: str, total: Asked, at_loss: Asked, moments: Mapping[str, floa
 def _save_logs(directory: Path) -> None:
     kept = _KEPT / str(int(time.time()))
     kept.mkdir(parents=True)
-    for log in directory.glob("home/*/*/log"):
+    for log in (*directory.glob("home/*/*/log"), *directory.glob("ingress/log")):
         shutil.copy(log, kept / f"{log.parent.name}.log")
     print(f"logs are in {kept}", file=sys.stderr)
 
@@ -164,6 +176,7 @@ def _parsed(arguments: Sequence[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m tests.steady", description=__doc__)
     parser.add_argument("--requests", type=int, default=50_000, help="the minimum for each client")
     parser.add_argument("--backend", default="runc", choices=("runc", "exec"))
+    parser.add_argument("--only", choices=("cluster", "ingress"), help="run only this part")
     return parser.parse_args(arguments)
 
 
