@@ -22,6 +22,9 @@ _WINE = Path("/usr/lib/wine")
 #: Neither a browser, nor .NET, nor menus; and the C runtime that came with Python.
 _DLLS = "mscoree=d;mshtml=d;winemenubuilder.exe=d;ucrtbase=n,b"
 _READY_S = 60.0
+#: Debian's Wine has no preloader that reserves the address 0x7ffe0000, which Windows needs. With a
+#: randomly placed heap, about one process in 7,000 finds it in use and fails to start.
+_FIXED_ADDRESSES = ("setarch", "--addr-no-randomize")
 
 
 def windows_path(path: Path) -> str:
@@ -40,7 +43,7 @@ class WindowsProgram:
 
     def __init__(self, argv: Sequence[str], **more: str) -> None:
         self._process = subprocess.Popen(
-            [str(_WINE / "wine64"), *argv],
+            [*_FIXED_ADDRESSES, str(_WINE / "wine64"), *argv],
             cwd=HOME / "prefix" / "drive_c" if (HOME / "prefix").exists() else HOME,
             env=_environment(more),
             stdin=subprocess.DEVNULL,
