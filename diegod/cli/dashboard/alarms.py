@@ -7,11 +7,18 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from diegod.cli.dashboard.commands import in_context
-from diegod.cli.observe.attention import Concern, held_back, network_concerns, told
+from diegod.cli.observe.attention import (
+    Concern,
+    held_back,
+    ingress_concerns,
+    network_concerns,
+    told,
+)
 from diegod.cli.record.peer_findings import NetworkFinding
 from diegod.cli.record.views import since
 from diegod.v1.cluster_pb2 import GetStatusReply
 from diegod.v1.domain_pb2 import DomainStatus
+from diegod.v1.ingress_pb2 import GetIngressReply, IngressCertificate
 from diegod.v1.record_pb2 import Cell, DesiredLrp, Rollout
 
 #: An LRP that has just been started or scaled is short of instances, and nobody needs to know.
@@ -63,6 +70,7 @@ def alarms(
     lrps: Iterable[DesiredLrp],
     now: float,
     network: Sequence[NetworkFinding] = (),
+    ingress: GetIngressReply | None = None,
 ) -> list[DashboardAlarm]:
     """The serious ones first. Of an LRP that waits for a person, that is what is said."""
     waiting = {each.about: each for each in _for_a_person(lrps)}
@@ -71,6 +79,9 @@ def alarms(
     others = [*held_back(reply, domains, now), *told(reply, now), *waiting.values()]
     serious += network_concerns([each for each in network if each.is_failure])
     others += network_concerns([each for each in network if not each.is_failure])
+    if ingress is not None:
+        is_expired = any(each.state == IngressCertificate.EXPIRED for each in ingress.certificates)
+        (serious if is_expired else others).extend(ingress_concerns(ingress, now))
     found = [DashboardAlarm(each, True) for each in serious]
     found += [
         DashboardAlarm(each, each.about in _SERIOUS)

@@ -13,6 +13,7 @@ from diegod.cli.record.peer_findings import NetworkFinding
 from diegod.models.errors import DomainError
 from diegod.v1.cluster_pb2 import GetStatusReply
 from diegod.v1.event_pb2 import WatchRequest
+from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.record_pb2 import Cell, Change
 from diegod.world import Clock
 
@@ -92,10 +93,10 @@ class ClusterFollower:
         reply, schedules = await asyncio.gather(client.status(), client.schedules.list())
         missing = await self._missing() if reply.cells.get("MISSING") else []
         domains = await client.domains.list() if reply.stale_domains else []
-        network = await self._network()
+        network, ingress = await asyncio.gather(self._network(), self._ingress())
         now = self.clock.wall()
         short = self._short.settled(reply, board.why_short, now)
-        found = alarms(reply, short, missing, domains, board.lrps.values(), now, network)
+        found = alarms(reply, short, missing, domains, board.lrps.values(), now, network, ingress)
         board.set_schedules(schedules, now)
         board.set_cluster(_summary(reply) | {"alarms": [each.form(self.context) for each in found]})
 
@@ -106,6 +107,13 @@ class ClusterFollower:
         except DomainError:
             return ()
         return network_findings(network, list(self._cells.values()))
+
+    async def _ingress(self) -> GetIngressReply | None:
+        """Only the leader has the routers' reports, too."""
+        try:
+            return await self.client.ingress.get()
+        except DomainError:
+            return None
 
     async def _missing(self) -> Sequence[Cell]:
         cells = [each.cell for each in await self.client.cells.list()]

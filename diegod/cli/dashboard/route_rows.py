@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
 
 from diegod.cli.definition.route_warnings import unsupported_option_warnings
+from diegod.cli.record.ingress_texts import state_text
 from diegod.models.network.certificate_states import CertificatesByHost
 from diegod.models.network.maintenance import entry_for, target_of
 from diegod.models.network.route_option_text import option_texts, options_summary
@@ -141,12 +142,10 @@ def certificate_rows(ingress: GetIngressReply) -> list[_Row]:
 
 
 def _certificate(certificate: IngressCertificate) -> _Row:
-    is_known = certificate.state and certificate.state in IngressCertificate.State.values()
-    state = IngressCertificate.State.Name(certificate.state) if is_known else "unknown"
     return {
         "key": _certificate_key(certificate),
         "name": certificate.name,
-        "state": state.lower().replace("_", " "),
+        "state": state_text(certificate),
         "source": _SOURCES.get(certificate.source, ""),
         "hostnames": list(certificate.hostnames),
         "issuer": certificate.issuer,

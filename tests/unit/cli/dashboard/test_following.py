@@ -13,6 +13,7 @@ from diegod.client import Client
 from diegod.client.connect import Connection
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.event_pb2 import WatchReply
+from diegod.v1.ingress_pb2 import IngressCertificate
 from diegod.v1.record_pb2 import Change
 from diegod.world import SystemClock
 from tests.unit.cli import records
@@ -104,6 +105,21 @@ async def test_machines_that_cannot_reach_each_other_are_a_serious_alarm() -> No
         await until(lambda: (follower.board.card(("cluster", "")) or {}).get("alarms"))
         alarms = follower.board.card(("cluster", ""))["alarms"]
     assert [each["serious"] for each in alarms if each["about"] == "network"] == [True]
+
+
+@pytest.mark.parametrize(
+    ("state", "is_serious"),
+    [(IngressCertificate.EXPIRING, False), (IngressCertificate.EXPIRED, True)],
+)
+async def test_a_certificate_that_expires_is_an_alarm(state, is_serious: bool) -> None:
+    cluster = a_cluster()
+    cluster.watched = [rows("cell-1")]
+    cluster.calls["IngressService/Get"].certificates.add(name="shop.example.com", state=state)
+    follower = a_follower(cluster)
+    async with follower.following():
+        await until(lambda: follower.board.card(("cluster", "")))
+        alarms = follower.board.card(("cluster", ""))["alarms"]
+    assert [each["serious"] for each in alarms if "shop.example" in each["text"]] == [is_serious]
 
 
 async def test_who_may_not_watch_is_told_at_once() -> None:
