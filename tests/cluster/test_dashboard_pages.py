@@ -148,7 +148,7 @@ async def test_routes_are_links_and_a_filter_can_be_bookmarked(tab: Tab, site: S
     deploy(site)
     await show(tab, "routes", "3 routes")
     links = "[...document.querySelectorAll('main a[target]')].map((each) => each.href)"
-    assert await tab.value(links) == [f"http://{LONG_HOST}/", "https://web.example.com:8443/"]
+    assert await tab.value(links) == ["https://web.example.com:8443/", f"http://{LONG_HOST}/"]
     await tab.value("document.querySelector('.filter').focus()")
     await tab.tell("Input.insertText", text="request-header")
     await tab.until(f"{TEXT}.includes('1 of 3 routes')")

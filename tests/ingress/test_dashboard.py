@@ -21,7 +21,7 @@ async def test_a_site_has_links_charts_a_certificate_and_a_canary(site: Site, tm
     try:
         async with chromium(tmp_path / "profile") as tab:
             await tab.open(serving.stdout.readline().decode().strip() + "#/routes")
-            await tab.until(f"/valid\\s+expires in/.test({TEXT})", WAIT_S)
+            await tab.until(f"{TEXT}.includes('expires in')", WAIT_S)
             assert await link_of(tab, host) == f"https://{host}:{site.https_port}/"
             assert site.request(host, tls=True).status == 200
             automatic = await link_of(tab, "shown.localhost")

@@ -58,7 +58,7 @@ class RouteRows:
                 self._problems.setdefault(each.hostname, []).append(text)
 
     def of(self, lrps: Collection[DesiredLrp]) -> list[_Row]:
-        """HTTP routes by name, then TCP routes by port, then automatic host names."""
+        """Return HTTP routes (those with a problem first), TCP routes and automatic names."""
         http = [self._http(lrp, route) for lrp in lrps for route in lrp.routes.http]
         tcp = [(route, lrp) for lrp in lrps for route in lrp.routes.tcp]
         taken = {http_claim(each.hostname, each.path) for lrp in lrps for each in lrp.routes.http}
@@ -68,7 +68,7 @@ class RouteRows:
                 if http_claim(route.hostname, route.path) not in taken:
                     automatic.setdefault(route.hostname, self._http(lrp, route, is_automatic=True))
         return [
-            *sorted(http, key=lambda row: row["name"]),
+            *sorted(http, key=lambda row: (not row["needs_attention"], row["name"])),
             *(_tcp(lrp, route) for route, lrp in sorted(tcp, key=lambda e: e[0].external_port)),
             *(automatic[name] for name in sorted(automatic)),
         ]
@@ -92,6 +92,10 @@ class RouteRows:
         ]
         entries = self._domains[lrp.domain].maintenance if lrp.domain in self._domains else ()
         entry = entry_for(entries, route.hostname, route.path)
+        problems = [
+            *self._problems.get(route.hostname, []),
+            *unsupported_option_warnings(self._ingress, [route]),
+        ]
         return {
             **_common(lrp, route_name(route), route.port),
             "url": route_url(route, routers, certificate),
@@ -100,10 +104,8 @@ class RouteRows:
             "options": list(option_texts(route)),
             "maintenance": None if entry is None else _maintenance(entry),
             "certificate": None if certificate is None else _certificate_key(certificate),
-            "problems": [
-                *self._problems.get(route.hostname, []),
-                *unsupported_option_warnings(self._ingress, [route]),
-            ],
+            "problems": problems,
+            "needs_attention": bool(problems) or entry is not None or _has_problem(certificate),
         }
 
 
@@ -137,8 +139,14 @@ def _certificate_key(certificate: IngressCertificate) -> str:
 
 def certificate_rows(ingress: GetIngressReply) -> list[_Row]:
     """Those with a problem are first."""
-    rows = [_certificate(each) for each in ingress.certificates]
-    return sorted(rows, key=lambda row: row["state"] == "valid" and not row["error"])
+    certificates = sorted(ingress.certificates, key=_has_problem, reverse=True)
+    return [_certificate(each) for each in certificates]
+
+
+def _has_problem(certificate: IngressCertificate | None) -> bool:
+    if certificate is None:
+        return False
+    return certificate.state != IngressCertificate.VALID or bool(certificate.last_error)
 
 
 def _certificate(certificate: IngressCertificate) -> _Row:

@@ -79,5 +79,5 @@ function fillSpan(element, { text, link, look, about }) {
   set(element, "rel", isSite && "noopener noreferrer");
   set(element, "class", look || null);
   set(element, "data-long", text.length > UNBROKEN_MAX && "");
-  set(element, "title", about || (isSite && `Open ${link}`));
+  set(element, "title", about || null);
 }

@@ -44,12 +44,17 @@ const lrpColumns = (charts, routes) => [
   { title: "LRP", text: (row) => row.label, link: (row) => `#/lrp/${row.name}`, look: (row) => `process c${row.color}` },
   { title: "Running", spans: (row) => [{ text: row.running, look: row.is_failing && "state failed" }, canarySpan(row)] },
   ...sparklineColumns(charts, (row) => row.name),
-  { title: "Address", spans: (row) => [...routeSpans(routes, [row.name]), row.address && { text: row.address, look: "line faint", about: "its name for containers" }] },
+  { title: "Address", spans: (row) => addressSpans(routes, row) },
   { title: "Domain", text: (row) => row.domain },
   { title: "Version", number: true, text: (row) => String(row.version || "") },
   age("Age", "created"),
   { title: "Note", optional: true, spans: (row) => [noteSpan(row)] },
 ];
+
+function addressSpans(routes, row) {
+  const spans = routeSpans(routes, [row.name]);
+  return spans.length ? spans : [row.address && { text: row.address, look: "clipped faint", about: `From containers: ${row.address}` }];
+}
 
 const taskColumns = [
   { title: "Task", text: (row) => row.label, link: (row) => `#/task/${row.name}` },

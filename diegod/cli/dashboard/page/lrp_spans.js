@@ -5,7 +5,7 @@ import { all } from "./store.js";
 
 export const lrpSpan = (guid) => linkTo("lrp", guid, all("lrp").get(guid)?.label ?? guid);
 
-export const runningSpan = (card) => card && { text: card.running, about: "running instances", look: card.is_failing ? "state failed" : "faint" };
+export const runningSpan = (card) => card && { text: card.running, about: "running instances", look: card.is_failing ? "state failed" : null };
 
 export function canarySpan(card) {
   if (!card?.canaries) return null;

@@ -22,12 +22,12 @@ function stateOf(service) {
   return card.failed ? "failed" : ({ PENDING: "pending", RUNNING: "running" }[card.state] ?? "completed");
 }
 
-const stateSpan = (state, text = state) => ({ text, look: `state ${looks[state] ?? "failed"}` });
+const stateSpan = (state) => ({ text: state, look: `state ${looks[state] ?? "failed"}` });
 
 function summarySpans(project) {
   const byState = Map.groupBy(project.services, stateOf);
   const states = [...byState.keys()].sort((a, b) => ORDER.indexOf(looks[a]) - ORDER.indexOf(looks[b]));
-  return states.map((state) => stateSpan(state, `${byState.get(state).length} ${state}`));
+  return states.map((state) => ({ text: `${byState.get(state).length} ${state}`, look: `item ${stateSpan(state).look}` }));
 }
 
 export function projectsPage() {
@@ -35,7 +35,7 @@ export function projectsPage() {
   const columns = [
     { title: "Project", spans: (row) => [linkTo("project", row.name)] },
     { title: "State", spans: summarySpans },
-    { title: "Services", spans: (row) => row.services.map(serviceSpan) },
+    { title: "Services", spans: (row) => row.services.map((service) => ({ ...serviceSpan(service), look: "item" })) },
     { title: "Routes", optional: true, spans: (row) => routeSpans(routes, lrpsOf(row)) },
     { title: "Volumes", optional: true, spans: (row) => row.volumes.map((name) => ({ ...linkTo("volume", name), look: "line" })) },
     { title: "Age", number: true, spans: (row) => [{ text: since(row.created), about: moment(row.created) }] },

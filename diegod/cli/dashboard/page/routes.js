@@ -8,12 +8,11 @@ import { all } from "./store.js";
 import { liveTable } from "./table.js";
 
 const TABS = [["Routes", "#/routes"], ["Certificates", "#/certificates"], ["Routers", "#/routers"]];
-const LINKS_MAX = 2;
 const HOSTS_MAX = 4;
 const looks = { valid: "good", pending: "odd", expiring: "odd" };
 
 export const routeSource = () => polled("view/routes");
-const siteSpan = (route) => ({ text: route.name, link: route.url });
+const siteSpan = (route) => ({ text: route.name, link: route.url, about: route.url ? `Open ${route.url}` : route.name });
 const stateSpan = (certificate) => ({ text: certificate.state, look: `state ${looks[certificate.state] ?? "failed"}` });
 const expirySpan = ({ expires }) => expires && { text: expiry(expires), about: moment(expires) };
 const problemSpan = (text) => text && { text, look: "state failed line" };
@@ -30,31 +29,36 @@ function routesOf({ data }, guid) {
   return data.byLrp.get(guid) ?? [];
 }
 
-// The routes of some LRPs as links. The automatic host name is shown only if no other route has a link.
+// The shortest route of some LRPs as a link, and the number of the others.
+// An automatic host name is used only if no other route has a link.
 export function routeSpans(source, guids) {
-  const routes = guids.flatMap((guid) => {
-    const own = routesOf(source, guid);
-    return own.some((route) => route.url && !route.automatic) ? own.filter((route) => !route.automatic) : own;
-  });
-  routes.sort((a, b) => !a.url - !b.url);
-  const spans = routes.slice(0, LINKS_MAX).map((route) => ({ ...siteSpan(route), look: "line" }));
-  if (routes.length <= LINKS_MAX) return spans;
-  const query = new URLSearchParams({ q: guids.length === 1 ? guids[0] : routes[0].domain });
-  return [...spans, { text: `${routes.length - LINKS_MAX} more`, link: `#/routes?${query}`, look: "detail" }];
+  const every = guids.flatMap((guid) => routesOf(source, guid));
+  const routes = every.some((route) => route.url && !route.automatic) ? every.filter((route) => !route.automatic) : every;
+  const [first, ...others] = routes.toSorted((a, b) => !a.url - !b.url || a.name.length - b.name.length);
+  if (!first) return [];
+  const query = new URLSearchParams({ q: guids.length === 1 ? guids[0] : first.domain });
+  return [{ ...siteSpan(first), look: "clipped" }, others.length && { text: `+${others.length}`, about: "All routes", link: `#/routes?${query}` }];
+}
+
+function certificateSpans(certificate) {
+  if (!certificate) return [];
+  const isDated = ["valid", "expiring", "expired"].includes(certificate.state);
+  const text = isDated ? expiry(certificate.expires) : certificate.state;
+  const look = certificate.state === "valid" ? null : stateSpan(certificate).look;
+  return [
+    { ...linkTo("certificate", certificate.name, text), look, about: certificate.issuer },
+    isDated && certificate.error && { text: "renewal failed", look: "tag bad" },
+  ];
 }
 
 function routeColumns(source, hasLrp) {
-  const lrpColumn = {
-    title: "LRP",
-    spans: (row) => [lrpSpan(row.lrp), runningSpan(all("lrp").get(row.lrp)), canarySpan(all("lrp").get(row.lrp))],
-  };
-  const certificateSpans = (certificate) => (certificate ? [
-    { ...stateSpan(certificate), link: linkTo("certificate", certificate.name).link },
-    certificate.expires && { ...expirySpan(certificate), look: "faint" },
-  ] : []);
+  const lrpColumns = [
+    { title: "LRP", spans: (row) => [{ ...lrpSpan(row.lrp), look: "clipped", about: row.lrp }] },
+    { title: "Running", spans: (row) => [runningSpan(all("lrp").get(row.lrp)), canarySpan(all("lrp").get(row.lrp))] },
+  ];
   return [
     { title: "Route", spans: (row) => [siteSpan(row), maintenanceSpan(row)] },
-    ...(hasLrp ? [lrpColumn] : []),
+    ...(hasLrp ? lrpColumns : []),
     { title: "Port", text: (row) => String(row.port) },
     { title: "Certificate", optional: true, spans: (row) => certificateSpans(certificateOf(source, row)) },
     { title: "Options", optional: true, spans: (row) => row.tags.map((text) => ({ text, look: "tag" })) },

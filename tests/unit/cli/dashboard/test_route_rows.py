@@ -63,7 +63,7 @@ def test_a_row_has_its_options_maintenance_certificate_and_problems() -> None:
     lrp, domain = records.an_lrp_row(), Domain(domain="default")
     route = lrp.routes.http[0]
     route.sticky, route.request_headers["X-Key"] = True, "s3cr3t"
-    lrp.routes.http.add(hostname="www.example.org", path="/", port=8080)
+    lrp.routes.http.add(hostname="a.example.org", path="/", port=8080)
     domain.maintenance.add(hostname=HOST)
     failed = a_certificate(IngressCertificate.FAILED, name="z", last_error="rate limited")
     ingress = GetIngressReply(
