@@ -46,8 +46,8 @@ const lrpColumns = (charts, routes) => [
   ...sparklineColumns(charts, (row) => row.name),
   { title: "Address", spans: (row) => addressSpans(routes, row) },
   { title: "Domain", text: (row) => row.domain },
-  { title: "Version", number: true, text: (row) => String(row.version || "") },
-  age("Age", "created"),
+  { title: "Version", number: true, minor: true, text: (row) => String(row.version || "") },
+  { ...age("Age", "created"), minor: true },
   { title: "Note", optional: true, spans: (row) => [noteSpan(row)] },
 ];
 

@@ -8,6 +8,7 @@ import { all } from "./store.js";
 import { liveTable } from "./table.js";
 
 const TABS = [["Routes", "#/routes"], ["Certificates", "#/certificates"], ["Routers", "#/routers"]];
+const EMBEDDED_ROWS_MAX = 10;
 const HOSTS_MAX = 4;
 const looks = { valid: "good", pending: "odd", expiring: "odd" };
 
@@ -69,7 +70,7 @@ function routeColumns(source, hasLrp) {
 
 // The routes for which `isMeant` is true, on the page of something else. It is hidden while empty.
 export function routeTable(source, isMeant, hasLrp = true) {
-  const table = liveTable("Routes", routeColumns(source, hasLrp));
+  const table = liveTable("Routes", routeColumns(source, hasLrp), null, EMBEDDED_ROWS_MAX);
   return {
     element: table.element,
     update: (row) => table.update((source.data?.routes ?? []).filter((route) => isMeant(route, row)), (route) => route.name),

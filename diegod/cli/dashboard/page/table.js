@@ -7,10 +7,10 @@ const ROWS_MAX = 200; // at first: nobody reads more at a time, and browsers lay
 //   text(row), with an optional link(row), about(row) and look(row);
 //   spans(row), for several texts or links in one cell (see `fillSpans`);
 //   draw(cell, row), for anything else.
-// Options: `number` aligns it right, `optional` hides it while it is empty,
-// and `ages` updates a `text` whose row has not changed.
-// `nothing` is the text of the empty table, or [text, command].
-export function liveTable(caption, columns, nothing) {
+// Options: `number` aligns it right, `optional` hides it while it is empty, `minor` hides it on
+// laptop screens, and `ages` updates a `text` whose row has not changed.
+// `nothing` is the text of the empty table, or [text, command]. Without it, an empty table is hidden.
+export function liveTable(caption, columns, nothing, rowsMax = ROWS_MAX) {
   const head = make("tr", {}, ...columns.map((column) => make("th", { scope: "col", class: classOf(column) }, column.title)));
   const body = make("tbody");
   const table = make("table", { hidden: "" }, make("caption", {}, caption), make("thead", {}, head), body);
@@ -19,7 +19,7 @@ export function liveTable(caption, columns, nothing) {
   const unmatched = make("p", { class: "nothing", hidden: "" }, "Nothing matches the filter.");
   const more = make("button", { type: "button", hidden: "" });
   const element = make("div", { class: "table", role: "region", "aria-label": caption, tabindex: "0" }, table, empty, unmatched, more);
-  let most = ROWS_MAX;
+  let most = rowsMax;
   let last = [];
   more.addEventListener("click", () => {
     most = Infinity;
@@ -40,7 +40,7 @@ export function liveTable(caption, columns, nothing) {
   return { element, update };
 }
 
-const classOf = (column) => column.number && "number";
+const classOf = (column) => ["number", "minor"].filter((name) => column[name]).join(" ") || null;
 
 function hideIfEmpty(head, body, place) {
   const cells = [...body.children].map((line) => line.children[place]);
