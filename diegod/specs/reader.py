@@ -186,6 +186,7 @@ class _Walk:
             self._map_entry(entry, values, known, here)
 
     def _map_entry(self, entry: Entry, values: Any, known: FieldDescriptor, path: str) -> None:
+        assert known.containing_type is not None
         try:
             name = map_key(entry.key, known.containing_type.fields_by_name["key"])
             if isinstance(entry.node, Scalar) and _is_text(known):

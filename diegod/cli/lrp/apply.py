@@ -69,7 +69,7 @@ async def run(
     async with session.client() as client:
         await require_grants(client, [definition])
         found = await stored_lrp(client, definition)
-        before = found.desired_lrp if found else DesiredLrp()
+        before = found.desired_lrp if found and not found.desired_lrp.removing else DesiredLrp()
         for route in flags.routes.retain_protection(definition, before.definition.routes):
             session.say(
                 f"{route_name(route)} stays protected. To change that, use diegod route set --unset"

@@ -100,9 +100,10 @@ def _add_route(lrp: LrpDefinition, entry: ComposePart) -> HttpRoute:
 
 
 def _first_port(lrp: LrpDefinition, entry: ComposePart) -> int:
-    for each in (*lrp.ports, *lrp.published_ports):
-        if not each.udp:
-            return each.container_port
+    ports = [each.container_port for each in lrp.ports if not each.udp]
+    ports += [each.container_port for each in lrp.published_ports if not each.udp]
+    if ports:
+        return ports[0]
     raise ComposeError(
         "needs a container port: set the route's `port`, or list one in `expose`", entry.place
     )
@@ -211,4 +212,4 @@ def _exported(route: HttpRoute, field: str) -> object:
     }
     if field.endswith("_ms"):
         return duration_text(value) if value else "off"
-    return converters.get(field, lambda: value)()
+    return converters[field]() if field in converters else value
