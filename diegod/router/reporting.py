@@ -9,9 +9,11 @@ from urllib.parse import urlsplit
 import structlog
 
 import diegod
+from diegod.contracts.routes import ALL_OPTIONS
 from diegod.internal.v1.ring_pb2 import ReportRouterReply, ReportRouterRequest, RouterReport
 from diegod.models.definitions.features import ROUTER_FEATURES
 from diegod.models.errors import DomainError
+from diegod.router.emitter_support import options_of_emitter, unsupported_route_fields
 from diegod.router.https.served import ServedCertificates
 from diegod.v1.ingress_pb2 import IngressRouter, RouterProblem
 
@@ -62,6 +64,8 @@ def report_of(
     for part, message, hostname in _problems(problems, of_hosts, emitters):
         printable = "".join(each if each.isprintable() else "?" for each in message)
         router.problems.append(RouterProblem(part=part, message=printable, hostname=hostname))
+    supported = ALL_OPTIONS.intersection(*map(options_of_emitter, emitters.values()))
+    router.unsupported_options.extend(unsupported_route_fields(supported))
     for emitter in emitters.values():
         if isinstance(emitter, ServesHttps):
             router.http_port, https_port = emitter.http_and_https_port

@@ -98,7 +98,8 @@ class Router:
     def report(self, other_problems: Mapping[str, str] | None = None) -> RouterReport:
         """`other_problems`: those of the parts that run next to the router, by name."""
         problems = {**self.status().problems, **(other_problems or {})}
-        of_hosts = {"basic-auth": self._users.problems()}
+        of_hosts: dict[str, Mapping[str, str]] = {"basic-auth": self._users.problems()}
+        of_hosts |= {f"{name}-options": each.withheld for name, each in self._emitting.items()}
         emitters = {name: each.emitter for name, each in self._emitting.items()}
         return report_of(problems, of_hosts, emitters, self._https)
 

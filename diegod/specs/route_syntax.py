@@ -18,7 +18,7 @@ _UINT64_MAX = 2**64 - 1
 
 
 def route(text: str) -> HttpRoute:
-    """Parse `HOST[/PATH][=PORT]`, which may start with `https://`."""
+    """Parse `HOST[/PATH][=PORT]`, which may start with a scheme."""
     if not (found := _ROUTE.fullmatch(text)):
         raise ValueError(f'"{shortened(text)}" is not HOST[/PATH][=PORT]')
     host, path = split_route(found[1])

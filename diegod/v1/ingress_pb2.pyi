@@ -145,7 +145,7 @@ class RouterProblem(_message.Message):
     MESSAGE_FIELD_NUMBER: _builtins.int
     HOSTNAME_FIELD_NUMBER: _builtins.int
     part: _builtins.str
-    """"certificates", "acme", "mesh", or the name of an emitter"""
+    """"certificates", "acme", "mesh", the name of an emitter, or "EMITTER-options" for a withheld route"""
     message: _builtins.str
     hostname: _builtins.str
     """The host name of the only route that is affected. Empty: not about one route"""

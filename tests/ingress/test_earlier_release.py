@@ -1,5 +1,6 @@
-"""A router and a client of release 0.2 next to current ones never expose a protected route."""
+"""Routers, emitters and clients that do not know route options never expose a protected route."""
 
+import json
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -78,3 +79,28 @@ def test_an_earlier_client_retains_the_options(site, release):
     terminal.shell("diegod lrp show scripted -o yaml | diegod lrp apply -").succeeded()
     assert site.run("route", "show", host, "-o", "json").record["allow_from"] == [ELSEWHERE]
     assert site.request(host).status == 403
+
+
+def test_the_file_emitter_withholds_a_route_whose_option_its_proxy_lacks(site, tmp_path_factory):
+    directory, [port] = tmp_path_factory.mktemp("file"), free_ports(1)
+    file = directory / "routes.json"
+    settings = ("[router.emitters.file]", f"path = {json.dumps(str(file))}", 'options = ["sticky"]')
+    host = site.start("filed", "express", "--sticky", "--compress")
+
+    def written() -> tuple[object, int]:
+        [route] = [
+            each for each in json.loads(file.read_text())["http"] if each["hostname"] == host
+        ]
+        return route["options"], len(route["instances"])
+
+    with router(site.dev, directory, port, *settings, node_id="filing") as process:
+        until("the router is ready", process.is_ready)
+        until("the route is written", lambda: written() == ({"sticky": True}, 1))
+        warning = f"serves {host} without compress"
+        until("the router reports", lambda: warning in site.run("route", "show", host).err)
+        changed = site.run("route", "set", host, "--allow-from", ELSEWHERE)
+        assert f"does not serve {host}, which requires allow-from" in changed.err
+        until("the route is withheld", lambda: written() == ({"sticky": False}, 0))
+        problem = f"{host} is not served"
+        until("status reports the route", lambda: problem in site.dev.run("status").out)
+        assert process.is_ready(), "one route must not take a router out of service"

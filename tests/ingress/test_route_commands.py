@@ -18,7 +18,7 @@ def instances(site, name, *flags):
 
 
 def test_route_set_restarts_nothing_and_hides_request_headers(site, tmp_path):
-    host = site.start("headers", "express", "--route", f"https://Bücher.{ZONE}./")
+    host = site.start("headers", "express", "--route", f"Bücher.{ZONE}./")
     before = instances(site, "headers")
     site.run("route", "set", f"bücher.{ZONE}", "--request-header", "X-Token: hush $HOME %[src]")
 

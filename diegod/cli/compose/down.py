@@ -23,6 +23,7 @@ from diegod.cli.terminal.asking import YesOption, is_agreed
 from diegod.cli.terminal.errors import FAILED
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
+from diegod.models.network.route_option_text import options_summary
 from diegod.models.network.workload_names import name_of
 
 if TYPE_CHECKING:
@@ -100,7 +101,9 @@ async def _remove(
         for lrp in group:
             await client.lrps.remove(lrp.process_guid, cause=_CAUSE)
             for route in lrp.routes.http:
-                session.say(f"{name_of(lrp)}: the route for {route.hostname} is removed")
+                options = ", ".join(options_summary(route))
+                also = f", with its options: {options}" if options else ""
+                session.say(f"{name_of(lrp)}: the route for {route.hostname} is removed{also}")
         await asyncio.gather(
             *(wait_until_gone(session, client, lrp, removed=True) for lrp in group)
         )

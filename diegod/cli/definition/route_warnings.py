@@ -94,7 +94,10 @@ def unsupported_option_warnings(ingress: GetIngressReply, routes: Sequence[HttpR
         for node_id in ingress.earlier_router_ids
     ]
     lacking += [
-        (f"an emitter of router {each.node_id} lacks an option", [*each.unsupported_options])
+        (
+            f"an emitter of router {each.node_id} does not support all options",
+            [*each.unsupported_options],
+        )
         for each in ingress.routers
     ]
     return [

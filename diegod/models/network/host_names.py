@@ -15,7 +15,7 @@ _NOT_ASCII = re.compile(r"[^\x00-\x7f]+")
 
 
 def ascii_hostname(text: str) -> str:
-    """Return the name that a browser sends: `https://Bücher.test./` is `xn--bcher-kva.test`.
+    """Return the name that a browser sends: no scheme, no final dot, and in punycode.
 
     Text that is not a host name is returned unchanged, so that validation can quote it.
     """

@@ -43,14 +43,14 @@ def test_a_diff_does_not_print_a_complete_error_page():
 def test_host_names_are_converted_and_errors_have_their_lines():
     routes = """routes:
       http:
-        - {hostname: "https://Bücher.test/", redirect_to: faß.test.}
+        - {hostname: "https://Bücher.example/", redirect_to: faß.test.}
         - hostname: b.test
           timeout_ms: 30s
           error_pages: {teapot: x}
     """
     read = parse_spec("web.yaml", (HEAD + routes).encode())
     first = read.documents[0].definition.routes.http[0]
-    assert (first.hostname, first.redirect_to) == ("xn--bcher-kva.test", "xn--fa-hia.test")
+    assert (first.hostname, first.redirect_to) == ("xn--bcher-kva.example", "xn--fa-hia.test")
     assert read.problems == [
         'web.yaml:9 routes.http[1].timeout_ms: "30s" is not an integer: write 30000',
         'web.yaml:10 routes.http[1].error_pages.teapot: "teapot" is not an integer',

@@ -32,6 +32,7 @@ def hide_ingress(reply: GetIngressReply, domains: Collection[str], state: StateV
             if (names := [name for name in each.hostnames if name in covering])
         ),
         is_partial=reply.is_partial,
+        earlier_router_ids=reply.earlier_router_ids,
     )
     reply.CopyFrom(visible)
 
@@ -51,6 +52,7 @@ def _router(router: IngressRouter, own: Collection[str]) -> IngressRouter:
         reported_at=router.reported_at if router.HasField("reported_at") else None,
         version=router.version,
         features=router.features,
+        unsupported_options=router.unsupported_options,
         problems=[
             *(each for each in router.problems if each.hostname in own),
             *(RouterProblem(part=part, message=_HIDDEN) for part in general),

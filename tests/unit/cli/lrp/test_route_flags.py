@@ -22,7 +22,7 @@ def test_every_option_has_a_flag_and_can_be_reset(tmp_path):
     for status, page in pages.items():
         (tmp_path / str(status)).write_text(page)
     assert changed(
-        route=["https://Shop.example.com./api=8080"],
+        route=["https://Shop.example.com/api=8080"],
         https_redirect=False,
         hsts="365d",
         redirect_to="https://example.com/",
@@ -71,8 +71,8 @@ def test_a_redirect_from_another_host_name_is_a_route():
 
 
 def test_a_route_is_removed_by_its_international_name():
-    lrp = LrpDefinition(routes={"http": [{"hostname": "xn--bcher-kva.test", "path": "/"}]})
-    remove_routes(lrp, ["https://bücher.test/"], None)
+    lrp = LrpDefinition(routes={"http": [{"hostname": "xn--bcher-kva.example", "path": "/"}]})
+    remove_routes(lrp, ["https://bücher.example/"], None)
     assert not lrp.HasField("routes")
 
 

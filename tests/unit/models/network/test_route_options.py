@@ -117,7 +117,7 @@ def test_a_wildcard_path_is_rejected_with_the_fix_unless_it_is_stored(path, fix)
         ("*.例え。テスト", "*.xn--r8jz45g.xn--zckzah", ""),
         ("web.test./api", "web.test", "/api"),
         ("HTTPS://web.test/", "web.test", "/"),
-        ("http://web.test/café", "web.test", "/caf%C3%A9"),
+        ("http://web.example/café", "web.example", "/caf%C3%A9"),
         ("a b.test", "a b.test", ""),
     ],
 )

@@ -30,7 +30,7 @@ def test_routes_with_options(tmp_path):
             ports: ["127.0.0.1:8000:80"]
             x-diegod:
               routes:
-                - https://Bücher.test/api=81
+                - https://Bücher.example/api=81
                 - hostname: example.com
                   port: 80
                   https_redirect: true
@@ -58,7 +58,7 @@ def test_routes_with_options(tmp_path):
         rate_limit={"requests": 10, "period_ms": 1000},
     )
     assert [*lrp(found).routes.http] == [
-        HttpRoute(hostname="xn--bcher-kva.test", path="/api", port=81),
+        HttpRoute(hostname="xn--bcher-kva.example", path="/api", port=81),
         main,
         HttpRoute(
             hostname="www.example.com", port=80, https_redirect=True, redirect_to="example.com"
