@@ -20,8 +20,8 @@ _RETRYABLE = (Reason.UNAVAILABLE, Reason.UNKNOWN_OUTCOME, Reason.NOT_LEADER)
 #: The cell kills the process after 15 s without a connected client.
 _GOES_ON_WITHIN_S = 14.0
 _PAUSE_S = 0.2
-#: The maximum amount of input that the process has not consumed yet.
-_INPUT_BYTES_MAX = 256 * 1024
+#: The maximum amount of input that the process has not consumed yet. A cell accepts 512 KiB.
+_INPUT_BYTES_MAX = 448 * 1024
 _PIECE_BYTES = 128 * 1024
 #: How long to wait for the cell to acknowledge that the session is over.
 _FAREWELL_S = 1.0

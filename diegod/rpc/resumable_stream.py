@@ -8,6 +8,7 @@ Does not belong here: the contents of the messages.
 import asyncio
 from collections import deque
 from collections.abc import AsyncIterator, Callable
+from contextlib import suppress
 from typing import Any, Generic, TypeVar
 
 from diegod.models.errors import DomainError, Reason
@@ -97,7 +98,7 @@ class StreamEnd(Generic[M]):
                 message, _ = self._kept[sent - self._forgotten]
                 sent += 1
             elif self._dealt_with > confirmed:
-                await asyncio.sleep(_CONFIRMS_AFTER_S)  # then it is of several, or beside a step
+                await self._await_step_after(sent)
                 if sent - self._forgotten < len(self._kept):
                     continue
                 message = self._bare()
@@ -108,6 +109,13 @@ class StreamEnd(Generic[M]):
                 continue
             message.received = confirmed = self._dealt_with
             yield message
+
+    async def _await_step_after(self, sent: int) -> None:
+        """Delays an acknowledgement briefly, so that it covers several steps or accompanies one."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(_CONFIRMS_AFTER_S):
+                while sent >= self._forgotten + len(self._kept):
+                    await self._changed.wait()
 
     def close(self) -> None:
         """The other side wants to hear no more."""
