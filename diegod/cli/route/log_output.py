@@ -36,15 +36,13 @@ class AccessLogPrinter:
             else:
                 print(_text(line, wide=self._output is Output.WIDE))
         for router_id, state in batch.routers.items():
-            for warning in _warnings(self._routers.get(router_id, RouterAccessLog()), state):
+            before = self._routers.setdefault(router_id, RouterAccessLog())
+            for warning in _warnings(before, state):
                 sys.stdout.flush()
                 print(f"diegod: router {one_line(router_id)} {warning}", file=sys.stderr)
-            self._routers[router_id] = state if not state.problem else self._still(state)
-
-    def _still(self, state: RouterAccessLog) -> RouterAccessLog:
-        """A router with a problem reports no totals, so its earlier total remains valid."""
-        before = self._routers.get(state.router_id, state)
-        return RouterAccessLog(problem=state.problem, dropped_lines=before.dropped_lines)
+            before.problem = state.problem
+            if not state.problem:  # otherwise it has reported no total
+                before.dropped_lines = state.dropped_lines
 
 
 def _warnings(before: RouterAccessLog, now: RouterAccessLog) -> Iterator[str]:

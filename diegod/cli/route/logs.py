@@ -116,9 +116,11 @@ async def _print(
     if not batch.routers:
         raise CliError("the cluster has no router. See diegod route --help", NOT_FOUND)
     printer.print(batch)
+    if any(each.problem for each in batch.routers.values()):
+        return FAILED
     if not batch.lines:
         session.say("no matching requests in the routes that you may read. See diegod route ls")
-    return FAILED if any(each.problem for each in batch.routers.values()) else 0
+    return 0
 
 
 def _filter_of(address: str) -> AccessLogFilter:

@@ -51,7 +51,8 @@ class AccessLog:
         """`total`: the lines that this HAProxy process has dropped since it started."""
         if (count := total - self._dropped_by_pid.get(pid, 0)) > 0:
             self._dropped_lines += count
-            _log.warning("access_log.dropped", lines=count, why="the router did not read in time")
+            why = "the router was stopped, or its machine was overloaded"
+            _log.warning("access_log.dropped", lines=count, why=why)
         self._dropped_by_pid = {pid: total}
 
     async def collect(self) -> None:

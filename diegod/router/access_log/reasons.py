@@ -38,6 +38,7 @@ _TEXTS = {
     "rate_limit": "the client exceeded the rate limit",
     "body_size": "the request body is too large",
     "length_required": "the route limits the body size, and the request has no Content-Length",
+    "length_required": "the route limits the body size, and the request has no Content-Length",
     "redirect": "the router redirected the request",
 }
 _OF_STATE = {

@@ -13,12 +13,19 @@ import structlog
 from diegod.contracts.routes import HttpRoute, RouteTable, RouteTarget, ServicePort, TcpRoute
 from diegod.internal.v1.ring_pb2 import AccessLogQuery
 from diegod.process.ports import free_ports
+from diegod.router import haproxy_emitter
 from diegod.router.access_log import pipe
 from diegod.router.haproxy_emitter import HaproxyEmitter
 from diegod.v1.access_log_pb2 import AccessLogFilter, AccessLogLine
 from tests.unit.router.real_proxy import asked, needs_haproxy, program
 
 pytestmark = needs_haproxy
+
+
+@pytest.fixture(autouse=True)
+def _one_thread(monkeypatch: pytest.MonkeyPatch) -> None:
+    """HAProxy drops a line if another of its threads is preempted while it writes one."""
+    monkeypatch.setattr(haproxy_emitter, "_THREADS_MAX", 1)
 
 
 class Proxy:
