@@ -19,7 +19,14 @@ from diegod.raftbbs.raft.api import LogLimits, Timing
 from diegod.rpc.dialer import Dialer
 from diegod.security.identity import Principal, Role
 from diegod.v1.event_pb2 import WatchRequest
-from tests.sim import bbs_isolation, bbs_maintenance, bbs_route_moves, bbs_teams, checkers
+from tests.sim import (
+    bbs_isolation,
+    bbs_maintenance,
+    bbs_port_forwards,
+    bbs_route_moves,
+    bbs_teams,
+    checkers,
+)
 from tests.sim.bbs_faults import WEATHER, BbsNemesis
 from tests.sim.bbs_member import BbsMember
 from tests.sim.bbs_people import CountingDialer, Person, Reader
@@ -122,6 +129,7 @@ class Bbs(SimulatedSystem):
         self.roles = [*self.members]
         self.machines: dict[str, Machine] = {}
         self.watches: list[WatchChecks] = []
+        self.audited_forwards: list[str] = []
         self.people = [Person(self, name, self._client(name)) for name in ("ann", "ben")]
         self.reader = Reader(self, "reader", self._client("reader"))
         self.cells = [
@@ -212,6 +220,8 @@ class Bbs(SimulatedSystem):
         await self.clients["admin"].spawn(bbs_isolation.isolate_teams(admin))
         self.clients["admin"].spawn(bbs_isolation.administer(self, admin))
         self.clients["admin"].spawn(bbs_route_moves.move_routes(self, admin))
+        relay = self._client("relay", Role.BBS)
+        self.clients["relay"].spawn(bbs_port_forwards.audit(self, relay, self.audited_forwards))
         for team in bbs_teams.TEAMS:
             client = self._client(team)
             self.clients[team].spawn(bbs_teams.compete(self, team, client))
@@ -314,6 +324,8 @@ class Bbs(SimulatedSystem):
                 state = member.state()
                 with state.transaction:
                     self.history.check_state(member.name, state)
+                    for lost in bbs_port_forwards.missing_entries(state, self.audited_forwards)[:1]:
+                        self.complain(lost)
         feed = self.history.feed
         for complaint in (*bbs_teams.shared_hostnames(feed)[:1], *bbs_teams.shared_names(feed)[:1]):
             self.complain(complaint)
