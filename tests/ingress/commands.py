@@ -38,6 +38,8 @@ def in_background(terminal: Terminal, *arguments: str) -> Iterator[Background]:
                 stdin=subprocess.DEVNULL,
                 stdout=out,
                 stderr=err,
+                # A test run in the background of a shell ignores SIGINT, and would pass that on.
+                preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
             )
         command = Background(process, directory)
         try:
