@@ -15,7 +15,7 @@ _LOOPBACK = {4: ip_address("127.0.0.1"), 6: ip_address("::1")}
 
 
 @dataclass(frozen=True)
-class Listener:
+class ListeningSocket:
     address: IPv4Address | IPv6Address
     inode: int
 
@@ -31,9 +31,9 @@ class Listener:
         return self.address == address
 
 
-def listeners_on(pid: int, port: int) -> list[Listener]:
+def listeners_on(pid: int, port: int) -> list[ListeningSocket]:
     """In the network namespace of this process."""
-    found: list[Listener] = []
+    found: list[ListeningSocket] = []
     for name in ("tcp", "tcp6"):
         with suppress(FileNotFoundError), Path(f"/proc/{pid}/net/{name}").open() as table:
             next(table, None)
@@ -54,14 +54,14 @@ def socket_inodes(pid: int) -> set[int]:
     return inodes
 
 
-def _parse(rows: Iterable[str], port: int) -> Iterator[Listener]:
+def _parse(rows: Iterable[str], port: int) -> Iterator[ListeningSocket]:
     for row in rows:
         fields = row.split()
         if fields[3] != _LISTEN:
             return  # the kernel lists all listeners first, and the other sockets may be many
         address, _, local_port = fields[1].partition(":")
         if int(local_port, 16) == port:
-            yield Listener(_address(address), int(fields[9]))
+            yield ListeningSocket(_address(address), int(fields[9]))
 
 
 def _address(text: str) -> IPv4Address | IPv6Address:

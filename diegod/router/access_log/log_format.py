@@ -56,7 +56,7 @@ _PRINTABLE = bytes(range(0x21, 0x7F))
 #: Java servers put the session id into the path.
 _PRIVATE_PART = re.compile(r"[?#].*|;jsessionid=[^/]*", re.IGNORECASE)
 #: HAProxy logs a connection that fails before its first request in a format of its own.
-_FAILED_CONNECTION = re.compile(rb"(\S+):\d+ \[[^\]]*\] \S+: (.*)")
+_FAILED_CONNECTION = re.compile(rb"(\S+):\d+ \[[^\]]*\] \S+: .*")
 
 
 @dataclass(frozen=True)
@@ -132,9 +132,8 @@ def line_of_failed_connection(message: bytes, now_s: float) -> bytes | None:
     found = _FAILED_CONNECTION.fullmatch(message)
     if found is None:
         return None
-    word = b"tls_handshake" if b"SSL" in found[2] else b"bad_connection"
     start = (b"%d" % (now_s * 1e6), b"-1", b"0", b"0", b"-1", b"--", b"<NOSRV>", found[1])
-    return SEPARATOR.join((*start, UNSET, word, UNSET, UNSET, UNSET))
+    return SEPARATOR.join((*start, UNSET, b"handshake_failed", UNSET, UNSET, UNSET))
 
 
 def _text(field: bytes) -> str:

@@ -23,8 +23,7 @@ _TEXTS = {
     "router_overloaded": "the router ran out of memory, ports or file descriptors",
     "router_error": "the router could not process the request",
     "rejected": "the router rejected the request",
-    "tls_handshake": "the TLS handshake failed",
-    "bad_connection": "the connection failed before its first request",
+    "handshake_failed": "the TLS handshake failed, or the PROXY protocol header is invalid",
     # Rules set these words in the variable `txn.reason`.
     "rules_rejected": "HAProxy rejects the route's options. See diegod route ls",
     "misdirected": "the host name has TLS passthrough, and needs its own connection",
@@ -37,7 +36,6 @@ _TEXTS = {
     "allow_list": "the client's address is not allowed",
     "rate_limit": "the client exceeded the rate limit",
     "body_size": "the request body is too large",
-    "length_required": "the route limits the body size, and the request has no Content-Length",
     "length_required": "the route limits the body size, and the request has no Content-Length",
     "redirect": "the router redirected the request",
 }
