@@ -46,7 +46,6 @@ class AccessLogs:
         """Yield what `read` returns, and then batches of new lines. A batch may have no lines."""
         request = ReadAccessLogsRequest(filter=wanted, tail_lines=tail_lines)
         yield await self._first_batch(request)
-        request.tail_lines = 0
         while True:
             await asyncio.sleep(_POLL_S)
             yield await self._batch(request, max(self._timeout_s, _FOLLOW_TIMEOUT_S))

@@ -4,6 +4,7 @@ The router stores nothing about its readers: the cursor has the position. So a s
 costs nothing, and learns from the next answer how many lines it has missed.
 """
 
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
@@ -16,6 +17,7 @@ from diegod.v1.access_log_pb2 import AccessLogFilter, RouterAccessLog
 
 #: An answer is complete after the chunk that exceeds this size.
 _PAGE_BYTES = 256 * 1024
+_CURSOR = re.compile(r"(\w+):([0-9]{1,18}):([0-9]{1,18}):([0-9]{1,18})")
 
 
 class _Cursor(NamedTuple):
@@ -78,13 +80,8 @@ def answer(selection: Selection) -> RouterAccessLog:
 
 
 def _parse_cursor(text: str, run_id: str) -> _Cursor | None:
-    run, *numbers = text.split(":")
-    if run != run_id or len(numbers) != len(_Cursor._fields):
-        return None
-    try:
-        return _Cursor(*map(int, numbers))
-    except ValueError:
-        return None
+    found = _CURSOR.fullmatch(text)
+    return _Cursor(*map(int, found.groups()[1:])) if found and found[1] == run_id else None
 
 
 def _count(chunks: Sequence[Chunk]) -> int:

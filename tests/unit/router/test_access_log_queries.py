@@ -82,11 +82,13 @@ def test_a_tail_has_the_latest_matching_lines_of_all_routes() -> None:
     assert sorted(times(read(buffers, tail=3, statuses=errors))) == [1, 3, 4]
 
 
-def test_a_cursor_from_before_a_restart_starts_at_the_first_line() -> None:
+def test_a_cursor_that_is_invalid_or_from_before_a_restart_starts_at_the_first_line() -> None:
     buffers = RouteBuffers()
     buffers.add({tag("web.test"): [line(1)]})
-    log = read(buffers, read(buffers).cursor, run_id="next")
-    assert (times(log), log.restarted) == ([1], True)
+    buffers.add({tag("web.test"): [line(2)]})
+    for cursor in (read(buffers).cursor, "next:1", "next:1:1:-" + "9" * 30):
+        log = read(buffers, cursor, tail=1, run_id="next")
+        assert (times(log), log.restarted) == ([1, 2], True)
 
 
 @pytest.mark.parametrize(

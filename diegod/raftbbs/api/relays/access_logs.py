@@ -28,6 +28,7 @@ _CONNECTS_WITHIN_S = 1.0
 _ANSWERS_WITHIN_S = 2.5  # including that time; a client retries after 3 s
 _CHECK_LEADERSHIP_S = 0.5
 _STATUS_RANGES_MAX = 64
+_FILTER_BYTES_MAX = 8 * 1024
 
 #: The queries for one router. It receives the next query when it has answered the previous one.
 _Queries: TypeAlias = "asyncio.Queue[tuple[AccessLogQuery, asyncio.Future[RouterAccessLog]]]"
@@ -116,6 +117,9 @@ class AccessLogRelay:
         """The filter, limited to the caller's domains. Raises DomainError."""
         if len(wanted.statuses) > _STATUS_RANGES_MAX:
             message = f"filter.statuses: has more than {_STATUS_RANGES_MAX} entries"
+            raise DomainError(Reason.INVALID_REQUEST, message)
+        if wanted.ByteSize() > _FILTER_BYTES_MAX:
+            message = f"filter: is larger than {_FILTER_BYTES_MAX} bytes"
             raise DomainError(Reason.INVALID_REQUEST, message)
         if "" in wanted.domains:
             raise DomainError(Reason.INVALID_REQUEST, "filter.domains: a name is empty")
