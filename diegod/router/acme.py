@@ -8,6 +8,7 @@ which certificates are ordered, and when (`https.plan`).
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from typing import Protocol
 
 import structlog
@@ -26,6 +27,7 @@ from diegod.router.https.stored import StoredOrder, stored_number, stored_order
 from diegod.router.lego import OrderError
 from diegod.security.acme_account import new_account_key, thumbprint
 from diegod.security.errors import SecurityError
+from diegod.security.https_certificates import facts_of
 from diegod.world import Clock
 
 ACCOUNT = "account"
@@ -188,7 +190,8 @@ class AcmeCertificates:
     async def _result(self, order: StoredOrder) -> Mapping[str, bytes]:
         try:
             pem = await self._authority.order(order.hostname, self._account.values["key"])
-        except OrderError as error:
+            facts = facts_of(pem)
+        except (OrderError, SecurityError) as error:
             delay_s = retry_delay_s(order)
             _log.warning(
                 "certificate.order_failed", hostname=order.hostname, why=str(error), again_s=delay_s
@@ -199,7 +202,14 @@ class AcmeCertificates:
                 "failures": b"%d" % (order.failures + 1),
             }
         _log.info("certificate.ordered", hostname=order.hostname)
-        return {**_NO_FAILURE, "pem": pem.encode(), "issued_by": self.policy.server.encode()}
+        # With a wrong clock, the new certificate may be due at once.
+        pause_s = retry_delay_s(replace(order, facts=facts, failures=0))
+        return {
+            **_NO_FAILURE,
+            "pem": pem.encode(),
+            "issued_by": self.policy.server.encode(),
+            "not_before": b"%d" % (self._clock.wall() + pause_s),
+        }
 
     async def _store_result(self, order: StoredOrder, result: Mapping[str, bytes]) -> None:
         """CAs count the certificates that they issue, so one must survive a change of leader."""

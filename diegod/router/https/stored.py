@@ -27,7 +27,7 @@ class StoredOrder:
     pem: str = field(default="", repr=False)
     facts: CertificateFacts | None = None  # None: there is no usable certificate
     issued_by: str = ""  # the CA of `pem`; empty: not known
-    not_before_s: float = 0.0  # no order starts earlier: one is in progress, or has failed
+    not_before_s: float = 0.0  # no order starts earlier: one is in progress, or has just ended
     ordered_by: str = ""  # the router that started the last order
     problem: str = ""
     failures: int = 0

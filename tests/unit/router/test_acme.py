@@ -47,6 +47,7 @@ class SecretStore:
 @dataclass
 class FakeAuthority:
     error: str = ""
+    age_days: float = 0.0
     ordered: list[str] = field(default_factory=list)
     may_finish: Callable[[str], bool] = lambda hostname: True
 
@@ -58,7 +59,7 @@ class FakeAuthority:
         await eventually(lambda: self.may_finish(hostname))
         if self.error:
             raise OrderError(self.error)
-        return self_signed(hostname)
+        return self_signed(hostname, age_days=self.age_days)
 
 
 @dataclass
@@ -188,6 +189,14 @@ async def test_a_certificate_of_an_unknown_ca_is_stored_until_it_is_replaced() -
     ca.error = ""
     async with running(store, ca) as router:
         await eventually(lambda: router.issued() == {NAME: PRODUCTION})
+
+
+async def test_a_certificate_that_is_due_at_once_is_not_ordered_in_a_loop() -> None:
+    ca = FakeAuthority(age_days=300)
+    async with running(SecretStore(), ca) as router:
+        await eventually(router.issued)
+        await router.settle()
+    assert ca.ordered == [NAME]
 
 
 async def test_a_slow_dns_order_delays_no_http_order() -> None:

@@ -1,6 +1,7 @@
 """The leader merges the routers' reports, forgets them in time, and limits them to a domain."""
 
 import asyncio
+from dataclasses import replace
 from types import SimpleNamespace
 
 from diegod.internal.v1.ring_pb2 import ReportRouterRequest, RouterReport
@@ -99,6 +100,16 @@ async def test_a_new_leader_waits_for_the_reports_and_routers_send_them_once(tmp
                 leader = Leader(teams, waits_s=3.0)
         finally:
             reporting.cancel()
+
+
+async def test_a_member_that_leads_again_discards_its_old_reports(tmp_path, monkeypatch):
+    async with two_teams(tmp_path / "m1") as teams:
+        leader, member = Leader(teams), teams.bbs.member
+        await leader.report(ROUTER, issued("a.test"))
+        later = replace(member.leadership, term=member.leadership.term + 2)
+        handle = SimpleNamespace(member=SimpleNamespace(leadership=later))
+        monkeypatch.setattr(leader.service, "_handle", handle)
+        assert (await leader.service.report(ReportRouterRequest(digest=b"1"), ROUTER)).needs_report
 
 
 async def test_a_restricted_user_sees_only_their_own_host_names(tmp_path):
