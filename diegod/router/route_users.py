@@ -122,6 +122,9 @@ class RouteUserCache:
         reply = await self._source.read_route_users(request)
         for each in reply.secrets:
             self._known[each.domain, each.secret] = (_auth(each), each.problem)
+            if each.problem:
+                secret = f"{each.domain}/{each.secret}"
+                _log.warning("route_users.secret_unusable", secret=secret, why=each.problem)
         return reply.has_more
 
     def _wanted(self) -> dict[_Key, str]:

@@ -89,7 +89,6 @@ class Router:
             len(self._table.tcp),
             {
                 "certificates": "; ".join(self._https.file_problems),
-                "basic-auth": "; ".join(self._users.problems().values()),
                 **{name: each.problem for name, each in self._emitting.items()},
             },
             self._https.states,

@@ -116,9 +116,9 @@ def test_a_rollback_to_a_deleted_secret_closes_the_route(site: Site) -> None:
     until("the route is closed", lambda: b"Signing in" in site.request(host).body)
     assert site.request(host, headers=login("ann")).status == 503
     until("status reports it", lambda: 'secret "former"' in site.run("status").out)
+    assert site.router.is_ready()  # one route must not take the router out of a load balancer
     site.run("secret", "set", "former", "ann=-", given=PASSWORD.encode())
     until("the route works", lambda: site.request(host, headers=login("ann")).status == 200)
-    until("the router is ready", site.router.is_ready)
 
 
 def test_express_gets_no_spelling_of_a_path_with_an_allow_list(site: Site) -> None:

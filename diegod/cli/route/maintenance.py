@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from diegod.cli.domain.views import row_view
+from diegod.specs.json_form import json_form
 from diegod.cli.route.group import app
 from diegod.cli.terminal.errors import USAGE, CliError
-from diegod.cli.terminal.render import print_rows
+from diegod.cli.terminal.render import RecordView, print_rows
 from diegod.cli.terminal.session import FlaggedDomain, Output, Session
 from diegod.cli.terminal.verbs import verb
 from diegod.models.errors import DomainError, Reason
@@ -17,10 +17,12 @@ from diegod.models.network.host_names import hostname_problems, split_route
 from diegod.models.network.route_option_rules import network_problem
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.v1.definition_pb2 import HttpRoute
-from diegod.v1.record_pb2 import RouteMaintenance
+from diegod.v1.record_pb2 import Domain, RouteMaintenance
 
 if TYPE_CHECKING:
     from diegod.client import Client
+
+_VIEW: RecordView[Domain] = RecordView(columns=[], name=lambda row: row.domain, form=json_form)
 
 
 class Switch(StrEnum):
@@ -79,7 +81,7 @@ async def maintenance(
         if denied:
             raise denied[0]
     if session.output not in (Output.TABLE, Output.WIDE):
-        print_rows(session, row_view(), rows)
+        print_rows(session, _VIEW, rows)
 
 
 def _check(hostname: str, enabled: bool, networks: Sequence[str]) -> None:
