@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from diegod.specs.json_form import json_form
 from diegod.cli.route.group import app
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.render import RecordView, print_rows
@@ -16,6 +15,7 @@ from diegod.models.errors import DomainError, Reason
 from diegod.models.network.host_names import hostname_problems, split_route
 from diegod.models.network.route_option_rules import network_problem
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
+from diegod.specs.json_form import json_form
 from diegod.v1.definition_pb2 import HttpRoute
 from diegod.v1.record_pb2 import Domain, RouteMaintenance
 
