@@ -6,6 +6,7 @@ import pytest
 
 from diegod.models.errors import DomainError, Reason
 from diegod.v1 import domain_pb2 as api
+from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.lrp_pb2 import ListLrpsReply
 from diegod.v1.record_pb2 import DesiredLrp, Domain, RouteMaintenance
 from tests.unit.cli.conftest import Run
@@ -30,6 +31,7 @@ def sent(cluster: FakeCluster) -> list[tuple[str, str, str]]:
     lrps = [DesiredLrp(process_guid=each, domain=each) for each in ("blog", "other", "shop")]
     for lrp in lrps:
         lrp.routes.http.add(hostname="a.test", path=f"/{lrp.domain}")
+    cluster.calls["IngressService/Get"] = GetIngressReply()
     cluster.streams["LrpService/List"] = [ListLrpsReply(desired_lrps=lrps)]
     return requests
 
