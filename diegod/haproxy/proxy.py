@@ -161,7 +161,8 @@ class Haproxy:
     async def _begin(self, state: ProxyState) -> None:
         was_exact, self._is_exact = self._is_exact, False
         try:
-            await asyncio.to_thread(self._load, state)
+            async with runtime.until_stopping(self._control):
+                await asyncio.to_thread(self._load, state)
         except ConfigurationRejectedError:
             self._is_exact = was_exact
             raise

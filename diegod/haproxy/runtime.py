@@ -5,11 +5,12 @@ import os
 import re
 import socket
 from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import AsyncExitStack, asynccontextmanager, contextmanager, suppress
 from pathlib import Path
 
 _PROMPT = b"\n> "
 _ANSWER_S = 10.0
+_POLL_S = 0.005
 _ANSWER_BYTES_MAX = 64 * 1024 * 1024
 #: HAProxy 2.4 accepts `add server` and `del server` only in this mode. Later versions allow it too.
 _OPENING = ("prompt", "experimental-mode on")
@@ -69,6 +70,26 @@ async def ask(control: Path, commands: Iterable[str]) -> Sequence[tuple[str, str
 async def tell(control: Path, commands: Iterable[str]) -> None:
     async with connected(control) as connection:
         await connection.tell(commands)
+
+
+@asynccontextmanager
+async def until_stopping(control: Path) -> AsyncIterator[None]:
+    """Wraps a reload, and then waits until the replaced process has handled its stop signal.
+
+    Until then, that process still serves requests by its own configuration.
+    """
+    async with AsyncExitStack() as stack:
+        old = None
+        with suppress(RuntimeRefusedError):  # no process is running
+            old = await stack.enter_async_context(connected(control))
+        yield
+        with suppress(RuntimeRefusedError):  # it has exited, or does not respond
+            async with _responding():
+                while old is not None:
+                    [(_, info)] = await old.ask(["show info"])
+                    if "Stopping: 0" not in info.splitlines():
+                        break
+                    await asyncio.sleep(_POLL_S)
 
 
 def is_heard(control: Path) -> bool:

@@ -7,6 +7,8 @@ from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
 
+import structlog
+
 from diegod.contracts.routes import ALL_OPTIONS, RouteEmitterError, RouteTable
 from diegod.haproxy.proxy import ConfigurationRejectedError, Haproxy, HaproxyError
 from diegod.haproxy.reloads import ReloadPace
@@ -96,6 +98,8 @@ SCHEMA: Mapping[str, object] = {
 #: One takes tens of thousands of requests a second; HTTPS wants more.
 _THREADS_MAX = 4
 
+_log = structlog.get_logger(__name__)
+
 
 class HaproxyEmitter:
     """Implements `RouteEmitter`."""
@@ -179,7 +183,8 @@ class HaproxyEmitter:
         except HaproxyError as error:
             raise RouteEmitterError(str(error)) from None
         self._slots.assign(services)
-        problems = [*_port_problems(ports), *self._rejection_problems(table)]
+        self._record_rejected_routes(table)
+        problems = [*_port_problems(ports), *self._certificate_problems(table)]
         if has_reloaded:  # the router combines the changes that arrive in the meantime
             await asyncio.sleep(self._pace.pause_s(asyncio.get_running_loop().time()))
         if problems:
@@ -249,21 +254,23 @@ class HaproxyEmitter:
         self._has_started, self._owners = True, wanted.owners
         return needs_reload
 
-    def _rejection_problems(self, table: RouteTable) -> list[str]:
-        """HAProxy's reason may quote a route's options, so only the route's owners get it."""
-        reason, problems = self._rejections.reason, []
-        self._route_problems = {
+    def _record_rejected_routes(self, table: RouteTable) -> None:
+        """An error would make the router unready, so one route could stop all others."""
+        problems = {
             each.hostname: f"route {each.hostname}{each.path} responds with status 503, because"
-            f" HAProxy rejects its options; change them ({reason(each)})"
+            f" HAProxy rejects its options; change them ({reason})"
             for each in table.http
-            if reason(each)
+            if (reason := self._rejections.reason(each))
         }
-        if names := [f"{each.hostname}{each.path}" for each in table.http if reason(each)]:
-            problems.append(f"HAProxy rejects the options of these routes: {', '.join(names)}")
-        return problems + [
-            f"certificate {each.name} is not served; replace it ({reason(each)})"
+        for _, problem in problems.items() - self._route_problems.items():
+            _log.warning("route.rejected", problem=problem)
+        self._route_problems = problems
+
+    def _certificate_problems(self, table: RouteTable) -> list[str]:
+        return [
+            f"certificate {each.name} is not served; replace it ({reason})"
             for each in table.certificates
-            if reason(each)
+            if (reason := self._rejections.reason(each))
         ]
 
 

@@ -1,5 +1,6 @@
 """Reloads, restarts, retries and headers of the router, with real applications."""
 
+import asyncio
 import json
 import ssl
 import threading
@@ -14,6 +15,7 @@ import pytest
 
 from tests.cluster.waiting import until
 from tests.ingress.site import Site
+from tests.unit.router.open_connections import Http2, connected
 from tests.unit.router.self_signed import self_signed
 
 pytestmark = pytest.mark.timeout(600)
@@ -58,28 +60,34 @@ def repeating(*calls: Callable[[], object]) -> Iterator[Counter[object]]:
             results.update(each.result())
 
 
-def test_keep_alive_clients_follow_updates_and_route_changes_after_a_reload(site: Site) -> None:
+async def test_a_client_of_an_old_process_loses_nothing_in_an_update(site: Site) -> None:
     host = site.start("kept", "django")
-    with ExitStack() as stack:
-        clients = [
-            stack.enter_context(closing(site.connect(host, tls=n % 2 == 1))) for n in range(6)
-        ]
 
-        def request_once() -> int:
-            return site.request(host, tls=True).status
+    def change() -> None:
+        reload_router(site, host, "1")
+        site.run("lrp", "update", "kept", "-e", "VERSION=2")
 
-        assert {get(each)[0] for each in clients} == {200}
-        with repeating(request_once) as statuses:
-            reload_router(site, host, "1")
-            site.run("lrp", "update", "kept", "-e", "VERSION=2")
-        assert statuses.keys() == {200}
-        bodies = [json.loads(get(each)[1]) for each in clients[:4]]
-        assert [(each["version"], each["url"].partition(":")[0]) for each in bodies] == [
-            ("2", scheme) for scheme in ("http", "https") * 2
-        ]
+    async with connected(site.https_port, "h2") as streams:
+        client = Http2(*streams)
+        seen = [json.loads(await client.get(host))]
+        changing = asyncio.create_task(asyncio.to_thread(change))
+        try:
+            while not changing.done() or (not changing.exception() and seen[-1]["version"] != "2"):
+                await asyncio.sleep(0.05)
+                seen.append(json.loads(await client.get(host)))
+        finally:
+            await changing
+    assert {each["url"] for each in seen} == {f"https://{host}/"}
+
+
+def test_keep_alive_clients_get_the_new_protection_of_a_route(site: Site) -> None:
+    host = site.start("closed", "django")
+    with closing(site.connect(host)) as plain, closing(site.connect(host, tls=True)) as tls:
+        assert [get(each)[0] for each in (plain, tls)] == [200, 200]
         site.run("route", "set", host, "--allow-from", "192.0.2.0/24")
         until("the allow-list", lambda: site.request(host).status == 403)
-        assert {get(each)[0] for each in clients[4:]} == {403}
+        reload_router(site, host, "1")  # so the previous reload is complete
+        assert [get(each)[0] for each in (plain, tls)] == [403, 403]
 
 
 def test_websockets_and_grpc_calls_survive_reloads_and_a_restart(site: Site) -> None:

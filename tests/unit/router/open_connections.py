@@ -6,7 +6,7 @@ import ssl
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-_DATA, _HEADERS, _RST_STREAM, _SETTINGS = 0, 1, 3, 4
+_DATA, _HEADERS, _RST_STREAM, _SETTINGS, _WINDOW_UPDATE = 0, 1, 3, 4, 8
 _END_STREAM, _END_HEADERS = 1, 4
 
 
@@ -38,6 +38,7 @@ class Http2:
         self.reader, self.writer, self._stream = reader, writer, -1
         writer.write(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
         self._send(_SETTINGS, 0, 0, b"")
+        self._send(_WINDOW_UPDATE, 0, 0, (2**30).to_bytes(4))
 
     async def get(self, host: str) -> str:
         self._stream += 2

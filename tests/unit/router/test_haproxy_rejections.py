@@ -54,8 +54,7 @@ async def test_a_route_that_haproxy_rejects_gets_503_and_all_others_work(folder:
         good = [HttpRoute(f"{n}.test", "/", web, fine) for n in range(5)]
         bad = HttpRoute("2.test", "/admin", web, with_line("nonsense"))
         table = RouteTable(http=(*good[:3], bad, *good[3:], replace(bad, hostname="bad.test")))
-        with pytest.raises(RouteEmitterError, match=r"2\.test/admin, bad\.test/admin$"):
-            await emitter.emit(table)
+        await emitter.emit(table)
         assert emitter.route_problems.keys() == {"2.test", "bad.test"}
         assert "unknown keyword 'nonsense'" in emitter.route_problems["2.test"]
         assert await asked(port, "2.test", "/admin/users") == REJECTED
@@ -64,8 +63,7 @@ async def test_a_route_that_haproxy_rejects_gets_503_and_all_others_work(folder:
 
         pids = background.running(PROGRAM, folder / "haproxy.cfg")
         moved = replace(table, http=tuple(replace(each, to=new) for each in table.http[:1]))
-        with pytest.raises(RouteEmitterError):
-            await emitter.emit(replace(table, http=moved.http + table.http[1:]))
+        await emitter.emit(replace(table, http=moved.http + table.http[1:]))
         assert (await asked(port, "0.test")).startswith("new")
         assert background.running(PROGRAM, folder / "haproxy.cfg") == pids
 
@@ -82,8 +80,8 @@ async def test_of_two_conflicting_routes_the_working_one_stays(folder: Path) -> 
         older = HttpRoute("z.test", "/", web, with_line("backend same"))
         newer = HttpRoute("a.test", "/", web, with_line("backend same\n    mode tcp"))
         await emitter.emit(RouteTable(http=(older,)))
-        with pytest.raises(RouteEmitterError):
-            await emitter.emit(RouteTable(http=(newer, older)))
+        await emitter.emit(RouteTable(http=(newer, older)))
+        assert emitter.route_problems.keys() == {"a.test"}
         assert (await asked(port, "z.test")).startswith("web")
         assert await asked(port, "a.test") == REJECTED
 
