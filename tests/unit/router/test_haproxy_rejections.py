@@ -102,7 +102,7 @@ async def test_a_certificate_that_haproxy_rejects_is_left_out(folder: Path) -> N
             await emitter.emit(replace(table, certificates=(bad, good)))
         assert (await asked(secure, "web.test", tls=True)).startswith("web")
 
-        [key_file] = folder.glob("*.pem")
+        [key_file] = (each for each in folder.glob("*.pem") if each.read_text() == good.pem)
         assert stat.S_IMODE(key_file.stat().st_mode) == 0o600
         await emitter.emit(replace(table, certificates=()))
         assert not key_file.exists()
