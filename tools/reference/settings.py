@@ -44,6 +44,8 @@ _ALLOWED = {
     rules.container_ranges: "list of IPv4 networks, /8 to /30",
     rules.anything: "values that the plugin defines",
     rules.optional_email: "e-mail address, or empty",
+    rules.optional_dns_provider: "the code of a lego DNS provider",
+    rules.wildcard_name: "a wildcard name",
     rules.boolean: "true or false",
     rules.optional_domain: "domain name, or empty",
 }
