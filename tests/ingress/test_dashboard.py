@@ -1,5 +1,6 @@
 """The dashboard in a real Chromium, for a Django app behind a real router."""
 
+import asyncio
 import signal
 
 from tests.cluster.browser import Tab, chromium
@@ -35,11 +36,10 @@ async def test_a_site_has_links_charts_a_certificate_and_a_canary(site: Site, tm
             await tab.value("location.hash = '#/lrp/shown'")
             await tab.until(f"{TEXT}.includes('1 canary with 20% of the requests')", WAIT_S)
             await tab.until(f"/highest \\d+ MB.*limit 256 MB/s.test({TEXT})", WAIT_S)
-            for _ in range(20):
-                site.request(host)
-            # The legend shows only the latest value, but the line stays.
-            response_time = "document.querySelector('.chart:last-child path').getAttribute('d')"
-            await tab.until(response_time, WAIT_S)
+            async with asyncio.timeout(WAIT_S):
+                while not await tab.value(f"/first byte [\\d.]+ m?s/.test({TEXT})"):
+                    assert site.request(host).status == 200
+                    await asyncio.sleep(0.1)
             assert tab.complaints == []
 
             await tab.open(automatic)

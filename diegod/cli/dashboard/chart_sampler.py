@@ -102,7 +102,7 @@ class ChartSampler:
         unreachable, now = {each.cell_id for each in usage.unheard}, self._clock.wall()
         self._history.retain(self._board.lrps)
         for guid in self._board.lrps:
-            values = {}
+            values: dict[str, float] = {}
             # The total of the other cells alone would look like a drop in usage.
             if not any(row.cell_id in unreachable for row in self._board.instances_of(guid)):
                 values |= usage_values(instances.get(guid, ()))

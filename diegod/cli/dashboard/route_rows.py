@@ -6,9 +6,10 @@ from typing import Any
 from diegod.cli.definition.route_warnings import unsupported_option_warnings
 from diegod.cli.record.ingress_texts import state_text
 from diegod.models.network.certificate_states import CertificatesByHost
+from diegod.models.network.host_names import hostname_problems
 from diegod.models.network.maintenance import entry_for, target_of
 from diegod.models.network.route_option_text import option_texts, options_summary
-from diegod.models.network.routes import hostname_problems, http_claim, route_name
+from diegod.models.network.routes import http_claim, route_name
 from diegod.models.network.services import automatic_names
 from diegod.models.timestamps import seconds
 from diegod.v1.definition_pb2 import HttpRoute, TcpRoute
