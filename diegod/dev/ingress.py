@@ -52,9 +52,8 @@ async def opened(layout: Layout, clock: Clock, ids: Ids) -> AsyncIterator[str]:
     emitter = HaproxyEmitter(_folder(layout), settings)
     router = Router(ServiceFeed(bbs), {PROGRAM: emitter}, DOMAIN, users=bbs)
     telling = asyncio.create_task(TrafficReports(bbs, router.requests, from_outside=True).keep())
-    registering = asyncio.gather(
-        keep_registered(bbs, router.registration), keep_reporting(bbs, router.report)
-    )
+    registering = asyncio.create_task(keep_registered(bbs, router.registration))
+    reporting = asyncio.create_task(keep_reporting(bbs, router.report))
     serving = asyncio.create_task(serve_access_log(bbs, router.access_log))
     running = asyncio.create_task(router.run())
     try:
@@ -66,8 +65,9 @@ async def opened(layout: Layout, clock: Clock, ids: Ids) -> AsyncIterator[str]:
         running.cancel()
         telling.cancel()
         registering.cancel()
+        reporting.cancel()
         serving.cancel()
-        await asyncio.wait([running, telling, registering, serving])
+        await asyncio.wait([running, telling, registering, reporting, serving])
         await router.close()
         await bbs.close()
         await dialer.close()
