@@ -16,7 +16,7 @@ def split_of(desired: DesiredLrp) -> TrafficSplit | None:
     is_done = desired.rollout.state == Rollout.DONE
     split = TrafficSplit(
         canary_revision=revision_with_share(desired),
-        canary_percent=canary_percent(desired),
+        canary_percent=canary_percent(desired) or 0,
         abandoned_revision=0 if is_done else desired.rollout.abandoned_canary_revision,
     )
     return split if split.ByteSize() else None
