@@ -2689,7 +2689,7 @@ class LrpDefinition(_message.Message):
     resolve_to_self: _builtins.bool
     """Inside an instance, the LRP's name and aliases resolve to that instance, as in Docker, instead of to the service"""
     drain_timeout_ms: _builtins.int
-    """The longest time that a stopping instance gets to finish its requests, including `drain_ms`. Omitted: 30 s, or only `drain_ms` if that is 0 or if the wait would prolong an outage"""
+    """The longest time that a stopping instance gets to finish its requests. It includes `drain_ms`, which is the minimum. Omitted: 30 s, or only `drain_ms` if that is 0 or if the wait would prolong an outage"""
     @_builtins.property
     def action(self) -> Global___Action:
         """The action that each instance runs"""

@@ -132,6 +132,16 @@ def test_an_app_on_localhost_is_named(site: Site) -> None:
         assert "listen on 0.0.0.0" in site.dev.run(*command).out, command
 
 
+def test_django_passes_a_check_with_allowed_hosts_and_forced_https(site: Site) -> None:
+    host = f"picky.{ZONE}"
+    flags = ("--route", host, "-e", f"ALLOWED_HOSTS={host}", "-e", "FORCE_SSL=1", "--detach")
+    run_without_check(site, "picky", "django", *flags, "--check", "http:8080")
+    hint = "--check-header 'X-Forwarded-Proto: https'"
+    until("the hint", lambda: hint in site.run("lrp", "ps", "picky").out)
+    site.run("lrp", "update", "picky", "--check-header", "X-Forwarded-Proto: https")
+    until("the site", lambda: site.request(host, tls=True).status == 200)
+
+
 def test_an_update_to_an_app_on_localhost_is_rolled_back(site: Site) -> None:
     host = site.start("moved", "express")
     path, *arguments = COMMANDS["express"]
@@ -144,17 +154,7 @@ def test_an_update_to_an_app_on_localhost_is_rolled_back(site: Site) -> None:
         "routes": {"http": [{"hostname": host}]},
         "update": {"min_healthy_ms": 200, "progress_deadline_ms": 5000},
     }
-    done = site.dev.run("lrp", "apply", "-f", "-", given=json.dumps(spec).encode(), timeout_s=180)
+    done = site.dev.run("lrp", "apply", "-", given=json.dumps(spec).encode(), timeout_s=180)
     assert done.status == 1
     assert "no instance became healthy" in done.err
     assert site.request(host).status == 200
-
-
-def test_django_passes_a_check_with_allowed_hosts_and_forced_https(site: Site) -> None:
-    host = f"picky.{ZONE}"
-    flags = ("--route", host, "-e", f"ALLOWED_HOSTS={host}", "-e", "FORCE_SSL=1", "--detach")
-    run_without_check(site, "picky", "django", *flags, "--check", "http:8080")
-    hint = "--check-header 'X-Forwarded-Proto: https'"
-    until("the hint", lambda: hint in site.run("lrp", "ps", "picky").out)
-    site.run("lrp", "update", "picky", "--check-header", "X-Forwarded-Proto: https")
-    until("the site", lambda: site.request(host, tls=True).status == 200)
