@@ -52,9 +52,9 @@ class Prober:
         try:
             async with asyncio.timeout(_READ_SOCKETS_S):
                 status = await self._backends.of(handle).inspect(handle)
-                return status and await self._sockets.read(
-                    status, with_connections=with_connections
-                )
+                if status is None:
+                    return None
+                return await self._sockets.read(status, with_connections=with_connections)
         except Exception as error:  # whatever a backend raises, the machine needs an answer
             _log.info("sockets.read_failed", handle=handle, why=one_line(error))
             return None

@@ -13,6 +13,8 @@ from tests.ingress.site import IMAGE, ZONE, Site
 
 pytestmark = pytest.mark.timeout(600)
 
+#: A cell unpacks the image when it first uses it.
+_WAIT_S = 120.0
 #: Keeps a connection to the app open. Its argument is the path of the second request.
 _POOLED_CLIENT = """
 import sys, time, http.client
@@ -53,13 +55,13 @@ def test_silent_requests_survive_an_update_and_a_reload_of_the_router(site: Site
         call = describe.future(b"20")
         assert describe(b"0") == b"0 1"  # the app was the last to send on the shared connection
         site.run("route", "set", host, "--response-header", "X-Reloaded: yes")
-        until("the reload", lambda: "X-Reloaded" in site.request(host).headers)
+        until("the reload", lambda: "X-Reloaded" in site.request(host).headers, within_s=_WAIT_S)
         site.run("lrp", "update", "rpc", "-e", "VERSION=2", "--detach")
         site.run("lrp", "update", "slow", "-e", "VERSION=2")
         response = connection.getresponse()
         assert (response.status, json.load(response)["version"]) == (200, "1")
         assert call.result() == b"0 1"
-        until("the new version", lambda: describe(b"0") == b"0 2")
+        until("the new version", lambda: describe(b"0") == b"0 2", within_s=_WAIT_S)
         site.run("lrp", "rm", "rpc")
 
 
@@ -93,7 +95,11 @@ def test_another_containers_request_finishes_and_its_idle_connection_is_ignored(
     try:
         idle.request("GET", "/")
         idle.getresponse().read()
-        until("the slow request", lambda: "sent" in site.dev.run("lrp", "logs", "client").out)
+        until(
+            "the slow request",
+            lambda: "sent" in site.dev.run("lrp", "logs", "client").out,
+            within_s=_WAIT_S,
+        )
         site.run("lrp", "stop", "pooled")
     finally:
         idle.close()
@@ -103,7 +109,7 @@ def test_another_containers_request_finishes_and_its_idle_connection_is_ignored(
 def test_without_a_check_an_update_waits_until_the_new_instance_listens(site: Site) -> None:
     host = f"late.{ZONE}"
     run_without_check(site, "late", "express", "--route", host, "--port", "9999")
-    until("the first version", lambda: site.request(host).status == 200)
+    until("the first version", lambda: site.request(host).status == 200, within_s=_WAIT_S)
     with ThreadPoolExecutor(1) as pool:
         changes = ("-e", "VERSION=2", "-e", "DELAY_S=12")
         update = pool.submit(site.run, "lrp", "update", "late", *changes)
@@ -127,7 +133,11 @@ def test_an_lrp_that_never_listens_runs_and_updates(site: Site) -> None:
 
 def test_an_app_on_localhost_is_named(site: Site) -> None:
     run_without_check(site, "local", "express", "-e", "ADDRESS=127.0.0.1")
-    until("the hint", lambda: "listen on 0.0.0.0" in site.run("lrp", "ps", "local").out)
+    until(
+        "the hint",
+        lambda: "listen on 0.0.0.0" in site.run("lrp", "ps", "local").out,
+        within_s=_WAIT_S,
+    )
     for command in (("lrp", "show", "local"), ("explain", "local"), ("status",)):
         assert "listen on 0.0.0.0" in site.dev.run(*command).out, command
 
@@ -137,15 +147,16 @@ def test_django_passes_a_check_with_allowed_hosts_and_forced_https(site: Site) -
     flags = ("--route", host, "-e", f"ALLOWED_HOSTS={host}", "-e", "FORCE_SSL=1", "--detach")
     run_without_check(site, "picky", "django", *flags, "--check", "http:8080")
     hint = "--check-header 'X-Forwarded-Proto: https'"
-    until("the hint", lambda: hint in site.run("lrp", "ps", "picky").out)
+    until("the hint", lambda: hint in site.run("lrp", "ps", "picky").out, within_s=_WAIT_S)
     site.run("lrp", "update", "picky", "--check-header", "X-Forwarded-Proto: https")
-    until("the site", lambda: site.request(host, tls=True).status == 200)
+    until("the site", lambda: site.request(host, tls=True).status == 200, within_s=_WAIT_S)
 
 
 def test_an_update_to_an_app_on_localhost_is_rolled_back(site: Site) -> None:
     host = site.start("moved", "express")
     path, *arguments = COMMANDS["express"]
     spec = {
+        "kind": "lrp",
         "process_guid": "moved",
         "rootfs": f"docker://{IMAGE}",
         "action": {"run": {"path": path, "args": arguments}},

@@ -7,7 +7,7 @@ requests is not stopped during one, unless the drain has timed out.
 import random
 from typing import TYPE_CHECKING
 
-from diegod.cellruntime.core.sockets import Connection, Listener, SocketTable
+from diegod.cellruntime.core.sockets import SocketTable, TcpConnection, TcpListener
 from diegod.contracts.backend import ContainerStatus
 from diegod.internal.v1.command_pb2 import Command
 from diegod.v1.record_pb2 import ActualLrp, Cell, Change
@@ -36,7 +36,7 @@ class SimSockets:
             return SocketTable()
         is_busy = with_connections and self._is_busy(guid)
         self._ring.counts["busy instances found"] += is_busy
-        return SocketTable((Listener(PORT),), (Connection(PORT),) if is_busy else ())
+        return SocketTable((TcpListener(PORT),), (TcpConnection(PORT),) if is_busy else ())
 
     def judge(self, command: Command, before: Row | None, change: Change) -> None:
         """A row is about to be what `change` says."""

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from ipaddress import IPv4Address, IPv6Address
 from pathlib import Path
 
-from diegod.cellruntime.core.sockets import Connection, Listener, SocketTable
+from diegod.cellruntime.core.sockets import SocketTable, TcpConnection, TcpListener
 from diegod.contracts.backend import ContainerStatus
 from diegod.process.listeners import LISTENING, dump, open_sock_diag
 
@@ -47,7 +47,7 @@ class KernelSockets:
                 family, state, port, local, remote, unsent = _MESSAGE.unpack_from(message)
                 number, own = int.from_bytes(port), _address(family, local)
                 if state == _LISTEN:
-                    listeners.append(Listener(number, own.is_loopback))
+                    listeners.append(TcpListener(number, own.is_loopback))
                 elif state == _ESTABLISHED or unsent > 1:  # the FIN counts as one byte
                     peer = _address(family, remote)
                     connections.append(self._connection(number, peer, unsent, _tcp_info(message)))
@@ -55,12 +55,12 @@ class KernelSockets:
 
     def _connection(
         self, port: int, peer: IPv4Address | IPv6Address, unsent: int, info: bytes
-    ) -> Connection:
+    ) -> TcpConnection:
         sent_ms, received_ms, acked_ms, segments_in, segments_out = _TCP_INFO.unpack_from(info)
         # The kernel's clock ticks every few milliseconds. Within one tick, the peer was the last to
         # send if it has sent more segments, and has acknowledged nothing since.
         is_tie_lost = received_ms == sent_ms == acked_ms and segments_in > segments_out
-        return Connection(
+        return TcpConnection(
             local_port=port,
             is_loopback=peer.is_loopback,
             is_from_container=isinstance(peer, IPv4Address) and self._is_container(peer),

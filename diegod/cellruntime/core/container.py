@@ -12,7 +12,7 @@ from diegod.cellruntime.core.container_record import (
     Phase,
     StopRule,
 )
-from diegod.cellruntime.core.draining import Drain
+from diegod.cellruntime.core.draining import ConnectionDrain
 from diegod.cellruntime.core.health import Monitor
 from diegod.cellruntime.core.image_config import NO_IMAGE, ImageConfig
 from diegod.cellruntime.core.keys import InstanceKey, Key, StrayKey, TaskKey
@@ -105,7 +105,7 @@ class Container:
     #: While STOPPING: those who send requests to it are given a moment before it is asked to end.
     is_let_go: bool = False
     #: With `is_let_go`: the drain continues while the instance is busy.
-    drain: Drain | None = None
+    drain: ConnectionDrain | None = None
     monitor: Monitor | None = None
     #: The BBS has answered the report of the address, which an earlier release rejects.
     is_address_answered: bool = False

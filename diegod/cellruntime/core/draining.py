@@ -11,7 +11,7 @@ router. Containers hold idle connections in pools, so the direction of the last 
 from collections.abc import Collection
 from dataclasses import dataclass
 
-from diegod.cellruntime.core.sockets import Connection, SocketTable
+from diegod.cellruntime.core.sockets import SocketTable, TcpConnection
 from diegod.models.validation.defaults import DEFAULT_DRAIN_TIMEOUT_MS, value_of
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import ActualLrp
@@ -24,7 +24,7 @@ _STREAMING_S = 2.0
 
 
 @dataclass(slots=True)
-class Drain:
+class ConnectionDrain:
     started_at: float
     deadline: float
     is_reported: bool = False  # the container's log has a line about the busy connections
@@ -51,7 +51,7 @@ def drain_timeout_s(definition: LrpDefinition, row: ActualLrp) -> float:
     return 0.0
 
 
-def _is_busy(connection: Connection, silent_s: float) -> bool:
+def _is_busy(connection: TcpConnection, silent_s: float) -> bool:
     if min(connection.received_ago_s, connection.sent_ago_s) > silent_s:
         return False
     if not connection.is_from_container or connection.is_unanswered or connection.unsent_bytes:

@@ -11,7 +11,7 @@ from diegod.cellruntime.core import instructions as i
 from diegod.cellruntime.core.commands import is_permanent_rejection
 from diegod.cellruntime.core.container import Container, RowView, note_away, note_row
 from diegod.cellruntime.core.container_record import ContainerOutcome, OutcomeKind, Phase
-from diegod.cellruntime.core.draining import POLL_S, Drain, drain_timeout_s
+from diegod.cellruntime.core.draining import POLL_S, ConnectionDrain, drain_timeout_s
 from diegod.cellruntime.core.lifecycle import State
 from diegod.cellruntime.core.sockets import SocketTable
 from diegod.cellruntime.core.states import CellState
@@ -89,7 +89,7 @@ def stop(
     takes_traffic = let_go and _takes_traffic(container)
     drain_s = _drain_s(container) if takes_traffic else 0.0
     timeout_s = _drain_timeout_s(s, container) if let_go else 0.0
-    container.drain = Drain(now, now + timeout_s) if timeout_s > drain_s else None
+    container.drain = ConnectionDrain(now, now + timeout_s) if timeout_s > drain_s else None
     container.is_let_go = takes_traffic or container.drain is not None
     container.monitor = None
     s.move(container, State.STOPPING, why)

@@ -4,13 +4,13 @@ from diegod.models.values import value
 
 
 @value
-class Listener:
+class TcpListener:
     port: int
     is_loopback: bool = False  # it is bound to a loopback address
 
 
 @value
-class Connection:
+class TcpConnection:
     """An established connection, or one that the app has closed while it still has data to send."""
 
     local_port: int
@@ -24,8 +24,8 @@ class Connection:
 
 @value
 class SocketTable:
-    listeners: tuple[Listener, ...] = ()
-    connections: tuple[Connection, ...] = ()
+    listeners: tuple[TcpListener, ...] = ()
+    connections: tuple[TcpConnection, ...] = ()
     is_host_network: bool = False  # the table also has the sockets of the host's other processes
 
     def is_open(self, port: int) -> bool:

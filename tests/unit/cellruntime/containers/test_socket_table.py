@@ -6,7 +6,7 @@ import socket
 from collections.abc import Callable
 
 from diegod.cellruntime.containers.socket_table import KernelSockets
-from diegod.cellruntime.core.sockets import Connection, Listener, SocketTable
+from diegod.cellruntime.core.sockets import SocketTable, TcpConnection, TcpListener
 from diegod.contracts.backend import ContainerState, ContainerStatus
 
 
@@ -15,7 +15,7 @@ async def table_of(pid: int) -> SocketTable | None:
     return await KernelSockets(lambda address: True).read(status, with_connections=True)
 
 
-async def connection_when(port: int, holds: Callable[[Connection], bool]) -> Connection:
+async def connection_when(port: int, holds: Callable[[TcpConnection], bool]) -> TcpConnection:
     async with asyncio.timeout(30):
         while True:
             table = await table_of(os.getpid())
@@ -32,7 +32,7 @@ async def test_a_request_is_unanswered_until_its_response_is_sent() -> None:
         table = await table_of(os.getpid())
         assert table is not None
         assert table.is_host_network
-        assert Listener(port, is_loopback=True) in table.listeners
+        assert TcpListener(port, is_loopback=True) in table.listeners
         with socket.create_connection(("127.0.0.1", port)) as client, listener.accept()[0] as app:
             assert not (await connection_when(port, lambda each: True)).is_unanswered
             for _ in range(3):

@@ -6,15 +6,15 @@ import pytest
 
 from diegod.cellruntime.core import events as e
 from diegod.cellruntime.core.draining import POLL_S
-from diegod.cellruntime.core.sockets import Connection, Listener, SocketTable
+from diegod.cellruntime.core.sockets import SocketTable, TcpConnection, TcpListener
 from tests.unit.cellruntime.core.play import TCP, L, Play, instance
 
 READ, SIGNAL = [f"ReadSockets {L}"], [f"Signal INT {L}"]
-FROM_ROUTER = Connection(8080, received_ago_s=20, sent_ago_s=19)
+FROM_ROUTER = TcpConnection(8080, received_ago_s=20, sent_ago_s=19)
 
 
-def pooled(**fields: Any) -> Connection:
-    return Connection(8080, is_from_container=True, **fields)
+def pooled(**fields: Any) -> TcpConnection:
+    return TcpConnection(8080, is_from_container=True, **fields)
 
 
 def stopping(*, may_finish: bool = True, unhealthy: str = "", **definition: int) -> Play:
@@ -28,8 +28,8 @@ def stopping(*, may_finish: bool = True, unhealthy: str = "", **definition: int)
     return play
 
 
-def read(play: Play, *connections: Connection, is_host_network: bool = False) -> list[str]:
-    table = SocketTable((Listener(8080), Listener(9000)), connections, is_host_network)
+def read(play: Play, *connections: TcpConnection, is_host_network: bool = False) -> list[str]:
+    table = SocketTable((TcpListener(8080), TcpListener(9000)), connections, is_host_network)
     return play.feed(e.SocketsRead(L, table, with_connections=True))
 
 
@@ -61,10 +61,10 @@ def test_a_reading_that_never_arrives_does_not_extend_the_limit() -> None:
     ("connection", "is_busy"),
     [
         (FROM_ROUTER, True),
-        (Connection(9000), True),  # an undeclared port on which it listens
-        (Connection(41234), False),  # its own connection to a database
-        (Connection(8080, is_loopback=True), False),
-        (Connection(8080, received_ago_s=600, sent_ago_s=600), False),
+        (TcpConnection(9000), True),  # an undeclared port on which it listens
+        (TcpConnection(41234), False),  # its own connection to a database
+        (TcpConnection(8080, is_loopback=True), False),
+        (TcpConnection(8080, received_ago_s=600, sent_ago_s=600), False),
         (pooled(received_ago_s=0.5, sent_ago_s=0.4), False),
         (pooled(received_ago_s=20, sent_ago_s=25, is_unanswered=True), True),
         (pooled(received_ago_s=20, sent_ago_s=20, unsent_bytes=5000), True),
@@ -72,7 +72,7 @@ def test_a_reading_that_never_arrives_does_not_extend_the_limit() -> None:
         (pooled(received_ago_s=20, sent_ago_s=5), False),
     ],
 )
-def test_which_connections_are_busy(connection: Connection, is_busy: bool) -> None:
+def test_which_connections_are_busy(connection: TcpConnection, is_busy: bool) -> None:
     play = stopping()
     play.wait(3)
     assert read(play, connection) == ([] if is_busy else SIGNAL)
@@ -81,9 +81,9 @@ def test_which_connections_are_busy(connection: Connection, is_busy: bool) -> No
 def test_in_the_hosts_network_only_its_own_ports_count() -> None:
     play = stopping()
     play.wait(3)
-    assert read(play, Connection(8080, is_loopback=True), is_host_network=True) == []
+    assert read(play, TcpConnection(8080, is_loopback=True), is_host_network=True) == []
     play.wait(POLL_S)
-    assert read(play, Connection(9000), is_host_network=True) == SIGNAL
+    assert read(play, TcpConnection(9000), is_host_network=True) == SIGNAL
 
 
 def test_unreadable_sockets_end_the_drain() -> None:

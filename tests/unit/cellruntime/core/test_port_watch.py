@@ -1,7 +1,7 @@
 """The cell reports which ports of an instance accept connections, and why a start is slow."""
 
 from diegod.cellruntime.core import events as e
-from diegod.cellruntime.core.sockets import Listener, SocketTable
+from diegod.cellruntime.core.sockets import SocketTable, TcpListener
 from diegod.internal.v1.command_pb2 import Outcome
 from diegod.v1.record_pb2 import Listening
 from tests.unit.cellruntime.core.play import TCP, L, Play, instance
@@ -10,7 +10,7 @@ READ, REPORT = f"ReadSockets {L}", "Submit start_instance"
 CLOSED, OPEN = Listening(closed_ports=[8080]), Listening(open_ports=[8080])
 
 
-def read(play: Play, *listeners: Listener) -> list[str]:
+def read(play: Play, *listeners: TcpListener) -> list[str]:
     return play.feed(e.SocketsRead(L, SocketTable(listeners)))
 
 
@@ -30,9 +30,9 @@ def started() -> Play:
 def test_a_port_is_closed_until_the_app_listens_and_is_not_watched_after_that() -> None:
     play = started()
     assert store(play, 11) == CLOSED
-    assert read(play, Listener(9999)) == []
+    assert read(play, TcpListener(9999)) == []
     assert play.wait(20) == [READ]
-    assert read(play, Listener(8080)) == [REPORT]
+    assert read(play, TcpListener(8080)) == [REPORT]
     assert store(play, 12) == OPEN
     assert play.machine.next_deadline() is None
 
@@ -49,7 +49,7 @@ def test_an_app_that_never_listens_keeps_running() -> None:
 def test_a_loopback_listener_is_reported_as_such() -> None:
     play = started()
     store(play, 11)
-    read(play, Listener(8080, is_loopback=True))
+    read(play, TcpListener(8080, is_loopback=True))
     assert store(play, 12) == Listening(closed_ports=[8080], loopback_ports=[8080])
 
 
@@ -62,7 +62,7 @@ def test_no_port_is_closed_if_the_sockets_cannot_be_read() -> None:
 
 def test_a_report_that_a_cluster_at_format_3_ignores_is_repeated_slowly() -> None:
     play = started()
-    read(play, Listener(8080))
+    read(play, TcpListener(8080))
     assert play.answer(Outcome(actual_lrp=instance("RUNNING", revision=11))) == []
     assert play.wait(29) == []
     assert play.wait(1) == [REPORT]
