@@ -41,6 +41,7 @@ cell:
   features:
   - action-trees
   - container-options
+  - drain-timeout
   - egress-rules
   - exec-overrides
   - exit-success
@@ -49,13 +50,16 @@ cell:
   - grpc-and-plugin-checks
   - host-access
   - host-options
+  - http-check-options
   - idle-input
   - mount-options
   - mounts
   - network-modes
   - new-privileges
+  - port-forward
   - port-options
   - published-ports
+  - route-options
   - run-before
   - scoped-names
   - secrets

@@ -13,3 +13,4 @@ hostnames: []
 isolated:
 allow_rules: []
 jobs: []
+maintenance: []

@@ -14,6 +14,7 @@ domain:
   isolated:
   allow_rules: []
   jobs: []
+  maintenance: []
 fresh: true
 lrps: 1
 tasks: 2

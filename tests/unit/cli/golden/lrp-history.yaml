@@ -43,6 +43,9 @@ definition:
       http_check:
         port: 8080
         path: /
+        host: ""
+        headers: {}
+        statuses: []
       command_check:
       plugin_check:
       grpc_check:
@@ -79,6 +82,7 @@ definition:
     watch_ms: 60000
     allow_standbys: false
     max_crashes: 0
+    canary_percent:
   depends_on: []
   container:
   secrets: []
@@ -93,6 +97,22 @@ definition:
     - hostname: web.example.com
       path: /
       port: 8080
+      https_redirect:
+      hsts_ms:
+      redirect_to: ""
+      sticky: false
+      compress: false
+      strip_prefix: false
+      request_headers: {}
+      response_headers: {}
+      timeout_ms: 0
+      websocket_timeout_ms: 0
+      max_body_mb: 0
+      protocol: HTTP1
+      basic_auth_secret: ""
+      allow_from: []
+      rate_limit:
+      error_pages: {}
     tcp: []
   priority:
   preempt: false
@@ -103,4 +123,5 @@ definition:
   networks: []
   resolve_to_self: false
   published_ports: []
+  drain_timeout_ms:
 scheduling:

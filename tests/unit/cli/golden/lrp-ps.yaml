@@ -46,6 +46,8 @@ health: UNCHECKED
 health_reason: ""
 domain_memory_mb: 0
 grants: []
+listening:
+may_finish_requests: false
 ---
 process_guid: web
 index: 1
@@ -88,6 +90,8 @@ health: UNCHECKED
 health_reason: ""
 domain_memory_mb: 0
 grants: []
+listening:
+may_finish_requests: false
 ---
 process_guid: web
 index: 2
@@ -136,3 +140,5 @@ health: UNCHECKED
 health_reason: ""
 domain_memory_mb: 0
 grants: []
+listening:
+may_finish_requests: false

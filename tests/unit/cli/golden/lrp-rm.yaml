@@ -83,6 +83,9 @@ definition:
       http_check:
         port: 8080
         path: /
+        host: ""
+        headers: {}
+        statuses: []
       command_check:
       plugin_check:
       grpc_check:
@@ -119,6 +122,7 @@ definition:
     watch_ms: 60000
     allow_standbys: false
     max_crashes: 0
+    canary_percent:
   depends_on: []
   container:
   secrets: []
@@ -133,6 +137,22 @@ definition:
     - hostname: web.example.com
       path: /
       port: 8080
+      https_redirect:
+      hsts_ms:
+      redirect_to: ""
+      sticky: false
+      compress: false
+      strip_prefix: false
+      request_headers: {}
+      response_headers: {}
+      timeout_ms: 0
+      websocket_timeout_ms: 0
+      max_body_mb: 0
+      protocol: HTTP1
+      basic_auth_secret: ""
+      allow_from: []
+      rate_limit:
+      error_pages: {}
     tcp: []
   priority:
   preempt: false
@@ -143,6 +163,7 @@ definition:
   networks: []
   resolve_to_self: false
   published_ports: []
+  drain_timeout_ms:
 counts:
   unclaimed: 0
   claimed: 0
@@ -152,6 +173,7 @@ counts:
   evacuating: 0
   finished: 0
   unhealthy: 0
+  loopback_only: 0
 mode: REPLICATED
 update:
   strategy: ROLLING
@@ -165,6 +187,7 @@ update:
   watch_ms: 60000
   allow_standbys: false
   max_crashes: 0
+  canary_percent:
 rollout:
 version: 0
 stopped: false
@@ -182,8 +205,26 @@ routes:
   - hostname: web.example.com
     path: /
     port: 8080
+    https_redirect:
+    hsts_ms:
+    redirect_to: ""
+    sticky: false
+    compress: false
+    strip_prefix: false
+    request_headers: {}
+    response_headers: {}
+    timeout_ms: 0
+    websocket_timeout_ms: 0
+    max_body_mb: 0
+    protocol: HTTP1
+    basic_auth_secret: ""
+    allow_from: []
+    rate_limit:
+    error_pages: {}
   tcp: []
 name: ""
 aliases: []
 networks: []
 waiting:
+routes_moved_in: []
+routes_moved_out: []

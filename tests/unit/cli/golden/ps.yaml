@@ -48,6 +48,8 @@ health: UNCHECKED
 health_reason: ""
 domain_memory_mb: 0
 grants: []
+listening:
+may_finish_requests: false
 ---
 kind: instance
 name: web/1
@@ -92,6 +94,8 @@ health: UNCHECKED
 health_reason: ""
 domain_memory_mb: 0
 grants: []
+listening:
+may_finish_requests: false
 ---
 kind: instance
 name: web/2
@@ -142,6 +146,8 @@ health: UNCHECKED
 health_reason: ""
 domain_memory_mb: 0
 grants: []
+listening:
+may_finish_requests: false
 ---
 kind: task
 name: failed-one

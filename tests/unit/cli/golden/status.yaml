@@ -78,6 +78,8 @@ failing_schedules: []
 full_domains: []
 standstills: []
 collisions: []
+maintenance: []
+loopback_lrps: []
 network:
   nodes:
   - cell_id: cell-1
@@ -145,6 +147,7 @@ network:
         service: ""
         port: 0
       jobs: []
+      maintenance: []
     closed_host_ports: []
     closed_published_ports: []
   problems:
@@ -168,3 +171,8 @@ network:
     text: "cell-2 and cell-1 cannot reach each other's containers: a firewall probably blocks UDP port 8473 for VXLAN. Declared ports still work, through host ports"
     fix: "on cell-2: `ufw allow from 10.0.0.1 to any port 8473 proto udp`, and on cell-1: `ufw allow from 10.0.0.2 to any port 8473 proto udp`"
     is_failure: false
+ingress:
+  routers: []
+  certificates: []
+  is_partial: false
+  earlier_router_ids: []
