@@ -182,6 +182,12 @@ async def _check_isolation_is_rejected(client, obstacle):
     assert rejected.value.reason is Reason.INVALID_STATE_TRANSITION
 
 
+async def _check_maintenance_is_rejected(client):
+    with pytest.raises(DomainError, match="upgrade every BBS member") as rejected:
+        await client.domains.set_maintenance("shop", "shop.example.com", enabled=True)
+    assert rejected.value.reason is Reason.INVALID_STATE_TRANSITION
+
+
 async def _check_names_are_rejected(client, cause):
     """A second `first`, and networks, need every node. An existing name still finds its LRP."""
     with_network = _service("db", "default", "db.test")
@@ -234,6 +240,7 @@ async def test_an_upgrade_from_format_3(mixed):
         with pytest.raises(DomainError) as too_new:
             await admin.domains.set_quota("blog", DomainQuota(max_priority=60))
         await _check_isolation_is_rejected(admin, "upgrade every BBS member")
+        await _check_maintenance_is_rejected(admin)
         await _check_standbys_are_rejected(admin, "upgrade every BBS member")
         await _check_names_are_rejected(admin, "upgrade every BBS member")
         await _check_newer_fields_are_rejected(admin)
