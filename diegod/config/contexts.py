@@ -6,11 +6,10 @@ environment, which overrides the context. Does not belong here: connecting (`die
 
 import json
 import os
-import pwd
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from diegod.config import rules
 from diegod.config.errors import ContextError
@@ -18,6 +17,9 @@ from diegod.config.toml_lines import Path as KeyPath
 from diegod.config.toml_lines import key_lines, line_of, read_toml
 from diegod.models.hints.did_you_mean import closest, unknown
 from diegod.world.text_files import TextError
+
+if TYPE_CHECKING:
+    import pwd
 
 NO_CLUSTER = (
     "no cluster is configured. Start a local one with: diegod dev. "
@@ -142,9 +144,11 @@ def contexts_file(environ: Mapping[str, str]) -> Path:
     return home / ".config" / "diegod" / "config.toml"
 
 
-def _sudo_user(environ: Mapping[str, str]) -> pwd.struct_passwd | None:
-    if os.geteuid() != 0 or not environ.get("SUDO_UID", "").isdigit():
+def _sudo_user(environ: Mapping[str, str]) -> "pwd.struct_passwd | None":
+    if not environ.get("SUDO_UID", "").isdigit() or not hasattr(os, "geteuid") or os.geteuid():
         return None
+    import pwd  # not on Windows
+
     try:
         return pwd.getpwuid(int(environ["SUDO_UID"]))
     except KeyError:
@@ -277,7 +281,7 @@ def own_by_person(paths: Iterable[Path], environ: Mapping[str, str]) -> None:
         os.chown(path, owner.pw_uid, owner.pw_gid)  # type: ignore[union-attr]
 
 
-def _replace(path: Path, content: str, owner: pwd.struct_passwd | None) -> None:
+def _replace(path: Path, content: str, owner: "pwd.struct_passwd | None") -> None:
     """Written aside, then renamed: a reader sees the old file or the new one."""
     made = [each for each in (path.parent, path.parent.parent) if not each.exists()]
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)

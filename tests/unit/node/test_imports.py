@@ -1,4 +1,4 @@
-"""What a cell loads is there on Windows too."""
+"""The modules that a cell and `diegod port-forward` import exist on Windows too."""
 
 import subprocess
 import sys
@@ -11,6 +11,8 @@ for name in {_LACKING}:
     sys.modules[name] = None
 sys.modules["msvcrt"] = sys
 import diegod.node.roles.cell, diegod.node.supervisor.run
+import diegod.cli.container_access.port_forward, diegod.cli.container_access.forwarding
+import diegod.cli.route.logs, diegod.client, diegod.cli.app
 """
 
 
