@@ -31,6 +31,8 @@ T = TypeVar("T")
 TICK_S = (0.0005, 0.01)
 BRING_BACK_S = 0.0005
 COPY_S_MAX = 0.2
+#: A copy needs more space than a write, so it can fail on a disk that is not full yet.
+_COPY_TOO_LARGE_SHARE = 0.015
 #: Pages that are left on a disk that fills up.
 _PAGES_LEFT = (0, 12)
 _PAGE_BYTES = 4096
@@ -105,7 +107,8 @@ class BbsMember(SimMember):
         return start
 
     def _end(self, work: Callable[[], T], future: "Future[T]") -> None:
-        done = inline(self._no_room if self.is_disk_full else work)
+        is_too_large = self.ring.chance("space for copies").random() < _COPY_TOO_LARGE_SHARE
+        done = inline(self._no_room if self.is_disk_full or is_too_large else work)
         error = done.exception()
         if isinstance(error, Killed):
             self._died()
