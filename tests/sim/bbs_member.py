@@ -32,7 +32,7 @@ TICK_S = (0.0005, 0.01)
 BRING_BACK_S = 0.0005
 COPY_S_MAX = 0.2
 #: A copy needs more space than a write, so it can fail on a disk that is not full yet.
-_COPY_TOO_LARGE_SHARE = 0.015
+_COPY_TOO_LARGE_SHARE = 0.25
 #: Pages that are left on a disk that fills up.
 _PAGES_LEFT = (0, 12)
 _PAGE_BYTES = 4096
