@@ -83,6 +83,8 @@ class BbsHistory(History):
             for change in made.pop(outcome.revision, ()):  # before the next one of this entry
                 key, row = row_of(change)
                 self.last_request[key] = row.provenance.request_id
+                if change.verb == Change.REMOVED:  # a retry gets "not found": `Method.removes`
+                    del self.last_request[key]
         for change in entry.changes:
             key, row = row_of(change)
             removed = change.verb == Change.REMOVED
