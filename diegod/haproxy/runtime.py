@@ -25,7 +25,7 @@ class RuntimeRefusedError(Exception):
     """HAProxy did not do what it was told, or is not there. Says what it said."""
 
 
-class Connection:
+class RuntimeConnection:
     """Stays with the process that accepted it, also after a reload."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -50,12 +50,12 @@ class Connection:
 
 
 @asynccontextmanager
-async def connected(control: Path) -> AsyncIterator[Connection]:
+async def connected(control: Path) -> AsyncIterator[RuntimeConnection]:
     async with _responding():
         with _short(control) as path:
             reader, writer = await asyncio.open_unix_connection(path, limit=_ANSWER_BYTES_MAX)
     try:
-        connection = Connection(reader, writer)
+        connection = RuntimeConnection(reader, writer)
         await connection.ask(_OPENING)
         yield connection
     finally:

@@ -1,6 +1,6 @@
 """The frontend rules that identify the client and set the forwarded headers. Pure.
 
-They set two variables for all later rules: `txn.client`, the client's IP address, and `txn.proto`,
+They set two variables for all later rules: `txn.client`, the client's IP address, and `txn.scheme`,
 which is `http` or `https`. Rules must use these instead of `src` and `ssl_fc`, which describe only
 the last connection that the request arrived on.
 """
@@ -24,8 +24,8 @@ def client_rules(trusted_proxies: Sequence[str], is_tls: str) -> list[str]:
     """`is_tls`: the condition that the client's connection to the router is encrypted."""
     lines = [
         "http-request set-var(txn.client) src",
-        "http-request set-var(txn.proto) str(http)",
-        f"http-request set-var(txn.proto) str(https) if {is_tls}",
+        "http-request set-var(txn.scheme) str(http)",
+        f"http-request set-var(txn.scheme) str(https) if {is_tls}",
     ]
     if not trusted_proxies:
         return lines
@@ -39,7 +39,7 @@ def client_rules(trusted_proxies: Sequence[str], is_tls: str) -> list[str]:
             trusted += f" trusted{hop}"
     proto = "req.hdr(X-Forwarded-Proto,1),lower"
     lines.append(
-        f"http-request set-var(txn.proto) {proto} if trusted {{ {proto} -m str http https }}"
+        f"http-request set-var(txn.scheme) {proto} if trusted {{ {proto} -m str http https }}"
     )
     return lines
 
@@ -54,10 +54,10 @@ def header_rules(*, has_trusted_proxies: bool) -> list[str]:
     for name, value, condition in (
         ("X-Forwarded-For", "%[src]", ""),
         ("X-Real-IP", "%[var(txn.client)]", ""),
-        ("X-Forwarded-Proto", "%[var(txn.proto)]", ""),
+        ("X-Forwarded-Proto", "%[var(txn.scheme)]", ""),
         ("X-Forwarded-Host", "%[req.hdr(host)]", " { req.hdr(host) -m found }"),
         ("X-Forwarded-Port", "%[req.hdr(host),field(-1,:)]", " { req.hdr(host) -m reg :[0-9]+$ }"),
-        ("X-Forwarded-Port", "443", " { var(txn.proto) -m str https }"),
+        ("X-Forwarded-Port", "443", " { var(txn.scheme) -m str https }"),
         ("X-Forwarded-Port", "80", ""),
     ):
         is_missing = f"!{{ req.fhdr({name}) -m found }}"

@@ -20,7 +20,7 @@ TERMINATE = "terminate"
 #: The condition that a request's host name has passthrough. It follows `host_rules`.
 IS_PASSTHROUGH = "{ var(txn.sni_to) -m beg pass- }"
 _SOCKET = "unix@terminate.sock"
-_IS_HTTPS = "{ var(txn.proto) -m str https }"
+_IS_HTTPS = "{ var(txn.scheme) -m str https }"
 
 
 def is_passthrough(route: HttpRoute) -> bool:

@@ -37,7 +37,7 @@ async def taking_over(control: Path) -> AsyncIterator[None]:
         shutil.rmtree(unused)
 
 
-async def _prepare_backend(old: runtime.Connection) -> str:
+async def _prepare_backend(old: runtime.RuntimeConnection) -> str:
     """Points a spare backend at the new process, and returns its name, or "" if none is needed.
 
     HAProxy no longer enables a server once it is stopping, so this precedes the reload.
@@ -60,7 +60,7 @@ async def _prepare_backend(old: runtime.Connection) -> str:
     raise runtime.RuntimeRefusedError("the old process has no spare backend")
 
 
-async def _route_everything(old: runtime.Connection, routes: Path, backend: str) -> None:
+async def _route_everything(old: runtime.RuntimeConnection, routes: Path, backend: str) -> None:
     """Replaces the map in one step. The key "/" matches the requests that match no other key."""
     [(_, created)] = await old.ask([f"prepare map {routes}"])
     version = f"@{created.rpartition(' ')[2]} {routes}"

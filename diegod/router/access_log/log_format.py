@@ -127,9 +127,9 @@ def parse_line(line: bytes) -> RawLine | None:
     return RawLine(fields, int(fields[0]) * 1000, int(fields[1]) if fields[1].isdigit() else 0)
 
 
-def line_of_failed_connection(message: bytes, now_s: float) -> bytes | None:
+def line_of_failed_connection(line: bytes, now_s: float) -> bytes | None:
     """Converts HAProxy's message about a failed handshake to a line without a tag."""
-    found = _FAILED_CONNECTION.fullmatch(message)
+    found = _FAILED_CONNECTION.fullmatch(line)
     if found is None:
         return None
     start = (b"%d" % (now_s * 1e6), b"-1", b"0", b"0", b"-1", b"--", b"<NOSRV>", found[1])

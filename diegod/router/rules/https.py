@@ -9,7 +9,7 @@ from diegod.router.rules.redirects import redirect_lines
 
 _NAMES_FILE = "certified-names.list"
 _HTTPS_PORT = 443
-_IS_HTTP, _IS_HTTPS = "{ var(txn.proto) -m str http }", "{ var(txn.proto) -m str https }"
+_IS_HTTP, _IS_HTTPS = "{ var(txn.scheme) -m str http }", "{ var(txn.scheme) -m str https }"
 _HSTS = "Strict-Transport-Security"
 
 

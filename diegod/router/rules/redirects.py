@@ -11,7 +11,7 @@ def redirect_rules(route: HttpRoute, _name: str) -> RouteRules:
     """The scheme, port, path and query stay the same."""
     if not route.options.redirect_to:
         return RouteRules()
-    prefix = f"%[var(txn.proto)]://{format_word(route.options.redirect_to)}"
+    prefix = f"%[var(txn.scheme)]://{format_word(route.options.redirect_to)}"
     with_port = redirect_lines(f"{prefix}:%[req.hdr(host),field(-1,:)]", _HAS_PORT)
     return RouteRules((*with_port, *redirect_lines(prefix, "TRUE")))
 

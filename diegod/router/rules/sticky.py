@@ -30,9 +30,9 @@ def sticky_rules(route: HttpRoute, name: str) -> RouteRules:
             f"http-request set-var(txn.sticky) req.cook({cookie}),map_str({ready_map})",
             "use-server %[var(txn.sticky)] unless { var(txn.sticky) -m str none }",
             f"http-response add-header Set-Cookie {value}{format_word('; Secure')}"
-            f" if {is_new} {{ var(txn.proto) -m str https }}",
+            f" if {is_new} {{ var(txn.scheme) -m str https }}",
             f"http-response add-header Set-Cookie {value}"
-            f" if {is_new} {{ var(txn.proto) -m str http }}",
+            f" if {is_new} {{ var(txn.scheme) -m str http }}",
         ),
         maps={ready_map: ready},
         numbers_servers=True,

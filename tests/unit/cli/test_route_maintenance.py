@@ -15,7 +15,7 @@ from tests.unit.client.fake_cluster import FakeCluster
 
 @pytest.fixture
 def sent(cluster: FakeCluster) -> list[tuple[str, str, str]]:
-    """The domains blog, other and shop share a.test. The user may not change the domain other."""
+    """The domains blog, other and shop share a.example. The user may not change other."""
     requests = []
 
     def set_maintenance(request: api.SetMaintenanceRequest) -> api.SetMaintenanceReply:
@@ -24,13 +24,13 @@ def sent(cluster: FakeCluster) -> list[tuple[str, str, str]]:
         requests.append((request.domain, request.hostname, request.path))
         return api.SetMaintenanceReply(domain=Domain(domain=request.domain))
 
-    closed = [RouteMaintenance(hostname="a.test"), RouteMaintenance(hostname="removed.test")]
+    closed = [RouteMaintenance(hostname="a.example"), RouteMaintenance(hostname="removed.example")]
     row = api.DomainStatus(domain=Domain(domain="blog", maintenance=closed))
     cluster.calls["DomainService/SetMaintenance"] = set_maintenance
     cluster.calls["DomainService/List"] = api.ListDomainsReply(domains=[row])
     lrps = [DesiredLrp(process_guid=each, domain=each) for each in ("blog", "other", "shop")]
     for lrp in lrps:
-        lrp.routes.http.add(hostname="a.test", path=f"/{lrp.domain}")
+        lrp.routes.http.add(hostname="a.example", path=f"/{lrp.domain}")
     cluster.calls["IngressService/Get"] = GetIngressReply()
     cluster.streams["LrpService/List"] = [ListLrpsReply(desired_lrps=lrps)]
     return requests
@@ -39,10 +39,10 @@ def sent(cluster: FakeCluster) -> list[tuple[str, str, str]]:
 @pytest.mark.parametrize(
     ("words", "request_sent"),
     [
-        ("https://A.test/shop/ on", ("shop", "a.test", "/shop/")),
-        ("a.test on -d shop", ("shop", "a.test", "")),
-        ("a.test off", ("blog", "a.test", "")),
-        ("removed.test off", ("blog", "removed.test", "")),
+        ("https://A.example/shop/ on", ("shop", "a.example", "/shop/")),
+        ("a.example on -d shop", ("shop", "a.example", "")),
+        ("a.example off", ("blog", "a.example", "")),
+        ("removed.example off", ("blog", "removed.example", "")),
         ("web.localhost on", ("default", "web.localhost", "")),
     ],
 )
@@ -52,12 +52,13 @@ def test_the_domain_is_found(sent: list, run: Run, words: str, request_sent: tup
 
 
 def test_a_denied_domain_fails_the_command_after_the_others(sent: list, run: Run) -> None:
-    assert run("route", "maintenance", "a.test", "on").status != 0
+    assert run("route", "maintenance", "a.example", "on").status != 0
     assert [each[0] for each in sent] == ["blog", "shop"]
 
 
 @pytest.mark.parametrize(
-    "words", ["a:b on", "a.test yes", "a.test on --allow-from x", "a.test off --allow-from ::1"]
+    "words",
+    ["a:b on", "a.example yes", "a.example on --allow-from x", "a.example off --allow-from ::1"],
 )
 def test_bad_arguments_change_nothing(sent: list, run: Run, words: str) -> None:
     assert run("route", "maintenance", *words.split()).status == 2
@@ -67,5 +68,5 @@ def test_bad_arguments_change_nothing(sent: list, run: Run, words: str) -> None:
 @pytest.mark.usefixtures("sent")
 def test_ls_marks_only_the_routes_of_the_closed_domain(run: Run) -> None:
     rows = map(json.loads, run("route", "ls", "-o", "json").text.splitlines())
-    assert [each["route"] for each in rows if each["maintenance"]] == ["a.test/blog"]
+    assert [each["route"] for each in rows if each["maintenance"]] == ["a.example/blog"]
     assert "MAINTENANCE" in run("route", "ls").text

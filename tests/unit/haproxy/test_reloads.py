@@ -1,3 +1,5 @@
+"""The pace of reloads, and the limit on old processes."""
+
 from diegod.haproxy.reloads import OldProcesses, ReloadPace
 
 

@@ -1,3 +1,5 @@
+"""The directory of a real HAProxy, which is stopped after the test."""
+
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -15,9 +15,9 @@ def test_the_flags_change_every_http_check() -> None:
     http = {"http_check": {"port": 80, "headers": {"x-old": "1", "X-Kept": "1"}}}
     checks = {"checks": [{"tcp_check": {"port": 80}}, http], "readiness_checks": [http]}
     lrp = LrpDefinition(check_definition=checks)
-    HttpCheckFlags("shop.test", ["X-Old:", "X-New: a: b"], ["200-399, 401", "404"]).apply(lrp)
+    HttpCheckFlags("shop.example", ["X-Old:", "X-New: a: b"], ["200-399, 401", "404"]).apply(lrp)
     headers, statuses = {"X-Kept": "1", "X-New": "a: b"}, ["200-399", "401", "404"]
-    wanted = HttpCheck(port=80, host="shop.test", headers=headers, statuses=statuses)
+    wanted = HttpCheck(port=80, host="shop.example", headers=headers, statuses=statuses)
     assert lrp.check_definition.checks[0].HasField("tcp_check")
     assert lrp.check_definition.checks[1].http_check == wanted
     assert lrp.check_definition.readiness_checks[0].http_check == wanted
@@ -42,7 +42,7 @@ def test_a_flag_that_cannot_apply_is_a_usage_error(flags: HttpCheckFlags | Timeo
     ("fields", "path"),
     [
         ({"host": "a\r\nX: y"}, "c.host"),
-        ({"host": "http://shop.test"}, "c.host"),
+        ({"host": "http://shop.example"}, "c.host"),
         ({"headers": {"X": "a\nb"}}, "c.headers.X"),
         ({"headers": {"X": "é"}}, "c.headers.X"),
         ({"headers": {"X": "(hidden)"}}, "c.headers.X"),
