@@ -24,6 +24,8 @@ differ and one of them is quarantined. So each change to a rule applies only fro
         A new version of an LRP waits for its dependencies, and domains retain the results of jobs.
         Instances can finish, and report the result of a status check.
         The cluster stores settings. A placement needs its grants, and locates its host paths.
+        Routes have options and a maintenance mode, and can move between LRPs. Canaries can have a
+        share of the traffic. Instances report their open ports, and can finish their requests.
 
 A rule checks `view.cluster_format() >= FORMAT_3`; a whole command or record kind declares
 `from_format`. The leader raises the format once every member supports the next one. A new cluster

@@ -11,7 +11,6 @@ from typing import NamedTuple
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
 from diegod.models.lifecycle import rollout_lifecycle
-from diegod.models.lifecycle.canaries import revision_with_share
 from diegod.models.timestamps import set_stamp, stamp
 from diegod.models.validation.defaults import value_of
 from diegod.raftbbs.core.decision import Changed, Decision, Refused, RowChange, Unchanged, changed
@@ -97,7 +96,7 @@ def restarted(view: View, desired: DesiredLrp, context: CommandContext) -> Chang
     definition = view.lrp_definition(desired.process_guid, desired.definition_revision)
     past, stable = versions.history(view, desired), versions.stable_before(desired)
     present = versions.version_of(past, desired.definition_revision)
-    abandoned = revision_with_share(desired)
+    abandoned = versions.abandoned_revision(view, desired)
     desired.definition_revision = context.revision
     versions.begin_rollout(desired, stable, context, abandoned)
     entries = versions.next_version(
@@ -119,14 +118,15 @@ def _roll_back(asked: _ControlRequest) -> Decision:
     if target.definition_revision == desired.definition_revision:
         return changed(desired) if had_waiting else Unchanged(desired)
     stable, priority = versions.stable_before(desired), value_of(desired.needs, "priority")
-    abandoned = revision_with_share(desired)
+    abandoned = versions.abandoned_revision(asked.view, desired)
     versions.go_back(asked.view, desired, target)
     if refusal := restrict_rollback(asked.view, desired, priority, asked.context):
         return refusal
     routes.leave_taken(asked.view, desired, asked.context)
     versions.begin_rollout(desired, stable, asked.context, abandoned)
-    # The version that is rolled back must not go on receiving most requests until a promotion.
-    desired.rollout.promoted = desired.update.HasField("canary_percent")
+    if asked.view.cluster_format() >= FORMAT_4:
+        # The version that is rolled back must not go on receiving most requests until a promotion.
+        desired.rollout.promoted = desired.update.HasField("canary_percent")
     entries = versions.next_version(desired, past, asked.context, copy_of=target.version)
     return changed(desired, versions=entries)
 

@@ -8,7 +8,6 @@ commands that need no new definition (`control`).
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
-from diegod.models.lifecycle.canaries import revision_with_share
 from diegod.models.network.moved_routes import carry_moves, record_move
 from diegod.models.timestamps import nanoseconds, set_stamp
 from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed, created, removed
@@ -85,7 +84,8 @@ def _rolled_out(
     _carry_over(old, new, context)
     virtual_addresses.allot(view, new)
     past = versions.history(view, old)
-    versions.begin_rollout(new, versions.stable_before(old), context, revision_with_share(old))
+    abandoned = versions.abandoned_revision(view, old)
+    versions.begin_rollout(new, versions.stable_before(old), context, abandoned)
     if knows_health(view):
         new.rollout.way_back_revision = new.rollout.stable_definition_revision
     entries = versions.next_version(new, past, context)

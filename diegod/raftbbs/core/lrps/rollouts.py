@@ -7,7 +7,6 @@ from diegod.internal.v1 import command_pb2 as c
 from diegod.models.cluster.brain_lock import BRAIN_LOCK
 from diegod.models.errors import Reason
 from diegod.models.lifecycle import rollout_lifecycle
-from diegod.models.lifecycle.canaries import revision_with_share
 from diegod.models.lifecycle.standbys import STANDBYS
 from diegod.models.timestamps import set_stamp
 from diegod.raftbbs.core import stored_text
@@ -72,7 +71,7 @@ def fail(view: View, command: c.FailRollout, context: CommandContext) -> Decisio
         desired.rollout.state = Rollout.PAUSED
         desired.rollout.reason = reason
         return changed(desired, versions=failed)
-    abandoned = revision_with_share(desired)
+    abandoned = versions.abandoned_revision(view, desired)
     versions.go_back(view, desired, target)
     routes.leave_taken(view, desired, context)
     versions.begin_rollout(desired, target.definition_revision, context, abandoned)

@@ -8,6 +8,7 @@ returns the new and changed ones together with the row.
 from collections.abc import Sequence
 from typing import Literal, TypeAlias
 
+from diegod.models.lifecycle.canaries import revision_with_share
 from diegod.models.network.moved_routes import apply_moves, carry_moves
 from diegod.models.network.route_options import keep_protection
 from diegod.models.timestamps import set_stamp
@@ -130,11 +131,18 @@ def stable_before(desired: DesiredLrp) -> int:
     return desired.rollout.stable_definition_revision
 
 
+def abandoned_revision(view: View, desired: DesiredLrp) -> int:
+    """Return the definition revision of the canaries whose share a new rollout ends, or 0.
+
+    A leader of format 3 stores the share as an unknown field, and its members ignore it.
+    """
+    return revision_with_share(desired) if view.cluster_format() >= FORMAT_4 else 0
+
+
 def begin_rollout(
     desired: DesiredLrp, stable: int, context: CommandContext, abandoned: int = 0
 ) -> None:
-    """`abandoned`: the canaries that had a share of the traffic until now (`revision_with_share`).
-    A share needs cluster format 4, so it is 0 in every earlier format."""
+    """`abandoned`: the result of `abandoned_revision` before the row changed."""
     desired.rollout.Clear()
     if abandoned != desired.definition_revision:
         desired.rollout.abandoned_canary_revision = abandoned
