@@ -27,6 +27,8 @@ from diegod.v1.record_pb2 import ActualLrp, Change, Domain, RouteMaintenance
 _INTEREST = Interest(frozenset({"desired_lrp", "actual_lrp", "domain"}))
 #: Raising the format is not a change of a row, but the cells join the network right after it.
 _UNTIL_NETWORK = Interest(_INTEREST.kinds | {"network_node"})
+#: With error pages, a few hundred rows would exceed the message size that a router accepts.
+_ROUTE_BYTES_PER_REPLY = 1024 * 1024
 
 
 class ServiceWatch:
@@ -51,7 +53,7 @@ class ServiceWatch:
                 async for reply in replies:
                     yield reply
             return
-        async with aclosing(self._for_proxies(request, wants_network)) as replies:
+        async with aclosing(self._for_proxies(request, caller, wants_network)) as replies:
             async for reply in replies:
                 if wants_network and self._has_network():
                     raise _snapshot_required()
@@ -66,6 +68,7 @@ class ServiceWatch:
     def _adapted(
         self,
         reply: WatchServicesReply,
+        caller: Principal,
         supported: frozenset[str],
         maintenance: dict[str, list[RouteMaintenance]],
     ) -> WatchServicesReply:
@@ -74,7 +77,7 @@ class ServiceWatch:
                 resend_for_maintenance(reply, maintenance, state)
         if not supported >= features.ROUTER_FEATURES and (reply.services or reply.instances):
             with self._handle.state() as state:
-                adapt(reply, supported, state)
+                adapt(reply, supported, state, is_cell=caller.role is Role.CELL)
         return reply
 
     def _has_network(self) -> bool:
@@ -82,7 +85,7 @@ class ServiceWatch:
             return state.cluster_format() >= FORMAT_4
 
     async def _for_proxies(
-        self, request: WatchServicesRequest, wants_network: bool
+        self, request: WatchServicesRequest, caller: Principal, wants_network: bool
     ) -> AsyncGenerator[WatchServicesReply, None]:
         feed, supported = self._handle.member.feed, features.of_router(request.features)
         # Subscribed before anything is read: what happens meanwhile waits in the queue.
@@ -92,9 +95,9 @@ class ServiceWatch:
             position = request.from_revision
             async for reply in self._beginning(request.from_revision):
                 position = max(position, reply.revision)
-                yield self._adapted(reply, supported, maintenance)
+                yield self._adapted(reply, caller, supported, maintenance)
             async for reply in self._live(watcher, position):
-                yield self._adapted(reply, supported, maintenance)
+                yield self._adapted(reply, caller, supported, maintenance)
         finally:
             feed.unsubscribe(watcher)
 
@@ -107,15 +110,16 @@ class ServiceWatch:
                 )
             reply = WatchServicesReply()
             changes = state.changes_after(from_revision) if from_revision else _rows(state)
-            revision = 0
+            revision = route_bytes = 0
             async for change in unhurried(changes):
                 # A router applies each reply at once, so a moved route's changes stay together.
                 is_same_command = 0 != revision == change.revision
                 is_full = len(reply.services) + len(reply.instances) >= ROWS_PER_REPLY
-                if is_full and not is_same_command:
+                if (is_full or route_bytes >= _ROUTE_BYTES_PER_REPLY) and not is_same_command:
                     yield reply
-                    reply = WatchServicesReply()
+                    reply, route_bytes = WatchServicesReply(), 0
                 add_proxy_rows(reply, change)
+                route_bytes += _route_bytes(change)
                 revision = change.revision
             reply.rows_end = not from_revision
             reply.revision = max(from_revision, counters.revision)
@@ -144,6 +148,11 @@ class ServiceWatch:
 
 def _snapshot_required() -> DomainError:
     return DomainError(Reason.COMPACTED, "the cluster network cannot be resumed: load it again")
+
+
+def _route_bytes(change: Change) -> int:
+    maintenance = sum(each.ByteSize() for each in change.domain.maintenance)
+    return change.desired_lrp.routes.ByteSize() + maintenance
 
 
 def _reply(changes: Sequence[Change], after: int) -> WatchServicesReply:

@@ -22,12 +22,15 @@ from diegod.v1.record_pb2 import ActualLrp, Change, RouteMaintenance
 _WITHHELD = PortMapping(name="withheld", container_port=0)
 
 
-def adapt(reply: WatchServicesReply, supported: Collection[str], state: StateView) -> None:
+def adapt(
+    reply: WatchServicesReply, supported: Collection[str], state: StateView, *, is_cell: bool
+) -> None:
     """Change a reply, in place, for a router that has only these features."""
     is_withheld = _withheld_by(supported)
     with_extra_port: set[str] = set()
     for service in reply.services:
-        if _adapt_service(service, is_withheld, _maintenance(state, service.domain, supported)):
+        entries = _maintenance(state, service.domain, supported)
+        if _adapt_service(service, is_withheld, entries, is_cell):
             with_extra_port.add(service.process_guid)
             # The router must learn in the same reply that its instances lack the extra port.
             for row in state.instances(service.process_guid):
@@ -74,12 +77,16 @@ def _withheld_by(supported: Collection[str]) -> Callable[[HttpRoute], bool]:
 
 
 def _adapt_service(
-    service: Service, is_withheld: Callable[[HttpRoute], bool], closed: Sequence[RouteMaintenance]
+    service: Service,
+    is_withheld: Callable[[HttpRoute], bool],
+    closed: Sequence[RouteMaintenance],
+    is_cell: bool,
 ) -> bool:
     """Return whether a route of the service is withheld."""
     routes = service.routes.http
     in_maintenance = [route for route in routes if entry_for(closed, route.hostname, route.path)]
-    closes_root = any(route.path == "/" for route in in_maintenance)
+    # A cell gives the first port to its containers as the LRP's address, which must stay open.
+    closes_root = not is_cell and any(route.path == "/" for route in in_maintenance)
     withheld = [*filter(is_withheld, routes), *in_maintenance]
     # The application may read //admin as /admin, so all routes that match the host name are unsafe.
     protected_hosts = {route.hostname for route in withheld if is_protected(route)}

@@ -150,3 +150,23 @@ async def test_a_router_of_an_earlier_release_closes_a_route_in_maintenance(tmp_
                 await teams.call(SHOP, "DomainService/SetMaintenance", **given)
                 withheld = dict.fromkeys(before, 0) | {"b.test": 80}
                 assert await ports() == (withheld if enabled else before)
+
+
+async def test_maintenance_does_not_change_the_first_port_for_an_earlier_cell(
+    tmp_path: Path,
+) -> None:
+    async def ports(caller: Principal) -> list[int]:
+        stream = teams.handlers[f"{_RING}/WatchServices"](ring.WatchServicesRequest(), caller)
+        try:
+            found = (await anext(stream)).services[-1]
+        finally:
+            await stream.aclose()
+        assert [each.port for each in found.routes.http] == [0]
+        return [each.container_port for each in found.ports]
+
+    async with two_teams(tmp_path / "m1") as teams, asyncio.timeout(30):
+        await teams.lrp(ADMIN, service("web", "shop", "a.test"))
+        given = {"domain": "shop", "hostname": "a.test", "enabled": True}
+        await teams.call(SHOP, "DomainService/SetMaintenance", **given)
+        assert (await ports(ROUTER))[0] == 0
+        assert (await ports(C1))[0] == 80

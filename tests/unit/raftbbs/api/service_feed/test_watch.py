@@ -8,6 +8,7 @@ from pathlib import Path
 from diegod.internal.v1 import command_pb2 as c
 from diegod.internal.v1.ring_pb2 import ServiceInstance, WatchServicesReply, WatchServicesRequest
 from diegod.models.errors import Reason
+from diegod.models.limits import ERROR_PAGE_BYTES_MAX
 from diegod.models.network.service_directory import ServiceDirectory
 from diegod.raftbbs.api.service_feed.watch import ServiceWatch
 from diegod.router.table import RouteTables
@@ -139,3 +140,19 @@ async def test_an_earlier_router_has_no_target_for_a_protected_route(tmp_path: P
                 assert served(await _next(restarted)) == {"b.test/"}
             await store({"hostname": "a.test", "path": "/api", "strip_prefix": True})
             assert served(await _next(replies)) == everything
+
+
+async def test_large_routes_are_divided_between_replies(tmp_path: Path) -> None:
+    pages = dict.fromkeys((502, 503, 504), "x" * ERROR_PAGE_BYTES_MAX)
+    async with running(tmp_path / "m1") as bbs:
+        await bbs.in_latest_format()
+        for number in range(20):
+            routes = {"http": [{"hostname": f"web{number}.test", "error_pages": pages}]}
+            definition = an_lrp(f"web{number}", ports=_PORTS, routes=routes)
+            await bbs.lrps.desire(DesireLrpRequest(definition=definition), ANN)
+        async with watching(bbs) as replies:
+            received = [await _next(replies)]
+            while not received[-1].rows_end:
+                received.append(await _next(replies))
+    assert sum(len(each.services) for each in received) == 20
+    assert max(each.ByteSize() for each in received) < 2 << 20
