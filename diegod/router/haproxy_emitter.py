@@ -146,7 +146,7 @@ class HaproxyEmitter:
 
     @property
     def route_problems(self) -> Mapping[str, str]:
-        """Why a route is answered with status 503, by host name."""
+        """Why a route is not served, by host name."""
         return self._route_problems
 
     @property
@@ -183,7 +183,12 @@ class HaproxyEmitter:
         except HaproxyError as error:
             raise RouteEmitterError(str(error)) from None
         self._slots.assign(services)
-        self._record_rejected_routes(table)
+        # An error would make the router unready, so one route must not cause one.
+        only_for_passthrough = (
+            tls_ports and not table.certificates and tls_ports[0] not in tcp_ports
+        )
+        tls_problem = ports.unusable.pop(tls_ports[0], "") if only_for_passthrough else ""
+        self._record_route_problems(table, tls_problem)
         problems = [*_port_problems(ports), *self._certificate_problems(table)]
         if has_reloaded:  # the router combines the changes that arrive in the meantime
             await asyncio.sleep(self._pace.pause_s(asyncio.get_running_loop().time()))
@@ -254,14 +259,19 @@ class HaproxyEmitter:
         self._has_started, self._owners = True, wanted.owners
         return needs_reload
 
-    def _record_rejected_routes(self, table: RouteTable) -> None:
-        """An error would make the router unready, so one route could stop all others."""
+    def _record_route_problems(self, table: RouteTable, tls_problem: str) -> None:
+        """`tls_problem`: why HAProxy cannot listen on the port for TLS passthrough, or ""."""
         problems = {
             each.hostname: f"route {each.hostname}{each.path} responds with status 503, because"
             f" HAProxy rejects its options; change them ({reason})"
             for each in table.http
             if (reason := self._rejections.reason(each))
         }
+        for each in filter(is_passthrough, table.http if tls_problem else ()):
+            problems[each.hostname] = (
+                f"route {each.hostname} is not served, because the router cannot listen on port "
+                f"{self._listeners.https_port}: {tls_problem}"
+            )
         for _, problem in problems.items() - self._route_problems.items():
             _log.warning("route.rejected", problem=problem)
         self._route_problems = problems

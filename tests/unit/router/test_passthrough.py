@@ -1,6 +1,7 @@
 """TLS passthrough through a real HAProxy, to a server that requires a client certificate."""
 
 import asyncio
+import socket
 import ssl
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -183,3 +184,15 @@ async def test_the_first_and_the_last_passthrough_route_lose_no_connection(bench
         await bench.emitter.emit(RouteTable(http=routes, certificates=CERTIFICATES))
         assert " 200 " in await bench.finish(streams, web.hostname, "/", web.hostname)
         assert (await bench.get(vault.hostname) == "vault") is (vault in routes)
+
+
+async def test_an_occupied_port_is_a_problem_of_the_route_and_not_the_router(bench: Bench) -> None:
+    routes = (
+        HttpRoute("vault.example.com", "/", bench.vault, TLS),
+        HttpRoute("www.example.com", "/", bench.web),
+    )
+    with socket.create_server(("127.0.0.1", bench.https_port)):
+        await bench.emitter.emit(RouteTable(http=routes))
+        assert bench.emitter.route_problems.keys() == {"vault.example.com"}
+        assert f"port {bench.https_port}" in bench.emitter.route_problems["vault.example.com"]
+        assert (await bench.get("www.example.com", tls=False)).startswith("HTTP/1.1 200")
