@@ -48,11 +48,19 @@ def with_protected_paths(given: Sequence[HttpRoute]) -> Iterator[HttpRoute]:
     Two LRPs of a domain can run the same application, such as during a blue-green deployment.
     """
     routes = sorted([*given, *_from_wildcards(given)], key=lambda each: (each.hostname, each.path))
-    protected: dict[tuple[str, str], list[HttpRoute]] = defaultdict(list)
-    for route in filter(_protection, routes):
-        protected[route.hostname, route.to.domain].append(route)
-    for route in routes:
-        others = protected.get((route.hostname, route.to.domain), ())
+    protected: dict[tuple[str, str], list[tuple[HttpRoute, set[int]]]] = defaultdict(list)
+    # Each route is compared with all others of its host name, and numbers compare faster.
+    numbers: dict[tuple[str, Any], int] = {}
+    protections = [
+        {numbers.setdefault(each, len(numbers)) for each in _protection(route).items()}
+        for route in routes
+    ]
+    for route, own in zip(routes, protections, strict=True):
+        if own:
+            protected[route.hostname, route.to.domain].append((route, own))
+    for route, own in zip(routes, protections, strict=True):
+        of_host = protected.get((route.hostname, route.to.domain), ())
+        others = (other for other, theirs in of_host if not theirs <= own)
         if paths := sorted({path for other in others for path in _paths_to(other, route)}):
             yield replace(route, options=replace(route.options, protected_paths=tuple(paths)))
         else:
@@ -78,11 +86,9 @@ def _from_wildcards(routes: Sequence[HttpRoute]) -> Iterator[HttpRoute]:
 
 def _paths_to(protected: HttpRoute, route: HttpRoute) -> Iterator[str]:
     """Yield the paths by which requests for `route` could avoid the protection."""
-    if _protection(protected).items() <= _protection(route).items():
-        return
     yield protected.path
-    is_same_path = route.to == protected.to and not protected.options.strip_prefix
-    if route.options.strip_prefix and is_same_path and "/" not in (route.path, protected.path):
+    only_route_strips = route.options.strip_prefix and not protected.options.strip_prefix
+    if only_route_strips and route.to == protected.to and "/" not in (route.path, protected.path):
         yield route.path + protected.path
 
 

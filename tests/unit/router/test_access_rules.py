@@ -256,3 +256,22 @@ async def test_error_pages_replace_only_the_routers_own_responses(folder: Path) 
             assert response.headers["content-type"] == "text/html; charset=utf-8"
         assert (await site.get("/own", host="3.test")).body == "own"
         assert (await site.get()).body != pages[503]
+
+
+async def test_many_protected_paths_do_not_multiply_the_rules(folder: Path) -> None:
+    site = Site(folder)
+    async with program("web") as web:
+        limited = [
+            HttpRoute(
+                HOST, f"/p{n}", web, HttpOptions(rate_limit=ClientRateLimit(99, 1000, f"{n}"))
+            )
+            for n in range(60)
+        ]
+        private = HttpOptions(allow_from=("10.0.0.0/8",))
+        others = (HttpRoute(HOST, path, web, private) for path in ("/admin", "/p1/keys"))
+        await site.serve(*limited, *others)
+        assert (folder / "haproxy.cfg").read_text().count("str(protected_path)") < 5 * len(limited)
+        for path in ("/p1/../admin", "/p1/%2e%2e/admin", "/p1/..;/admin", "/p1/%6beys"):
+            assert await site.status(path) == 403, path
+        for path in ("/p1", "/p1/admin", "/p1/a//b.c;x", "/p3/keys"):
+            assert await site.status(path) == 200, path
