@@ -84,6 +84,7 @@ BASIC_AUTH_PASSWORD_BYTES_MAX = 128  # a password for the basic authentication o
 BASIC_AUTH_BCRYPT_COST_MAX = 10  # cost of a bcrypt hash for basic authentication
 BASIC_AUTH_SHA_ROUNDS_MAX = 50_000  # rounds of a SHA-crypt hash for basic authentication
 BASIC_AUTH_LOAD_MS_MAX = 2048  # estimated time to compute all password hashes of one secret
+BASIC_AUTH_DOMAIN_LOAD_MS_MAX = 4096  # estimated time to compute all password hashes of a domain
 DOMAIN_MAINTENANCE_MAX = 256  # host names and routes of a domain that are in maintenance mode
 MAINTENANCE_ALLOW_FROM_MAX = 64  # addresses that reach a route in maintenance mode
 IMPORTED_IMAGES_MAX = 1000  # imported images in the cluster

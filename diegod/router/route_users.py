@@ -4,6 +4,7 @@ While the BBS is unavailable, the last users remain valid.
 """
 
 import asyncio
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from typing import Literal, Protocol
 
@@ -18,6 +19,8 @@ from diegod.internal.v1.ring_pb2 import (
     Service,
 )
 from diegod.models.errors import DomainError, Reason
+from diegod.models.limits import BASIC_AUTH_DOMAIN_LOAD_MS_MAX
+from diegod.models.network.basic_auth import cost_ms
 from diegod.models.network.routes import route_name
 from diegod.models.network.service_directory import ServiceDirectory
 
@@ -31,6 +34,11 @@ _SCHEMES: Mapping[int, Literal["crypt", "sha1", "hmac-sha256"]] = {
     RouteUser.SHA1: "sha1",
     RouteUser.HMAC_SHA256: "hmac-sha256",
 }
+
+_TOO_SLOW = (
+    "the password hashes of its domain would delay each route change by more than "
+    f"{BASIC_AUTH_DOMAIN_LOAD_MS_MAX} ms. Remove users, or lower the cost: htpasswd -nB -C 5 USER"
+)
 
 _log = structlog.get_logger("router")
 
@@ -48,13 +56,14 @@ class RouteUserCache:
         self._source = source
         self._directory = directory
         self._known: dict[_Key, tuple[BasicAuth, str]] = {}  # with the secret's problem
+        self._usable: Mapping[_Key, tuple[BasicAuth, str]] = {}  # see `_within_load_limit`
         self._requested: set[_Key] = set()
         self._error: DomainError | None = None  # of the last request
         self._reading = asyncio.Lock()  # an older reply must not replace a newer one
 
     def auth_of(self, domain: str, secret: str) -> BasicAuth:
         """Return the users. A secret that is unknown or unusable has none."""
-        known = self._known.get((domain, secret))
+        known = self._usable.get((domain, secret))
         return known[0] if known else BasicAuth(f"{domain}/{secret}")
 
     def problems(self) -> dict[str, str]:
@@ -63,7 +72,7 @@ class RouteUserCache:
         unread = f"the router cannot read it: {self._error.message}" if self._error else ""
         for service in self._directory.services.values():
             for route in service.routes.http:
-                known = self._known.get((service.domain, route.basic_auth_secret))
+                known = self._usable.get((service.domain, route.basic_auth_secret))
                 if route.basic_auth_secret and (why := known[1] if known else unread):
                     found[route.hostname] = (
                         f"route {route_name(route)} responds with 503, because its "
@@ -99,7 +108,7 @@ class RouteUserCache:
     async def _read(self) -> None:
         async with self._reading:
             wanted = self._wanted()
-            self._known = {key: each for key, each in self._known.items() if key in wanted}
+            self._store({key: each for key, each in self._known.items() if key in wanted})
             try:
                 while wanted and await self._read_part(wanted):
                     pass
@@ -117,20 +126,44 @@ class RouteUserCache:
             return False
         request = ReadRouteUsersRequest()
         for key, guid in wanted.items():
-            version = self.auth_of(*key).salt
+            version = self._known[key][0].salt if key in self._known else ""
             request.wanted.add(process_guid=guid, secret=key[1], known_version=version)
         reply = await self._source.read_route_users(request)
+        changed = {(e.domain, e.secret): (_auth(e), e.problem) for e in reply.secrets}
+        self._store(self._known | changed)
         for each in reply.secrets:
-            self._known[each.domain, each.secret] = (_auth(each), each.problem)
             if each.problem:
                 secret = f"{each.domain}/{each.secret}"
                 _log.warning("route_users.secret_unusable", secret=secret, why=each.problem)
         return reply.has_more
 
+    def _store(self, known: dict[_Key, tuple[BasicAuth, str]]) -> None:
+        if known != self._known:
+            self._known, self._usable = known, _within_load_limit(known)
+
     def _wanted(self) -> dict[_Key, str]:
         """Return each secret that a route names, with one LRP that has such a route."""
         services = self._directory.services.values()
         return {key: each.process_guid for each in services for key in _secrets_of(each)}
+
+
+def _within_load_limit(
+    known: Mapping[_Key, tuple[BasicAuth, str]],
+) -> dict[_Key, tuple[BasicAuth, str]]:
+    """Make a domain's slowest secrets unusable if together they exceed the limit.
+
+    HAProxy computes every hash at each reload, which the routes of all domains wait for.
+    """
+    loads_ms = {
+        key: sum(cost_ms(each.password_hash) for each in auth.users if each.scheme == "crypt")
+        for key, (auth, _) in known.items()
+    }
+    usable, totals_ms = dict(known), Counter[str]()
+    for key in sorted(known, key=lambda each: (loads_ms[each], each)):
+        totals_ms[key[0]] += loads_ms[key]
+        if totals_ms[key[0]] > BASIC_AUTH_DOMAIN_LOAD_MS_MAX:
+            usable[key] = BasicAuth(known[key][0].secret), _TOO_SLOW
+    return usable
 
 
 def _secrets_of(service: Service) -> Iterator[_Key]:

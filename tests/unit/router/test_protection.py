@@ -5,7 +5,12 @@ import asyncio
 import pytest
 
 from diegod.contracts.routes import HttpOptions, MaintenanceMode
-from diegod.internal.v1.ring_pb2 import ReadRouteUsersReply, ReadRouteUsersRequest, Service
+from diegod.internal.v1.ring_pb2 import (
+    ReadRouteUsersReply,
+    ReadRouteUsersRequest,
+    RouteUser,
+    Service,
+)
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.service_directory import ServiceDirectory
 from diegod.router import route_users
@@ -13,6 +18,7 @@ from diegod.router.route_users import RouteUserCache
 from diegod.router.table import RouteTables
 from diegod.v1.definition_pb2 import HttpRoute, RateLimit
 from diegod.v1.record_pb2 import RouteMaintenance
+from tests.unit.models.network.password_hashes import BCRYPT_10
 
 OFFICE = ("192.0.2.0/24",)
 
@@ -126,3 +132,33 @@ async def test_a_router_that_may_not_read_users_starts_and_reports_it(
     polling.cancel()
     assert cache.auth_of("shop", "staff").users
     assert cache.problems() == {}
+
+
+class SlowSecrets:
+    """Each secret has the most users that one secret may have."""
+
+    async def read_route_users(self, request: ReadRouteUsersRequest) -> ReadRouteUsersReply:
+        users = [
+            RouteUser(name=f"u{n}", scheme=RouteUser.CRYPT, password_hash=BCRYPT_10)
+            for n in range(32)
+        ]
+        reply = ReadRouteUsersReply()
+        for each in (each for each in request.wanted if each.known_version != "1"):
+            domain = {"web": "shop", "blog": "blog"}[each.process_guid]
+            reply.secrets.add(domain=domain, secret=each.secret, version="1", users=users)
+        return reply
+
+
+async def test_the_slow_hashes_of_a_domain_are_limited_in_total() -> None:
+    directory = directory_of(*(route("/", f"{e}.test", basic_auth_secret=e) for e in "abc"))
+    blog = directory.services["blog"] = Service(process_guid="blog", domain="blog")
+    blog.routes.http.append(route("/", "z.test", basic_auth_secret="z"))
+    cache = RouteUserCache(SlowSecrets(), directory)
+    await cache.load()
+    assert [len(cache.auth_of("shop", each).users) for each in "abc"] == [32, 32, 0]
+    assert cache.auth_of("blog", "z").users
+    assert cache.problems().keys() == {"c.test"}
+    assert "lower the cost" in cache.problems()["c.test"]
+    del directory.services["web"].routes.http[0]
+    await cache.load()
+    assert cache.auth_of("shop", "c").users
