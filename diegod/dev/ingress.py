@@ -9,8 +9,10 @@ import socket
 import sys
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
+from dataclasses import replace
 from pathlib import Path
 
+from diegod.contracts.routes import RouteTable
 from diegod.dev.layout import HOST, Layout
 from diegod.haproxy.proxy import PROGRAM
 from diegod.process.ports import is_free
@@ -34,6 +36,16 @@ _PORTS = range(8880, 8980)
 _BEGIN_S = 5.0
 
 
+class HttpOnlyEmitter(HaproxyEmitter):
+    """The dev router has no certificates, so a redirect to HTTPS would make a route unreachable."""
+
+    async def emit(self, table: RouteTable) -> None:
+        http = tuple(
+            replace(each, options=replace(each.options, https_redirect=None)) for each in table.http
+        )
+        await super().emit(replace(table, http=http))
+
+
 @asynccontextmanager
 async def opened(layout: Layout, clock: Clock, ids: Ids) -> AsyncIterator[str]:
     """What a person is told: the address, or why there is none."""
@@ -49,7 +61,7 @@ async def opened(layout: Layout, clock: Clock, ids: Ids) -> AsyncIterator[str]:
     dialer = GrpcDialer(lambda: channel_credentials(identity))
     bbs = RingClient(ClusterClient(dialer, layout.bbs_addresses, clock, ids))
     settings = {"address": HOST, "http_port": port, "access_log_lines_per_s": 0}
-    emitter = HaproxyEmitter(_folder(layout), settings)
+    emitter = HttpOnlyEmitter(_folder(layout), settings)
     router = Router(ServiceFeed(bbs), {PROGRAM: emitter}, DOMAIN, users=bbs)
     telling = asyncio.create_task(TrafficReports(bbs, router.requests, from_outside=True).keep())
     registering = asyncio.create_task(keep_registered(bbs, router.registration))
