@@ -5,7 +5,7 @@ Each parser raises ValueError with a message for the user. Validation checks the
 
 import re
 
-from diegod.models.hints.units import number_for
+from diegod.models.hints.units import exact_number_for, number_for
 from diegod.models.network.host_names import split_route
 from diegod.models.validation.field_rules import shortened
 from diegod.v1.definition_pb2 import HttpRoute, RateLimit
@@ -34,12 +34,16 @@ def duration_ms(text: str) -> int:
 
 
 def size_mb(text: str) -> int:
-    """Parse `10`, `10m` or `1g`, and round up to whole megabytes. `0` and `off` are 0."""
+    """Parse `10`, `10m` or `1g`, which must be whole megabytes. `0` and `off` are 0."""
     is_number = re.fullmatch(r"[0-9]{1,12}", text)
-    found = 0 if text in _OFF else int(text) if is_number else number_for("_mb", text)
+    found = 0 if text in _OFF else int(text) if is_number else exact_number_for("_mb", text)
     if found is None:
         raise ValueError(f'"{shortened(text)}" is not a size, such as 10 (MB) or 1g')
-    return min(found, _UINT32_MAX)
+    if found != int(found):
+        raise ValueError(
+            f'"{shortened(text)}" is not a whole number of megabytes, such as 1m or 10m'
+        )
+    return min(int(found), _UINT32_MAX)
 
 
 def rate_limit(text: str) -> RateLimit:

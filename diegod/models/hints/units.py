@@ -31,6 +31,12 @@ _UNITS = {
 
 def number_for(field: str, text: str) -> int | None:
     """`1m30s` for a field called …_ms is 90000. None: the text is no such amount."""
+    exact = exact_number_for(field, text)
+    return None if exact is None else ceil(exact)
+
+
+def exact_number_for(field: str, text: str) -> Fraction | None:
+    """The same as `number_for`, but not rounded up."""
     units = next((units for end, units in _UNITS.items() if field.endswith(end)), None)
     if units is None or len(text) > 60:
         return None
@@ -40,4 +46,4 @@ def number_for(field: str, text: str) -> int | None:
         if worth is None:
             return None
         total, rest = total + Fraction(part[1]) * worth, rest[part.end() :]
-    return ceil(total) if total and not rest else None
+    return total if total and not rest else None

@@ -152,12 +152,19 @@ def _value(service: ComposeService, field: str, part: ComposePart) -> object:
     if field.endswith("_ms"):
         return 0 if text in ("off", "false") else values.time_ms(part)
     converters: dict[str, Callable[[], object]] = {
-        "max_body_mb": lambda: values.size_mb(part),
+        "max_body_mb": lambda: _body_size_mb(text),
         "redirect_to": lambda: ascii_hostname(text),
         "protocol": lambda: route_syntax.protocol(text),
         "basic_auth_secret": lambda: _secret(service, text),
     }
     return _parsed(part, converters.get(field, lambda: values.truth(part)))
+
+
+def _body_size_mb(text: str) -> int:
+    """A number without a unit is bytes elsewhere in a Compose file, but megabytes in the flag."""
+    if text.isdecimal() and text != "0":
+        raise ValueError("needs a unit, such as 10m or 1g")
+    return route_syntax.size_mb(text)
 
 
 def _secret(service: ComposeService, name: str) -> str:

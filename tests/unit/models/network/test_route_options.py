@@ -159,6 +159,13 @@ def test_what_is_accepted_cannot_end_a_line_or_a_word(name, value, network):
     assert network_problem(network) or not set(network) & set("% ")
 
 
+def test_a_body_size_is_not_rounded():
+    sizes = ("10", "2048k", "0.5g", "off")
+    assert [route_syntax.size_mb(each) for each in sizes] == [10, 2, 512, 0]
+    with pytest.raises(ValueError, match="not a whole number of megabytes"):
+        route_syntax.size_mb("500k")
+
+
 @given(st.integers(1, limits.HSTS_MS_MAX))
 def test_a_printed_duration_is_parsed_to_the_same_value(duration_ms):
     assert route_syntax.duration_ms(duration_text(duration_ms)) == duration_ms

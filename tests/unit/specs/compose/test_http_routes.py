@@ -81,6 +81,8 @@ def test_routes_with_options(tmp_path):
         ("hostname: a.test, port: 80, response_timeout: 30", "is not a duration"),
         ("hostname: a.test, port: 80, response_timeout: 30d", "[1].response_timeout: "),
         ("hostname: a.test, port: 80, error_pages: {503: missing.html}", "no such file"),
+        ("hostname: a.test, port: 80, max_body: 10", "[1].max_body: needs a unit"),
+        ("hostname: a.test, port: 80, max_body: 500k", "not a whole number of megabytes"),
         ("hostname: a.test, port: 80, error_pages: [a]", "expected a mapping"),
     ],
 )
