@@ -130,7 +130,8 @@ def _read_option(service: ComposeService, route: HttpRoute, field: str, part: Co
     match field:
         case "request_headers" | "response_headers":
             for name, value in named(part, ":"):
-                getattr(route, field)[name] = values.text(value).strip(" \t")
+                is_removed = isinstance(part, ComposeMap) and is_nothing(value)  # `Server:`
+                getattr(route, field)[name] = "" if is_removed else values.text(value).strip(" \t")
         case "allow_from":
             if not (networks := values.texts(part)):
                 raise ComposeError("is empty: add a network, or remove the key to allow all")

@@ -93,6 +93,11 @@ def test_a_bad_route_is_rejected_with_its_line(tmp_path, entry, error):
     assert error.replace("[1]", "[0]") in found
 
 
+def test_a_header_without_a_value_is_removed(tmp_path):
+    found = with_routes(tmp_path, {"hostname": "a.test", "response_headers": {"Server": None}})
+    assert dict(found.routes.http[0].response_headers) == {"Server": ""}
+
+
 def test_an_unknown_key_of_the_extension_is_rejected(tmp_path):
     found = project(tmp_path, "services: {web: {image: app, x-diegod: {route: [a.test]}}}")
     assert "did you mean routes" in told(found, Conversion.REFUSED)[0]
