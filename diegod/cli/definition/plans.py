@@ -9,6 +9,7 @@ from diegod.cli.record.views import instances_text
 from diegod.cli.terminal.errors import REFUSED, CliError, one_line
 from diegod.cli.terminal.render import RecordView, print_rows
 from diegod.cli.terminal.session import Output, Session
+from diegod.specs.compose.route_tags import ROUTES_TAG
 from diegod.specs.plan import Action, InstanceStep, Plan, PlanStep
 
 #: Of `plan --exit-code`: apply would change something.
@@ -49,7 +50,9 @@ def plan_lines(plan: Plan) -> Iterator[str]:
     """The headline, then what changes, what becomes of each instance, and how."""
     yield f"{plan.name}: {_headline(plan)}"
     if plan.changes_something:
-        for change in plan.changes:
+        # These tags contain only digests. They are listed if nothing else explains the update.
+        readable = [x for x in plan.changes if not x.path.startswith(f"metric_tags.{ROUTES_TAG}")]
+        for change in readable or plan.changes:
             if plan.action is Action.CREATE:
                 yield f"  {change.path}: {change.new}"
             else:
