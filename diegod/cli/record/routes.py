@@ -12,6 +12,7 @@ from diegod.models.network.claims import wildcard_over
 from diegod.models.network.host_names import split_route
 from diegod.models.network.route_options import same_route
 from diegod.models.network.routes import route_name
+from diegod.models.network.workload_names import name_of
 from diegod.v1.definition_pb2 import HttpRoute
 from diegod.v1.record_pb2 import DesiredLrp
 
@@ -41,6 +42,9 @@ def route_in(lrps: Sequence[DesiredLrp], ref: str) -> tuple[DesiredLrp, HttpRout
     for lrp in lrps:
         if (route := same_route(wanted, lrp.routes)) is not None:
             return lrp, route
+    if own := sorted(route_name(x) for lrp in lrps if name_of(lrp) == ref for x in lrp.routes.http):
+        listed = ", ".join(own[:_HINTS_MAX])
+        raise CliError(f'"{ref}" is an LRP, not a route. Its routes: {listed}', NOT_FOUND)
     routes = [route for lrp in lrps for route in lrp.routes.http]
     raise CliError(f'route "{route_name(wanted)}" not found. {_hint(wanted, routes)}', NOT_FOUND)
 
