@@ -4,6 +4,7 @@ from collections.abc import AsyncIterator
 from typing import Any
 
 from diegod.client.interfaces import Cluster, begun_within, time_to_desire
+from diegod.client.route_support import require_route_support
 from diegod.models.errors import DomainError, Reason
 from diegod.v1 import definition_pb2, lrp_pb2, record_pb2
 from diegod.v1.event_pb2 import WatchReply, WatchRequest
@@ -38,6 +39,7 @@ class Lrps:
         With `by_name`, `process_guid` is a name in the definition's domain. If another domain uses
         it as a guid, the LRP gets a generated guid, which the reply contains.
         """
+        await require_route_support(self._cluster, definition.routes, self._timeout_s)
         request = lrp_pb2.DesireLrpRequest(
             request_id=self._ids.new_id(),
             definition=definition,

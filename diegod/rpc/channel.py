@@ -97,7 +97,9 @@ class GrpcDialer:
         async with self._channel(address, method) as channel:
             stub = channel.unary_unary(
                 method.path,
-                request_serializer=method.request.SerializeToString,
+                # A member of an earlier release stores the bytes of a map that it does not know.
+                # They must equal those that an upgraded member writes.
+                request_serializer=lambda message: message.SerializeToString(deterministic=True),
                 response_deserializer=method.reply.FromString,
             )
             try:
