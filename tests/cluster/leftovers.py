@@ -4,6 +4,7 @@ Other clusters of the machine are left out, so that tests may run beside anythin
 """
 
 import json
+import os
 import subprocess
 from pathlib import Path
 
@@ -64,7 +65,8 @@ def _runc_names(dev: Dev) -> list[str]:
 
 def _kernel_things(short: str) -> list[str]:
     links = [link.name for link in Path("/sys/class/net").iterdir() if short in link.name]
-    cgroups = [str(folder) for folder in Path("/sys/fs/cgroup").glob(f"**/{short}")]
+    # Unlike `glob`, this skips a directory that another test removes in the meantime.
+    cgroups = [f"{path}/{short}" for path, names, _ in os.walk("/sys/fs/cgroup") if short in names]
     listed = subprocess.run(["nft", "list", "tables"], capture_output=True, text=True, check=True)
     tables = [line for line in listed.stdout.splitlines() if short in line]
     return [*links, *cgroups, *tables]
