@@ -31,13 +31,12 @@ VIOLATIONS = (
     ("diegod/node/__init__.py", "import aiohttp", "Two doors: aiohttp"),
     ("diegod/cli/__init__.py", "import ruamel.yaml", "One door: ruamel.yaml"),
     ("diegod/scheduler/__init__.py", "import cronsim", "One door: cronsim"),
-    ("diegod/router/__init__.py", "import idna", "imports idna"),
+    ("diegod/router/__init__.py", "import idna", "Only diegod.models.network.host_names"),
     ("diegod/node/__init__.py", "import pluggy", "One door: pluggy"),
     ("diegod/raftbbs/__init__.py", "import numpy", "Two doors: numpy"),
     ("diegod/cellruntime/__init__.py", "import grpc", "One door: gRPC"),
     ("diegod/node/__init__.py", "import prometheus_client", "One door: prometheus"),
     ("diegod/node/__init__.py", "import apprise", "One door: apprise"),
-    ("diegod/node/__init__.py", "import idna", "Only diegod.models.network.host_names"),
 )
 
 

@@ -387,6 +387,7 @@ class AccessLogQuery(_message.Message):
     TAIL_LINES_FIELD_NUMBER: _builtins.int
     CURSOR_FIELD_NUMBER: _builtins.int
     number: _builtins.int
+    """0: only confirms the stream, and needs no answer"""
     tail_lines: _builtins.int
     cursor: _builtins.str
     @_builtins.property

@@ -51,6 +51,8 @@ async def _serve_one_stream(bbs: QuerySource, log: AccessLog | None) -> None:
             yield await answered.get()
 
     async for query in bbs.serve_access_log(answers()):
+        if not query.number:
+            continue
         disabled = RouterAccessLog(problem=RouterAccessLog.DISABLED)
         found = disabled if log is None else await log.answer(query)
         answered.put_nowait(AccessLogAnswer(number=query.number, log=found))

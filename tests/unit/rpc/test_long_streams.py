@@ -35,6 +35,7 @@ RESUMED = {
     "diegod.v1.TaskService/DesireMany",
     "diegod.v1.TaskService/DesireBulk",
     "diegod.internal.v1.RingService/Renew",
+    "diegod.internal.v1.RingService/ServeAccessLog",
     "diegod.internal.v1.RingService/WatchServices",
     "diegod.internal.v1.RaftService/Exchange",
 }

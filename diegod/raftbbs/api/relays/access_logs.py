@@ -80,6 +80,7 @@ class AccessLogRelay:
         self._connected = asyncio.Event()
         number = 0
         try:
+            yield AccessLogQuery()  # confirms the stream, and needs no answer
             while self._streams.get(caller.id) is stream:
                 self._require_leadership()
                 try:

@@ -32,6 +32,8 @@ async def connected(relay: AccessLogRelay, router_id: str) -> AsyncIterator[list
 
     async def serve() -> None:
         async for query in relay.serve(answers(), Principal(CLUSTER, Role.ROUTER, router_id)):
+            if not query.number:
+                continue
             queries.append(query)
 
     serving = asyncio.create_task(serve())
