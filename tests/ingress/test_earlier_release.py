@@ -11,7 +11,7 @@ from diegod.process.ports import free_ports
 from tests.cluster.mixed import unpack_release
 from tests.cluster.router_process import router
 from tests.cluster.waiting import until
-from tests.ingress.site import ZONE, Site
+from tests.ingress.site import ZONE, Site, running_site
 
 pytestmark = pytest.mark.timeout(600)
 ELSEWHERE = "192.0.2.0/24"
@@ -22,6 +22,13 @@ def release(tmp_path_factory: pytest.TempPathFactory) -> Path:
     directory = tmp_path_factory.mktemp("release")
     unpack_release(3, directory)
     return directory
+
+
+@pytest.fixture(scope="module")
+def shared_site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
+    """A cluster of its own, because `route logs` would report these routers in later tests."""
+    with running_site(tmp_path_factory.mktemp("site")) as site:
+        yield site
 
 
 @pytest.fixture
