@@ -15,11 +15,11 @@ pytestmark = pytest.mark.timeout(600)
 
 #: A cell unpacks the image when it first uses it.
 _WAIT_S = 120.0
-#: Keeps a connection to the app open. Its argument is the path of the second request.
+#: Keeps a connection to the app open. Its argument is the path of the last request.
 _POOLED_CLIENT = """
 import sys, time, http.client
 connection = http.client.HTTPConnection("pooled", 8080)
-for path in ("/", sys.argv[1]):
+for path in ("/", "/", "/", sys.argv[1]):
     connection.request("GET", path)
     if path != "/":
         print("sent", flush=True)

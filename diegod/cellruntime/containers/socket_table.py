@@ -57,9 +57,10 @@ class KernelSockets:
         self, port: int, peer: IPv4Address | IPv6Address, unsent: int, info: bytes
     ) -> TcpConnection:
         sent_ms, received_ms, acked_ms, segments_in, segments_out = _TCP_INFO.unpack_from(info)
-        # The kernel's clock ticks every few milliseconds. Within one tick, the peer was the last to
-        # send if it has sent more segments, and has acknowledged nothing since.
-        is_tie_lost = received_ms == sent_ms == acked_ms and segments_in > segments_out
+        # The kernel's clock ticks every few milliseconds. Within one tick, the order is unknown, so
+        # the connection is idle only if the peer has acknowledged something since, or if each
+        # segment got one in reply. A client often sends its next request within that tick.
+        is_tie_lost = received_ms == sent_ms == acked_ms and segments_in != segments_out
         return TcpConnection(
             local_port=port,
             is_loopback=peer.is_loopback,

@@ -47,6 +47,22 @@ async def test_a_request_is_unanswered_until_its_response_is_sent() -> None:
                 assert not done.is_unanswered
 
 
+async def test_a_request_right_after_a_response_in_two_segments_is_unanswered() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        port = listener.getsockname()[1]
+        with socket.create_connection(("127.0.0.1", port)) as client, listener.accept()[0] as app:
+            app.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            for _ in range(3):
+                client.sendall(b"request")
+                app.recv(100)
+                for segment in (b"headers", b"body"):
+                    app.sendall(segment)
+                    client.recv(100)
+            client.sendall(b"slow request")
+            app.recv(100)
+            assert (await connection_when(port, lambda each: True)).is_unanswered
+
+
 async def test_a_process_that_has_exited_has_no_table() -> None:
     assert await table_of(0) is None
     assert await table_of(2**22 + 1) is None
