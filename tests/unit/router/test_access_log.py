@@ -120,7 +120,7 @@ async def test_each_response_of_the_router_has_its_reason(folder: Path) -> None:
         await proxy.send(b"GET / HTTP/1.1\r\nHost: busy.test\r\nCookie: " + b"x" * 300_000)
         found = {line.host: (line.status, line.reason) for line in await proxy.lines(7)}
         unrouted = await proxy.lines(2, unrouted=True)
-    assert found.pop("") in [(400, "bad_request"), (431, "bad_request")]
+    assert found.pop("") in [(status, "bad_request") for status in (400, 414, 431)]
     assert found == {
         "empty.test": (503, "no_instance"),
         "closes.test": (502, "instance_closed"),
@@ -141,8 +141,11 @@ async def test_text_from_clients_is_printable_and_forges_no_field(folder: Path) 
         lines = {line.host: line for line in await proxy.lines(2)}
     assert lines.pop("long.test").path == "/" + "\\" * 1023
     [line] = lines.values()
-    assert line.host == 'a%09200%09b%20"\\u0041%20%C2%9B[2j%E2%80%AE'
-    assert (line.path, line.status) == ('/a\\b"%0a', 404)
+    if line.status == 400:  # HAProxy 3.2 rejects such a host name
+        assert (line.host, line.reason) == ("", "bad_request")
+    else:
+        assert line.host == 'a%09200%09b%20"\\u0041%20%C2%9B[2j%E2%80%AE'
+        assert (line.path, line.status) == ('/a\\b"%0a', 404)
 
 
 async def test_a_line_belongs_to_the_domain_that_owned_the_route_then(folder: Path) -> None:
