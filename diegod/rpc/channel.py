@@ -95,7 +95,7 @@ class GrpcDialer:
     ) -> Any:
         """`caller`: the URI of whom a member passes this on for."""
         async with self._channel(address, method) as channel:
-            stub = channel.unary_unary(
+            stub: grpc.aio.UnaryUnaryMultiCallable[Any, Any] = channel.unary_unary(
                 method.path,
                 # A member of an earlier release stores the bytes of a map that it does not know.
                 # They must equal those that an upgraded member writes.
