@@ -22,6 +22,7 @@ async def require_route_support(cluster: Cluster, routes: Routes, timeout_s: flo
         status = await cluster.call(
             "diegod.v1.ClusterService/GetBbsStatus", GetBbsStatusRequest(), timeout_s
         )
-        if not (why := format_obstacle(status.cluster_format)):
+        if not format_obstacle(status.cluster_format):
             return
-    raise DomainError(Reason.INVALID_REQUEST, f"route options are not available yet, because {why}")
+    why = "route options need cluster format 4: upgrade every BBS member first"
+    raise DomainError(Reason.INVALID_REQUEST, why)
