@@ -15,10 +15,12 @@ async def test_it_applies_the_options_of_a_route_except_the_https_redirect(folde
     settings = {"address": "127.0.0.1", "http_port": router.http_port}
     router.emitter = HttpOnlyEmitter(folder, settings)
     with echo_service() as web:
-        alias = HttpOptions(https_redirect=True, redirect_to="a.test")
+        alias = HttpOptions(https_redirect=True, redirect_to="a.example")
         await router.serve(
-            HttpRoute("a.test", "/", web, HttpOptions(https_redirect=True)),
-            HttpRoute("www.a.test", "/", web, alias),
+            HttpRoute("a.example", "/", web, HttpOptions(https_redirect=True)),
+            HttpRoute("www.a.example", "/", web, alias),
         )
-        assert (await router.send("a.test")).status == 200
-        assert (await router.send("www.a.test:8880")).headers["Location"] == "http://a.test:8880/"
+        assert (await router.send("a.example")).status == 200
+        assert (await router.send("www.a.example:8880")).headers[
+            "Location"
+        ] == "http://a.example:8880/"
