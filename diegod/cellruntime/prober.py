@@ -85,7 +85,7 @@ class Prober:
         target = Target(instruction.address, ports, run, instruction.hostnames)
         check = self._check_of(instruction)
         try:
-            async with asyncio.timeout(instruction.timeout_s + 1.0):  # a check should end by itself
+            async with asyncio.timeout(instruction.timeout_s + 1.0):  # the check times out first
                 unhealthy = await check.probe(target, instruction.timeout_s)
         except TimeoutError:
             return f"the health check timed out after {instruction.timeout_s:g} s"

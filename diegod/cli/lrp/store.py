@@ -36,7 +36,7 @@ async def store(
     cause: str = "diegod lrp apply",
     removes_routes: bool = False,
 ) -> DesiredLrp:
-    """Desire it, if it is still as it was when somebody looked: at `at`, or now.
+    """Store the definition unless the LRP has changed since revision `at`, or since this call.
 
     `removes_routes`: the user has named each route that the definition no longer has.
     """
