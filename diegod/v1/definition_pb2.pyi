@@ -851,6 +851,7 @@ class VolumeMount(_message.Message):
     VOLUME_FIELD_NUMBER: _builtins.int
     EPHEMERAL_FIELD_NUMBER: _builtins.int
     LAYER_FIELD_NUMBER: _builtins.int
+    CACHE_FIELD_NUMBER: _builtins.int
     PER_INSTANCE_FIELD_NUMBER: _builtins.int
     INDEX_FIELD_NUMBER: _builtins.int
     SUBPATH_FIELD_NUMBER: _builtins.int
@@ -869,6 +870,8 @@ class VolumeMount(_message.Message):
     """Mount a writable copy of the image's directory at `path`, which is on disk and is deleted with the container"""
     layer: _builtins.str
     """Mount files that were uploaded to the workload's domain, by the digest of their file layer. It requires `read_only`"""
+    cache: _builtins.str
+    """For a task: mount a directory that the cell retains under this key for the domain's later tasks. It may be empty at any start"""
     per_instance: _builtins.bool
     """Give each instance of the LRP its own directory in the volume. The directories can be on different cells"""
     index: _builtins.int
@@ -897,6 +900,7 @@ class VolumeMount(_message.Message):
         volume: _builtins.str = ...,
         ephemeral: _builtins.bool = ...,
         layer: _builtins.str = ...,
+        cache: _builtins.str = ...,
         per_instance: _builtins.bool = ...,
         index: _builtins.int = ...,
         subpath: _builtins.str = ...,
@@ -904,11 +908,11 @@ class VolumeMount(_message.Message):
         no_copy: _builtins.bool = ...,
         seed_layer: _builtins.str = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["ephemeral", b"ephemeral", "host_folder", b"host_folder", "layer", b"layer", "source", b"source", "tmpfs", b"tmpfs", "volume", b"volume"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["cache", b"cache", "ephemeral", b"ephemeral", "host_folder", b"host_folder", "layer", b"layer", "source", b"source", "tmpfs", b"tmpfs", "volume", b"volume"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["create_subpath", b"create_subpath", "ephemeral", b"ephemeral", "host_folder", b"host_folder", "index", b"index", "layer", b"layer", "no_copy", b"no_copy", "path", b"path", "per_instance", b"per_instance", "read_only", b"read_only", "seed_layer", b"seed_layer", "source", b"source", "subpath", b"subpath", "tmpfs", b"tmpfs", "volume", b"volume"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cache", b"cache", "create_subpath", b"create_subpath", "ephemeral", b"ephemeral", "host_folder", b"host_folder", "index", b"index", "layer", b"layer", "no_copy", b"no_copy", "path", b"path", "per_instance", b"per_instance", "read_only", b"read_only", "seed_layer", b"seed_layer", "source", b"source", "subpath", b"subpath", "tmpfs", b"tmpfs", "volume", b"volume"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    _WhichOneofReturnType_source: _TypeAlias = _typing.Literal["tmpfs", "host_folder", "volume", "ephemeral", "layer"]  # noqa: Y015
+    _WhichOneofReturnType_source: _TypeAlias = _typing.Literal["tmpfs", "host_folder", "volume", "ephemeral", "layer", "cache"]  # noqa: Y015
     _WhichOneofArgType_source: _TypeAlias = _typing.Literal["source", b"source"]  # noqa: Y015
     def WhichOneof(self, oneof_group: _WhichOneofArgType_source) -> _WhichOneofReturnType_source | None: ...
 
@@ -1228,6 +1232,74 @@ class CommandBefore(_message.Message):
 Global___CommandBefore: _TypeAlias = CommandBefore  # noqa: Y015
 
 @_typing.final
+class ImageOutput(_message.Message):
+    """Makes an image from the files that a task leaves in a directory. The cell stores the image if the task's
+    process exits with status 0, and the task fails if that is not possible.
+    """
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    @_typing.final
+    class EnvironmentVariablesEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        value: _builtins.str
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: _builtins.str = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+    DIRECTORY_FIELD_NUMBER: _builtins.int
+    BASE_FIELD_NUMBER: _builtins.int
+    ENVIRONMENT_VARIABLES_FIELD_NUMBER: _builtins.int
+    WORKING_DIR_FIELD_NUMBER: _builtins.int
+    USER_FIELD_NUMBER: _builtins.int
+    COMMAND_FIELD_NUMBER: _builtins.int
+    directory: _builtins.str
+    """An absolute path at which the cell mounts an empty directory. Its contents become one layer, relative to /"""
+    base: _builtins.str
+    """The image that the layer is added to, as docker://IMAGE. Empty: the task's `rootfs`"""
+    working_dir: _builtins.str
+    """Empty: that of the base image"""
+    user: _builtins.str
+    """Empty: that of the base image"""
+    @_builtins.property
+    def environment_variables(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
+        """Variables to add to those of the base image. `${NAME}` in a value is the base image's value"""
+
+    @_builtins.property
+    def command(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The image's command, which replaces the entrypoint and the command of the base image. Empty: those of the base image"""
+
+    def __init__(
+        self,
+        *,
+        directory: _builtins.str = ...,
+        base: _builtins.str = ...,
+        environment_variables: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
+        working_dir: _builtins.str = ...,
+        user: _builtins.str = ...,
+        command: _abc.Iterable[_builtins.str] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["base", b"base", "command", b"command", "directory", b"directory", "environment_variables", b"environment_variables", "user", b"user", "working_dir", b"working_dir"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ImageOutput: _TypeAlias = ImageOutput  # noqa: Y015
+
+@_typing.final
 class TaskDefinition(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -1308,6 +1380,8 @@ class TaskDefinition(_message.Message):
     HOSTNAME_FIELD_NUMBER: _builtins.int
     EXTRA_HOSTS_FIELD_NUMBER: _builtins.int
     NETWORKS_FIELD_NUMBER: _builtins.int
+    APP_FIELD_NUMBER: _builtins.int
+    OUTPUT_IMAGE_FIELD_NUMBER: _builtins.int
     task_guid: _builtins.str
     """The task's identifier in the cluster, of the characters [A-Za-z0-9_-]. It is also the idempotency key. In a spec file without `name`, it is the task's name"""
     domain: _builtins.str
@@ -1352,6 +1426,8 @@ class TaskDefinition(_message.Message):
     """The task's name in its domain, by which commands and dependencies find it. Empty: `task_guid`"""
     hostname: _builtins.str
     """The host name of the container. Empty: a generated name"""
+    app: _builtins.str
+    """The app of the same domain that the task belongs to. Removing the app cancels and deletes the task"""
     @_builtins.property
     def action(self) -> Global___Action:
         """The action that the task runs"""
@@ -1412,6 +1488,10 @@ class TaskDefinition(_message.Message):
     def networks(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The networks of its domain that the task is in. It reaches only workloads that share one. Empty: the network "default" """
 
+    @_builtins.property
+    def output_image(self) -> Global___ImageOutput:
+        """Store the task's output as an image, which the task's record then names in `built_image`"""
+
     def __init__(
         self,
         *,
@@ -1452,10 +1532,12 @@ class TaskDefinition(_message.Message):
         hostname: _builtins.str = ...,
         extra_hosts: _abc.Iterable[_builtins.str] | None = ...,
         networks: _abc.Iterable[_builtins.str] | None = ...,
+        app: _builtins.str = ...,
+        output_image: Global___ImageOutput | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_cpu_weight", b"_cpu_weight", "_disk_mb", b"_disk_mb", "_execution_timeout_ms", b"_execution_timeout_ms", "_max_pids", b"_max_pids", "_max_placement_attempts", b"_max_placement_attempts", "_memory_mb", b"_memory_mb", "_priority", b"_priority", "_retention_ms", b"_retention_ms", "_start_deadline_ms", b"_start_deadline_ms", "_stop_timeout_ms", b"_stop_timeout_ms", "action", b"action", "callback_policy", b"callback_policy", "container", b"container", "cpu_weight", b"cpu_weight", "disk_mb", b"disk_mb", "execution_timeout_ms", b"execution_timeout_ms", "max_pids", b"max_pids", "max_placement_attempts", b"max_placement_attempts", "memory_mb", b"memory_mb", "placement", b"placement", "priority", b"priority", "retention_ms", b"retention_ms", "run_before", b"run_before", "start_deadline_ms", b"start_deadline_ms", "stop_timeout_ms", b"stop_timeout_ms"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_cpu_weight", b"_cpu_weight", "_disk_mb", b"_disk_mb", "_execution_timeout_ms", b"_execution_timeout_ms", "_max_pids", b"_max_pids", "_max_placement_attempts", b"_max_placement_attempts", "_memory_mb", b"_memory_mb", "_priority", b"_priority", "_retention_ms", b"_retention_ms", "_start_deadline_ms", b"_start_deadline_ms", "_stop_timeout_ms", b"_stop_timeout_ms", "action", b"action", "callback_policy", b"callback_policy", "container", b"container", "cpu_weight", b"cpu_weight", "disk_mb", b"disk_mb", "execution_timeout_ms", b"execution_timeout_ms", "max_pids", b"max_pids", "max_placement_attempts", b"max_placement_attempts", "memory_mb", b"memory_mb", "output_image", b"output_image", "placement", b"placement", "priority", b"priority", "retention_ms", b"retention_ms", "run_before", b"run_before", "start_deadline_ms", b"start_deadline_ms", "stop_timeout_ms", b"stop_timeout_ms"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_cpu_weight", b"_cpu_weight", "_disk_mb", b"_disk_mb", "_execution_timeout_ms", b"_execution_timeout_ms", "_max_pids", b"_max_pids", "_max_placement_attempts", b"_max_placement_attempts", "_memory_mb", b"_memory_mb", "_priority", b"_priority", "_retention_ms", b"_retention_ms", "_start_deadline_ms", b"_start_deadline_ms", "_stop_timeout_ms", b"_stop_timeout_ms", "action", b"action", "annotation", b"annotation", "callback_policy", b"callback_policy", "completion_callback_url", b"completion_callback_url", "container", b"container", "cpu_weight", b"cpu_weight", "depends_on", b"depends_on", "disk_mb", b"disk_mb", "domain", b"domain", "egress_rules", b"egress_rules", "environment_variables", b"environment_variables", "execution_timeout_ms", b"execution_timeout_ms", "extra_hosts", b"extra_hosts", "hostname", b"hostname", "max_pids", b"max_pids", "max_placement_attempts", b"max_placement_attempts", "memory_mb", b"memory_mb", "metric_tags", b"metric_tags", "name", b"name", "networks", b"networks", "placement", b"placement", "placement_tags", b"placement_tags", "preempt", b"preempt", "priority", b"priority", "result_file", b"result_file", "retention_ms", b"retention_ms", "rootfs", b"rootfs", "run_before", b"run_before", "secrets", b"secrets", "standard_input", b"standard_input", "start_deadline_ms", b"start_deadline_ms", "stop_signal", b"stop_signal", "stop_timeout_ms", b"stop_timeout_ms", "task_guid", b"task_guid", "terminal", b"terminal", "volume_mounted_files", b"volume_mounted_files", "volume_mounts", b"volume_mounts"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_cpu_weight", b"_cpu_weight", "_disk_mb", b"_disk_mb", "_execution_timeout_ms", b"_execution_timeout_ms", "_max_pids", b"_max_pids", "_max_placement_attempts", b"_max_placement_attempts", "_memory_mb", b"_memory_mb", "_priority", b"_priority", "_retention_ms", b"_retention_ms", "_start_deadline_ms", b"_start_deadline_ms", "_stop_timeout_ms", b"_stop_timeout_ms", "action", b"action", "annotation", b"annotation", "app", b"app", "callback_policy", b"callback_policy", "completion_callback_url", b"completion_callback_url", "container", b"container", "cpu_weight", b"cpu_weight", "depends_on", b"depends_on", "disk_mb", b"disk_mb", "domain", b"domain", "egress_rules", b"egress_rules", "environment_variables", b"environment_variables", "execution_timeout_ms", b"execution_timeout_ms", "extra_hosts", b"extra_hosts", "hostname", b"hostname", "max_pids", b"max_pids", "max_placement_attempts", b"max_placement_attempts", "memory_mb", b"memory_mb", "metric_tags", b"metric_tags", "name", b"name", "networks", b"networks", "output_image", b"output_image", "placement", b"placement", "placement_tags", b"placement_tags", "preempt", b"preempt", "priority", b"priority", "result_file", b"result_file", "retention_ms", b"retention_ms", "rootfs", b"rootfs", "run_before", b"run_before", "secrets", b"secrets", "standard_input", b"standard_input", "start_deadline_ms", b"start_deadline_ms", "stop_signal", b"stop_signal", "stop_timeout_ms", b"stop_timeout_ms", "task_guid", b"task_guid", "terminal", b"terminal", "volume_mounted_files", b"volume_mounted_files", "volume_mounts", b"volume_mounts"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__cpu_weight: _TypeAlias = _typing.Literal["cpu_weight"]  # noqa: Y015
     _WhichOneofArgType__cpu_weight: _TypeAlias = _typing.Literal["_cpu_weight", b"_cpu_weight"]  # noqa: Y015
@@ -2650,6 +2732,7 @@ class LrpDefinition(_message.Message):
     RESOLVE_TO_SELF_FIELD_NUMBER: _builtins.int
     PUBLISHED_PORTS_FIELD_NUMBER: _builtins.int
     DRAIN_TIMEOUT_MS_FIELD_NUMBER: _builtins.int
+    APP_FIELD_NUMBER: _builtins.int
     process_guid: _builtins.str
     """The LRP's identifier in the cluster, of the characters [A-Za-z0-9_-]. In a spec file without `name`, it is the LRP's name"""
     domain: _builtins.str
@@ -2690,6 +2773,8 @@ class LrpDefinition(_message.Message):
     """Inside an instance, the LRP's name and aliases resolve to that instance, as in Docker, instead of to the service"""
     drain_timeout_ms: _builtins.int
     """The longest time that a stopping instance gets to finish its requests. It includes `drain_ms`, which is the minimum. Omitted: 30 s, or only `drain_ms` if that is 0 or if the wait would prolong an outage"""
+    app: _builtins.str
+    """The app of the same domain that the LRP belongs to. Removing the app removes the LRP"""
     @_builtins.property
     def action(self) -> Global___Action:
         """The action that each instance runs"""
@@ -2823,10 +2908,11 @@ class LrpDefinition(_message.Message):
         resolve_to_self: _builtins.bool = ...,
         published_ports: _abc.Iterable[Global___PublishedPort] | None = ...,
         drain_timeout_ms: _builtins.int | None = ...,
+        app: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_cpu_weight", b"_cpu_weight", "_disk_mb", b"_disk_mb", "_drain_ms", b"_drain_ms", "_drain_timeout_ms", b"_drain_timeout_ms", "_instances", b"_instances", "_max_pids", b"_max_pids", "_memory_mb", b"_memory_mb", "_priority", b"_priority", "_start_timeout_ms", b"_start_timeout_ms", "_stop_timeout_ms", b"_stop_timeout_ms", "action", b"action", "check_definition", b"check_definition", "container", b"container", "cpu_weight", b"cpu_weight", "crash_policy", b"crash_policy", "disk_mb", b"disk_mb", "drain_ms", b"drain_ms", "drain_timeout_ms", b"drain_timeout_ms", "instances", b"instances", "max_pids", b"max_pids", "memory_mb", b"memory_mb", "placement", b"placement", "priority", b"priority", "routes", b"routes", "setup", b"setup", "start_timeout_ms", b"start_timeout_ms", "stop_timeout_ms", b"stop_timeout_ms", "update", b"update"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_cpu_weight", b"_cpu_weight", "_disk_mb", b"_disk_mb", "_drain_ms", b"_drain_ms", "_drain_timeout_ms", b"_drain_timeout_ms", "_instances", b"_instances", "_max_pids", b"_max_pids", "_memory_mb", b"_memory_mb", "_priority", b"_priority", "_start_timeout_ms", b"_start_timeout_ms", "_stop_timeout_ms", b"_stop_timeout_ms", "action", b"action", "aliases", b"aliases", "annotation", b"annotation", "check_definition", b"check_definition", "container", b"container", "cpu_weight", b"cpu_weight", "crash_policy", b"crash_policy", "depends_on", b"depends_on", "disk_mb", b"disk_mb", "domain", b"domain", "drain_ms", b"drain_ms", "drain_timeout_ms", b"drain_timeout_ms", "egress_rules", b"egress_rules", "environment_variables", b"environment_variables", "extra_hosts", b"extra_hosts", "hostname", b"hostname", "instances", b"instances", "max_pids", b"max_pids", "memory_mb", b"memory_mb", "metric_tags", b"metric_tags", "mode", b"mode", "name", b"name", "networks", b"networks", "placement", b"placement", "placement_tags", b"placement_tags", "ports", b"ports", "preempt", b"preempt", "priority", b"priority", "process_guid", b"process_guid", "published_ports", b"published_ports", "resolve_to_self", b"resolve_to_self", "rootfs", b"rootfs", "routes", b"routes", "secrets", b"secrets", "setup", b"setup", "sidecars", b"sidecars", "start_timeout_ms", b"start_timeout_ms", "stop_signal", b"stop_signal", "stop_timeout_ms", b"stop_timeout_ms", "update", b"update", "volume_mounted_files", b"volume_mounted_files", "volume_mounts", b"volume_mounts"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_cpu_weight", b"_cpu_weight", "_disk_mb", b"_disk_mb", "_drain_ms", b"_drain_ms", "_drain_timeout_ms", b"_drain_timeout_ms", "_instances", b"_instances", "_max_pids", b"_max_pids", "_memory_mb", b"_memory_mb", "_priority", b"_priority", "_start_timeout_ms", b"_start_timeout_ms", "_stop_timeout_ms", b"_stop_timeout_ms", "action", b"action", "aliases", b"aliases", "annotation", b"annotation", "app", b"app", "check_definition", b"check_definition", "container", b"container", "cpu_weight", b"cpu_weight", "crash_policy", b"crash_policy", "depends_on", b"depends_on", "disk_mb", b"disk_mb", "domain", b"domain", "drain_ms", b"drain_ms", "drain_timeout_ms", b"drain_timeout_ms", "egress_rules", b"egress_rules", "environment_variables", b"environment_variables", "extra_hosts", b"extra_hosts", "hostname", b"hostname", "instances", b"instances", "max_pids", b"max_pids", "memory_mb", b"memory_mb", "metric_tags", b"metric_tags", "mode", b"mode", "name", b"name", "networks", b"networks", "placement", b"placement", "placement_tags", b"placement_tags", "ports", b"ports", "preempt", b"preempt", "priority", b"priority", "process_guid", b"process_guid", "published_ports", b"published_ports", "resolve_to_self", b"resolve_to_self", "rootfs", b"rootfs", "routes", b"routes", "secrets", b"secrets", "setup", b"setup", "sidecars", b"sidecars", "start_timeout_ms", b"start_timeout_ms", "stop_signal", b"stop_signal", "stop_timeout_ms", b"stop_timeout_ms", "update", b"update", "volume_mounted_files", b"volume_mounted_files", "volume_mounts", b"volume_mounts"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__cpu_weight: _TypeAlias = _typing.Literal["cpu_weight"]  # noqa: Y015
     _WhichOneofArgType__cpu_weight: _TypeAlias = _typing.Literal["_cpu_weight", b"_cpu_weight"]  # noqa: Y015

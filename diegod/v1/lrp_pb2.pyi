@@ -123,6 +123,7 @@ class DesireLrpRequest(_message.Message):
     CAUSE_FIELD_NUMBER: _builtins.int
     BY_NAME_FIELD_NUMBER: _builtins.int
     REPLACE_ROUTE_OPTIONS_FIELD_NUMBER: _builtins.int
+    APP_LOCK_TOKEN_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     expected_revision: _builtins.int
     """If not 0, the request is rejected unless the row is at this revision"""
@@ -135,6 +136,8 @@ class DesireLrpRequest(_message.Message):
     """Store each HTTP route exactly as given. Otherwise, a route without options retains its stored options, so that
     a client of an earlier release cannot remove them by accident.
     """
+    app_lock_token: _builtins.int
+    """If not 0, the request is rejected unless the lock of the definition's app has this token"""
     @_builtins.property
     def definition(self) -> _definition_pb2.LrpDefinition: ...
     def __init__(
@@ -146,10 +149,11 @@ class DesireLrpRequest(_message.Message):
         cause: _builtins.str = ...,
         by_name: _builtins.bool = ...,
         replace_route_options: _builtins.bool = ...,
+        app_lock_token: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["definition", b"definition"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["by_name", b"by_name", "cause", b"cause", "definition", b"definition", "expected_revision", b"expected_revision", "replace_route_options", b"replace_route_options", "request_id", b"request_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["app_lock_token", b"app_lock_token", "by_name", b"by_name", "cause", b"cause", "definition", b"definition", "expected_revision", b"expected_revision", "replace_route_options", b"replace_route_options", "request_id", b"request_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -757,6 +757,8 @@ class Task(_message.Message):
     CONTAINER_ADDRESS_FIELD_NUMBER: _builtins.int
     DOMAIN_MEMORY_MB_FIELD_NUMBER: _builtins.int
     GRANTS_FIELD_NUMBER: _builtins.int
+    APP_FIELD_NUMBER: _builtins.int
+    BUILT_IMAGE_FIELD_NUMBER: _builtins.int
     task_guid: _builtins.str
     domain: _builtins.str
     state: Global___Task.State.ValueType
@@ -800,6 +802,10 @@ class Task(_message.Message):
     """While it runs: the container's address, if it has a network namespace"""
     domain_memory_mb: _builtins.int
     """The memory quota of its domain, which no container may exceed. Sent only to the cell that it is placed on"""
+    app: _builtins.str
+    """Copied from the definition"""
+    built_image: _builtins.str
+    """With `output_image`, after it has succeeded: the rootfs of the image, as docker://NAME@sha256:…"""
     @_builtins.property
     def needs(self) -> Global___PlacementNeeds: ...
     @_builtins.property
@@ -886,10 +892,12 @@ class Task(_message.Message):
         container_address: _builtins.str = ...,
         domain_memory_mb: _builtins.int = ...,
         grants: _abc.Iterable[_builtins.str] | None = ...,
+        app: _builtins.str = ...,
+        built_image: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["callback", b"callback", "completed_at", b"completed_at", "created_at", b"created_at", "definition", b"definition", "needs", b"needs", "placed_at", b"placed_at", "provenance", b"provenance", "since", b"since", "slot", b"slot", "started_at", b"started_at"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempt", b"attempt", "callback", b"callback", "cell_id", b"cell_id", "cell_incarnation", b"cell_incarnation", "completed_at", b"completed_at", "container_address", b"container_address", "created_at", b"created_at", "definition", b"definition", "depends_on", b"depends_on", "domain", b"domain", "domain_egress_rules", b"domain_egress_rules", "domain_memory_mb", b"domain_memory_mb", "execution_timeout_ms", b"execution_timeout_ms", "exit_status", b"exit_status", "exit_status_known", b"exit_status_known", "failed", b"failed", "failure", b"failure", "failure_reason", b"failure_reason", "fencing_token", b"fencing_token", "grants", b"grants", "max_placement_attempts", b"max_placement_attempts", "name", b"name", "needs", b"needs", "networks", b"networks", "outcome_unknown", b"outcome_unknown", "placed_at", b"placed_at", "placed_cell_id", b"placed_cell_id", "placement_error", b"placement_error", "placement_obstacle", b"placement_obstacle", "provenance", b"provenance", "rejection_count", b"rejection_count", "rejection_reason", b"rejection_reason", "result", b"result", "retention_ms", b"retention_ms", "schedule_name", b"schedule_name", "since", b"since", "slot", b"slot", "start_deadline_ms", b"start_deadline_ms", "started_at", b"started_at", "state", b"state", "task_guid", b"task_guid"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "attempt", b"attempt", "built_image", b"built_image", "callback", b"callback", "cell_id", b"cell_id", "cell_incarnation", b"cell_incarnation", "completed_at", b"completed_at", "container_address", b"container_address", "created_at", b"created_at", "definition", b"definition", "depends_on", b"depends_on", "domain", b"domain", "domain_egress_rules", b"domain_egress_rules", "domain_memory_mb", b"domain_memory_mb", "execution_timeout_ms", b"execution_timeout_ms", "exit_status", b"exit_status", "exit_status_known", b"exit_status_known", "failed", b"failed", "failure", b"failure", "failure_reason", b"failure_reason", "fencing_token", b"fencing_token", "grants", b"grants", "max_placement_attempts", b"max_placement_attempts", "name", b"name", "needs", b"needs", "networks", b"networks", "outcome_unknown", b"outcome_unknown", "placed_at", b"placed_at", "placed_cell_id", b"placed_cell_id", "placement_error", b"placement_error", "placement_obstacle", b"placement_obstacle", "provenance", b"provenance", "rejection_count", b"rejection_count", "rejection_reason", b"rejection_reason", "result", b"result", "retention_ms", b"retention_ms", "schedule_name", b"schedule_name", "since", b"since", "slot", b"slot", "start_deadline_ms", b"start_deadline_ms", "started_at", b"started_at", "state", b"state", "task_guid", b"task_guid"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1089,6 +1097,7 @@ class DesiredLrp(_message.Message):
     WAITING_FIELD_NUMBER: _builtins.int
     ROUTES_MOVED_IN_FIELD_NUMBER: _builtins.int
     ROUTES_MOVED_OUT_FIELD_NUMBER: _builtins.int
+    APP_FIELD_NUMBER: _builtins.int
     process_guid: _builtins.str
     domain: _builtins.str
     instances: _builtins.int
@@ -1107,6 +1116,8 @@ class DesiredLrp(_message.Message):
     """The service's virtual IP on all cells. It is stable until the LRP is removed"""
     name: _builtins.str
     """Its name in its domain. Empty: `process_guid`"""
+    app: _builtins.str
+    """Copied from the definition"""
     @_builtins.property
     def needs(self) -> Global___PlacementNeeds: ...
     @_builtins.property
@@ -1187,10 +1198,11 @@ class DesiredLrp(_message.Message):
         waiting: Global___WaitingVersion | None = ...,
         routes_moved_in: _abc.Iterable[_builtins.str] | None = ...,
         routes_moved_out: _abc.Iterable[_builtins.str] | None = ...,
+        app: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["counts", b"counts", "crash_policy", b"crash_policy", "created_at", b"created_at", "definition", b"definition", "needs", b"needs", "provenance", b"provenance", "rollout", b"rollout", "routes", b"routes", "update", b"update", "waiting", b"waiting"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["aliases", b"aliases", "counts", b"counts", "crash_policy", b"crash_policy", "created_at", b"created_at", "definition", b"definition", "definition_revision", b"definition_revision", "depends_on", b"depends_on", "domain", b"domain", "instances", b"instances", "mode", b"mode", "name", b"name", "needs", b"needs", "networks", b"networks", "ports", b"ports", "process_guid", b"process_guid", "provenance", b"provenance", "removing", b"removing", "rollout", b"rollout", "routes", b"routes", "routes_moved_in", b"routes_moved_in", "routes_moved_out", b"routes_moved_out", "scaled_revision", b"scaled_revision", "stopped", b"stopped", "update", b"update", "version", b"version", "virtual_address", b"virtual_address", "waiting", b"waiting"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["aliases", b"aliases", "app", b"app", "counts", b"counts", "crash_policy", b"crash_policy", "created_at", b"created_at", "definition", b"definition", "definition_revision", b"definition_revision", "depends_on", b"depends_on", "domain", b"domain", "instances", b"instances", "mode", b"mode", "name", b"name", "needs", b"needs", "networks", b"networks", "ports", b"ports", "process_guid", b"process_guid", "provenance", b"provenance", "removing", b"removing", "rollout", b"rollout", "routes", b"routes", "routes_moved_in", b"routes_moved_in", "routes_moved_out", b"routes_moved_out", "scaled_revision", b"scaled_revision", "stopped", b"stopped", "update", b"update", "version", b"version", "virtual_address", b"virtual_address", "waiting", b"waiting"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -1,0 +1,1 @@
+"""`diegod push` and `diegod app …`: build apps from source code, and manage their releases."""

@@ -1,0 +1,1 @@
+"""Reads Procfiles and Cloud Foundry manifests, and converts releases to definitions."""
