@@ -30,6 +30,8 @@ COMMANDS: dict[str, list[tuple[str, str, str]]] = {
         ("version", "version", "Show the client, server, API and format versions"),
     ],
     "RUN CONTAINERS": [
+        ("push", "apps.push", "Build and deploy an app from its source code"),
+        ("app", "apps.app", "Inspect, configure, scale and roll back pushed apps"),
         ("task", "task.app", "Run one-off jobs and scheduled (cron) jobs"),
         ("lrp", "lrp.app", "Run, scale, update and roll back services (LRPs)"),
         ("apply", "documents.apply", "Create or update resources from spec files"),
@@ -94,7 +96,10 @@ ALIASES = {"service": "lrp", "node": "cell"}
 _MODULES = {name: module for rows in COMMANDS.values() for name, module, _ in rows}
 
 #: These commands pass on a container's exit status, so they cannot use 2 for a usage error.
-_RUN_A_PROGRAM = ("diegod task run", "diegod exec", "diegod compose run", "diegod compose exec")
+_RUN_A_PROGRAM = (
+    *("diegod task run", "diegod exec", "diegod app run"),
+    *("diegod compose run", "diegod compose exec"),
+)
 
 _USAGE = """\
 Usage: diegod COMMAND [ARGS]...
