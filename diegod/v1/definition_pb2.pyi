@@ -2556,6 +2556,59 @@ class UpdatePolicy(_message.Message):
 Global___UpdatePolicy: _TypeAlias = UpdatePolicy  # noqa: Y015
 
 @_typing.final
+class AutoscalePolicy(_message.Message):
+    """Horizontal autoscaling. At least one target is required. With both, the one that needs more instances applies."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    MIN_FIELD_NUMBER: _builtins.int
+    MAX_FIELD_NUMBER: _builtins.int
+    CPU_PERCENT_FIELD_NUMBER: _builtins.int
+    REQUESTS_PER_SECOND_FIELD_NUMBER: _builtins.int
+    SCALE_UP_WINDOW_MS_FIELD_NUMBER: _builtins.int
+    SCALE_DOWN_WINDOW_MS_FIELD_NUMBER: _builtins.int
+    min: _builtins.int
+    """The lowest number of instances, at least 1; default 1"""
+    max: _builtins.int
+    """The highest number of instances. Required"""
+    cpu_percent: _builtins.int
+    """The target for the average CPU usage per instance, in percent of one CPU. 0: no CPU target"""
+    requests_per_second: _builtins.float
+    """The target for the requests per second per instance. A TCP connection counts as one request. 0: no request target"""
+    scale_up_window_ms: _builtins.int
+    """How long the load must exceed the target before instances are added; default 30 s"""
+    scale_down_window_ms: _builtins.int
+    """How long the load must stay below the target before instances are removed; default 5 min"""
+    def __init__(
+        self,
+        *,
+        min: _builtins.int | None = ...,
+        max: _builtins.int = ...,
+        cpu_percent: _builtins.int = ...,
+        requests_per_second: _builtins.float = ...,
+        scale_up_window_ms: _builtins.int | None = ...,
+        scale_down_window_ms: _builtins.int | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_min", b"_min", "_scale_down_window_ms", b"_scale_down_window_ms", "_scale_up_window_ms", b"_scale_up_window_ms", "min", b"min", "scale_down_window_ms", b"scale_down_window_ms", "scale_up_window_ms", b"scale_up_window_ms"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_min", b"_min", "_scale_down_window_ms", b"_scale_down_window_ms", "_scale_up_window_ms", b"_scale_up_window_ms", "cpu_percent", b"cpu_percent", "max", b"max", "min", b"min", "requests_per_second", b"requests_per_second", "scale_down_window_ms", b"scale_down_window_ms", "scale_up_window_ms", b"scale_up_window_ms"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__min: _TypeAlias = _typing.Literal["min"]  # noqa: Y015
+    _WhichOneofArgType__min: _TypeAlias = _typing.Literal["_min", b"_min"]  # noqa: Y015
+    _WhichOneofReturnType__scale_down_window_ms: _TypeAlias = _typing.Literal["scale_down_window_ms"]  # noqa: Y015
+    _WhichOneofArgType__scale_down_window_ms: _TypeAlias = _typing.Literal["_scale_down_window_ms", b"_scale_down_window_ms"]  # noqa: Y015
+    _WhichOneofReturnType__scale_up_window_ms: _TypeAlias = _typing.Literal["scale_up_window_ms"]  # noqa: Y015
+    _WhichOneofArgType__scale_up_window_ms: _TypeAlias = _typing.Literal["_scale_up_window_ms", b"_scale_up_window_ms"]  # noqa: Y015
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__min) -> _WhichOneofReturnType__min | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__scale_down_window_ms) -> _WhichOneofReturnType__scale_down_window_ms | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__scale_up_window_ms) -> _WhichOneofReturnType__scale_up_window_ms | None: ...
+
+Global___AutoscalePolicy: _TypeAlias = AutoscalePolicy  # noqa: Y015
+
+@_typing.final
 class CrashPolicy(_message.Message):
     """Controls restarts after a crash: a few immediate restarts, then exponential backoff, as in Diego."""
 
@@ -2733,6 +2786,7 @@ class LrpDefinition(_message.Message):
     PUBLISHED_PORTS_FIELD_NUMBER: _builtins.int
     DRAIN_TIMEOUT_MS_FIELD_NUMBER: _builtins.int
     APP_FIELD_NUMBER: _builtins.int
+    AUTOSCALE_FIELD_NUMBER: _builtins.int
     process_guid: _builtins.str
     """The LRP's identifier in the cluster, of the characters [A-Za-z0-9_-]. In a spec file without `name`, it is the LRP's name"""
     domain: _builtins.str
@@ -2863,6 +2917,10 @@ class LrpDefinition(_message.Message):
     def published_ports(self) -> _containers.RepeatedCompositeFieldContainer[Global___PublishedPort]:
         """Ports of the cell that are forwarded to the instance. They limit the LRP to one instance per cell"""
 
+    @_builtins.property
+    def autoscale(self) -> Global___AutoscalePolicy:
+        """Adjusts the number of instances to the load. With a policy, `instances` is only the initial number"""
+
     def __init__(
         self,
         *,
@@ -2909,10 +2967,11 @@ class LrpDefinition(_message.Message):
         published_ports: _abc.Iterable[Global___PublishedPort] | None = ...,
         drain_timeout_ms: _builtins.int | None = ...,
         app: _builtins.str = ...,
+        autoscale: Global___AutoscalePolicy | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_cpu_weight", b"_cpu_weight", "_disk_mb", b"_disk_mb", "_drain_ms", b"_drain_ms", "_drain_timeout_ms", b"_drain_timeout_ms", "_instances", b"_instances", "_max_pids", b"_max_pids", "_memory_mb", b"_memory_mb", "_priority", b"_priority", "_start_timeout_ms", b"_start_timeout_ms", "_stop_timeout_ms", b"_stop_timeout_ms", "action", b"action", "check_definition", b"check_definition", "container", b"container", "cpu_weight", b"cpu_weight", "crash_policy", b"crash_policy", "disk_mb", b"disk_mb", "drain_ms", b"drain_ms", "drain_timeout_ms", b"drain_timeout_ms", "instances", b"instances", "max_pids", b"max_pids", "memory_mb", b"memory_mb", "placement", b"placement", "priority", b"priority", "routes", b"routes", "setup", b"setup", "start_timeout_ms", b"start_timeout_ms", "stop_timeout_ms", b"stop_timeout_ms", "update", b"update"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_cpu_weight", b"_cpu_weight", "_disk_mb", b"_disk_mb", "_drain_ms", b"_drain_ms", "_drain_timeout_ms", b"_drain_timeout_ms", "_instances", b"_instances", "_max_pids", b"_max_pids", "_memory_mb", b"_memory_mb", "_priority", b"_priority", "_start_timeout_ms", b"_start_timeout_ms", "_stop_timeout_ms", b"_stop_timeout_ms", "action", b"action", "autoscale", b"autoscale", "check_definition", b"check_definition", "container", b"container", "cpu_weight", b"cpu_weight", "crash_policy", b"crash_policy", "disk_mb", b"disk_mb", "drain_ms", b"drain_ms", "drain_timeout_ms", b"drain_timeout_ms", "instances", b"instances", "max_pids", b"max_pids", "memory_mb", b"memory_mb", "placement", b"placement", "priority", b"priority", "routes", b"routes", "setup", b"setup", "start_timeout_ms", b"start_timeout_ms", "stop_timeout_ms", b"stop_timeout_ms", "update", b"update"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_cpu_weight", b"_cpu_weight", "_disk_mb", b"_disk_mb", "_drain_ms", b"_drain_ms", "_drain_timeout_ms", b"_drain_timeout_ms", "_instances", b"_instances", "_max_pids", b"_max_pids", "_memory_mb", b"_memory_mb", "_priority", b"_priority", "_start_timeout_ms", b"_start_timeout_ms", "_stop_timeout_ms", b"_stop_timeout_ms", "action", b"action", "aliases", b"aliases", "annotation", b"annotation", "app", b"app", "check_definition", b"check_definition", "container", b"container", "cpu_weight", b"cpu_weight", "crash_policy", b"crash_policy", "depends_on", b"depends_on", "disk_mb", b"disk_mb", "domain", b"domain", "drain_ms", b"drain_ms", "drain_timeout_ms", b"drain_timeout_ms", "egress_rules", b"egress_rules", "environment_variables", b"environment_variables", "extra_hosts", b"extra_hosts", "hostname", b"hostname", "instances", b"instances", "max_pids", b"max_pids", "memory_mb", b"memory_mb", "metric_tags", b"metric_tags", "mode", b"mode", "name", b"name", "networks", b"networks", "placement", b"placement", "placement_tags", b"placement_tags", "ports", b"ports", "preempt", b"preempt", "priority", b"priority", "process_guid", b"process_guid", "published_ports", b"published_ports", "resolve_to_self", b"resolve_to_self", "rootfs", b"rootfs", "routes", b"routes", "secrets", b"secrets", "setup", b"setup", "sidecars", b"sidecars", "start_timeout_ms", b"start_timeout_ms", "stop_signal", b"stop_signal", "stop_timeout_ms", b"stop_timeout_ms", "update", b"update", "volume_mounted_files", b"volume_mounted_files", "volume_mounts", b"volume_mounts"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_cpu_weight", b"_cpu_weight", "_disk_mb", b"_disk_mb", "_drain_ms", b"_drain_ms", "_drain_timeout_ms", b"_drain_timeout_ms", "_instances", b"_instances", "_max_pids", b"_max_pids", "_memory_mb", b"_memory_mb", "_priority", b"_priority", "_start_timeout_ms", b"_start_timeout_ms", "_stop_timeout_ms", b"_stop_timeout_ms", "action", b"action", "aliases", b"aliases", "annotation", b"annotation", "app", b"app", "autoscale", b"autoscale", "check_definition", b"check_definition", "container", b"container", "cpu_weight", b"cpu_weight", "crash_policy", b"crash_policy", "depends_on", b"depends_on", "disk_mb", b"disk_mb", "domain", b"domain", "drain_ms", b"drain_ms", "drain_timeout_ms", b"drain_timeout_ms", "egress_rules", b"egress_rules", "environment_variables", b"environment_variables", "extra_hosts", b"extra_hosts", "hostname", b"hostname", "instances", b"instances", "max_pids", b"max_pids", "memory_mb", b"memory_mb", "metric_tags", b"metric_tags", "mode", b"mode", "name", b"name", "networks", b"networks", "placement", b"placement", "placement_tags", b"placement_tags", "ports", b"ports", "preempt", b"preempt", "priority", b"priority", "process_guid", b"process_guid", "published_ports", b"published_ports", "resolve_to_self", b"resolve_to_self", "rootfs", b"rootfs", "routes", b"routes", "secrets", b"secrets", "setup", b"setup", "sidecars", b"sidecars", "start_timeout_ms", b"start_timeout_ms", "stop_signal", b"stop_signal", "stop_timeout_ms", b"stop_timeout_ms", "update", b"update", "volume_mounted_files", b"volume_mounted_files", "volume_mounts", b"volume_mounts"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__cpu_weight: _TypeAlias = _typing.Literal["cpu_weight"]  # noqa: Y015
     _WhichOneofArgType__cpu_weight: _TypeAlias = _typing.Literal["_cpu_weight", b"_cpu_weight"]  # noqa: Y015

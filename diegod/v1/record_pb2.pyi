@@ -1098,6 +1098,8 @@ class DesiredLrp(_message.Message):
     ROUTES_MOVED_IN_FIELD_NUMBER: _builtins.int
     ROUTES_MOVED_OUT_FIELD_NUMBER: _builtins.int
     APP_FIELD_NUMBER: _builtins.int
+    AUTOSCALE_FIELD_NUMBER: _builtins.int
+    LAST_AUTOSCALE_FIELD_NUMBER: _builtins.int
     process_guid: _builtins.str
     domain: _builtins.str
     instances: _builtins.int
@@ -1168,6 +1170,14 @@ class DesiredLrp(_message.Message):
     def routes_moved_out(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The routes that MoveRoutes took from it. A rollback does not restore them"""
 
+    @_builtins.property
+    def autoscale(self) -> _definition_pb2.AutoscalePolicy:
+        """Copied from the definition. Like `instances`, it is not part of a version"""
+
+    @_builtins.property
+    def last_autoscale(self) -> Global___AutoscaleStep:
+        """The last change of `instances` by autoscaling"""
+
     def __init__(
         self,
         *,
@@ -1199,14 +1209,54 @@ class DesiredLrp(_message.Message):
         routes_moved_in: _abc.Iterable[_builtins.str] | None = ...,
         routes_moved_out: _abc.Iterable[_builtins.str] | None = ...,
         app: _builtins.str = ...,
+        autoscale: _definition_pb2.AutoscalePolicy | None = ...,
+        last_autoscale: Global___AutoscaleStep | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["counts", b"counts", "crash_policy", b"crash_policy", "created_at", b"created_at", "definition", b"definition", "needs", b"needs", "provenance", b"provenance", "rollout", b"rollout", "routes", b"routes", "update", b"update", "waiting", b"waiting"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["autoscale", b"autoscale", "counts", b"counts", "crash_policy", b"crash_policy", "created_at", b"created_at", "definition", b"definition", "last_autoscale", b"last_autoscale", "needs", b"needs", "provenance", b"provenance", "rollout", b"rollout", "routes", b"routes", "update", b"update", "waiting", b"waiting"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["aliases", b"aliases", "app", b"app", "counts", b"counts", "crash_policy", b"crash_policy", "created_at", b"created_at", "definition", b"definition", "definition_revision", b"definition_revision", "depends_on", b"depends_on", "domain", b"domain", "instances", b"instances", "mode", b"mode", "name", b"name", "needs", b"needs", "networks", b"networks", "ports", b"ports", "process_guid", b"process_guid", "provenance", b"provenance", "removing", b"removing", "rollout", b"rollout", "routes", b"routes", "routes_moved_in", b"routes_moved_in", "routes_moved_out", b"routes_moved_out", "scaled_revision", b"scaled_revision", "stopped", b"stopped", "update", b"update", "version", b"version", "virtual_address", b"virtual_address", "waiting", b"waiting"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["aliases", b"aliases", "app", b"app", "autoscale", b"autoscale", "counts", b"counts", "crash_policy", b"crash_policy", "created_at", b"created_at", "definition", b"definition", "definition_revision", b"definition_revision", "depends_on", b"depends_on", "domain", b"domain", "instances", b"instances", "last_autoscale", b"last_autoscale", "mode", b"mode", "name", b"name", "needs", b"needs", "networks", b"networks", "ports", b"ports", "process_guid", b"process_guid", "provenance", b"provenance", "removing", b"removing", "rollout", b"rollout", "routes", b"routes", "routes_moved_in", b"routes_moved_in", "routes_moved_out", b"routes_moved_out", "scaled_revision", b"scaled_revision", "stopped", b"stopped", "update", b"update", "version", b"version", "virtual_address", b"virtual_address", "waiting", b"waiting"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___DesiredLrp: _TypeAlias = DesiredLrp  # noqa: Y015
+
+@_typing.final
+class AutoscaleStep(_message.Message):
+    """A change of the number of instances by autoscaling."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    FROM_INSTANCES_FIELD_NUMBER: _builtins.int
+    TO_INSTANCES_FIELD_NUMBER: _builtins.int
+    AT_FIELD_NUMBER: _builtins.int
+    CAUSE_FIELD_NUMBER: _builtins.int
+    REVISION_FIELD_NUMBER: _builtins.int
+    BASE_REVISION_FIELD_NUMBER: _builtins.int
+    from_instances: _builtins.int
+    to_instances: _builtins.int
+    cause: _builtins.str
+    revision: _builtins.int
+    base_revision: _builtins.int
+    """The last revision of the row before this step that autoscaling did not write"""
+    @_builtins.property
+    def at(self) -> _timestamp_pb2.Timestamp: ...
+    def __init__(
+        self,
+        *,
+        from_instances: _builtins.int = ...,
+        to_instances: _builtins.int = ...,
+        at: _timestamp_pb2.Timestamp | None = ...,
+        cause: _builtins.str = ...,
+        revision: _builtins.int = ...,
+        base_revision: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["at", b"at"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["at", b"at", "base_revision", b"base_revision", "cause", b"cause", "from_instances", b"from_instances", "revision", b"revision", "to_instances", b"to_instances"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___AutoscaleStep: _TypeAlias = AutoscaleStep  # noqa: Y015
 
 @_typing.final
 class WaitingVersion(_message.Message):

@@ -5,7 +5,7 @@ from typing import Annotated
 
 import typer
 
-from diegod.cli.lrp.timeout_flags import duration_ms
+from diegod.cli.definition.duration_flags import duration_ms
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.models.lifecycle.docker_restarts import parse_restart, set_restart
 from diegod.v1.definition_pb2 import LrpDefinition, StatusCheck

@@ -5,6 +5,7 @@ from typing import Annotated
 
 import typer
 
+from diegod.cli.definition.autoscale_flags import AutoscaleFlags
 from diegod.cli.definition.network_flags import AliasFlags
 from diegod.cli.definition.workload_flags import WorkloadFlags
 from diegod.cli.lrp.flags import CheckFlags, PortFlags
@@ -41,6 +42,7 @@ class LrpFlags:
     timeouts: TimeoutFlags
     lifecycle: LifecycleFlags
     update_policy: UpdatePolicyFlags
+    autoscale: AutoscaleFlags
 
     def apply(self, definition: LrpDefinition, session: Session) -> None:
         """Change only the fields whose flags were given."""
@@ -55,3 +57,4 @@ class LrpFlags:
         self.timeouts.apply(definition)
         self.lifecycle.apply(definition)
         self.update_policy.apply(definition)
+        self.autoscale.apply(definition)

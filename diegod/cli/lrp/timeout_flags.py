@@ -5,8 +5,7 @@ from typing import Annotated
 
 import typer
 
-from diegod.cli.terminal.errors import USAGE, CliError
-from diegod.models.hints.units import number_for
+from diegod.cli.definition.duration_flags import duration_ms
 from diegod.v1.definition_pb2 import LrpDefinition
 
 
@@ -46,10 +45,3 @@ class TimeoutFlags:
             definition.drain_timeout_ms = duration_ms("--drain-timeout", self.drain_timeout)
         if self.stop_timeout:
             definition.stop_timeout_ms = duration_ms("--stop-timeout", self.stop_timeout)
-
-
-def duration_ms(flag: str, text: str) -> int:
-    found = 0 if text in ("0", "0s") else number_for("_ms", text)
-    if found is None:
-        raise CliError(f'{flag}: "{text}" is not a duration, such as 30s or 500ms', USAGE)
-    return min(found, 2**63)  # validation rejects this with any other problems

@@ -50,4 +50,6 @@ def format_4_fields(definition: Message) -> str:
         return FIELDS_OF_FEATURE[features.ROUTE_OPTIONS]
     if isinstance(definition, LrpDefinition) and definition.update.HasField("canary_percent"):
         return "values for update.canary_percent"
+    if isinstance(definition, LrpDefinition) and definition.HasField("autoscale"):
+        return "autoscaling policies"
     return ""

@@ -11,6 +11,7 @@ from diegod.v1.definition_pb2 import LrpDefinition
 #: Fields that a container does not depend on.
 FIELDS = (
     "instances",
+    "autoscale",
     "routes",
     "update",
     "crash_policy",

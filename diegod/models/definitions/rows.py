@@ -81,6 +81,7 @@ def lrp_row(definition: definition_pb2.LrpDefinition) -> record_pb2.DesiredLrp:
         routes=definition.routes if definition.HasField("routes") else None,
         name=definition.name,
         aliases=aliases_of(definition),
+        autoscale=definition.autoscale if definition.HasField("autoscale") else None,
         networks=definition.networks,
     )
 

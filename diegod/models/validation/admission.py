@@ -18,6 +18,7 @@ from diegod.models.validation import field_rules as rules
 from diegod.models.validation import network_rules, schedule_rules
 from diegod.models.validation.action_rules import actions
 from diegod.models.validation.allow_rules import allow_rule_problems
+from diegod.models.validation.autoscale_rules import autoscale_policy
 from diegod.models.validation.constraint_rules import placement_constraints
 from diegod.models.validation.container_rules import container_options
 from diegod.models.validation.defaults import fill_defaults
@@ -159,6 +160,7 @@ def _lrp(lrp: definition_pb2.LrpDefinition) -> Iterator[Problem]:
                 "is only for tasks: each LRP instance uses its own index",
             )
     yield from update_policy("update", lrp.update)
+    yield from autoscale_policy("autoscale", lrp)
     yield from dependencies("depends_on", lrp.depends_on, ("lrp", name_of(lrp)))
     yield from route_problems("routes", lrp)
 

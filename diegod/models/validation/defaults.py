@@ -69,6 +69,7 @@ _UPDATE = {
     "progress_deadline_ms": 10 * MINUTE_MS,
     "watch_ms": MINUTE_MS,
 }
+_AUTOSCALE = {"min": 1, "scale_up_window_ms": 30_000, "scale_down_window_ms": 5 * MINUTE_MS}
 _OF: dict[type[Message], dict[str, int]] = {
     definition_pb2.LrpDefinition: _CONTAINER | _LRP | {"priority": DEFAULT_PRIORITY},
     definition_pb2.CrashPolicy: _CRASH_POLICY,
@@ -167,6 +168,8 @@ def _fill_lrp(lrp: definition_pb2.LrpDefinition) -> None:
     _fill_checks([*checks.checks, *checks.readiness_checks], _CHECK)
     _fill_checks(checks.startup_checks, _STARTUP_CHECK)
     _fill_update(lrp.update)
+    if lrp.HasField("autoscale"):
+        _fill(lrp.autoscale, _AUTOSCALE)
     _fill_conditions(lrp.depends_on)
 
 
