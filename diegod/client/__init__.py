@@ -15,6 +15,7 @@ A revision is a position in the cluster's history; it increases with every chang
 Does not belong here: printing, exit statuses and files (`diegod.cli`).
 """
 
+from diegod.client.app_locks import AppLockLostError, HeldAppLock
 from diegod.client.client import Client
 from diegod.client.interfaces import NoResponseError, SilenceError
 from diegod.client.logs import Logs
@@ -24,9 +25,11 @@ from diegod.models.errors import DomainError, Problem, Reason
 from diegod.security.errors import SecurityError
 
 __all__ = [
+    "AppLockLostError",
     "Client",
     "ContextError",
     "DomainError",
+    "HeldAppLock",
     "Logs",
     "NoResponseError",
     "Problem",

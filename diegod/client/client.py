@@ -7,6 +7,7 @@ from types import TracebackType
 from typing import Self
 
 from diegod.client.access_logs import AccessLogs
+from diegod.client.apps import Apps
 from diegod.client.audit import Audit
 from diegod.client.brains import Brains
 from diegod.client.cells import Cells
@@ -44,7 +45,7 @@ class Client:
 
     Operations are grouped by resource in the attributes `tasks`, `lrps`, `schedules`, `domains`,
     `cells`, `images`, `imported_images`, `registries`, `secrets`, `volumes`, `users`, `audit`,
-    `machines`, `members`, `ingress`, `brains` and `stories`.
+    `machines`, `members`, `ingress`, `brains`, `stories` and `apps`.
     """
 
     def __init__(
@@ -109,6 +110,7 @@ class Client:
         self.domains = Domains(connection.cluster, ids, timeout_s)
         self.stories = Stories(connection.cluster, timeout_s)
         self.lrps = Lrps(connection.cluster, ids, timeout_s)
+        self.apps = Apps(connection.cluster, ids, timeout_s)
         self.cells = Cells(connection.cluster, ids, timeout_s)
         self.images = ClusterImages(connection.cluster, timeout_s)
         self.registries = Registries(connection.cluster, ids, timeout_s)

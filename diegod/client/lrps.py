@@ -19,6 +19,7 @@ class Lrps:
 
     `guid` is the LRP's `process_guid`; an unknown one raises DomainError with RESOURCE_NOT_FOUND.
     If `expected_revision` is not 0, a change is rejected unless the LRP is at that revision.
+    If `app_lock_token` is not 0, it is rejected unless the lock of the LRP's app has that token.
     """
 
     def __init__(self, cluster: Cluster, ids: Ids, timeout_s: float) -> None:
@@ -33,6 +34,7 @@ class Lrps:
         expected_revision: int = 0,
         cause: str = "",
         by_name: bool = False,
+        app_lock_token: int = 0,
     ) -> lrp_pb2.DesireLrpReply:
         """Create an LRP or replace its definition. The reply has `already_there` if it is equal.
 
@@ -47,6 +49,7 @@ class Lrps:
             cause=cause,
             by_name=by_name,
             replace_route_options=True,
+            app_lock_token=app_lock_token,
         )
         timeout_s = time_to_desire(self._timeout_s, [definition.rootfs])
         reply: lrp_pb2.DesireLrpReply = await self._call("Desire", request, timeout_s)
@@ -92,7 +95,13 @@ class Lrps:
         ]
 
     async def scale(
-        self, guid: str, instances: int, *, expected_revision: int = 0, cause: str = ""
+        self,
+        guid: str,
+        instances: int,
+        *,
+        expected_revision: int = 0,
+        cause: str = "",
+        app_lock_token: int = 0,
     ) -> record_pb2.DesiredLrp:
         """Set the number of instances, and return the updated LRP."""
         request = lrp_pb2.ScaleLrpRequest(
@@ -101,14 +110,18 @@ class Lrps:
             instances=instances,
             expected_revision=expected_revision,
             cause=cause,
+            app_lock_token=app_lock_token,
         )
         reply: lrp_pb2.ScaleLrpReply = await self._call("Scale", request)
         return reply.desired_lrp
 
-    async def remove(self, guid: str, cause: str = "") -> int:
+    async def remove(self, guid: str, cause: str = "", *, app_lock_token: int = 0) -> int:
         """Remove the LRP and stop all of its instances. Return the revision of the removal."""
         request = lrp_pb2.RemoveLrpRequest(
-            request_id=self._ids.new_id(), process_guid=guid, cause=cause
+            request_id=self._ids.new_id(),
+            process_guid=guid,
+            cause=cause,
+            app_lock_token=app_lock_token,
         )
         reply: lrp_pb2.RemoveLrpReply = await self._call("Remove", request)
         return reply.revision
@@ -122,6 +135,7 @@ class Lrps:
         expected_revision: int = 0,
         cause: str = "",
         after_dependencies: bool = False,
+        app_lock_token: int = 0,
     ) -> lrp_pb2.ControlLrpReply:
         """Apply STOP, START, RESTART, PAUSE, RESUME, PROMOTE or ROLLBACK, and return the result.
 
@@ -137,6 +151,7 @@ class Lrps:
             after_dependencies=after_dependencies,
             expected_revision=expected_revision,
             cause=cause,
+            app_lock_token=app_lock_token,
         )
         reply: lrp_pb2.ControlLrpReply = await self._call("Control", request)
         return reply

@@ -75,15 +75,25 @@ class Tasks:
         return await self.wait(definition.task_guid)
 
     async def desire(
-        self, definition: definition_pb2.TaskDefinition, cause: str = "", *, by_name: bool = False
+        self,
+        definition: definition_pb2.TaskDefinition,
+        cause: str = "",
+        *,
+        by_name: bool = False,
+        app_lock_token: int = 0,
     ) -> task_pb2.DesireTaskReply:
         """Submit a task. If an identical task exists, the reply has `already_there` set.
 
         With `by_name`, `task_guid` is a name in the definition's domain. If another domain uses it
-        as a guid, the task gets a generated guid, which the reply contains.
+        as a guid, the task gets a generated guid, which the reply contains. If `app_lock_token` is
+        not 0, the task is rejected unless the lock of its app has that token.
         """
         request = task_pb2.DesireTaskRequest(
-            request_id=self._ids.new_id(), definition=definition, cause=cause, by_name=by_name
+            request_id=self._ids.new_id(),
+            definition=definition,
+            cause=cause,
+            by_name=by_name,
+            app_lock_token=app_lock_token,
         )
         timeout_s = time_to_desire(self._timeout_s, [definition.rootfs])
         reply: task_pb2.DesireTaskReply = await self._call("Desire", request, timeout_s)

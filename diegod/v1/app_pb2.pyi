@@ -25,102 +25,6 @@ else:
 DESCRIPTOR: _descriptor.FileDescriptor
 
 @_typing.final
-class App(_message.Message):
-    DESCRIPTOR: _descriptor.Descriptor
-
-    NAME_FIELD_NUMBER: _builtins.int
-    DOMAIN_FIELD_NUMBER: _builtins.int
-    CURRENT_RELEASE_FIELD_NUMBER: _builtins.int
-    LAST_RELEASE_FIELD_NUMBER: _builtins.int
-    LOCK_FIELD_NUMBER: _builtins.int
-    EXPIRES_AT_FIELD_NUMBER: _builtins.int
-    SOURCE_LAYER_FIELD_NUMBER: _builtins.int
-    STAGING_CELL_ID_FIELD_NUMBER: _builtins.int
-    CREATED_AT_FIELD_NUMBER: _builtins.int
-    PROVENANCE_FIELD_NUMBER: _builtins.int
-    name: _builtins.str
-    domain: _builtins.str
-    current_release: _builtins.int
-    """The number of the release that serves. 0: none has succeeded yet"""
-    last_release: _builtins.int
-    """The highest number that was assigned"""
-    source_layer: _builtins.str
-    """The digest of the last upload, which is retained so that the next one sends only changes"""
-    staging_cell_id: _builtins.str
-    """The cell that ran the last build, and has its cache"""
-    @_builtins.property
-    def lock(self) -> Global___AppLock:
-        """Set while a deployment is in progress, or if its client was lost"""
-
-    @_builtins.property
-    def expires_at(self) -> _timestamp_pb2.Timestamp:
-        """When the brain removes the app. Unset: never"""
-
-    @_builtins.property
-    def created_at(self) -> _timestamp_pb2.Timestamp: ...
-    @_builtins.property
-    def provenance(self) -> _record_pb2.Provenance: ...
-    def __init__(
-        self,
-        *,
-        name: _builtins.str = ...,
-        domain: _builtins.str = ...,
-        current_release: _builtins.int = ...,
-        last_release: _builtins.int = ...,
-        lock: Global___AppLock | None = ...,
-        expires_at: _timestamp_pb2.Timestamp | None = ...,
-        source_layer: _builtins.str = ...,
-        staging_cell_id: _builtins.str = ...,
-        created_at: _timestamp_pb2.Timestamp | None = ...,
-        provenance: _record_pb2.Provenance | None = ...,
-    ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "expires_at", b"expires_at", "lock", b"lock", "provenance", b"provenance"]  # noqa: Y015
-    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "current_release", b"current_release", "domain", b"domain", "expires_at", b"expires_at", "last_release", b"last_release", "lock", b"lock", "name", b"name", "provenance", b"provenance", "source_layer", b"source_layer", "staging_cell_id", b"staging_cell_id"]  # noqa: Y015
-    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    def WhichOneof(self, oneof_group: _Never) -> None: ...
-
-Global___App: _TypeAlias = App  # noqa: Y015
-
-@_typing.final
-class AppLock(_message.Message):
-    DESCRIPTOR: _descriptor.Descriptor
-
-    TOKEN_FIELD_NUMBER: _builtins.int
-    BY_FIELD_NUMBER: _builtins.int
-    PURPOSE_FIELD_NUMBER: _builtins.int
-    SINCE_FIELD_NUMBER: _builtins.int
-    EXPIRES_AT_FIELD_NUMBER: _builtins.int
-    token: _builtins.int
-    """The revision that acquired it"""
-    by: _builtins.str
-    """The holder: role/ID"""
-    purpose: _builtins.str
-    """The command that holds it, such as "push" """
-    @_builtins.property
-    def since(self) -> _timestamp_pb2.Timestamp: ...
-    @_builtins.property
-    def expires_at(self) -> _timestamp_pb2.Timestamp:
-        """After this time, another client may acquire it"""
-
-    def __init__(
-        self,
-        *,
-        token: _builtins.int = ...,
-        by: _builtins.str = ...,
-        purpose: _builtins.str = ...,
-        since: _timestamp_pb2.Timestamp | None = ...,
-        expires_at: _timestamp_pb2.Timestamp | None = ...,
-    ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["expires_at", b"expires_at", "since", b"since"]  # noqa: Y015
-    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["by", b"by", "expires_at", b"expires_at", "purpose", b"purpose", "since", b"since", "token", b"token"]  # noqa: Y015
-    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    def WhichOneof(self, oneof_group: _Never) -> None: ...
-
-Global___AppLock: _TypeAlias = AppLock  # noqa: Y015
-
-@_typing.final
 class Release(_message.Message):
     """An image and the configuration that it runs with. Only `state` and `failure_reason` change."""
 
@@ -155,6 +59,7 @@ class Release(_message.Message):
     ROLLBACK_OF_FIELD_NUMBER: _builtins.int
     CREATED_AT_FIELD_NUMBER: _builtins.int
     BY_FIELD_NUMBER: _builtins.int
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
     app: _builtins.str
     domain: _builtins.str
     number: _builtins.int
@@ -171,6 +76,8 @@ class Release(_message.Message):
     """For a rollback: the release that it restores"""
     by: _builtins.str
     """Who added it: role/ID"""
+    request_id: _builtins.str
+    """The request that added it"""
     @_builtins.property
     def config(self) -> Global___AppConfig: ...
     @_builtins.property
@@ -190,10 +97,11 @@ class Release(_message.Message):
         rollback_of: _builtins.int = ...,
         created_at: _timestamp_pb2.Timestamp | None = ...,
         by: _builtins.str = ...,
+        request_id: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["config", b"config", "created_at", b"created_at"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "builder", b"builder", "by", b"by", "config", b"config", "created_at", b"created_at", "description", b"description", "domain", b"domain", "failure_reason", b"failure_reason", "image", b"image", "number", b"number", "rollback_of", b"rollback_of", "state", b"state"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "builder", b"builder", "by", b"by", "config", b"config", "created_at", b"created_at", "description", b"description", "domain", b"domain", "failure_reason", b"failure_reason", "image", b"image", "number", b"number", "request_id", b"request_id", "rollback_of", b"rollback_of", "state", b"state"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -469,16 +377,28 @@ class LockAppReply(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     APP_FIELD_NUMBER: _builtins.int
+    CURRENT_RELEASE_FIELD_NUMBER: _builtins.int
+    PENDING_RELEASE_FIELD_NUMBER: _builtins.int
     @_builtins.property
-    def app(self) -> Global___App: ...
+    def app(self) -> _record_pb2.App: ...
+    @_builtins.property
+    def current_release(self) -> Global___Release:
+        """Not set in the reply to a renewal"""
+
+    @_builtins.property
+    def pending_release(self) -> Global___Release:
+        """A release that an earlier holder did not finish. Not set in the reply to a renewal"""
+
     def __init__(
         self,
         *,
-        app: Global___App | None = ...,
+        app: _record_pb2.App | None = ...,
+        current_release: Global___Release | None = ...,
+        pending_release: Global___Release | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["app", b"app"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "current_release", b"current_release", "pending_release", b"pending_release"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "current_release", b"current_release", "pending_release", b"pending_release"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -585,11 +505,11 @@ class UpdateAppReply(_message.Message):
 
     APP_FIELD_NUMBER: _builtins.int
     @_builtins.property
-    def app(self) -> Global___App: ...
+    def app(self) -> _record_pb2.App: ...
     def __init__(
         self,
         *,
-        app: Global___App | None = ...,
+        app: _record_pb2.App | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["app", b"app"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
@@ -633,16 +553,20 @@ class AddReleaseReply(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     RELEASE_FIELD_NUMBER: _builtins.int
+    APP_FIELD_NUMBER: _builtins.int
     @_builtins.property
     def release(self) -> Global___Release: ...
+    @_builtins.property
+    def app(self) -> _record_pb2.App: ...
     def __init__(
         self,
         *,
         release: Global___Release | None = ...,
+        app: _record_pb2.App | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["release", b"release"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "release", b"release"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["release", b"release"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "release", b"release"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -692,11 +616,11 @@ class FinishReleaseReply(_message.Message):
 
     APP_FIELD_NUMBER: _builtins.int
     @_builtins.property
-    def app(self) -> Global___App: ...
+    def app(self) -> _record_pb2.App: ...
     def __init__(
         self,
         *,
-        app: Global___App | None = ...,
+        app: _record_pb2.App | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["app", b"app"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
@@ -738,21 +662,33 @@ class GetAppReply(_message.Message):
     APP_FIELD_NUMBER: _builtins.int
     CURRENT_RELEASE_FIELD_NUMBER: _builtins.int
     REVISION_FIELD_NUMBER: _builtins.int
+    LRPS_FIELD_NUMBER: _builtins.int
+    TASKS_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
     @_builtins.property
-    def app(self) -> Global___App: ...
+    def app(self) -> _record_pb2.App: ...
     @_builtins.property
     def current_release(self) -> Global___Release: ...
+    @_builtins.property
+    def lrps(self) -> _containers.RepeatedCompositeFieldContainer[_record_pb2.DesiredLrp]:
+        """Its LRPs with their instance counts, without definitions"""
+
+    @_builtins.property
+    def tasks(self) -> _containers.RepeatedCompositeFieldContainer[_record_pb2.Task]:
+        """Its 20 most recent tasks, newest first, without definitions"""
+
     def __init__(
         self,
         *,
-        app: Global___App | None = ...,
+        app: _record_pb2.App | None = ...,
         current_release: Global___Release | None = ...,
         revision: _builtins.int = ...,
+        lrps: _abc.Iterable[_record_pb2.DesiredLrp] | None = ...,
+        tasks: _abc.Iterable[_record_pb2.Task] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "current_release", b"current_release"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "current_release", b"current_release", "revision", b"revision"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "current_release", b"current_release", "lrps", b"lrps", "revision", b"revision", "tasks", b"tasks"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -793,11 +729,11 @@ class ListAppsReply(_message.Message):
     revision: _builtins.int
     page_token: _builtins.str
     @_builtins.property
-    def apps(self) -> _containers.RepeatedCompositeFieldContainer[Global___App]: ...
+    def apps(self) -> _containers.RepeatedCompositeFieldContainer[_record_pb2.App]: ...
     def __init__(
         self,
         *,
-        apps: _abc.Iterable[Global___App] | None = ...,
+        apps: _abc.Iterable[_record_pb2.App] | None = ...,
         revision: _builtins.int = ...,
         page_token: _builtins.str = ...,
     ) -> None: ...

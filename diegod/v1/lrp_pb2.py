@@ -26,7 +26,7 @@ from diegod.v1 import definition_pb2 as diegod_dot_v1_dot_definition__pb2
 from diegod.v1 import record_pb2 as diegod_dot_v1_dot_record__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x13\x64iegod/v1/lrp.proto\x12\tdiegod.v1\x1a\x1a\x64iegod/v1/definition.proto\x1a\x16\x64iegod/v1/record.proto\"\x13\n\x11GetTrafficRequest\">\n\x0fGetTrafficReply\x12+\n\x08services\x18\x01 \x03(\x0b\x32\x19.diegod.v1.ServiceTraffic\"o\n\x0eServiceTraffic\x12\x14\n\x0cprocess_guid\x18\x01 \x01(\t\x12#\n\x07outside\x18\x02 \x01(\x0b\x32\x12.diegod.v1.Traffic\x12\"\n\x06inside\x18\x03 \x01(\x0b\x32\x12.diegod.v1.Traffic\"Y\n\x07Traffic\x12\x1b\n\x13requests_per_second\x18\x01 \x01(\x01\x12\x19\n\x11\x66\x61iled_per_second\x18\x02 \x01(\x01\x12\x16\n\x0emean_answer_ms\x18\x03 \x01(\x01\"\xc6\x01\n\x10\x44\x65sireLrpRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12,\n\ndefinition\x18\x02 \x01(\x0b\x32\x18.diegod.v1.LrpDefinition\x12\x19\n\x11\x65xpected_revision\x18\x03 \x01(\x04\x12\r\n\x05\x63\x61use\x18\x04 \x01(\t\x12\x0f\n\x07\x62y_name\x18\x05 \x01(\x08\x12\x1d\n\x15replace_route_options\x18\x06 \x01(\x08\x12\x16\n\x0e\x61pp_lock_token\x18\x07 \x01(\x04\"S\n\x0e\x44\x65sireLrpReply\x12*\n\x0b\x64\x65sired_lrp\x18\x01 \x01(\x0b\x32\x15.diegod.v1.DesiredLrp\x12\x15\n\ralready_there\x18\x02 \x01(\x08\"x\n\x0fScaleLrpRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x0cprocess_guid\x18\x02 \x01(\t\x12\x11\n\tinstances\x18\x03 \x01(\r\x12\x19\n\x11\x65xpected_revision\x18\x04 \x01(\x04\x12\r\n\x05\x63\x61use\x18\x05 \x01(\t\";\n\rScaleLrpReply\x12*\n\x0b\x64\x65sired_lrp\x18\x01 \x01(\x0b\x32\x15.diegod.v1.DesiredLrp\"K\n\x10RemoveLrpRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x0cprocess_guid\x18\x02 \x01(\t\x12\r\n\x05\x63\x61use\x18\x03 \x01(\t\"\"\n\x0eRemoveLrpReply\x12\x10\n\x08revision\x18\x01 \x01(\x04\"\xb1\x02\n\x11\x43ontrolLrpRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x0cprocess_guid\x18\x02 \x01(\t\x12/\n\x04verb\x18\x03 \x01(\x0e\x32!.diegod.v1.ControlLrpRequest.Verb\x12\x12\n\nto_version\x18\x04 \x01(\r\x12\x19\n\x11\x65xpected_revision\x18\x05 \x01(\x04\x12\r\n\x05\x63\x61use\x18\x06 \x01(\t\x12\x1a\n\x12\x61\x66ter_dependencies\x18\x07 \x01(\x08\"g\n\x04Verb\x12\x0b\n\x07INVALID\x10\x00\x12\x08\n\x04STOP\x10\x01\x12\t\n\x05START\x10\x02\x12\x0b\n\x07RESTART\x10\x03\x12\t\n\x05PAUSE\x10\x04\x12\n\n\x06RESUME\x10\x05\x12\x0b\n\x07PROMOTE\x10\x06\x12\x0c\n\x08ROLLBACK\x10\x07\"P\n\x0f\x43ontrolLrpReply\x12*\n\x0b\x64\x65sired_lrp\x18\x01 \x01(\x0b\x32\x15.diegod.v1.DesiredLrp\x12\x11\n\tunchanged\x18\x02 \x01(\x08\"\x8c\x01\n\x11MoveRoutesRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x0cprocess_guid\x18\x02 \x01(\t\x12!\n\x06routes\x18\x03 \x01(\x0b\x32\x11.diegod.v1.Routes\x12\x0c\n\x04port\x18\x04 \x01(\r\x12\r\n\x05\x66orce\x18\x05 \x01(\x08\x12\r\n\x05\x63\x61use\x18\x06 \x01(\t\"P\n\x0fMoveRoutesReply\x12*\n\x0b\x64\x65sired_lrp\x18\x01 \x01(\x0b\x32\x15.diegod.v1.DesiredLrp\x12\x11\n\tunchanged\x18\x02 \x01(\x08\"_\n\x15RetireInstanceRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x0cprocess_guid\x18\x02 \x01(\t\x12\r\n\x05index\x18\x03 \x01(\r\x12\r\n\x05\x63\x61use\x18\x04 \x01(\t\"=\n\x13RetireInstanceReply\x12&\n\x08instance\x18\x01 \x01(\x0b\x32\x14.diegod.v1.ActualLrp\"L\n\x11LrpHistoryRequest\x12\x14\n\x0cprocess_guid\x18\x01 \x01(\t\x12\r\n\x05stale\x18\x02 \x01(\x08\x12\x12\n\npage_token\x18\x03 \x01(\t\"`\n\x0fLrpHistoryReply\x12\'\n\x08versions\x18\x01 \x03(\x0b\x32\x15.diegod.v1.LrpVersion\x12\x10\n\x08revision\x18\x02 \x01(\x04\x12\x12\n\npage_token\x18\x03 \x01(\t\"G\n\rGetLrpRequest\x12\x14\n\x0cprocess_guid\x18\x01 \x01(\t\x12\r\n\x05stale\x18\x02 \x01(\x08\x12\x11\n\tin_domain\x18\x03 \x01(\t\"t\n\x0bGetLrpReply\x12*\n\x0b\x64\x65sired_lrp\x18\x01 \x01(\x0b\x32\x15.diegod.v1.DesiredLrp\x12\'\n\tinstances\x18\x02 \x03(\x0b\x32\x14.diegod.v1.ActualLrp\x12\x10\n\x08revision\x18\x03 \x01(\x04\"W\n\x0fListLrpsRequest\x12\x0e\n\x06\x64omain\x18\x01 \x01(\t\x12\r\n\x05stale\x18\x02 \x01(\x08\x12\x11\n\tpage_size\x18\x03 \x01(\r\x12\x12\n\npage_token\x18\x04 \x01(\t\"b\n\rListLrpsReply\x12+\n\x0c\x64\x65sired_lrps\x18\x01 \x03(\x0b\x32\x15.diegod.v1.DesiredLrp\x12\x10\n\x08revision\x18\x02 \x01(\x04\x12\x12\n\npage_token\x18\x03 \x01(\t\"\x83\x01\n\x14ListInstancesRequest\x12\x14\n\x0cprocess_guid\x18\x01 \x01(\t\x12\x0f\n\x07\x63\x65ll_id\x18\x02 \x01(\t\x12\x0e\n\x06\x64omain\x18\x03 \x01(\t\x12\r\n\x05stale\x18\x04 \x01(\x08\x12\x11\n\tpage_size\x18\x05 \x01(\r\x12\x12\n\npage_token\x18\x06 \x01(\t\"e\n\x12ListInstancesReply\x12)\n\x0b\x61\x63tual_lrps\x18\x01 \x03(\x0b\x32\x14.diegod.v1.ActualLrp\x12\x10\n\x08revision\x18\x02 \x01(\x04\x12\x12\n\npage_token\x18\x03 \x01(\t2\x81\x06\n\nLrpService\x12@\n\x06\x44\x65sire\x12\x1b.diegod.v1.DesireLrpRequest\x1a\x19.diegod.v1.DesireLrpReply\x12=\n\x05Scale\x12\x1a.diegod.v1.ScaleLrpRequest\x1a\x18.diegod.v1.ScaleLrpReply\x12@\n\x06Remove\x12\x1b.diegod.v1.RemoveLrpRequest\x1a\x19.diegod.v1.RemoveLrpReply\x12\x37\n\x03Get\x12\x18.diegod.v1.GetLrpRequest\x1a\x16.diegod.v1.GetLrpReply\x12>\n\x04List\x12\x1a.diegod.v1.ListLrpsRequest\x1a\x18.diegod.v1.ListLrpsReply0\x01\x12Q\n\rListInstances\x12\x1f.diegod.v1.ListInstancesRequest\x1a\x1d.diegod.v1.ListInstancesReply0\x01\x12\x43\n\x07\x43ontrol\x12\x1c.diegod.v1.ControlLrpRequest\x1a\x1a.diegod.v1.ControlLrpReply\x12J\n\x06Retire\x12 .diegod.v1.RetireInstanceRequest\x1a\x1e.diegod.v1.RetireInstanceReply\x12\x43\n\x07History\x12\x1c.diegod.v1.LrpHistoryRequest\x1a\x1a.diegod.v1.LrpHistoryReply\x12\x46\n\nGetTraffic\x12\x1c.diegod.v1.GetTrafficRequest\x1a\x1a.diegod.v1.GetTrafficReply\x12\x46\n\nMoveRoutes\x12\x1c.diegod.v1.MoveRoutesRequest\x1a\x1a.diegod.v1.MoveRoutesReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x13\x64iegod/v1/lrp.proto\x12\tdiegod.v1\x1a\x1a\x64iegod/v1/definition.proto\x1a\x16\x64iegod/v1/record.proto\"\x13\n\x11GetTrafficRequest\">\n\x0fGetTrafficReply\x12+\n\x08services\x18\x01 \x03(\x0b\x32\x19.diegod.v1.ServiceTraffic\"o\n\x0eServiceTraffic\x12\x14\n\x0cprocess_guid\x18\x01 \x01(\t\x12#\n\x07outside\x18\x02 \x01(\x0b\x32\x12.diegod.v1.Traffic\x12\"\n\x06inside\x18\x03 \x01(\x0b\x32\x12.diegod.v1.Traffic\"Y\n\x07Traffic\x12\x1b\n\x13requests_per_second\x18\x01 \x01(\x01\x12\x19\n\x11\x66\x61iled_per_second\x18\x02 \x01(\x01\x12\x16\n\x0emean_answer_ms\x18\x03 \x01(\x01\"\xc6\x01\n\x10\x44\x65sireLrpRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12,\n\ndefinition\x18\x02 \x01(\x0b\x32\x18.diegod.v1.LrpDefinition\x12\x19\n\x11\x65xpected_revision\x18\x03 \x01(\x04\x12\r\n\x05\x63\x61use\x18\x04 \x01(\t\x12\x0f\n\x07\x62y_name\x18\x05 \x01(\x08\x12\x1d\n\x15replace_route_options\x18\x06 \x01(\x08\x12\x16\n\x0e\x61pp_lock_token\x18\x07 \x01(\x04\"S\n\x0e\x44\x65sireLrpReply\x12*\n\x0b\x64\x65sired_lrp\x18\x01 \x01(\x0b\x32\x15.diegod.v1.DesiredLrp\x12\x15\n\ralready_there\x18\x02 \x01(\x08\"\x90\x01\n\x0fScaleLrpRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x0cprocess_guid\x18\x02 \x01(\t\x12\x11\n\tinstances\x18\x03 \x01(\r\x12\x19\n\x11\x65xpected_revision\x18\x04 \x01(\x04\x12\r\n\x05\x63\x61use\x18\x05 \x01(\t\x12\x16\n\x0e\x61pp_lock_token\x18\x06 \x01(\x04\";\n\rScaleLrpReply\x12*\n\x0b\x64\x65sired_lrp\x18\x01 \x01(\x0b\x32\x15.diegod.v1.DesiredLrp\"c\n\x10RemoveLrpRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x0cprocess_guid\x18\x02 \x01(\t\x12\r\n\x05\x63\x61use\x18\x03 \x01(\t\x12\x16\n\x0e\x61pp_lock_token\x18\x04 \x01(\x04\"\"\n\x0eRemoveLrpReply\x12\x10\n\x08revision\x18\x01 \x01(\x04\"\xc9\x02\n\x11\x43ontrolLrpRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x0cprocess_guid\x18\x02 \x01(\t\x12/\n\x04verb\x18\x03 \x01(\x0e\x32!.diegod.v1.ControlLrpRequest.Verb\x12\x12\n\nto_version\x18\x04 \x01(\r\x12\x19\n\x11\x65xpected_revision\x18\x05 \x01(\x04\x12\r\n\x05\x63\x61use\x18\x06 \x01(\t\x12\x1a\n\x12\x61\x66ter_dependencies\x18\x07 \x01(\x08\x12\x16\n\x0e\x61pp_lock_token\x18\x08 \x01(\x04\"g\n\x04Verb\x12\x0b\n\x07INVALID\x10\x00\x12\x08\n\x04STOP\x10\x01\x12\t\n\x05START\x10\x02\x12\x0b\n\x07RESTART\x10\x03\x12\t\n\x05PAUSE\x10\x04\x12\n\n\x06RESUME\x10\x05\x12\x0b\n\x07PROMOTE\x10\x06\x12\x0c\n\x08ROLLBACK\x10\x07\"P\n\x0f\x43ontrolLrpReply\x12*\n\x0b\x64\x65sired_lrp\x18\x01 \x01(\x0b\x32\x15.diegod.v1.DesiredLrp\x12\x11\n\tunchanged\x18\x02 \x01(\x08\"\x8c\x01\n\x11MoveRoutesRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x0cprocess_guid\x18\x02 \x01(\t\x12!\n\x06routes\x18\x03 \x01(\x0b\x32\x11.diegod.v1.Routes\x12\x0c\n\x04port\x18\x04 \x01(\r\x12\r\n\x05\x66orce\x18\x05 \x01(\x08\x12\r\n\x05\x63\x61use\x18\x06 \x01(\t\"P\n\x0fMoveRoutesReply\x12*\n\x0b\x64\x65sired_lrp\x18\x01 \x01(\x0b\x32\x15.diegod.v1.DesiredLrp\x12\x11\n\tunchanged\x18\x02 \x01(\x08\"_\n\x15RetireInstanceRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x0cprocess_guid\x18\x02 \x01(\t\x12\r\n\x05index\x18\x03 \x01(\r\x12\r\n\x05\x63\x61use\x18\x04 \x01(\t\"=\n\x13RetireInstanceReply\x12&\n\x08instance\x18\x01 \x01(\x0b\x32\x14.diegod.v1.ActualLrp\"L\n\x11LrpHistoryRequest\x12\x14\n\x0cprocess_guid\x18\x01 \x01(\t\x12\r\n\x05stale\x18\x02 \x01(\x08\x12\x12\n\npage_token\x18\x03 \x01(\t\"`\n\x0fLrpHistoryReply\x12\'\n\x08versions\x18\x01 \x03(\x0b\x32\x15.diegod.v1.LrpVersion\x12\x10\n\x08revision\x18\x02 \x01(\x04\x12\x12\n\npage_token\x18\x03 \x01(\t\"G\n\rGetLrpRequest\x12\x14\n\x0cprocess_guid\x18\x01 \x01(\t\x12\r\n\x05stale\x18\x02 \x01(\x08\x12\x11\n\tin_domain\x18\x03 \x01(\t\"t\n\x0bGetLrpReply\x12*\n\x0b\x64\x65sired_lrp\x18\x01 \x01(\x0b\x32\x15.diegod.v1.DesiredLrp\x12\'\n\tinstances\x18\x02 \x03(\x0b\x32\x14.diegod.v1.ActualLrp\x12\x10\n\x08revision\x18\x03 \x01(\x04\"W\n\x0fListLrpsRequest\x12\x0e\n\x06\x64omain\x18\x01 \x01(\t\x12\r\n\x05stale\x18\x02 \x01(\x08\x12\x11\n\tpage_size\x18\x03 \x01(\r\x12\x12\n\npage_token\x18\x04 \x01(\t\"b\n\rListLrpsReply\x12+\n\x0c\x64\x65sired_lrps\x18\x01 \x03(\x0b\x32\x15.diegod.v1.DesiredLrp\x12\x10\n\x08revision\x18\x02 \x01(\x04\x12\x12\n\npage_token\x18\x03 \x01(\t\"\x83\x01\n\x14ListInstancesRequest\x12\x14\n\x0cprocess_guid\x18\x01 \x01(\t\x12\x0f\n\x07\x63\x65ll_id\x18\x02 \x01(\t\x12\x0e\n\x06\x64omain\x18\x03 \x01(\t\x12\r\n\x05stale\x18\x04 \x01(\x08\x12\x11\n\tpage_size\x18\x05 \x01(\r\x12\x12\n\npage_token\x18\x06 \x01(\t\"e\n\x12ListInstancesReply\x12)\n\x0b\x61\x63tual_lrps\x18\x01 \x03(\x0b\x32\x14.diegod.v1.ActualLrp\x12\x10\n\x08revision\x18\x02 \x01(\x04\x12\x12\n\npage_token\x18\x03 \x01(\t2\x81\x06\n\nLrpService\x12@\n\x06\x44\x65sire\x12\x1b.diegod.v1.DesireLrpRequest\x1a\x19.diegod.v1.DesireLrpReply\x12=\n\x05Scale\x12\x1a.diegod.v1.ScaleLrpRequest\x1a\x18.diegod.v1.ScaleLrpReply\x12@\n\x06Remove\x12\x1b.diegod.v1.RemoveLrpRequest\x1a\x19.diegod.v1.RemoveLrpReply\x12\x37\n\x03Get\x12\x18.diegod.v1.GetLrpRequest\x1a\x16.diegod.v1.GetLrpReply\x12>\n\x04List\x12\x1a.diegod.v1.ListLrpsRequest\x1a\x18.diegod.v1.ListLrpsReply0\x01\x12Q\n\rListInstances\x12\x1f.diegod.v1.ListInstancesRequest\x1a\x1d.diegod.v1.ListInstancesReply0\x01\x12\x43\n\x07\x43ontrol\x12\x1c.diegod.v1.ControlLrpRequest\x1a\x1a.diegod.v1.ControlLrpReply\x12J\n\x06Retire\x12 .diegod.v1.RetireInstanceRequest\x1a\x1e.diegod.v1.RetireInstanceReply\x12\x43\n\x07History\x12\x1c.diegod.v1.LrpHistoryRequest\x1a\x1a.diegod.v1.LrpHistoryReply\x12\x46\n\nGetTraffic\x12\x1c.diegod.v1.GetTrafficRequest\x1a\x1a.diegod.v1.GetTrafficReply\x12\x46\n\nMoveRoutes\x12\x1c.diegod.v1.MoveRoutesRequest\x1a\x1a.diegod.v1.MoveRoutesReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -46,44 +46,44 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_DESIRELRPREQUEST']._serialized_end=574
   _globals['_DESIRELRPREPLY']._serialized_start=576
   _globals['_DESIRELRPREPLY']._serialized_end=659
-  _globals['_SCALELRPREQUEST']._serialized_start=661
-  _globals['_SCALELRPREQUEST']._serialized_end=781
-  _globals['_SCALELRPREPLY']._serialized_start=783
-  _globals['_SCALELRPREPLY']._serialized_end=842
-  _globals['_REMOVELRPREQUEST']._serialized_start=844
-  _globals['_REMOVELRPREQUEST']._serialized_end=919
-  _globals['_REMOVELRPREPLY']._serialized_start=921
-  _globals['_REMOVELRPREPLY']._serialized_end=955
-  _globals['_CONTROLLRPREQUEST']._serialized_start=958
-  _globals['_CONTROLLRPREQUEST']._serialized_end=1263
-  _globals['_CONTROLLRPREQUEST_VERB']._serialized_start=1160
-  _globals['_CONTROLLRPREQUEST_VERB']._serialized_end=1263
-  _globals['_CONTROLLRPREPLY']._serialized_start=1265
-  _globals['_CONTROLLRPREPLY']._serialized_end=1345
-  _globals['_MOVEROUTESREQUEST']._serialized_start=1348
-  _globals['_MOVEROUTESREQUEST']._serialized_end=1488
-  _globals['_MOVEROUTESREPLY']._serialized_start=1490
-  _globals['_MOVEROUTESREPLY']._serialized_end=1570
-  _globals['_RETIREINSTANCEREQUEST']._serialized_start=1572
-  _globals['_RETIREINSTANCEREQUEST']._serialized_end=1667
-  _globals['_RETIREINSTANCEREPLY']._serialized_start=1669
-  _globals['_RETIREINSTANCEREPLY']._serialized_end=1730
-  _globals['_LRPHISTORYREQUEST']._serialized_start=1732
-  _globals['_LRPHISTORYREQUEST']._serialized_end=1808
-  _globals['_LRPHISTORYREPLY']._serialized_start=1810
-  _globals['_LRPHISTORYREPLY']._serialized_end=1906
-  _globals['_GETLRPREQUEST']._serialized_start=1908
-  _globals['_GETLRPREQUEST']._serialized_end=1979
-  _globals['_GETLRPREPLY']._serialized_start=1981
-  _globals['_GETLRPREPLY']._serialized_end=2097
-  _globals['_LISTLRPSREQUEST']._serialized_start=2099
-  _globals['_LISTLRPSREQUEST']._serialized_end=2186
-  _globals['_LISTLRPSREPLY']._serialized_start=2188
-  _globals['_LISTLRPSREPLY']._serialized_end=2286
-  _globals['_LISTINSTANCESREQUEST']._serialized_start=2289
-  _globals['_LISTINSTANCESREQUEST']._serialized_end=2420
-  _globals['_LISTINSTANCESREPLY']._serialized_start=2422
-  _globals['_LISTINSTANCESREPLY']._serialized_end=2523
-  _globals['_LRPSERVICE']._serialized_start=2526
-  _globals['_LRPSERVICE']._serialized_end=3295
+  _globals['_SCALELRPREQUEST']._serialized_start=662
+  _globals['_SCALELRPREQUEST']._serialized_end=806
+  _globals['_SCALELRPREPLY']._serialized_start=808
+  _globals['_SCALELRPREPLY']._serialized_end=867
+  _globals['_REMOVELRPREQUEST']._serialized_start=869
+  _globals['_REMOVELRPREQUEST']._serialized_end=968
+  _globals['_REMOVELRPREPLY']._serialized_start=970
+  _globals['_REMOVELRPREPLY']._serialized_end=1004
+  _globals['_CONTROLLRPREQUEST']._serialized_start=1007
+  _globals['_CONTROLLRPREQUEST']._serialized_end=1336
+  _globals['_CONTROLLRPREQUEST_VERB']._serialized_start=1233
+  _globals['_CONTROLLRPREQUEST_VERB']._serialized_end=1336
+  _globals['_CONTROLLRPREPLY']._serialized_start=1338
+  _globals['_CONTROLLRPREPLY']._serialized_end=1418
+  _globals['_MOVEROUTESREQUEST']._serialized_start=1421
+  _globals['_MOVEROUTESREQUEST']._serialized_end=1561
+  _globals['_MOVEROUTESREPLY']._serialized_start=1563
+  _globals['_MOVEROUTESREPLY']._serialized_end=1643
+  _globals['_RETIREINSTANCEREQUEST']._serialized_start=1645
+  _globals['_RETIREINSTANCEREQUEST']._serialized_end=1740
+  _globals['_RETIREINSTANCEREPLY']._serialized_start=1742
+  _globals['_RETIREINSTANCEREPLY']._serialized_end=1803
+  _globals['_LRPHISTORYREQUEST']._serialized_start=1805
+  _globals['_LRPHISTORYREQUEST']._serialized_end=1881
+  _globals['_LRPHISTORYREPLY']._serialized_start=1883
+  _globals['_LRPHISTORYREPLY']._serialized_end=1979
+  _globals['_GETLRPREQUEST']._serialized_start=1981
+  _globals['_GETLRPREQUEST']._serialized_end=2052
+  _globals['_GETLRPREPLY']._serialized_start=2054
+  _globals['_GETLRPREPLY']._serialized_end=2170
+  _globals['_LISTLRPSREQUEST']._serialized_start=2172
+  _globals['_LISTLRPSREQUEST']._serialized_end=2259
+  _globals['_LISTLRPSREPLY']._serialized_start=2261
+  _globals['_LISTLRPSREPLY']._serialized_end=2359
+  _globals['_LISTINSTANCESREQUEST']._serialized_start=2362
+  _globals['_LISTINSTANCESREQUEST']._serialized_end=2493
+  _globals['_LISTINSTANCESREPLY']._serialized_start=2495
+  _globals['_LISTINSTANCESREPLY']._serialized_end=2596
+  _globals['_LRPSERVICE']._serialized_start=2599
+  _globals['_LRPSERVICE']._serialized_end=3368
 # @@protoc_insertion_point(module_scope)

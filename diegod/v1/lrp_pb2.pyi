@@ -191,11 +191,14 @@ class ScaleLrpRequest(_message.Message):
     INSTANCES_FIELD_NUMBER: _builtins.int
     EXPECTED_REVISION_FIELD_NUMBER: _builtins.int
     CAUSE_FIELD_NUMBER: _builtins.int
+    APP_LOCK_TOKEN_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     process_guid: _builtins.str
     instances: _builtins.int
     expected_revision: _builtins.int
     cause: _builtins.str
+    app_lock_token: _builtins.int
+    """If not 0, the request is rejected unless the lock of the LRP's app has this token"""
     def __init__(
         self,
         *,
@@ -204,10 +207,11 @@ class ScaleLrpRequest(_message.Message):
         instances: _builtins.int = ...,
         expected_revision: _builtins.int = ...,
         cause: _builtins.str = ...,
+        app_lock_token: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "expected_revision", b"expected_revision", "instances", b"instances", "process_guid", b"process_guid", "request_id", b"request_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["app_lock_token", b"app_lock_token", "cause", b"cause", "expected_revision", b"expected_revision", "instances", b"instances", "process_guid", b"process_guid", "request_id", b"request_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -240,19 +244,23 @@ class RemoveLrpRequest(_message.Message):
     REQUEST_ID_FIELD_NUMBER: _builtins.int
     PROCESS_GUID_FIELD_NUMBER: _builtins.int
     CAUSE_FIELD_NUMBER: _builtins.int
+    APP_LOCK_TOKEN_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     process_guid: _builtins.str
     cause: _builtins.str
+    app_lock_token: _builtins.int
+    """If not 0, the request is rejected unless the lock of the LRP's app has this token"""
     def __init__(
         self,
         *,
         request_id: _builtins.str = ...,
         process_guid: _builtins.str = ...,
         cause: _builtins.str = ...,
+        app_lock_token: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "process_guid", b"process_guid", "request_id", b"request_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["app_lock_token", b"app_lock_token", "cause", b"cause", "process_guid", b"process_guid", "request_id", b"request_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -315,6 +323,7 @@ class ControlLrpRequest(_message.Message):
     EXPECTED_REVISION_FIELD_NUMBER: _builtins.int
     CAUSE_FIELD_NUMBER: _builtins.int
     AFTER_DEPENDENCIES_FIELD_NUMBER: _builtins.int
+    APP_LOCK_TOKEN_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     process_guid: _builtins.str
     verb: Global___ControlLrpRequest.Verb.ValueType
@@ -324,6 +333,8 @@ class ControlLrpRequest(_message.Message):
     cause: _builtins.str
     after_dependencies: _builtins.bool
     """For RESTART: wait until the dependencies are met, as a new definition does"""
+    app_lock_token: _builtins.int
+    """If not 0, the request is rejected unless the lock of the LRP's app has this token"""
     def __init__(
         self,
         *,
@@ -334,10 +345,11 @@ class ControlLrpRequest(_message.Message):
         expected_revision: _builtins.int = ...,
         cause: _builtins.str = ...,
         after_dependencies: _builtins.bool = ...,
+        app_lock_token: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["after_dependencies", b"after_dependencies", "cause", b"cause", "expected_revision", b"expected_revision", "process_guid", b"process_guid", "request_id", b"request_id", "to_version", b"to_version", "verb", b"verb"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["after_dependencies", b"after_dependencies", "app_lock_token", b"app_lock_token", "cause", b"cause", "expected_revision", b"expected_revision", "process_guid", b"process_guid", "request_id", b"request_id", "to_version", b"to_version", "verb", b"verb"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

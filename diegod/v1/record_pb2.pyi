@@ -2839,6 +2839,7 @@ class Change(_message.Message):
     VOLUME_FIELD_NUMBER: _builtins.int
     NETWORK_NODE_FIELD_NUMBER: _builtins.int
     SETTING_FIELD_NUMBER: _builtins.int
+    APP_FIELD_NUMBER: _builtins.int
     BY_FIELD_NUMBER: _builtins.int
     CAUSE_FIELD_NUMBER: _builtins.int
     LEFT_CELL_ID_FIELD_NUMBER: _builtins.int
@@ -2870,6 +2871,8 @@ class Change(_message.Message):
     def network_node(self) -> Global___NetworkNode: ...
     @_builtins.property
     def setting(self) -> Global___Setting: ...
+    @_builtins.property
+    def app(self) -> Global___App: ...
     def __init__(
         self,
         *,
@@ -2886,19 +2889,144 @@ class Change(_message.Message):
         volume: Global___Volume | None = ...,
         network_node: Global___NetworkNode | None = ...,
         setting: Global___Setting | None = ...,
+        app: Global___App | None = ...,
         by: _builtins.str = ...,
         cause: _builtins.str = ...,
         left_cell_id: _builtins.str = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["actual_lrp", b"actual_lrp", "at", b"at", "cell", b"cell", "desired_lrp", b"desired_lrp", "domain", b"domain", "lock", b"lock", "network_node", b"network_node", "row", b"row", "setting", b"setting", "task", b"task", "task_schedule", b"task_schedule", "volume", b"volume"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["actual_lrp", b"actual_lrp", "app", b"app", "at", b"at", "cell", b"cell", "desired_lrp", b"desired_lrp", "domain", b"domain", "lock", b"lock", "network_node", b"network_node", "row", b"row", "setting", b"setting", "task", b"task", "task_schedule", b"task_schedule", "volume", b"volume"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["actual_lrp", b"actual_lrp", "at", b"at", "by", b"by", "cause", b"cause", "cell", b"cell", "desired_lrp", b"desired_lrp", "domain", b"domain", "left_cell_id", b"left_cell_id", "lock", b"lock", "network_node", b"network_node", "revision", b"revision", "row", b"row", "setting", b"setting", "task", b"task", "task_schedule", b"task_schedule", "verb", b"verb", "volume", b"volume"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["actual_lrp", b"actual_lrp", "app", b"app", "at", b"at", "by", b"by", "cause", b"cause", "cell", b"cell", "desired_lrp", b"desired_lrp", "domain", b"domain", "left_cell_id", b"left_cell_id", "lock", b"lock", "network_node", b"network_node", "revision", b"revision", "row", b"row", "setting", b"setting", "task", b"task", "task_schedule", b"task_schedule", "verb", b"verb", "volume", b"volume"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    _WhichOneofReturnType_row: _TypeAlias = _typing.Literal["task", "desired_lrp", "actual_lrp", "cell", "domain", "lock", "task_schedule", "volume", "network_node", "setting"]  # noqa: Y015
+    _WhichOneofReturnType_row: _TypeAlias = _typing.Literal["task", "desired_lrp", "actual_lrp", "cell", "domain", "lock", "task_schedule", "volume", "network_node", "setting", "app"]  # noqa: Y015
     _WhichOneofArgType_row: _TypeAlias = _typing.Literal["row", b"row"]  # noqa: Y015
     def WhichOneof(self, oneof_group: _WhichOneofArgType_row) -> _WhichOneofReturnType_row | None: ...
 
 Global___Change: _TypeAlias = Change  # noqa: Y015
+
+@_typing.final
+class App(_message.Message):
+    """Source code that `diegod push` builds and runs. Its name is unique in its domain."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NAME_FIELD_NUMBER: _builtins.int
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    CURRENT_RELEASE_FIELD_NUMBER: _builtins.int
+    LAST_RELEASE_FIELD_NUMBER: _builtins.int
+    LOCK_FIELD_NUMBER: _builtins.int
+    EXPIRES_AT_FIELD_NUMBER: _builtins.int
+    SOURCE_LAYER_FIELD_NUMBER: _builtins.int
+    STAGING_CELL_ID_FIELD_NUMBER: _builtins.int
+    CREATED_AT_FIELD_NUMBER: _builtins.int
+    PROVENANCE_FIELD_NUMBER: _builtins.int
+    PENDING_RELEASE_FIELD_NUMBER: _builtins.int
+    STAGING_TASK_GUID_FIELD_NUMBER: _builtins.int
+    RELEASE_TASK_GUID_FIELD_NUMBER: _builtins.int
+    UNLOCKED_AT_FIELD_NUMBER: _builtins.int
+    REMOVING_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    domain: _builtins.str
+    current_release: _builtins.int
+    """The number of the release that serves. 0: none has succeeded yet"""
+    last_release: _builtins.int
+    """The highest number that was assigned"""
+    source_layer: _builtins.str
+    """The digest of the last upload, which is retained so that the next one sends only changes"""
+    staging_cell_id: _builtins.str
+    """The cell that ran the last build, and has its cache"""
+    pending_release: _builtins.int
+    """The number of the PENDING release. 0: there is none"""
+    staging_task_guid: _builtins.str
+    """The task of the last build"""
+    release_task_guid: _builtins.str
+    """The task of the last release command"""
+    removing: _builtins.bool
+    """Its tasks are being deleted, and then the app is"""
+    @_builtins.property
+    def lock(self) -> Global___AppLock:
+        """Set while a deployment is in progress, or if its client was lost"""
+
+    @_builtins.property
+    def expires_at(self) -> _timestamp_pb2.Timestamp:
+        """When the brain removes the app. Unset: never"""
+
+    @_builtins.property
+    def created_at(self) -> _timestamp_pb2.Timestamp: ...
+    @_builtins.property
+    def provenance(self) -> Global___Provenance: ...
+    @_builtins.property
+    def unlocked_at(self) -> _timestamp_pb2.Timestamp:
+        """When the lock was last released"""
+
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        domain: _builtins.str = ...,
+        current_release: _builtins.int = ...,
+        last_release: _builtins.int = ...,
+        lock: Global___AppLock | None = ...,
+        expires_at: _timestamp_pb2.Timestamp | None = ...,
+        source_layer: _builtins.str = ...,
+        staging_cell_id: _builtins.str = ...,
+        created_at: _timestamp_pb2.Timestamp | None = ...,
+        provenance: Global___Provenance | None = ...,
+        pending_release: _builtins.int = ...,
+        staging_task_guid: _builtins.str = ...,
+        release_task_guid: _builtins.str = ...,
+        unlocked_at: _timestamp_pb2.Timestamp | None = ...,
+        removing: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "expires_at", b"expires_at", "lock", b"lock", "provenance", b"provenance", "unlocked_at", b"unlocked_at"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "current_release", b"current_release", "domain", b"domain", "expires_at", b"expires_at", "last_release", b"last_release", "lock", b"lock", "name", b"name", "pending_release", b"pending_release", "provenance", b"provenance", "release_task_guid", b"release_task_guid", "removing", b"removing", "source_layer", b"source_layer", "staging_cell_id", b"staging_cell_id", "staging_task_guid", b"staging_task_guid", "unlocked_at", b"unlocked_at"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___App: _TypeAlias = App  # noqa: Y015
+
+@_typing.final
+class AppLock(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    TOKEN_FIELD_NUMBER: _builtins.int
+    BY_FIELD_NUMBER: _builtins.int
+    PURPOSE_FIELD_NUMBER: _builtins.int
+    SINCE_FIELD_NUMBER: _builtins.int
+    EXPIRES_AT_FIELD_NUMBER: _builtins.int
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    token: _builtins.int
+    """The revision that acquired it"""
+    by: _builtins.str
+    """The holder: role/ID"""
+    purpose: _builtins.str
+    """The command that holds it, such as "push" """
+    request_id: _builtins.str
+    """The request that acquired it"""
+    @_builtins.property
+    def since(self) -> _timestamp_pb2.Timestamp: ...
+    @_builtins.property
+    def expires_at(self) -> _timestamp_pb2.Timestamp:
+        """After this time, another client may acquire it, unless the holder's release command still runs"""
+
+    def __init__(
+        self,
+        *,
+        token: _builtins.int = ...,
+        by: _builtins.str = ...,
+        purpose: _builtins.str = ...,
+        since: _timestamp_pb2.Timestamp | None = ...,
+        expires_at: _timestamp_pb2.Timestamp | None = ...,
+        request_id: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["expires_at", b"expires_at", "since", b"since"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["by", b"by", "expires_at", b"expires_at", "purpose", b"purpose", "request_id", b"request_id", "since", b"since", "token", b"token"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___AppLock: _TypeAlias = AppLock  # noqa: Y015
 
 @_typing.final
 class Transition(_message.Message):

@@ -29,11 +29,16 @@ class DesireTaskRequest(_message.Message):
     DEFINITION_FIELD_NUMBER: _builtins.int
     CAUSE_FIELD_NUMBER: _builtins.int
     BY_NAME_FIELD_NUMBER: _builtins.int
+    APP_LOCK_TOKEN_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     cause: _builtins.str
     by_name: _builtins.bool
     """Treat `task_guid` as a name in the definition's domain. If another domain uses it as a guid, the task gets a generated guid.
     A definition with a `name` and no guid has the same effect.
+    """
+    app_lock_token: _builtins.int
+    """If not 0, the request is rejected unless the lock of the definition's app has this token. The task is then recorded as
+    the app's release task if the holder has added a release that is PENDING, and otherwise as its staging task.
     """
     @_builtins.property
     def definition(self) -> _definition_pb2.TaskDefinition: ...
@@ -44,10 +49,11 @@ class DesireTaskRequest(_message.Message):
         definition: _definition_pb2.TaskDefinition | None = ...,
         cause: _builtins.str = ...,
         by_name: _builtins.bool = ...,
+        app_lock_token: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["definition", b"definition"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["by_name", b"by_name", "cause", b"cause", "definition", b"definition", "request_id", b"request_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["app_lock_token", b"app_lock_token", "by_name", b"by_name", "cause", b"cause", "definition", b"definition", "request_id", b"request_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
