@@ -14,11 +14,12 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
-from diegod.client.image_archives import ArchivedImage
+from diegod.client.image_archives import ArchivedImage, Part
 from diegod.models import limits
 from diegod.models.definitions import file_layers
 from diegod.models.definitions.file_layers import ROOT
 
+END_OF_ARCHIVE = bytes(2 * tarfile.BLOCKSIZE)
 _CHUNK_BYTES = 1 << 20
 
 
@@ -117,18 +118,26 @@ def without_needless_owner(entry: LayerEntry) -> LayerEntry:
 
 def pack_layer(entries: Sequence[LayerEntry], domain: str) -> FileLayer:
     """Read the files, and return their layer. Raises PackingError, and so does its upload."""
-    checksum, size = hashlib.sha256(), 0
-    for chunk in _archive(entries, domain):
-        checksum.update(chunk)
-        size += len(chunk)
-    digest = f"sha256:{checksum.hexdigest()}"
+    return layer_of([partial(_archive, entries, domain)], domain)
+
+
+def layer_of(blobs: Sequence[Part], domain: str) -> FileLayer:
+    """Read the blobs, each of which starts with the domain's header, and return their layer."""
     config = file_layers.CONFIG
-    parts = {
-        f"sha256:{hashlib.sha256(config).hexdigest()}": partial(_in_chunks, [config]),
-        digest: partial(_verified_archive, entries, domain, digest),
+    parts: dict[str, Part] = {
+        f"sha256:{hashlib.sha256(config).hexdigest()}": partial(_in_chunks, [config])
     }
-    manifest = file_layers.manifest(digest, size)
-    return FileLayer(domain, ArchivedImage((), manifest, parts, size + len(config)))
+    described = []
+    for blob in blobs:
+        checksum, size = hashlib.sha256(), 0
+        for chunk in blob():
+            checksum.update(chunk)
+            size += len(chunk)
+        digest = f"sha256:{checksum.hexdigest()}"
+        parts[digest] = partial(_verified, blob, digest)
+        described.append((digest, size))
+    total = sum(dict(described).values()) + len(config)
+    return FileLayer(domain, ArchivedImage((), file_layers.manifest(described), parts, total))
 
 
 def _entry(name: str, path: str) -> LayerEntry | None:
@@ -161,10 +170,10 @@ def _unreadable(path: str, error: OSError) -> PackingError:
     return PackingError(f"cannot read {path}: {(error.strerror or str(error)).lower()}")
 
 
-def _verified_archive(entries: Sequence[LayerEntry], domain: str, digest: str) -> Iterator[bytes]:
+def _verified(blob: Part, digest: str) -> Iterator[bytes]:
     """Withholds the last chunk if the files have changed, to report that instead of a bad blob."""
     checksum, previous = hashlib.sha256(), b""
-    for chunk in _in_chunks(_archive(entries, domain)):
+    for chunk in _in_chunks(blob()):
         if previous:
             yield previous
         checksum.update(chunk)
@@ -189,28 +198,37 @@ def _in_chunks(pieces: Iterable[bytes]) -> Iterator[bytes]:
 def _archive(entries: Sequence[LayerEntry], domain: str) -> Iterator[bytes]:
     yield file_layers.header(domain)
     for entry in entries:
-        member = tarfile.TarInfo(entry.name)
-        member.mode, member.uid, member.gid = stat.S_IMODE(entry.mode), entry.uid, entry.gid
-        if stat.S_ISDIR(entry.mode):
-            member.type = tarfile.DIRTYPE
-        elif stat.S_ISLNK(entry.mode):
-            member.type, member.linkname = tarfile.SYMTYPE, entry.source
-        else:
-            member.size = entry.size
-        yield member.tobuf(tarfile.GNU_FORMAT, "utf-8", "surrogateescape")
-        if member.isreg():
-            yield from _content(entry)
-            yield bytes(-entry.size % tarfile.BLOCKSIZE)
-    yield bytes(2 * tarfile.BLOCKSIZE)
+        yield entry_header(entry)
+        yield from entry_content(entry)
+        yield padding(entry)
+    yield END_OF_ARCHIVE
 
 
-def _content(entry: LayerEntry) -> Iterator[bytes]:
+def entry_header(entry: LayerEntry) -> bytes:
+    member = tarfile.TarInfo(entry.name)
+    member.mode, member.uid, member.gid = stat.S_IMODE(entry.mode), entry.uid, entry.gid
+    if stat.S_ISDIR(entry.mode):
+        member.type = tarfile.DIRTYPE
+    elif stat.S_ISLNK(entry.mode):
+        member.type, member.linkname = tarfile.SYMTYPE, entry.source
+    else:
+        member.size = entry.size
+    return member.tobuf(tarfile.GNU_FORMAT, "utf-8", "surrogateescape")
+
+
+def padding(entry: LayerEntry) -> bytes:
+    """Return what follows the entry's content in the archive."""
+    return bytes(-entry.size % tarfile.BLOCKSIZE)
+
+
+def entry_content(entry: LayerEntry, end: int | None = None, start: int = 0) -> Iterator[bytes]:
     """Reads only the size that was listed, so a log file may grow in the meantime."""
-    left = entry.size
-    if not left:
+    left = (entry.size if end is None else end) - start
+    if left <= 0:
         return
     try:
         with open(entry.source, "rb") as file:
+            file.seek(start)
             while left:
                 chunk = file.read(min(left, _CHUNK_BYTES))
                 if not chunk:

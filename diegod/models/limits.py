@@ -91,6 +91,10 @@ IMPORTED_IMAGES_MAX = 1000  # imported images in the cluster
 IMPORTED_IMAGE_GIB_MAX = 64  # total size of an imported image's layers
 LAYER_GIB_MAX = 16  # total size of a local file or directory that a Compose file mounts
 LAYER_FILES_MAX = 500_000  # files in a local directory that a Compose file mounts
+SOURCE_MIB_MAX = 1024  # total size of the files that `diegod push` uploads
+SOURCE_FILES_MAX = 100_000  # files and directories that `diegod push` uploads
+SOURCE_TEXT_MIB_MAX = 64  # a source file that a builder reads, such as a lock file
+IGNORE_FILE_BYTES_MAX = 1024 * KIB  # a .gitignore, .cfignore or .dockerignore file
 DOMAIN_LAYERS_MAX = 2000  # file layers (uploaded files and directories) of a domain
 
 PORT_MIN, PORT_MAX = 1, 65_535

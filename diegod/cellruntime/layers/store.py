@@ -155,9 +155,9 @@ class LayerStore:
         if found is None:
             why = "the cluster does not have it, or the BBS is unreachable"
             raise ImageAttemptError(ImageFault.UNREACHABLE, why, is_transient=True)
-        if [blob.media_type for blob in found.manifest.layers] != [file_layers.MEDIA_TYPE]:
+        if {blob.media_type for blob in found.manifest.layers} != {file_layers.MEDIA_TYPE}:
             raise ForeignLayerError
-        size = found.manifest.size
+        size = sum(blob.size for blob in found.manifest.blobs)  # a blob can occur repeatedly
         needed_bytes = size * (2 if found.holders else 1)
         await self._cache.trim(needed_bytes)
         require_disk_space(self._cache.work, needed_bytes)
@@ -180,8 +180,8 @@ class LayerStore:
         blobs = await self._copies.bring(found, scratch, scratch)
 
         def unpack() -> None:
-            blob = blobs / found.manifest.layers[0].digest.replace(":", "/")
-            index = unpack_layer(blob, domain, scratch / "ready" / "rootfs")
+            parts = [blobs / blob.digest.replace(":", "/") for blob in found.manifest.layers]
+            index = unpack_layer(parts, domain, scratch / "ready" / "rootfs")
             (scratch / "ready" / _INDEX).write_text(encode_index(index))
             (scratch / "ready" / "config.json").write_bytes(file_layers.CONFIG)
             shutil.rmtree(scratch / "sha256", ignore_errors=True)

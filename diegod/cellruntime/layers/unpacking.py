@@ -1,4 +1,4 @@
-"""Unpacks the blob of a file layer. Blocking; the blob is untrusted input.
+"""Unpacks the blobs of a file layer. Blocking; the blobs are untrusted input.
 
 An entry is created only in a directory that this unpacking has created, and never over another
 entry. So neither a symbolic link nor `..` can lead outside the target.
@@ -10,11 +10,12 @@ import json
 import os
 import stat
 import tarfile
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
 from diegod.cellruntime.images.manifest import InvalidImageError
+from diegod.cellruntime.layers.joined_blobs import JoinedBlobs
 from diegod.models import limits
 from diegod.models.definitions.file_layers import ROOT, header
 
@@ -41,7 +42,7 @@ LayerIndex = Mapping[str, FileState]
 
 
 class ForeignLayerError(Exception):
-    """The blob is not a file layer of the domain."""
+    """A blob does not belong to a file layer of the domain."""
 
 
 class _BoundedReader(io.BufferedReader):
@@ -53,12 +54,14 @@ class _BoundedReader(io.BufferedReader):
         return super().read(size)
 
 
-def unpack_layer(blob: Path, domain: str, target: Path) -> LayerIndex:
+def unpack_layer(blobs: Sequence[Path], domain: str, target: Path) -> LayerIndex:
     """Create `target`, and return its index. Raises ForeignLayerError or InvalidImageError."""
     index: dict[str, FileState] = {}
-    with _BoundedReader(io.FileIO(blob)) as file:
-        if file.read(len(header(domain))) != header(domain):
-            raise ForeignLayerError
+    for blob in blobs:
+        with blob.open("rb") as start:
+            if start.read(len(header(domain))) != header(domain):
+                raise ForeignLayerError
+    with _BoundedReader(JoinedBlobs(blobs, len(header(domain)))) as file:
         target.mkdir()
         target.chmod(0o755)
         try:

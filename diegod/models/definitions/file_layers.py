@@ -1,18 +1,20 @@
 """The format of a file layer: uploaded files that the workloads of one domain can mount. Pure.
 
 A layer is stored and replicated like an imported image, and is named by the digest of its manifest.
-Its only blob is a header line with the domain, followed by an uncompressed tar archive. The digest
-therefore covers the domain, and no tool can unpack the blob as a layer of an image.
+Each blob is a header line with the domain, followed by the next part of one uncompressed tar
+archive. Every digest therefore covers the domain, and no tool can unpack a blob as an image layer.
 """
 
 import json
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from hashlib import sha256
 
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
 
 MEDIA_TYPE = "application/vnd.diegod.files.v1"
 CONFIG = b"{}"
+#: Cells of every release store and copy a manifest with this many blobs, and no more.
+BLOBS_MAX = 512
 #: The name of the top directory in the archive.
 ROOT = "."
 #: An unused layer is retained for this long, because the definition that uses it is stored later.
@@ -33,7 +35,8 @@ def header(domain: str) -> bytes:
     return f"{MEDIA_TYPE} {json.dumps(domain)}\n".encode()
 
 
-def manifest(blob_digest: str, blob_bytes: int) -> bytes:
+def manifest(blobs: Sequence[tuple[str, int]]) -> bytes:
+    """`blobs` has the digest and the size of each blob."""
     config = {
         "mediaType": "application/vnd.oci.empty.v1+json",
         "digest": f"sha256:{sha256(CONFIG).hexdigest()}",
@@ -44,7 +47,7 @@ def manifest(blob_digest: str, blob_bytes: int) -> bytes:
         "mediaType": "application/vnd.oci.image.manifest.v1+json",
         "artifactType": MEDIA_TYPE,
         "config": config,
-        "layers": [{"mediaType": MEDIA_TYPE, "digest": blob_digest, "size": blob_bytes}],
+        "layers": [{"mediaType": MEDIA_TYPE, "digest": each, "size": size} for each, size in blobs],
     }
     return json.dumps(fields, separators=(",", ":")).encode()
 

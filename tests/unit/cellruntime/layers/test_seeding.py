@@ -30,7 +30,7 @@ class SeededVolume:
         entries = () if files is None else scan_directory(scratch / "local").entries
         layer = pack_layer([replace(each, uid=uid) for each in entries], "shop")
         (scratch / "blob").write_bytes(b"".join(list(layer.image.parts.values())[-1]()))
-        index = unpack_layer(scratch / "blob", "shop", scratch / "files")
+        index = unpack_layer([scratch / "blob"], "shop", scratch / "files")
         return seeding.seed_volume(self.data, layer.digest, scratch / "files", index)
 
     @property

@@ -14,10 +14,10 @@ from diegod.client.file_layers import pack_layer, scan_directory
 from diegod.models.definitions.file_layers import header
 
 
-def blob_of(directory: Path, blob: Path) -> Path:
+def blob_of(directory: Path, blob: Path) -> list[Path]:
     layer = pack_layer(scan_directory(directory).entries, "shop")
     blob.write_bytes(b"".join(list(layer.image.parts.values())[-1]()))
-    return blob
+    return [blob]
 
 
 def test_names_modes_and_links_survive(tmp_path: Path) -> None:
@@ -69,6 +69,6 @@ def test_an_invalid_entry_is_rejected(
             tar.addfile(member)
     (tmp_path / "blob").write_bytes(header("shop") + archive.getvalue())
     with pytest.raises(InvalidImageError):
-        unpack_layer(tmp_path / "blob", "shop", tmp_path / "target")
+        unpack_layer([tmp_path / "blob"], "shop", tmp_path / "target")
     assert [each.read_text() for each in outside.iterdir()] == ["intact"]
     assert stat.S_IMODE(outside.stat().st_mode) == 0o700

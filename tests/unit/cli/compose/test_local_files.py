@@ -54,7 +54,7 @@ class Planned:
         scratch = self._directory.with_name(f"unpacked-{layer.digest[-12:]}")
         blob = scratch.with_suffix(".blob")
         blob.write_bytes(b"".join(list(layer.image.parts.values())[-1]()))
-        return unpack_layer(blob, "shop", scratch)
+        return unpack_layer([blob], "shop", scratch)
 
 
 @pytest.fixture

@@ -1,0 +1,64 @@
+"""Recognizes the files that belong to the developer's machine and are not uploaded by default."""
+
+import os
+import re
+from enum import Enum, auto
+from pathlib import Path
+
+from diegod.models import limits
+from diegod.world.text_files import TextError, read_text
+
+_VERSION_CONTROL = frozenset({".git", ".hg", ".svn", ".jj", "_darcs"})
+_CLUTTER = frozenset({"__pycache__", ".DS_Store", ".mypy_cache", ".pytest_cache", ".ruff_cache"})
+_TEMPLATE_SUFFIXES = (".example", ".sample", ".template", ".dist", ".defaults", ".schema")
+#: Front-end tools copy variables with these prefixes into the code that browsers download.
+_PUBLIC_LINE = re.compile(
+    r"\s*(#.*|(export\s+)?"
+    r"((VITE|(NEXT_|NUXT_|EXPO_)?PUBLIC|REACT_APP|VUE_APP|GATSBY)_\w+|NODE_ENV|GENERATE_SOURCEMAP)"
+    r"\s*=.*)?"
+)
+
+
+class LocalKind(Enum):
+    VERSION_CONTROL = auto()
+    VARIABLES = auto()
+    DEPENDENCIES = auto()  # they were installed for another system
+    CLUTTER = auto()
+
+
+def local_kind(name: str, path: str, is_directory: bool) -> LocalKind | None:
+    """Return None for an ordinary file or directory. `path` is its local path."""
+    if name in _VERSION_CONTROL:
+        return LocalKind.VERSION_CONTROL
+    if name in _CLUTTER:
+        return LocalKind.CLUTTER
+    if name == "node_modules" or (is_directory and _is_virtualenv(path)):
+        return LocalKind.DEPENDENCIES
+    if not is_directory and _has_local_variables(name.lower(), path):
+        return LocalKind.VARIABLES
+    return None
+
+
+def can_be_included(name: str) -> bool:
+    """Whether a negated pattern can override `local_kind`."""
+    return name.lower() != ".env" and name not in _VERSION_CONTROL
+
+
+def _is_virtualenv(path: str) -> bool:
+    return any(os.path.exists(os.path.join(path, each)) for each in ("pyvenv.cfg", "conda-meta"))
+
+
+def _has_local_variables(name: str, path: str) -> bool:
+    if name == ".env.production":
+        return not _is_public(Path(path))
+    if name.startswith(".env."):
+        return not name.endswith(_TEMPLATE_SUFFIXES)
+    return name in (".env", ".envrc")
+
+
+def _is_public(path: Path) -> bool:
+    try:
+        text = read_text(path, limits.IGNORE_FILE_BYTES_MAX) if path.is_file() else "?"
+    except (TextError, OSError):
+        return False
+    return all(_PUBLIC_LINE.fullmatch(line) for line in text.split("\n"))

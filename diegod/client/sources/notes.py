@@ -1,0 +1,51 @@
+"""Collects what the user should know about the files that are or are not uploaded. Pure."""
+
+from collections import defaultdict
+from enum import Enum
+
+_PATHS_SHOWN = 5
+
+
+class Topic(Enum):
+    VARIABLES = (
+        "Not uploaded, because local variables can be secrets: {}. Set the app's variables with "
+        "`diegod app env`."
+    )
+    DEPENDENCIES = "Not uploaded, because the build installs the dependencies: {}."
+    VERSION_CONTROL = "Not uploaded, because it is version control data: {}."
+    GIT_IGNORED = (
+        "Not uploaded, because git ignores it: {}. To upload a path, add !PATH to .cfignore."
+    )
+    BUILD_OUTPUT = "Uploaded as with `cf push`, although git ignores it: {}."
+    DOCKER_CONTEXT = (
+        "Uploaded as with `docker build`, although git ignores it: {}. To exclude a path, add it "
+        "to .dockerignore."
+    )
+    OUTSIDE_LINK = (
+        "Uploaded as a symbolic link without its target, which is outside the directory: {}."
+    )
+    SPECIAL_FILE = "Not uploaded, because it is a socket, pipe or device: {}."
+
+
+class Notes:
+    def __init__(self) -> None:
+        self._paths: defaultdict[Topic, list[str]] = defaultdict(list)
+
+    def add(self, topic: Topic, path: str, is_directory: bool = False) -> None:
+        self._paths[topic].append(path + "/" * is_directory)
+
+    def sentences(self) -> list[str]:
+        return [
+            each.value.format(_listed(self._paths[each])) for each in Topic if self._paths[each]
+        ]
+
+
+def printable(path: str) -> str:
+    """Escape control characters, and bytes that are not UTF-8."""
+    return path if path.isprintable() else repr(path.encode("utf-8", "surrogateescape"))[1:]
+
+
+def _listed(paths: list[str]) -> str:
+    shown = sorted(paths, key=lambda path: path.rstrip("/").count("/"))[:_PATHS_SHOWN]
+    more = f" and {len(paths) - len(shown):,} more" if len(paths) > len(shown) else ""
+    return ", ".join(map(printable, shown)) + more

@@ -1,0 +1,153 @@
+"""Walks a source directory, and lists the entries to upload.
+
+Entries belong to root and have git's modes (644 or 755), so a checkout gives the same layer for
+every user, umask and operating system.
+"""
+
+import os
+import posixpath
+import stat
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+
+from diegod.client.file_layers import LayerEntry
+from diegod.client.sources import size_report
+from diegod.client.sources.git_rules import portable_name
+from diegod.client.sources.ignore_files import CFIGNORE, DOCKERIGNORE
+from diegod.client.sources.notes import Notes, Topic, printable
+from diegod.client.sources.selection import Scope, Selection
+from diegod.client.sources.tree import SourceError, SourceTree
+from diegod.models import limits
+from diegod.models.definitions.file_layers import ROOT
+
+DOCKERFILE = "Dockerfile"
+_HAS_MODES = os.name != "nt"
+_DIRECTORY_MODE = stat.S_IFDIR | 0o755
+_JUNCTION_TAG = 0xA0000003  # a Windows link to a directory
+
+
+def scan_source(
+    directory: Path, *, for_dockerfile: bool = False, dockerfile: str = DOCKERFILE
+) -> SourceTree:
+    """List the files to upload. Raises SourceError.
+
+    With `for_dockerfile`, they are the build context of `dockerfile`, which is a relative path.
+    """
+    top = Path(os.path.realpath(directory))
+    if not os.path.isdir(top):
+        raise SourceError(f"{directory} is not a directory")
+    return _Scan(top, dockerfile if for_dockerfile else "").run()
+
+
+class _Scan:
+    def __init__(self, top: Path, dockerfile: str) -> None:
+        self._top = top
+        self._notes = Notes()
+        self._selection = Selection(top, dockerfile, self._notes)
+        has_dockerignore = dockerfile and os.path.exists(top / DOCKERIGNORE)
+        self._ignore_file = DOCKERIGNORE if has_dockerignore else CFIGNORE
+        self._entries = [LayerEntry(ROOT, _DIRECTORY_MODE)]
+        self._directories = {""}
+
+    def run(self) -> SourceTree:
+        waiting = list(self._children("", str(self._top), self._selection.top))
+        while waiting:
+            path, local_path, outer = waiting.pop()
+            try:
+                waiting += self._visit(path, local_path, outer)
+            except FileNotFoundError:  # such as an editor's temporary file
+                continue
+            except OSError as error:
+                raise self._unreadable(local_path, error) from None
+            if len(self._entries) > limits.SOURCE_FILES_MAX + 1:
+                raise self._too_large(size_report.too_many_files(self._entries))
+        tree = SourceTree(self._top, self._entries, self._notes.sentences())
+        if tree.size > limits.SOURCE_MIB_MAX << 20:
+            raise self._too_large(size_report.too_many_bytes(self._entries))
+        return tree
+
+    def _children(
+        self, prefix: str, local_path: str, scope: Scope
+    ) -> Iterator[tuple[str, str, Scope]]:
+        """Yield them in reverse order, for a stack."""
+        try:
+            names = os.listdir(local_path)
+        except OSError as error:
+            raise self._unreadable(local_path, error) from None
+        for name in sorted(names, key=os.fsencode, reverse=True):
+            yield prefix + portable_name(name), os.path.join(local_path, name), scope
+
+    def _visit(self, path: str, local_path: str, outer: Scope) -> list[tuple[str, str, Scope]]:
+        """Add the entry if it is selected, and return its children."""
+        found = os.lstat(local_path)
+        is_link = (
+            stat.S_ISLNK(found.st_mode) or getattr(found, "st_reparse_tag", 0) == _JUNCTION_TAG
+        )
+        is_directory = stat.S_ISDIR(found.st_mode) and not is_link
+        scope = self._selection.select(outer, path, local_path, is_directory)
+        if scope is None:
+            return []
+        if is_directory:
+            if not scope.is_excluded:
+                self._add_directory(path)
+            git = scope.git and scope.git.enter(posixpath.basename(path), Path(local_path))
+            return list(self._children(f"{path}/", local_path, replace(scope, git=git)))
+        if is_link:
+            entry = LayerEntry(path, stat.S_IFLNK | 0o777, source=self._target(path, local_path))
+        elif stat.S_ISREG(found.st_mode):
+            entry = _file_entry(path, local_path, found, outer)
+        else:
+            self._notes.add(Topic.SPECIAL_FILE, path)
+            return []
+        self._add_directory(posixpath.dirname(path))
+        self._entries.append(entry)
+        return []
+
+    def _add_directory(self, path: str) -> None:
+        """Add a directory and its parents, which are missing if they are ignored."""
+        missing = []
+        while path not in self._directories:
+            self._directories.add(path)
+            missing.append(LayerEntry(path, _DIRECTORY_MODE))
+            path = posixpath.dirname(path)
+        self._entries += reversed(missing)
+
+    def _target(self, path: str, local_path: str) -> str:
+        """Return the target of a link. It is relative if it is inside the source directory."""
+        target, parent = os.readlink(local_path), os.path.dirname(local_path)
+        resolved = Path(os.path.realpath(local_path))
+        if not resolved.is_relative_to(self._top):
+            self._notes.add(Topic.OUTSIDE_LINK, path)
+        elif os.path.isabs(target) or _leaves(os.path.relpath(parent, self._top), target):
+            target = os.path.relpath(resolved, parent)
+        return portable_name(target).replace(os.sep, "/")
+
+    def _unreadable(self, local_path: str, error: OSError) -> SourceError:
+        return SourceError(
+            f"cannot read {printable(portable_name(local_path))}: "
+            f"{(error.strerror or str(error)).lower()}. Change its permissions, or add it to "
+            f"{self._ignore_file}"
+        )
+
+    def _too_large(self, problem: str) -> SourceError:
+        return SourceError(
+            f"{printable(portable_name(str(self._top)))} {problem}. Add what the app does not "
+            f"need to {self._ignore_file}, and store large data in a volume"
+        )
+
+
+def _leaves(parent: str, target: str) -> bool:
+    return os.path.normpath(os.path.join(parent, target)).split(os.sep)[0] == os.pardir
+
+
+def _file_entry(path: str, local_path: str, found: os.stat_result, outer: Scope) -> LayerEntry:
+    """Opens the file, so that an unreadable one is reported before the upload starts."""
+    with open(local_path, "rb", buffering=0) as file:
+        if _HAS_MODES:
+            is_executable = bool(found.st_mode & stat.S_IXUSR)
+        else:
+            is_marked = outer.git is not None and outer.git.is_executable(posixpath.basename(path))
+            is_executable = is_marked or file.read(4).startswith((b"#!", b"\x7fELF"))
+    mode = stat.S_IFREG | (0o755 if is_executable else 0o644)
+    return LayerEntry(path, mode, size=found.st_size, source=local_path)

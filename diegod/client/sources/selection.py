@@ -1,0 +1,123 @@
+"""Combines the ignore files and the defaults into one decision for each directory entry.
+
+docs/howto/push.md states these rules for users.
+"""
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from diegod.client.sources.dockerfile_sources import copied_paths
+from diegod.client.sources.git_rules import GitRules, git_rules
+from diegod.client.sources.ignore_files import (
+    CFIGNORE,
+    DOCKERIGNORE,
+    TopLevelRules,
+    docker_ignore_names,
+    read_cf_rules,
+    read_docker_rules,
+    read_ignore_file,
+)
+from diegod.client.sources.local_files import LocalKind, can_be_included, local_kind
+from diegod.client.sources.notes import Notes, Topic
+from diegod.client.sources.patterns import Pattern
+
+#: A Docker image does not need these files, so .dockerignore often lists them. Builders read them.
+_BUILD_SETTINGS = frozenset(
+    {"Procfile", "Aptfile", "runtime.txt", ".python-version", ".nvmrc", ".node-version"}
+)
+#: Users of `cf push` build these locally, and that command does not read .gitignore.
+_BUILD_OUTPUTS = frozenset({"dist", "build", "out", "public", "static", "target", "vendor"})
+#: They can contain passwords, and a static site would serve them. `cf push` omits them too.
+_MANIFESTS = frozenset({"manifest.yml", "manifest.yaml"})
+_TOPICS = {
+    LocalKind.VERSION_CONTROL: Topic.VERSION_CONTROL,
+    LocalKind.VARIABLES: Topic.VARIABLES,
+    LocalKind.DEPENDENCIES: Topic.DEPENDENCIES,
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Scope:
+    """The state of the rules at one entry."""
+
+    git: GitRules | None  # None: .gitignore does not apply here
+    top_level: Sequence[TopLevelRules]
+    is_excluded: bool = False  # a directory that is scanned only for entries that are included
+
+
+class Selection:
+    def __init__(self, directory: Path, dockerfile: str, notes: Notes) -> None:
+        """`dockerfile` is its relative path, or "" if a builder is used. Raises SourceError."""
+        names = docker_ignore_names(dockerfile) if dockerfile else [DOCKERIGNORE]
+        cf, docker = read_cf_rules(directory), read_docker_rules(directory, names)
+        self._notes = notes
+        self._has_cfignore = cf is not None
+        self._is_for_dockerfile = bool(dockerfile)
+        #: Docker does not read .gitignore, and the project has stated what its context is.
+        self._is_docker_context = bool(dockerfile and docker)
+        self._required: Collection[str] = _BUILD_SETTINGS
+        self._copied: Sequence[Pattern] = ()
+        if dockerfile:
+            self._required = {dockerfile, "Procfile", *([docker.name] if docker else [])}
+            self._copied = list(copied_paths(read_ignore_file(directory / dockerfile) or ""))
+        self.top = Scope(git_rules(directory), [each for each in (cf, docker) if each])
+
+    def select(self, outer: Scope, path: str, local_path: str, is_directory: bool) -> Scope | None:
+        """Return None if neither the entry nor anything in it is uploaded."""
+        top_level = [rules.at(path, is_directory) for rules in outer.top_level]
+        scope = Scope(outer.git, top_level)
+        if self._is_local(scope, path, local_path, is_directory):
+            return None
+        if self._is_required(scope, path):
+            return scope
+        if ignoring := [rules for rules in top_level if rules.ignores]:
+            is_needed = all(rules.may_include_below(path) for rules in ignoring)
+            is_needed = is_needed or any(each.startswith(f"{path}/") for each in self._required)
+            return replace(scope, is_excluded=True) if is_directory and is_needed else None
+        return self._apply_gitignore(scope, path, is_directory)
+
+    def _is_required(self, scope: Scope, path: str) -> bool:
+        if path not in self._required:
+            return False
+        is_cf_ignored = any(each.name == CFIGNORE and each.ignores for each in scope.top_level)
+        return self._is_for_dockerfile or not is_cf_ignored
+
+    def _is_local(self, scope: Scope, path: str, local_path: str, is_directory: bool) -> bool:
+        name = path.rpartition("/")[2]
+        kind = local_kind(name, local_path, is_directory)
+        is_manifest = path in _MANIFESTS and not self._is_for_dockerfile
+        if kind is None and not is_manifest:
+            return False
+        is_named = any(rules.includes_by_name(name) for rules in scope.top_level) or (
+            kind is LocalKind.DEPENDENCIES and any(name in c.glob.split("/") for c in self._copied)
+        )
+        if is_named and can_be_included(name):
+            return False
+        if kind in _TOPICS:
+            self._notes.add(_TOPICS[kind], path, is_directory)
+        return True
+
+    def _apply_gitignore(self, scope: Scope, path: str, is_directory: bool) -> Scope | None:
+        if scope.git is None:
+            return scope
+        cf = scope.top_level[0] if self._has_cfignore else None
+        if (cf and cf.includes) or any(each.matches(path, is_directory) for each in self._copied):
+            return replace(scope, git=None)
+        is_ignored = scope.git.ignores(path.rpartition("/")[2], is_directory)
+        if self._is_docker_context or (cf and is_directory and path in _BUILD_OUTPUTS):
+            if is_ignored:
+                topic = Topic.DOCKER_CONTEXT if self._is_docker_context else Topic.BUILD_OUTPUT
+                self._notes.add(topic, path, is_directory)
+            return scope if self._is_docker_context and not is_ignored else replace(scope, git=None)
+        if not is_ignored:
+            return scope
+        if is_directory and self._may_include_below(cf, path):
+            return replace(scope, is_excluded=True)
+        if cf or self._is_for_dockerfile:
+            self._notes.add(Topic.GIT_IGNORED, path, is_directory)
+        return None
+
+    def _may_include_below(self, cf: TopLevelRules | None, directory: str) -> bool:
+        is_copied = any(each.may_match_below(directory) for each in self._copied)
+        return is_copied or bool(cf and cf.may_include_below(directory))
