@@ -131,6 +131,26 @@ class AppConfig(_message.Message):
         def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
         def WhichOneof(self, oneof_group: _Never) -> None: ...
 
+    @_typing.final
+    class ManifestVariablesEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        value: _builtins.str
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: _builtins.str = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
     ENVIRONMENT_VARIABLES_FIELD_NUMBER: _builtins.int
     SECRETS_FIELD_NUMBER: _builtins.int
     PROCESSES_FIELD_NUMBER: _builtins.int
@@ -138,6 +158,7 @@ class AppConfig(_message.Message):
     ROUTES_FIELD_NUMBER: _builtins.int
     NO_ROUTE_FIELD_NUMBER: _builtins.int
     BUILD_FIELD_NUMBER: _builtins.int
+    MANIFEST_VARIABLES_FIELD_NUMBER: _builtins.int
     release_command: _builtins.str
     """A shell command that runs once before the rollout. Empty: none"""
     no_route: _builtins.bool
@@ -156,6 +177,10 @@ class AppConfig(_message.Message):
 
     @_builtins.property
     def build(self) -> Global___BuildConfig: ...
+    @_builtins.property
+    def manifest_variables(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
+        """The variables of manifest.yml at the last push. The next push applies only those that have changed since."""
+
     def __init__(
         self,
         *,
@@ -166,10 +191,11 @@ class AppConfig(_message.Message):
         routes: _definition_pb2.Routes | None = ...,
         no_route: _builtins.bool = ...,
         build: Global___BuildConfig | None = ...,
+        manifest_variables: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["build", b"build", "routes", b"routes"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["build", b"build", "environment_variables", b"environment_variables", "no_route", b"no_route", "processes", b"processes", "release_command", b"release_command", "routes", b"routes", "secrets", b"secrets"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["build", b"build", "environment_variables", b"environment_variables", "manifest_variables", b"manifest_variables", "no_route", b"no_route", "processes", b"processes", "release_command", b"release_command", "routes", b"routes", "secrets", b"secrets"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -193,7 +219,7 @@ class AppProcess(_message.Message):
         HTTP: AppProcess._HealthCheck.ValueType  # 3
 
     class HealthCheck(_HealthCheck, metaclass=_HealthCheckEnumTypeWrapper):
-        """How an instance is checked. DEFAULT: PORT for `web`, otherwise PROCESS."""
+        """How an instance is checked. DEFAULT: for `web`, PORT after a first HTTP response; otherwise PROCESS."""
 
     DEFAULT: AppProcess.HealthCheck.ValueType  # 0
     PORT: AppProcess.HealthCheck.ValueType  # 1
@@ -209,6 +235,12 @@ class AppProcess(_message.Message):
     HEALTH_CHECK_PATH_FIELD_NUMBER: _builtins.int
     HEALTH_CHECK_TIMEOUT_MS_FIELD_NUMBER: _builtins.int
     START_TIMEOUT_MS_FIELD_NUMBER: _builtins.int
+    HEALTH_CHECK_INTERVAL_MS_FIELD_NUMBER: _builtins.int
+    READINESS_CHECK_FIELD_NUMBER: _builtins.int
+    READINESS_CHECK_PATH_FIELD_NUMBER: _builtins.int
+    READINESS_CHECK_TIMEOUT_MS_FIELD_NUMBER: _builtins.int
+    READINESS_CHECK_INTERVAL_MS_FIELD_NUMBER: _builtins.int
+    SIDECARS_FIELD_NUMBER: _builtins.int
     type: _builtins.str
     """Such as "web" or "worker" """
     command: _builtins.str
@@ -222,6 +254,15 @@ class AppProcess(_message.Message):
     """With HTTP: the path to request. Empty: "/" """
     health_check_timeout_ms: _builtins.int
     start_timeout_ms: _builtins.int
+    health_check_interval_ms: _builtins.int
+    readiness_check: Global___AppProcess.HealthCheck.ValueType
+    """PORT or HTTP: an instance receives requests only while this check passes"""
+    readiness_check_path: _builtins.str
+    """With HTTP: the path to request. Empty: "/" """
+    readiness_check_timeout_ms: _builtins.int
+    readiness_check_interval_ms: _builtins.int
+    @_builtins.property
+    def sidecars(self) -> _containers.RepeatedCompositeFieldContainer[Global___AppSidecar]: ...
     def __init__(
         self,
         *,
@@ -234,23 +275,37 @@ class AppProcess(_message.Message):
         health_check_path: _builtins.str = ...,
         health_check_timeout_ms: _builtins.int | None = ...,
         start_timeout_ms: _builtins.int | None = ...,
+        health_check_interval_ms: _builtins.int | None = ...,
+        readiness_check: Global___AppProcess.HealthCheck.ValueType = ...,
+        readiness_check_path: _builtins.str = ...,
+        readiness_check_timeout_ms: _builtins.int | None = ...,
+        readiness_check_interval_ms: _builtins.int | None = ...,
+        sidecars: _abc.Iterable[Global___AppSidecar] | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_disk_mb", b"_disk_mb", "_health_check_timeout_ms", b"_health_check_timeout_ms", "_instances", b"_instances", "_memory_mb", b"_memory_mb", "_start_timeout_ms", b"_start_timeout_ms", "disk_mb", b"disk_mb", "health_check_timeout_ms", b"health_check_timeout_ms", "instances", b"instances", "memory_mb", b"memory_mb", "start_timeout_ms", b"start_timeout_ms"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_disk_mb", b"_disk_mb", "_health_check_interval_ms", b"_health_check_interval_ms", "_health_check_timeout_ms", b"_health_check_timeout_ms", "_instances", b"_instances", "_memory_mb", b"_memory_mb", "_readiness_check_interval_ms", b"_readiness_check_interval_ms", "_readiness_check_timeout_ms", b"_readiness_check_timeout_ms", "_start_timeout_ms", b"_start_timeout_ms", "disk_mb", b"disk_mb", "health_check_interval_ms", b"health_check_interval_ms", "health_check_timeout_ms", b"health_check_timeout_ms", "instances", b"instances", "memory_mb", b"memory_mb", "readiness_check_interval_ms", b"readiness_check_interval_ms", "readiness_check_timeout_ms", b"readiness_check_timeout_ms", "start_timeout_ms", b"start_timeout_ms"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_disk_mb", b"_disk_mb", "_health_check_timeout_ms", b"_health_check_timeout_ms", "_instances", b"_instances", "_memory_mb", b"_memory_mb", "_start_timeout_ms", b"_start_timeout_ms", "command", b"command", "disk_mb", b"disk_mb", "health_check", b"health_check", "health_check_path", b"health_check_path", "health_check_timeout_ms", b"health_check_timeout_ms", "instances", b"instances", "memory_mb", b"memory_mb", "start_timeout_ms", b"start_timeout_ms", "type", b"type"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_disk_mb", b"_disk_mb", "_health_check_interval_ms", b"_health_check_interval_ms", "_health_check_timeout_ms", b"_health_check_timeout_ms", "_instances", b"_instances", "_memory_mb", b"_memory_mb", "_readiness_check_interval_ms", b"_readiness_check_interval_ms", "_readiness_check_timeout_ms", b"_readiness_check_timeout_ms", "_start_timeout_ms", b"_start_timeout_ms", "command", b"command", "disk_mb", b"disk_mb", "health_check", b"health_check", "health_check_interval_ms", b"health_check_interval_ms", "health_check_path", b"health_check_path", "health_check_timeout_ms", b"health_check_timeout_ms", "instances", b"instances", "memory_mb", b"memory_mb", "readiness_check", b"readiness_check", "readiness_check_interval_ms", b"readiness_check_interval_ms", "readiness_check_path", b"readiness_check_path", "readiness_check_timeout_ms", b"readiness_check_timeout_ms", "sidecars", b"sidecars", "start_timeout_ms", b"start_timeout_ms", "type", b"type"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__disk_mb: _TypeAlias = _typing.Literal["disk_mb"]  # noqa: Y015
     _WhichOneofArgType__disk_mb: _TypeAlias = _typing.Literal["_disk_mb", b"_disk_mb"]  # noqa: Y015
+    _WhichOneofReturnType__health_check_interval_ms: _TypeAlias = _typing.Literal["health_check_interval_ms"]  # noqa: Y015
+    _WhichOneofArgType__health_check_interval_ms: _TypeAlias = _typing.Literal["_health_check_interval_ms", b"_health_check_interval_ms"]  # noqa: Y015
     _WhichOneofReturnType__health_check_timeout_ms: _TypeAlias = _typing.Literal["health_check_timeout_ms"]  # noqa: Y015
     _WhichOneofArgType__health_check_timeout_ms: _TypeAlias = _typing.Literal["_health_check_timeout_ms", b"_health_check_timeout_ms"]  # noqa: Y015
     _WhichOneofReturnType__instances: _TypeAlias = _typing.Literal["instances"]  # noqa: Y015
     _WhichOneofArgType__instances: _TypeAlias = _typing.Literal["_instances", b"_instances"]  # noqa: Y015
     _WhichOneofReturnType__memory_mb: _TypeAlias = _typing.Literal["memory_mb"]  # noqa: Y015
     _WhichOneofArgType__memory_mb: _TypeAlias = _typing.Literal["_memory_mb", b"_memory_mb"]  # noqa: Y015
+    _WhichOneofReturnType__readiness_check_interval_ms: _TypeAlias = _typing.Literal["readiness_check_interval_ms"]  # noqa: Y015
+    _WhichOneofArgType__readiness_check_interval_ms: _TypeAlias = _typing.Literal["_readiness_check_interval_ms", b"_readiness_check_interval_ms"]  # noqa: Y015
+    _WhichOneofReturnType__readiness_check_timeout_ms: _TypeAlias = _typing.Literal["readiness_check_timeout_ms"]  # noqa: Y015
+    _WhichOneofArgType__readiness_check_timeout_ms: _TypeAlias = _typing.Literal["_readiness_check_timeout_ms", b"_readiness_check_timeout_ms"]  # noqa: Y015
     _WhichOneofReturnType__start_timeout_ms: _TypeAlias = _typing.Literal["start_timeout_ms"]  # noqa: Y015
     _WhichOneofArgType__start_timeout_ms: _TypeAlias = _typing.Literal["_start_timeout_ms", b"_start_timeout_ms"]  # noqa: Y015
     @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__disk_mb) -> _WhichOneofReturnType__disk_mb | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__health_check_interval_ms) -> _WhichOneofReturnType__health_check_interval_ms | None: ...
     @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__health_check_timeout_ms) -> _WhichOneofReturnType__health_check_timeout_ms | None: ...
     @_typing.overload
@@ -258,9 +313,38 @@ class AppProcess(_message.Message):
     @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__memory_mb) -> _WhichOneofReturnType__memory_mb | None: ...
     @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__readiness_check_interval_ms) -> _WhichOneofReturnType__readiness_check_interval_ms | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__readiness_check_timeout_ms) -> _WhichOneofReturnType__readiness_check_timeout_ms | None: ...
+    @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__start_timeout_ms) -> _WhichOneofReturnType__start_timeout_ms | None: ...
 
 Global___AppProcess: _TypeAlias = AppProcess  # noqa: Y015
+
+@_typing.final
+class AppSidecar(_message.Message):
+    """An additional process in each instance of a process type."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NAME_FIELD_NUMBER: _builtins.int
+    COMMAND_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    command: _builtins.str
+    """A shell command"""
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        command: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["command", b"command", "name", b"name"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___AppSidecar: _TypeAlias = AppSidecar  # noqa: Y015
 
 @_typing.final
 class BuildConfig(_message.Message):

@@ -1,0 +1,166 @@
+"""Merges the sources of an app's configuration. Pure.
+
+From the lowest precedence to the highest: the previous release, the builder's detected processes,
+the Procfile, the manifest, and the flags. There are three exceptions:
+
+- Process types, commands and sidecars never come from the previous release, so what is removed from
+  the source disappears.
+- A Procfile that has a process type replaces all detected processes.
+- A variable of the manifest applies only when it is new or has changed in the manifest. So a value
+  that was set with `app env` survives a push.
+"""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+
+from diegod.specs.apps.procfile import RELEASE, WEB, Procfile
+from diegod.v1.app_pb2 import AppConfig, AppProcess, BuildConfig
+from diegod.v1.definition_pb2 import SecretReference
+
+#: As `detected`, for an image that has its own command, such as that of a Dockerfile.
+IMAGE_COMMAND: Mapping[str, str] = {WEB: ""}
+
+
+class AppConfigError(Exception):
+    """The sources do not describe an app that can run. The message has the cause and the fix."""
+
+
+@dataclass(frozen=True)
+class MergedConfig:
+    config: AppConfig
+    notes: tuple[str, ...] = ()  # what the user may not expect, to show before the build
+
+
+def merge_build(*layers: AppConfig | None) -> BuildConfig:
+    """Merge the build settings of (previous, manifest, flags), which select the builder."""
+    build = BuildConfig()
+    for layer in filter(None, layers):
+        build.builder = layer.build.builder or build.builder
+        build.base_image = layer.build.base_image or build.base_image
+        for name in ("memory_mb", "timeout_ms"):
+            if layer.build.HasField(name):
+                setattr(build, name, getattr(layer.build, name))
+        _merge_environment(build, layer.build)
+    return build
+
+
+def merge_config(
+    *,
+    previous: AppConfig | None = None,
+    detected: Mapping[str, str],
+    procfile: Procfile | None = None,
+    manifest: AppConfig | None = None,
+    flags: AppConfig | None = None,
+) -> MergedConfig:
+    """Return the configuration of a push. Raises AppConfigError.
+
+    `manifest` and `flags` have only the fields that were specified.
+    """
+    previous, flags = previous or AppConfig(), flags or AppConfig()
+    config = AppConfig(build=merge_build(previous, manifest, flags))
+    _merge_environment(config, previous)
+    config.manifest_variables.update(previous.manifest_variables)
+    notes = [] if manifest is None else _apply_manifest_variables(config, manifest, flags)
+    _merge_environment(config, flags)
+    layers = (manifest or AppConfig(), flags)
+    for layer in (previous, *layers):
+        _merge_routes(config, layer)
+    commands = _commands(detected, procfile, layers)
+    config.release_command = commands.pop(RELEASE, "")
+    if not commands:
+        raise AppConfigError(
+            "the app has no start command. Add a file named Procfile with the line "
+            "`web: COMMAND`, where COMMAND listens on $PORT"
+        )
+    for name in sorted(commands, key=lambda name: (name != WEB, name)):
+        config.processes.append(_process(name, commands[name], previous, layers))
+    notes += _unused_settings(config, layers)
+    return MergedConfig(config, tuple(notes))
+
+
+def process_of(config: AppConfig | None, process_type: str) -> AppProcess | None:
+    processes = config.processes if config else ()
+    return next((each for each in processes if each.type == process_type), None)
+
+
+def _merge_environment(into: AppConfig | BuildConfig, layer: AppConfig | BuildConfig) -> None:
+    """A variable replaces a secret that sets the same variable, and the reverse."""
+    replaced = {*layer.environment_variables, *map(_target, layer.secrets)}
+    secrets = [each for each in into.secrets if _target(each) not in replaced]
+    del into.secrets[:]
+    into.secrets.extend([*secrets, *layer.secrets])
+    for secret in layer.secrets:
+        into.environment_variables.pop(secret.environment_variable, "")
+    into.environment_variables.update(layer.environment_variables)
+
+
+def _target(secret: SecretReference) -> str:
+    return secret.environment_variable or secret.path
+
+
+def _apply_manifest_variables(
+    config: AppConfig, manifest: AppConfig, flags: AppConfig
+) -> list[str]:
+    """Apply what has changed in the manifest since the last push, and return notes."""
+    before, now = dict(config.manifest_variables), manifest.environment_variables
+    for name, value in before.items():
+        if name not in now and config.environment_variables.get(name) == value:
+            del config.environment_variables[name]
+    changed = {name: value for name, value in now.items() if before.get(name) != value}
+    _merge_environment(config, AppConfig(environment_variables=changed, secrets=manifest.secrets))
+    config.manifest_variables.clear()
+    config.manifest_variables.update(now)
+    return [
+        f"{name} was changed after the manifest set it, so the manifest's value is not applied. "
+        "Change it with `diegod app env`"
+        for name in sorted(now)
+        if config.environment_variables.get(name) != now[name]
+        and name not in flags.environment_variables
+    ]
+
+
+def _merge_routes(config: AppConfig, layer: AppConfig) -> None:
+    if layer.routes.http or layer.routes.tcp:
+        config.routes.CopyFrom(layer.routes)
+        config.no_route = layer.no_route
+    elif layer.no_route:
+        config.ClearField("routes")
+        config.no_route = True
+
+
+def _commands(
+    detected: Mapping[str, str], procfile: Procfile | None, layers: tuple[AppConfig, ...]
+) -> dict[str, str]:
+    commands = dict(procfile.processes if procfile and procfile.processes else detected)
+    if procfile and procfile.release_command:
+        commands[RELEASE] = procfile.release_command
+    for layer in layers:
+        commands |= {each.type: each.command for each in layer.processes if each.command}
+        if layer.release_command:
+            commands[RELEASE] = layer.release_command
+    return commands
+
+
+def _process(
+    name: str, command: str, previous: AppConfig, layers: tuple[AppConfig, ...]
+) -> AppProcess:
+    process = AppProcess(type=name)
+    if old := process_of(previous, name):
+        process.CopyFrom(old)
+        process.ClearField("sidecars")
+    for layer in layers:
+        if given := process_of(layer, name):
+            if given.sidecars:
+                process.ClearField("sidecars")
+            process.MergeFrom(given)
+    process.command = command
+    return process
+
+
+def _unused_settings(config: AppConfig, layers: tuple[AppConfig, ...]) -> Iterator[str]:
+    named = dict.fromkeys(each.type for layer in layers for each in layer.processes)
+    for name in named:
+        if process_of(config, name) is None:
+            yield f"the settings for {name} are ignored, because that process type has no command"
+    if process_of(config, WEB) is None and (config.routes.http or config.routes.tcp):
+        yield "the routes are ignored, because the app has no web process"

@@ -1,0 +1,244 @@
+"""Converts a release to the definitions of its LRPs and tasks. Pure.
+
+The release sets an LRP's image, command, variables and secrets. It sets the number of instances,
+the sizes, the checks and the routes only where they differ from the previous release. Everything
+else that was set on the LRP, such as autoscaling or a volume, is retained.
+"""
+
+import shlex
+from collections.abc import Mapping, Sequence
+
+from diegod.models import limits
+from diegod.models.validation.defaults import fill_defaults
+from diegod.specs.apps.config import process_of
+from diegod.specs.apps.process_checks import check_definition, checks_port
+from diegod.specs.apps.procfile import WEB
+from diegod.specs.apps.shell_commands import run_action
+from diegod.specs.apps.web_routes import AppIngress, web_routes
+from diegod.v1.app_pb2 import AppConfig, AppProcess, Release
+from diegod.v1.definition_pb2 import (
+    Action,
+    CheckDefinition,
+    HttpRoute,
+    LrpDefinition,
+    Routes,
+    RunAction,
+    SecretReference,
+    TaskDefinition,
+    UpdatePolicy,
+)
+from diegod.v1.record_pb2 import DesiredLrp
+
+APP_PORT = 8080
+APP_MEMORY_MB = 512
+RELEASE_TIMEOUT_MS = limits.HOUR_MS
+DOCKERFILE_BUILDER = "dockerfile"
+
+_STOP_TIMEOUT_MS = 30_000
+#: A new instance is healthy before an old one stops, so that one instance is enough.
+_UPDATE = UpdatePolicy(order=UpdatePolicy.START_FIRST, max_unavailable=0, min_healthy_ms=2000)
+#: Of several exposed ports, these are the most likely to serve HTTP.
+_HTTP_PORTS = (APP_PORT, 80, 8000, 3000, 5000)
+#: What a task needs to reach the same files and services as the app's LRP.
+_INHERITED = ("networks", "egress_rules", "extra_hosts", "placement_tags", "volume_mounted_files")
+
+
+def lrp_name(app: str, process_type: str) -> str:
+    return app if process_type == WEB else f"{app}-{process_type}"
+
+
+def has_own_image(release: Release) -> bool:
+    """Whether the user made the image, so that its EXPOSE applies and it may lack a shell."""
+    return release.builder in ("", DOCKERFILE_BUILDER)
+
+
+def lrp_definitions(
+    release: Release,
+    *,
+    present: Mapping[str, DesiredLrp] | None = None,
+    previous: AppConfig | None = None,
+    exposed_ports: Sequence[int] = (),
+    ingress: AppIngress | None = None,
+    instances: Mapping[str, int] | None = None,
+) -> dict[str, LrpDefinition]:
+    """Return the definition of each process type. Desire them with `by_name`.
+
+    `present`: the app's LRPs with their definitions, by name. `previous`: the configuration of the
+    current release. `instances`: counts by process type that apply even if they have not changed.
+    """
+    definitions = {}
+    for process in release.config.processes:
+        lrp = (present or {}).get(lrp_name(release.app, process.type)) or DesiredLrp()
+        before = process_of(previous, process.type) if lrp.HasField("definition") else None
+        definition = _base(release, process, lrp)
+        _set_sizes(definition, process, before)
+        if process.type in (instances or {}):
+            definition.instances = (instances or {})[process.type]
+        if process.type == WEB:
+            routes = web_routes(
+                release.config, previous or AppConfig(), lrp, ingress or AppIngress()
+            )
+            definition.ClearField("routes")
+            if routes.http or routes.tcp:
+                definition.routes.CopyFrom(routes)
+        port = _port(release, exposed_ports if has_own_image(release) else ())
+        _set_port_and_checks(definition, process, before, port, release.config)
+        fill_defaults(definition)
+        definitions[process.type] = definition
+    return definitions
+
+
+def release_task(
+    release: Release, *, guid: str, like: LrpDefinition | None = None
+) -> TaskDefinition | None:
+    """Return the task of the release command, if there is one.
+
+    `like`: the LRP whose memory, volumes and networks the task gets, usually that of `web`.
+    """
+    if not release.config.release_command:
+        return None
+    run = run_action(release.config.release_command, may_lack_shell=has_own_image(release))
+    task = _task(release, guid, run, like)
+    task.execution_timeout_ms = RELEASE_TIMEOUT_MS
+    return task
+
+
+def one_off_task(
+    release: Release, command: Sequence[str], *, guid: str, like: LrpDefinition | None = None
+) -> TaskDefinition:
+    """Return the task of `app run`. A single word is a process type or a shell command."""
+    if len(command) != 1:
+        line = shlex.join(command)
+    elif process := process_of(release.config, command[0]):
+        line = process.command
+    else:
+        line = command[0]
+    run = run_action(line, may_lack_shell=has_own_image(release), is_attached=True)
+    return _task(release, guid, run, like)
+
+
+def _base(release: Release, process: AppProcess, lrp: DesiredLrp) -> LrpDefinition:
+    definition = LrpDefinition(
+        memory_mb=APP_MEMORY_MB, stop_timeout_ms=_STOP_TIMEOUT_MS, update=_UPDATE
+    )
+    if lrp.HasField("definition"):
+        definition.CopyFrom(lrp.definition)
+        definition.instances = lrp.instances
+    else:
+        definition.process_guid = lrp_name(release.app, process.type)
+    for name in ("environment_variables", "secrets", "sidecars"):
+        definition.ClearField(name)
+    _set_release(definition, release)
+    run = run_action(process.command, may_lack_shell=has_own_image(release))
+    run.user, run.dir = definition.action.run.user, definition.action.run.dir
+    definition.action.run.CopyFrom(run)
+    for sidecar in process.sidecars:
+        definition.sidecars.add(name=sidecar.name, action=Action(run=run_action(sidecar.command)))
+    return definition
+
+
+def _set_release(definition: LrpDefinition | TaskDefinition, release: Release) -> None:
+    definition.app, definition.domain = release.app, release.domain
+    definition.rootfs = release.image
+    definition.environment_variables.update(release.config.environment_variables)
+    definition.secrets.extend(release.config.secrets)
+
+
+def _set_sizes(definition: LrpDefinition, process: AppProcess, before: AppProcess | None) -> None:
+    for name in ("instances", "memory_mb", "disk_mb", "start_timeout_ms"):
+        now = getattr(process, name) if process.HasField(name) else None
+        old = getattr(before, name) if before and before.HasField(name) else None
+        if now == old:
+            continue
+        if now is not None:
+            setattr(definition, name, now)
+        elif name == "memory_mb":
+            definition.memory_mb = APP_MEMORY_MB
+        elif name != "instances":
+            definition.ClearField(name)
+
+
+def _port(release: Release, exposed: Sequence[int]) -> int:
+    given = release.config.environment_variables.get("PORT", "")
+    if (
+        given.isascii()
+        and given.isdigit()
+        and len(given) <= 5
+        and 0 < int(given) <= limits.PORT_MAX
+    ):
+        return int(given)
+    return next((each for each in _HTTP_PORTS if each in exposed), min(exposed, default=APP_PORT))
+
+
+def _set_port_and_checks(
+    definition: LrpDefinition,
+    process: AppProcess,
+    before: AppProcess | None,
+    port: int,
+    config: AppConfig,
+) -> None:
+    is_web = process.type == WEB
+    is_worker = config.no_route and process.health_check == AppProcess.PROCESS
+    listens = (is_web and not is_worker) or checks_port(process) or definition.HasField("routes")
+    sets_port = any(each.environment_variable == "PORT" for each in definition.secrets)
+    if (is_web or listens) and not sets_port:
+        definition.environment_variables["PORT"] = str(port)
+    has_moved = listens and _set_first_port(definition, port)
+    serves_http = is_web and _serves_http(definition.routes, config)
+
+    def checks_of(each: AppProcess) -> CheckDefinition:
+        return check_definition(each, port if listens else 0, serves_http=serves_http)
+
+    checks = checks_of(process)
+    if before is None or has_moved or checks != checks_of(before):
+        definition.ClearField("check_definition")
+        if checks.ByteSize():
+            definition.check_definition.CopyFrom(checks)
+    elif not serves_http and definition.check_definition.startup_checks:
+        _remove_first_response_check(definition, process, port)
+
+
+def _remove_first_response_check(definition: LrpDefinition, process: AppProcess, port: int) -> None:
+    """The process no longer has an HTTP/1 route, so it may not respond to that check."""
+    default = LrpDefinition(check_definition=check_definition(process, port, serves_http=True))
+    fill_defaults(default)
+    if definition.check_definition.startup_checks == default.check_definition.startup_checks:
+        definition.check_definition.ClearField("startup_checks")
+
+
+def _set_first_port(definition: LrpDefinition, port: int) -> bool:
+    """Make `port` the first port, with the routes to it. Return whether that was a change."""
+    old = definition.ports[0].container_port if definition.ports else 0
+    if old == port:
+        return False
+    others = [each for each in definition.ports[1:] if each.container_port != port]
+    del definition.ports[:]
+    definition.ports.add(container_port=port)
+    definition.ports.extend(others)
+    for http in definition.routes.http:
+        http.port = port if http.port == old else http.port
+    for tcp in definition.routes.tcp:
+        tcp.port = port if tcp.port == old else tcp.port
+    return True
+
+
+def _serves_http(routes: Routes, config: AppConfig) -> bool:
+    if routes.http:
+        return any(each.protocol == HttpRoute.HTTP1 for each in routes.http)
+    return not routes.tcp and not config.no_route
+
+
+def _task(
+    release: Release, guid: str, run: RunAction, like: LrpDefinition | None
+) -> TaskDefinition:
+    task = TaskDefinition(task_guid=guid, action=Action(run=run), memory_mb=APP_MEMORY_MB)
+    _set_release(task, release)
+    for secret in task.secrets:
+        secret.on_change = SecretReference.NOTHING
+    if like is not None:
+        task.memory_mb = like.memory_mb or APP_MEMORY_MB
+        task.action.run.user, task.action.run.dir = like.action.run.user, like.action.run.dir
+        task.volume_mounts.extend(like.volume_mounts)
+        for name in _INHERITED:
+            getattr(task, name).extend(getattr(like, name))
+    return task

@@ -1,0 +1,70 @@
+"""Combines the routes of a release with those that its `web` LRP already has. Pure."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from diegod.models.network.route_options import same_route
+from diegod.models.network.routes import claims, http_claim
+from diegod.v1.app_pb2 import AppConfig
+from diegod.v1.definition_pb2 import HttpRoute, Routes, TcpRoute
+from diegod.v1.record_pb2 import DesiredLrp
+
+
+@dataclass(frozen=True)
+class AppIngress:
+    """What the cluster's routers offer to an app."""
+
+    default_hostname: str = ""  # the route of an app that has no other. Empty: none
+    #: Whether the routers have a certificate for a host name. Its route then redirects to HTTPS.
+    has_certificate: Callable[[str], bool] = lambda hostname: False
+
+
+def web_routes(
+    config: AppConfig, previous: AppConfig, present: DesiredLrp, ingress: AppIngress
+) -> Routes:
+    """Return the routes. Routes and options that were set on the LRP directly are retained."""
+    stored = Routes() if config.no_route and not previous.no_route else present.definition.routes
+    removed = set(claims(previous.routes)) - set(claims(config.routes))
+    routes = {_claim(each): each for each in _each(stored) if _claim(each) not in removed}
+    for route in _each(config.routes):
+        if isinstance(route, HttpRoute):
+            routes[_claim(route)] = _with_options(route, previous.routes, stored)
+        else:
+            routes.setdefault(_claim(route), route)
+    if not routes and not config.no_route and ingress.default_hostname:
+        default = HttpRoute(hostname=ingress.default_hostname)
+        routes[_claim(default)] = default
+    for claim in set(present.routes_moved_out) - set(claims(stored)):
+        routes.pop(claim, None)
+    merged = Routes(
+        http=[each for each in routes.values() if isinstance(each, HttpRoute)],
+        tcp=[each for each in routes.values() if isinstance(each, TcpRoute)],
+    )
+    for http in merged.http:
+        is_open = not http.HasField("https_redirect") and http.protocol != HttpRoute.TLS
+        if is_open and ingress.has_certificate(http.hostname):
+            http.https_redirect = True
+    return merged
+
+
+def _each(routes: Routes) -> list[HttpRoute | TcpRoute]:
+    return [*routes.http, *routes.tcp]
+
+
+def _claim(route: HttpRoute | TcpRoute) -> str:
+    if isinstance(route, HttpRoute):
+        return http_claim(route.hostname, route.path)
+    return next(claims(Routes(tcp=[route])))
+
+
+def _with_options(route: HttpRoute, previous: Routes, stored: Routes) -> HttpRoute:
+    """Return the stored route with the options that have changed since the previous release."""
+    if (old := same_route(route, stored)) is None:
+        return route
+    before = dict((same_route(route, previous) or HttpRoute()).ListFields())
+    now = dict(route.ListFields())
+    values = {field.name: value for field, value in old.ListFields()}
+    for field in before.keys() - now.keys():
+        values.pop(field.name, None)
+    values |= {field.name: value for field, value in now.items() if before.get(field) != value}
+    return HttpRoute(**values)
