@@ -135,11 +135,14 @@ class Haproxy:
             await self._delete_servers()
         await self._limit_old_processes()
 
-    async def count(self, tally: ProxyTally, owner: Callable[[str], str]) -> None:
-        """Take what has come since the last time; nothing where HAProxy does not answer."""
-        with suppress(runtime.RuntimeRefusedError):
+    async def count(self, tally: ProxyTally, owner: Callable[[str], str]) -> bool:
+        """Add the requests since the last call to `tally`. Return whether HAProxy responded."""
+        try:
             [(_, said)] = await runtime.ask(self._control, [COMMAND])
-            tally.take(self._pid, read_counts(said), owner)
+        except runtime.RuntimeRefusedError:
+            return False
+        tally.take(self._pid, read_counts(said), owner)
+        return True
 
     async def info(self) -> dict[str, str]:
         """The counters of `show info` by name, or nothing if HAProxy does not respond."""

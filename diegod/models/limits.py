@@ -146,7 +146,7 @@ MIN_HEALTHY_MS_MAX = DAY_MS  # `min_healthy_ms` of an update
 PROGRESS_DEADLINE_MS_MIN = 1000
 PROGRESS_DEADLINE_MS_MAX = 30 * DAY_MS  # `progress_deadline_ms` of an update
 AUTOSCALE_WINDOW_MS_MIN = 5000  # `scale_up_window_ms` and `scale_down_window_ms` of `autoscale`
-AUTOSCALE_WINDOW_MS_MAX = DAY_MS  # `scale_up_window_ms` and `scale_down_window_ms` of `autoscale`
+AUTOSCALE_WINDOW_MS_MAX = HOUR_MS  # `scale_up_window_ms` and `scale_down_window_ms` of `autoscale`
 AUTOSCALE_RATE_MIN = 0.01  # `autoscale.requests_per_second`
 AUTOSCALE_RATE_MAX = 1_000_000  # `autoscale.requests_per_second`
 #: `autoscale.cpu_percent`, in percent of `container.cpu_percent`. Usage must be able to exceed it.

@@ -26,6 +26,7 @@ from diegod.raftbbs.api.cluster.service import ClusterService
 from diegod.raftbbs.api.cluster.settings import SettingService
 from diegod.raftbbs.api.internal.certificates import CertificateService
 from diegod.raftbbs.api.internal.isolation_default import IsolationDefaultService
+from diegod.raftbbs.api.internal.load import LoadService
 from diegod.raftbbs.api.internal.mesh import MeshService
 from diegod.raftbbs.api.internal.network_nodes import NetworkNodeService
 from diegod.raftbbs.api.internal.ring import RingService
@@ -190,13 +191,16 @@ def assemble(
         ]
 
     earlier_routers = EarlierRouters(clock.monotonic)
+    traffic = TrafficService(MemberHandle(member), clock.monotonic, earlier_routers)
+    ingress = IngressService(MemberHandle(member), clock, earlier=earlier_routers)
     api = permissions.guarded(
         {
             **handlers(member, dialer, links.up, leases.ttl_s, clock.wall, earlier_routers),
             **MachineService(MemberHandle(member), clock.wall, links.up).handlers(),
             **NetworkNodeService(MemberHandle(member), container_ranges).handlers(),
-            **TrafficService(MemberHandle(member), clock.monotonic, earlier_routers).handlers(),
-            **IngressService(MemberHandle(member), clock, earlier=earlier_routers).handlers(),
+            **traffic.handlers(),
+            **ingress.handlers(),
+            **LoadService(MemberHandle(member), dialer, traffic, ingress).handlers(),
             **AccessLogRelay(MemberHandle(member), earlier_routers).handlers(),
             **NetworkStatusService(MemberHandle(member), clock.monotonic).handlers(),
         }

@@ -203,7 +203,9 @@ class HaproxyEmitter:
             raise RouteEmitterError(str(error)) from None
 
     async def requests(self) -> Mapping[str, RequestCounts]:
-        await self._proxy.count(self._tally, lambda backend: self._owners.get(backend, ""))
+        """Raises ConnectionError if HAProxy does not respond."""
+        if not await self._proxy.count(self._tally, lambda backend: self._owners.get(backend, "")):
+            raise ConnectionError("HAProxy does not respond")
         return dict(self._tally.counts)
 
     async def close(self) -> None:

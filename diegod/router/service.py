@@ -42,6 +42,8 @@ class _Emitting:
     problem: str = ""
     told: asyncio.Event = field(default_factory=asyncio.Event)  # it has been told once
     withheld: Mapping[str, str] = field(default_factory=dict)  # host name -> the reason
+    counts: Counts = field(default_factory=dict)  # the last totals that it returned
+    count_problem: str = ""  # why the last count failed
 
     def own_table(self, name: str, table: RouteTable) -> RouteTable:
         """Return the part of the table that this emitter can serve, and record the rest."""
@@ -100,7 +102,12 @@ class Router:
         of_hosts: dict[str, Mapping[str, str]] = {"basic-auth": self._users.problems()}
         of_hosts |= {f"{name}-options": each.withheld for name, each in self._emitting.items()}
         emitters = {name: each.emitter for name, each in self._emitting.items()}
-        return report_of(problems, of_hosts, emitters, self._https)
+        report = report_of(problems, of_hosts, emitters, self._https)
+        if any(each.count_problem for each in self._emitting.values()):
+            report.counting = RouterReport.FAILING
+        elif any(isinstance(each, CountsRequests) for each in emitters.values()):
+            report.counting = RouterReport.COUNTING
+        return report
 
     async def run(self) -> None:
         """Run until cancelled. Emitters wait until services and certificates are known."""
@@ -140,18 +147,22 @@ class Router:
             await each.told.wait()
 
     async def requests(self) -> Counts:
-        """What the emitters that count have counted, by process guid."""
+        """Return the totals of the emitters that count, by process guid.
+
+        An emitter that fails retains its last totals, so that its recovery is no burst of requests.
+        """
         found: dict[str, RequestCounts] = {}
         for name, each in self._emitting.items():
             if not isinstance(each.emitter, CountsRequests):
                 continue
             try:
                 async with asyncio.timeout(self._call_max_s):
-                    counted = await each.emitter.requests()
-            except Exception as error:  # whatever a stranger's emitter may raise
-                _log.info("requests.count_failed", emitter=name, why=str(error))
-                continue
-            for guid, counts in counted.items():
+                    each.counts, each.count_problem = dict(await each.emitter.requests()), ""
+            except Exception as error:  # a plugin can raise anything
+                if not each.count_problem:
+                    _log.info("requests.count_failed", emitter=name, why=str(error))
+                each.count_problem = repr(error)
+            for guid, counts in each.counts.items():
                 found[guid] = found.get(guid, RequestCounts()) + counts
         return found
 

@@ -569,6 +569,10 @@ _ROWS: Iterable[Method] = (
         f"{_RING}/ReportTraffic", ring_pb2.ReportTrafficRequest, ring_pb2.ReportTrafficReply,
         ROUTERS | {"cell"}, 5.0, repeatable=True, leader_only=True,
     ),
+    Method(
+        f"{_RING}/ReadLoad", ring_pb2.ReadLoadRequest, ring_pb2.ReadLoadReply, frozenset({"brain"}),
+        4.0, repeatable=True, leader_only=True, request_bytes_max=BULK_BYTES_MAX,
+    ),
     Method(  # the name of ReportTraffic in 0.2
         f"{_RING}/TellTraffic", ring_pb2.ReportTrafficRequest, ring_pb2.ReportTrafficReply,
         ROUTERS | {"cell"}, 5.0, repeatable=True, leader_only=True,

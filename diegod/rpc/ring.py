@@ -15,6 +15,8 @@ from diegod.internal.v1.ring_pb2 import (
     MeshNode,
     ReadCertificatesReply,
     ReadCertificatesRequest,
+    ReadLoadReply,
+    ReadLoadRequest,
     ReadLoginReply,
     ReadLoginRequest,
     ReadMeshReply,
@@ -43,6 +45,7 @@ from diegod.v1.record_pb2 import NetworkNode, PeerProblem
 
 _SUBMIT = "diegod.internal.v1.RingService/Submit"
 _RENEW = "diegod.internal.v1.RingService/Renew"
+_READ_LOAD = "diegod.internal.v1.RingService/ReadLoad"
 _READ_LOGIN = "diegod.internal.v1.RingService/ReadLogin"
 _READ_SECRETS = "diegod.internal.v1.RingService/ReadSecrets"
 _WATCH_SERVICES = "diegod.internal.v1.RingService/WatchServices"
@@ -159,6 +162,11 @@ class RingClient:
             if error.reason is not Reason.UNIMPLEMENTED:
                 raise
             await self._client.call(_REPORT_TRAFFIC_0_2, request)
+
+    async def read_load(self, request: ReadLoadRequest) -> ReadLoadReply:
+        """Return the metrics of autoscaled LRPs. For the brain only."""
+        reply: ReadLoadReply = await self._client.call(_READ_LOAD, request)
+        return reply
 
     async def report_peers(self, problems: Sequence[PeerProblem]) -> None:
         """Send all of this cell's current problems to the leader, which stores them for 15 s.

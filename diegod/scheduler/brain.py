@@ -12,11 +12,14 @@ from typing import Any
 import structlog
 
 from diegod.contracts.strategy import PlacementFilter, PlacementStrategy
+from diegod.models.lifecycle.autoscaling import AUTOSCALING
 from diegod.models.lifecycle.dependencies import WAITING_VERSIONS
 from diegod.models.lifecycle.standbys import STANDBYS
 from diegod.scheduler.alert_watch import AlertWatch
 from diegod.scheduler.api.explaining import ExplainService
+from diegod.scheduler.autoscale_loop import AutoscaleLoop
 from diegod.scheduler.core.auction.run import PlacementRules
+from diegod.scheduler.core.autoscaling.autoscaler import Autoscaler
 from diegod.scheduler.core.limits import ConvergenceLimits
 from diegod.scheduler.core.snapshot import ClusterSnapshot
 from diegod.scheduler.interfaces import BrainBbs, CallbackSender
@@ -168,17 +171,25 @@ class Brain:
             self._rebalance_moves_max,
         )
         self._lease, self._term = lease, term
+        autoscaler = self.explaining.autoscaler = Autoscaler(self._rules.quota, self._limits)
+        autoscaling = AutoscaleLoop(
+            self._bbs, self._clock, self._ids, self._snapshot_watch, autoscaler
+        )
         log.info("lock.acquired", brain=self._name, token=lease.token)
         try:
             beside = (
                 [] if self._alerts is None else [self._alerts.keep(self._snapshot_watch, lease)]
             )
             why = await _first_of(
-                self._lock.keep(lease), term.work(), self._stopping.wait(), *beside
+                self._lock.keep(lease),
+                term.work(),
+                self._stopping.wait(),
+                autoscaling.run(lease),
+                *beside,
             )
         finally:
             self._placements += term.placements
-            self._lease = self._term = None
+            self._lease = self._term = self.explaining.autoscaler = None
         if self._stopping.is_set():
             await self._lock.release(lease)
         else:
@@ -191,7 +202,7 @@ def settings_of(
 ) -> BrainSettings:
     """What a brain goes by, as it is written beside its lock."""
     return BrainSettings(
-        features=[WAITING_VERSIONS, STANDBYS],
+        features=[WAITING_VERSIONS, STANDBYS, AUTOSCALING],
         strategy=default_strategy,
         mass_loss_percent=limits.mass_loss_percent,
         mass_loss_cells_min=limits.mass_loss_cells_min,

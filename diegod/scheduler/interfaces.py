@@ -4,7 +4,7 @@ from collections.abc import AsyncIterator, Sequence
 from typing import Protocol
 
 from diegod.internal.v1.command_pb2 import Command, Outcome
-from diegod.internal.v1.ring_pb2 import RenewReply, RenewRequest
+from diegod.internal.v1.ring_pb2 import ReadLoadReply, ReadLoadRequest, RenewReply, RenewRequest
 from diegod.scheduler.core.alerts.alerting import MemberReport
 from diegod.scheduler.core.convergence.callback_message import CallbackResponse
 from diegod.v1.definition_pb2 import EgressRule
@@ -24,6 +24,9 @@ class BrainBbs(Protocol):
 
     async def renew(self, request: RenewRequest) -> RenewReply:
         """Raises DomainError when the renewal was not answered."""
+
+    async def read_load(self, request: ReadLoadRequest) -> ReadLoadReply:
+        """Return the metrics of autoscaled LRPs. Raises DomainError."""
 
 
 class AlertSender(Protocol):

@@ -7,11 +7,13 @@ belong here: querying the cluster (`diegod.cli.lrp.planning`), terminal output
 
 import re
 from collections.abc import Sequence
+from copy import deepcopy
 from dataclasses import dataclass
 from enum import StrEnum
 
 from diegod.models.definitions import in_place
 from diegod.models.definitions.rows import lrp_row
+from diegod.models.lifecycle.autoscaling import instances_after_desire
 from diegod.models.lifecycle.dependencies import latest_instances
 from diegod.models.lifecycle.instance_health import state_name
 from diegod.models.lifecycle.retirement import max_unavailable, starts_first
@@ -67,6 +69,8 @@ class Plan:
 
 def plan(current: DesiredLrp | None, instances: Sequence[ActualLrp], new: LrpDefinition) -> Plan:
     """`current` has its definition; `new` was admitted and has its defaults filled in."""
+    new = deepcopy(new)
+    new.instances = instances_after_desire(current, new)
     if current is None:
         return _creation(new)
     if current.domain != new.domain:

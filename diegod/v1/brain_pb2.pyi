@@ -8,6 +8,7 @@ from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from google.protobuf import timestamp_pb2 as _timestamp_pb2
 from google.protobuf.internal import containers as _containers
+from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 import builtins as _builtins
 import sys
 import typing as _typing
@@ -66,6 +67,7 @@ class ExplainReply(_message.Message):
     DEADLINE_FIELD_NUMBER: _builtins.int
     PLACEMENT_FIELD_NUMBER: _builtins.int
     CROWDED_FIELD_NUMBER: _builtins.int
+    AUTOSCALE_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
     """The revision that the brain has seen"""
     reason: _builtins.str
@@ -86,6 +88,10 @@ class ExplainReply(_message.Message):
     def crowded(self) -> _containers.RepeatedCompositeFieldContainer[Global___Crowding]:
         """At most 100"""
 
+    @_builtins.property
+    def autoscale(self) -> Global___AutoscaleStatus:
+        """Set for an LRP with an autoscaling policy"""
+
     def __init__(
         self,
         *,
@@ -95,14 +101,101 @@ class ExplainReply(_message.Message):
         deadline: _timestamp_pb2.Timestamp | None = ...,
         placement: Global___PlacementOptions | None = ...,
         crowded: _abc.Iterable[Global___Crowding] | None = ...,
+        autoscale: Global___AutoscaleStatus | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["deadline", b"deadline", "placement", b"placement"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["autoscale", b"autoscale", "deadline", b"deadline", "placement", b"placement"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["crowded", b"crowded", "deadline", b"deadline", "due", b"due", "placement", b"placement", "reason", b"reason", "revision", b"revision"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["autoscale", b"autoscale", "crowded", b"crowded", "deadline", b"deadline", "due", b"due", "placement", b"placement", "reason", b"reason", "revision", b"revision"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___ExplainReply: _TypeAlias = ExplainReply  # noqa: Y015
+
+@_typing.final
+class AutoscaleStatus(_message.Message):
+    """The brain's last autoscaling decision about an LRP."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    class _State:
+        ValueType = _typing.NewType("ValueType", _builtins.int)
+        V: _TypeAlias = ValueType  # noqa: Y015
+
+    class _StateEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[AutoscaleStatus._State.ValueType], _builtins.type):
+        DESCRIPTOR: _descriptor.EnumDescriptor
+        MISSING_METRICS: AutoscaleStatus._State.ValueType  # 0
+        """The metrics are incomplete, so it does not scale down"""
+        STEADY: AutoscaleStatus._State.ValueType  # 1
+        """The number of instances fits the load"""
+        STABILIZING: AutoscaleStatus._State.ValueType  # 2
+        """The load has not been high or low for a complete window yet"""
+        SCALING: AutoscaleStatus._State.ValueType  # 3
+        AT_MIN: AutoscaleStatus._State.ValueType  # 4
+        AT_MAX: AutoscaleStatus._State.ValueType  # 5
+        BLOCKED: AutoscaleStatus._State.ValueType  # 6
+        """By a quota, a lack of capacity, a rollout or paused repairs, or because the LRP is stopped"""
+
+    class State(_State, metaclass=_StateEnumTypeWrapper): ...
+    MISSING_METRICS: AutoscaleStatus.State.ValueType  # 0
+    """The metrics are incomplete, so it does not scale down"""
+    STEADY: AutoscaleStatus.State.ValueType  # 1
+    """The number of instances fits the load"""
+    STABILIZING: AutoscaleStatus.State.ValueType  # 2
+    """The load has not been high or low for a complete window yet"""
+    SCALING: AutoscaleStatus.State.ValueType  # 3
+    AT_MIN: AutoscaleStatus.State.ValueType  # 4
+    AT_MAX: AutoscaleStatus.State.ValueType  # 5
+    BLOCKED: AutoscaleStatus.State.ValueType  # 6
+    """By a quota, a lack of capacity, a rollout or paused repairs, or because the LRP is stopped"""
+
+    @_typing.final
+    class Metric(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        NAME_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        TARGET_FIELD_NUMBER: _builtins.int
+        name: _builtins.str
+        """cpu_percent or requests_per_second"""
+        value: _builtins.float
+        """The current average per instance. Unset: unknown"""
+        target: _builtins.float
+        def __init__(
+            self,
+            *,
+            name: _builtins.str = ...,
+            value: _builtins.float | None = ...,
+            target: _builtins.float = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _typing.Literal["_value", b"_value", "value", b"value"]  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["_value", b"_value", "name", b"name", "target", b"target", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        _WhichOneofReturnType__value: _TypeAlias = _typing.Literal["value"]  # noqa: Y015
+        _WhichOneofArgType__value: _TypeAlias = _typing.Literal["_value", b"_value"]  # noqa: Y015
+        def WhichOneof(self, oneof_group: _WhichOneofArgType__value) -> _WhichOneofReturnType__value | None: ...
+
+    STATE_FIELD_NUMBER: _builtins.int
+    REASON_FIELD_NUMBER: _builtins.int
+    METRICS_FIELD_NUMBER: _builtins.int
+    state: Global___AutoscaleStatus.State.ValueType
+    reason: _builtins.str
+    @_builtins.property
+    def metrics(self) -> _containers.RepeatedCompositeFieldContainer[Global___AutoscaleStatus.Metric]: ...
+    def __init__(
+        self,
+        *,
+        state: Global___AutoscaleStatus.State.ValueType = ...,
+        reason: _builtins.str = ...,
+        metrics: _abc.Iterable[Global___AutoscaleStatus.Metric] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["metrics", b"metrics", "reason", b"reason", "state", b"state"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___AutoscaleStatus: _TypeAlias = AutoscaleStatus  # noqa: Y015
 
 @_typing.final
 class PlacementOptions(_message.Message):

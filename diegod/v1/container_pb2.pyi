@@ -314,15 +314,22 @@ class GetUsageRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     CELL_ID_FIELD_NUMBER: _builtins.int
+    INSTANCE_GUIDS_FIELD_NUMBER: _builtins.int
     cell_id: _builtins.str
+    """Empty: all present cells"""
+    @_builtins.property
+    def instance_guids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """If set, cells measure only these instances. Cells of earlier releases ignore it"""
+
     def __init__(
         self,
         *,
         cell_id: _builtins.str = ...,
+        instance_guids: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "instance_guids", b"instance_guids"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

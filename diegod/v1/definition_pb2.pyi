@@ -2576,7 +2576,7 @@ class AutoscalePolicy(_message.Message):
     requests_per_second: _builtins.float
     """The target for the requests per second per instance. A TCP connection counts as one request. 0: no request target"""
     scale_up_window_ms: _builtins.int
-    """How long the load must exceed the target before instances are added; default 30 s"""
+    """Instances are added when the load has exceeded the target for most of this period, and at most once in it; default 30 s"""
     scale_down_window_ms: _builtins.int
     """How long the load must stay below the target before instances are removed; default 5 min"""
     def __init__(

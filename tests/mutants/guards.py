@@ -157,6 +157,7 @@ _BLIND: dict[str, tuple[tuple[str, ...], Any, str]] = {
             *_OF_ROLLOUTS,
             "forget_lrp",
             "release_version",
+            "autoscale_lrp",
         ),
         _revision,
         "a repair is carried out on a row that has changed since it was decided",

@@ -1,6 +1,7 @@
 """All mutants, by name."""
 
 from tests.mutants.at_rest import AT_REST
+from tests.mutants.autoscaling import AUTOSCALING
 from tests.mutants.cluster_network import CLUSTER_NETWORK
 from tests.mutants.comparing import COMPARING
 from tests.mutants.copies import COPIES
@@ -39,5 +40,6 @@ MUTANTS = _by_name(
     MAINTENANCE,
     *(LEASES, GUARDS, ISOLATION, MACHINES, OWNERS, SHARED_VOLUMES, SPEAKERS, STANDBYS, LIVES),
     ROUTE_MOVES,
+    AUTOSCALING,
     CLUSTER_NETWORK,
 )

@@ -2,7 +2,7 @@
 
 import os
 from collections import defaultdict
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Collection
 from typing import Any
 
 from diegod.cellruntime.container_access.host_usage import host_usage
@@ -29,22 +29,28 @@ class UsageService:
 
     async def get_usage(self, request: GetUsageRequest, caller: Principal) -> GetUsageReply:
         cell = CellUsage(cell_id=self._cell_id, cpus=os.cpu_count() or 1)
-        if host := host_usage():
+        if not request.instance_guids and (host := host_usage()):
             cell.host.CopyFrom(host)
         cell.at_ns = int(self._clock.monotonic() * _NS_PER_S)
-        async for container, usage in measure(self._containers):
+        async for container, usage in measure(self._containers, set(request.instance_guids)):
             cell.containers.append(_of_container(container, usage))
         return GetUsageReply(cells=[cell])
 
 
 async def measure(
-    containers: ReachableContainers,
+    containers: ReachableContainers, instance_guids: Collection[str] = ()
 ) -> AsyncIterator[tuple[ReachableContainer, Usage]]:
-    """Yields each container's resource usage, with one call per backend."""
+    """Yields each container's resource usage, with one call per backend.
+
+    With `instance_guids`, it measures only those instances.
+    """
     running = containers.running()
     by_backend: dict[ContainerBackend, list[str]] = defaultdict(list)
     for container in running.values():
-        by_backend[container.backend].append(container.handle)
+        key = container.key
+        is_named = isinstance(key, InstanceKey) and key.instance_guid in instance_guids
+        if is_named or not instance_guids:
+            by_backend[container.backend].append(container.handle)
     for backend, handles in by_backend.items():
         if isinstance(backend, MeasuresUsage):
             for handle, usage in (await backend.usage(handles)).items():

@@ -159,6 +159,8 @@ def _scale(project: ComposeProject, given: list[str]) -> None:
         if not isinstance(definition, LrpDefinition):
             what = "is not among the selected services" if definition is None else "is a job"
             raise CliError(f"--scale: {name[:60]} {what}", USAGE)
+        if definition.HasField("autoscale"):
+            raise CliError(f"--scale: {name[:60]} is autoscaled. Use diegod lrp scale", USAGE)
         definition.instances = int(count)
 
 

@@ -43,9 +43,11 @@ async def lrp_plan_of(client: "Client", definition: LrpDefinition, *, starts: bo
     if starts:
         found.desired_lrp.stopped = False
     if is_same_document(stored, definition):
-        instances = new.instances
-        new.CopyFrom(stored)
-        new.instances = instances
+        asked, new = new, deepcopy(stored)
+        new.instances = asked.instances
+        new.ClearField("autoscale")
+        if asked.HasField("autoscale"):
+            new.autoscale.CopyFrom(asked.autoscale)
     elif (in_place := changed_in_place(stored, definition)) is not None:
         new = in_place
     return plan(found.desired_lrp, list(found.instances), new)

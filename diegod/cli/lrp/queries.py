@@ -1,11 +1,11 @@
-"""`diegod lrp ls|ps|show|scale`: list, inspect and scale LRPs."""
+"""`diegod lrp ls|ps|show`: list and inspect LRPs."""
 
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from diegod.cli.lrp.group import NameArgument, RefArgument, app, print_changed
+from diegod.cli.lrp.group import RefArgument, app
 from diegod.cli.lrp.table import lrp_fields
 from diegod.cli.record.cluster_facts import statuses_of_instances
 from diegod.cli.record.dependencies import DependencyReader
@@ -13,7 +13,6 @@ from diegod.cli.record.refs import split_instance
 from diegod.cli.record.views import (
     instance_view,
     instances_in_order,
-    instances_text,
     lrp_view,
 )
 from diegod.cli.record.workloads import find_lrp
@@ -114,27 +113,3 @@ async def show(session: Session, name: RefArgument) -> None:
         print()
         rows = instances_in_order(list(reply.instances))
         print_rows(session, instance_view(session.clock.wall()), rows)
-
-
-@verb(app, "scale", finds_names=True)
-async def scale(
-    session: Session,
-    name: NameArgument,
-    instances: Annotated[int, typer.Argument(metavar="N", min=0, help="New number of instances.")],
-) -> None:
-    """Set the number of instances (replicas) of an LRP.
-
-    Examples:
-        # Run five instances
-        diegod lrp scale web 5
-    """
-    async with session.client() as client:
-        before = (await find_lrp(client, name, "diegod lrp scale")).desired_lrp
-        after = await client.lrps.scale(
-            before.process_guid,
-            instances,
-            expected_revision=before.provenance.revision,
-            cause="diegod lrp scale",
-        )
-    session.say(f"{after.process_guid}: {before.instances} → {instances_text(after.instances)}")
-    print_changed(session, [after])

@@ -15,12 +15,14 @@ from diegod.cli.lrp.group import print_changed
 from diegod.cli.lrp.job_wait import DeployedJob, wait_for_job
 from diegod.cli.lrp.traffic_checks import require_moved_routes
 from diegod.cli.lrp.watch import wait_until_up
+from diegod.cli.record.views import instances_text
 from diegod.cli.record.workloads import stored_lrp
 from diegod.cli.terminal.errors import FAILED, REFUSED, CliError
 from diegod.cli.terminal.session import Session
 from diegod.models.errors import DomainError
 from diegod.models.network.workload_names import name_of
 from diegod.v1.definition_pb2 import LrpDefinition
+from diegod.v1.lrp_pb2 import GetLrpReply
 from diegod.v1.record_pb2 import DesiredLrp
 
 if TYPE_CHECKING:
@@ -63,10 +65,23 @@ async def store(
     elif not revision and reply.desired_lrp.process_guid != definition.process_guid:
         stored = reply.desired_lrp
         session.say(f"{guid} in domain {stored.domain} has the guid {stored.process_guid}")
+    _note_ignored_instances(session, definition, reply.desired_lrp, found)
     await warn_about_routes(
         session, client, found.desired_lrp if found else None, reply.desired_lrp
     )
     return reply.desired_lrp
+
+
+def _note_ignored_instances(
+    session: Session, definition: LrpDefinition, stored: DesiredLrp, before: GetLrpReply | None
+) -> None:
+    """A number of 1 is the default of `lrp run`, and the earlier number is that of `lrp update`."""
+    expected = (0, 1, stored.instances, before.desired_lrp.instances if before else 0)
+    if stored.HasField("autoscale") and definition.instances not in expected:
+        session.say(
+            f"{name_of(stored)} is autoscaled, so it has {instances_text(stored.instances)} "
+            f"instead of {definition.instances}. To set the number, use diegod lrp scale"
+        )
 
 
 async def store_each(

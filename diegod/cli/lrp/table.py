@@ -13,6 +13,7 @@ from diegod.cli.record.views import (
 )
 from diegod.cli.terminal.quantities import amount_mb
 from diegod.models.definitions.actions import text_of
+from diegod.models.lifecycle.autoscaling import policy_text
 from diegod.models.network.published_ports import port_text
 from diegod.models.network.route_option_text import options_summary
 from diegod.models.network.routes import route_name, route_texts
@@ -30,6 +31,7 @@ def lrp_fields(lrp: DesiredLrp, instances: Sequence[ActualLrp] = ()) -> Iterator
     yield "guid", lrp.process_guid if lrp.name else ""
     yield "domain", lrp.domain
     yield "running", running_of(lrp) + (f"  ({others})" if others else "")
+    yield "autoscaling", policy_text(lrp.autoscale) if lrp.HasField("autoscale") else ""
     yield "rootfs", definition.rootfs
     yield "setup", text_of(definition.setup)
     yield "command", text_of(definition.action)

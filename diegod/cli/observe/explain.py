@@ -276,6 +276,9 @@ async def explained_lrp(
         due=tuple(told.due),
         summary=summary,
         crowded=tuple(told.crowded),
+        autoscale_policy=lrp.autoscale if lrp.HasField("autoscale") else None,
+        autoscale=told.autoscale if told.HasField("autoscale") else None,
+        last_autoscale=lrp.last_autoscale if lrp.HasField("last_autoscale") else None,
     )
 
 

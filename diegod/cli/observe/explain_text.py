@@ -7,9 +7,19 @@ from typing import Any
 
 from diegod.cli.terminal.quantities import age
 from diegod.cli.terminal.render import Column, RecordView
+from diegod.models.lifecycle.autoscaling import policy_text, reading_text
+from diegod.models.timestamps import seconds
 from diegod.specs.json_form import json_form
 from diegod.status import RecordStatus
-from diegod.v1.brain_pb2 import CellVerdict, Crowding, FilterCount, PlacementOptions
+from diegod.v1.brain_pb2 import (
+    AutoscaleStatus,
+    CellVerdict,
+    Crowding,
+    FilterCount,
+    PlacementOptions,
+)
+from diegod.v1.definition_pb2 import AutoscalePolicy
+from diegod.v1.record_pb2 import AutoscaleStep
 
 _ENDED = ("COMPLETED", "RESOLVING")
 
@@ -29,6 +39,9 @@ class Explained:
     summary: str = ""  # of what has instances: how many of them serve
     crowded: tuple[Crowding, ...] = ()  # its instances, where they could be further apart
     failed_because: str = ""  # of a task that has ended, and of an instance that has crashed
+    autoscale_policy: AutoscalePolicy | None = None
+    autoscale: AutoscaleStatus | None = None  # None with a policy: the brain did not report one
+    last_autoscale: AutoscaleStep | None = None
 
     def form(self) -> dict[str, Any]:
         """Every key always; times in seconds since 1970."""
@@ -46,6 +59,12 @@ class Explained:
             "due": list(self.due),
             "crowded": [json_form(each) for each in self.crowded],
         }
+        if self.autoscale_policy is not None:
+            form["autoscale"] = {
+                "policy": json_form(self.autoscale_policy),
+                "status": json_form(self.autoscale) if self.autoscale else None,
+                "last_step": json_form(self.last_autoscale) if self.last_autoscale else None,
+            }
         view = self.placement
         if view is not None:
             form["placement"] = {
@@ -123,6 +142,22 @@ def fields(explained: Explained, now: float) -> Iterator[tuple[str, str]]:
         yield "pending action", due
     for crowding in explained.crowded:
         yield "not spread", together(crowding)
+    yield from _autoscale_fields(explained, now)
+
+
+def _autoscale_fields(explained: Explained, now: float) -> Iterator[tuple[str, str]]:
+    if explained.autoscale_policy is None:
+        return
+    yield "autoscaling", policy_text(explained.autoscale_policy)
+    if (status := explained.autoscale) is None:
+        yield "decision", "none: no brain that supports autoscaling is active"
+    else:
+        for each in status.metrics:
+            value = each.value if each.HasField("value") else None
+            yield "load", reading_text(each.name, value, each.target)
+        yield "decision", status.reason
+    if (step := explained.last_autoscale) is not None:
+        yield "last step", f"{age(now - seconds(step.at))} ago, {step.cause}"
 
 
 def _choice(view: PlacementOptions) -> str:

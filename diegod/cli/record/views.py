@@ -10,6 +10,7 @@ from google.protobuf.timestamp_pb2 import Timestamp
 
 from diegod.cli.terminal.quantities import age, amount_mb
 from diegod.cli.terminal.render import Column, RecordView
+from diegod.models.lifecycle.autoscaling import bounds_text
 from diegod.models.lifecycle.instance_health import EXITED, has_crashed, health_label
 from diegod.models.lifecycle.listening import is_reachable, listening_problem
 from diegod.models.network.published_ports import port_text
@@ -154,11 +155,16 @@ def other_states(lrp: DesiredLrp) -> str:
     return ", ".join(f"{count} {state}" for count, state in named if count)
 
 
+def _bounds(lrp: DesiredLrp) -> str:
+    return bounds_text(lrp.autoscale) if lrp.HasField("autoscale") else ""
+
+
 def lrp_view(now: float) -> RecordView[DesiredLrp]:
     return RecordView(
         columns=[
             Column("LRP", name_of),
             Column("RUNNING", running_of),
+            Column("AUTOSCALE", _bounds, needed_by=lambda d: bool(_bounds(d)), only_if_needed=True),
             Column("OTHERS", other_states),
             Column("AGE", lambda d: since(d.created_at, now)),
             Column("NOTE", lrp_note),

@@ -43,8 +43,26 @@ Global___RegisterRouterReply: _TypeAlias = RegisterRouterReply  # noqa: Y015
 class RouterReport(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
+    class _Counting:
+        ValueType = _typing.NewType("ValueType", _builtins.int)
+        V: _TypeAlias = ValueType  # noqa: Y015
+
+    class _CountingEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[RouterReport._Counting.ValueType], _builtins.type):
+        DESCRIPTOR: _descriptor.EnumDescriptor
+        UNSUPPORTED: RouterReport._Counting.ValueType  # 0
+        COUNTING: RouterReport._Counting.ValueType  # 1
+        FAILING: RouterReport._Counting.ValueType  # 2
+
+    class Counting(_Counting, metaclass=_CountingEnumTypeWrapper): ...
+    UNSUPPORTED: RouterReport.Counting.ValueType  # 0
+    COUNTING: RouterReport.Counting.ValueType  # 1
+    FAILING: RouterReport.Counting.ValueType  # 2
+
     ROUTER_FIELD_NUMBER: _builtins.int
     CERTIFICATES_FIELD_NUMBER: _builtins.int
+    COUNTING_FIELD_NUMBER: _builtins.int
+    counting: Global___RouterReport.Counting.ValueType
+    """Whether its emitters count requests"""
     @_builtins.property
     def router(self) -> _ingress_pb2.IngressRouter:
         """The BBS sets `node_id`, `is_reporting` and `reported_at`"""
@@ -58,10 +76,11 @@ class RouterReport(_message.Message):
         *,
         router: _ingress_pb2.IngressRouter | None = ...,
         certificates: _abc.Iterable[_ingress_pb2.IngressCertificate] | None = ...,
+        counting: Global___RouterReport.Counting.ValueType = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["router", b"router"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["certificates", b"certificates", "router", b"router"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["certificates", b"certificates", "counting", b"counting", "router", b"router"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -377,6 +396,172 @@ class ReportTrafficReply(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___ReportTrafficReply: _TypeAlias = ReportTrafficReply  # noqa: Y015
+
+@_typing.final
+class ReadLoadRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    @_typing.final
+    class Instances(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        INSTANCE_GUIDS_FIELD_NUMBER: _builtins.int
+        @_builtins.property
+        def instance_guids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
+        def __init__(
+            self,
+            *,
+            instance_guids: _abc.Iterable[_builtins.str] | None = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["instance_guids", b"instance_guids"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+    @_typing.final
+    class CellsEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        @_builtins.property
+        def value(self) -> Global___ReadLoadRequest.Instances: ...
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: Global___ReadLoadRequest.Instances | None = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _typing.Literal["value", b"value"]  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+    CELLS_FIELD_NUMBER: _builtins.int
+    PROCESS_GUIDS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def cells(self) -> _containers.MessageMap[_builtins.str, Global___ReadLoadRequest.Instances]:
+        """By cell id: the instances whose CPU counters are needed"""
+
+    @_builtins.property
+    def process_guids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The LRPs whose request rates are needed"""
+
+    def __init__(
+        self,
+        *,
+        cells: _abc.Mapping[_builtins.str, Global___ReadLoadRequest.Instances] | None = ...,
+        process_guids: _abc.Iterable[_builtins.str] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cells", b"cells", "process_guids", b"process_guids"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ReadLoadRequest: _TypeAlias = ReadLoadRequest  # noqa: Y015
+
+@_typing.final
+class ReadLoadReply(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    @_typing.final
+    class CpuCountersEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        @_builtins.property
+        def value(self) -> Global___CpuCounter: ...
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: Global___CpuCounter | None = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _typing.Literal["value", b"value"]  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+    @_typing.final
+    class RequestsPerSecondEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        value: _builtins.float
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: _builtins.float = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+    CPU_COUNTERS_FIELD_NUMBER: _builtins.int
+    REQUESTS_PER_SECOND_FIELD_NUMBER: _builtins.int
+    MISSING_REQUESTS_FIELD_NUMBER: _builtins.int
+    HAS_COUNTING_ROUTER_FIELD_NUMBER: _builtins.int
+    missing_requests: _builtins.str
+    """Why the rates may be too low. Empty: they are complete"""
+    has_counting_router: _builtins.bool
+    @_builtins.property
+    def cpu_counters(self) -> _containers.MessageMap[_builtins.str, Global___CpuCounter]:
+        """By instance guid. Absent: its cell did not report one"""
+
+    @_builtins.property
+    def requests_per_second(self) -> _containers.ScalarMap[_builtins.str, _builtins.float]:
+        """By process guid. Absent: no request was counted"""
+
+    def __init__(
+        self,
+        *,
+        cpu_counters: _abc.Mapping[_builtins.str, Global___CpuCounter] | None = ...,
+        requests_per_second: _abc.Mapping[_builtins.str, _builtins.float] | None = ...,
+        missing_requests: _builtins.str = ...,
+        has_counting_router: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cpu_counters", b"cpu_counters", "has_counting_router", b"has_counting_router", "missing_requests", b"missing_requests", "requests_per_second", b"requests_per_second"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ReadLoadReply: _TypeAlias = ReadLoadReply  # noqa: Y015
+
+@_typing.final
+class CpuCounter(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    CPU_NS_FIELD_NUMBER: _builtins.int
+    AT_NS_FIELD_NUMBER: _builtins.int
+    cpu_ns: _builtins.int
+    at_ns: _builtins.int
+    """On the cell's monotonic clock"""
+    def __init__(
+        self,
+        *,
+        cpu_ns: _builtins.int = ...,
+        at_ns: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["at_ns", b"at_ns", "cpu_ns", b"cpu_ns"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___CpuCounter: _TypeAlias = CpuCounter  # noqa: Y015
 
 @_typing.final
 class AccessLogQuery(_message.Message):

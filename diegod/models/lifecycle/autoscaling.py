@@ -39,3 +39,15 @@ def policy_text(policy: AutoscalePolicy) -> str:
     if policy.requests_per_second:
         targets.append(f"{policy.requests_per_second:g} requests/s")
     return f"{bounds_text(policy)} instances, target {' and '.join(targets)} per instance"
+
+
+def reading_text(metric: str, value: float | None, target: float) -> str:
+    """Return a metric with its target, such as `CPU 93% per instance (target 70%)`."""
+    name, unit = ("CPU", "%") if metric == "cpu_percent" else ("requests", "/s")
+    measured = "unknown" if value is None else f"{round(value, 1):g}{unit} per instance"
+    return f"{name} {measured} (target {target:g}{unit})"
+
+
+def may_have_replicas(definition: LrpDefinition) -> bool:
+    """Return whether the LRP has more than one instance, or autoscaling can add one."""
+    return max(definition.instances, definition.autoscale.max) > 1

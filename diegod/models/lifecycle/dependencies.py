@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterable
 from enum import Enum, auto
 from typing import NamedTuple
 
+from diegod.models.lifecycle.autoscaling import instances_after_desire
 from diegod.models.lifecycle.instance_health import has_crashed, passes_status_check
 from diegod.models.lifecycle.restart import fails_update
 from diegod.models.lifecycle.standbys import are_all_standbys, is_ready_or_standby
@@ -57,7 +58,9 @@ def has_started(rows: Iterable[ActualLrp]) -> bool:
 
 def latest_instances(desired: DesiredLrp) -> int:
     """Return the number of instances of the version that was stored last."""
-    return (desired.waiting.desired if desired.HasField("waiting") else desired).instances
+    if desired.HasField("waiting"):
+        return instances_after_desire(desired, desired.waiting.desired)
+    return desired.instances
 
 
 def job_of(domain: Domain | None, task_name: str) -> Job | None:

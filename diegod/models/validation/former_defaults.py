@@ -30,7 +30,7 @@ def as_completed_now(stored: TaskDefinition, asked: TaskDefinition) -> TaskDefin
 def is_same_document(stored: LrpDefinition, asked: LrpDefinition) -> bool:
     """Whether both are one document, completed then and now. `asked` is as a person wrote it.
 
-    The number of instances does not count: it belongs to the row.
+    The number of instances and the autoscaling policy are ignored: they belong to the row.
     """
     then, now = LrpDefinition(), LrpDefinition()
     then.CopyFrom(stored)
@@ -40,6 +40,7 @@ def is_same_document(stored: LrpDefinition, asked: LrpDefinition) -> bool:
         now.rootfs = then.rootfs
     for each in (then, now):
         each.ClearField("instances")
+        each.ClearField("autoscale")
         fill_defaults(each)
     return then == now
 

@@ -11,6 +11,7 @@ from diegod.models.errors import DomainError, Reason
 from diegod.models.timestamps import NS_PER_S, stamp
 from diegod.rpc.handlers import Handlers
 from diegod.scheduler.core.auction.run import PlacementRules
+from diegod.scheduler.core.autoscaling.autoscaler import Autoscaler
 from diegod.scheduler.core.explain.cell_verdicts import CellVerdict, FilterCount, PlacementView
 from diegod.scheduler.core.explain.explanation import (
     Explanation,
@@ -38,6 +39,7 @@ class ExplainService:
         self._watch = watch
         self._rules = rules
         self._limits = limits
+        self.autoscaler: Autoscaler | None = None  # set while this brain is active
 
     def handlers(self) -> Handlers:
         return {EXPLAIN: self.explain}
@@ -49,7 +51,11 @@ class ExplainService:
         if request.WhichOneof("of") is None:
             return _reply(self._watch.snapshot, Explanation("", "", ""), await self._all_crowded())
         now = self._watch.now()
-        return explained(self._watch.snapshot, request, self._rules, now, self._limits)
+        snapshot, guid = self._watch.snapshot, request.process_guid
+        reply = explained(snapshot, request, self._rules, now, self._limits)
+        if self.autoscaler and guid in snapshot.autoscaled and not request.HasField("index"):
+            reply.autoscale.CopyFrom(self.autoscaler.status_of(snapshot.desired[guid]))
+        return reply
 
     async def _all_crowded(self) -> list[Crowding]:
         found: list[Crowding] = []

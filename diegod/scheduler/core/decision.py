@@ -9,6 +9,7 @@ from functools import cached_property
 from typing import NamedTuple, TypeAlias
 
 from diegod.internal.v1.command_pb2 import (
+    AutoscaleLrp,
     AwaitPromotion,
     ClaimCallback,
     Command,
@@ -61,7 +62,9 @@ OnInstance: TypeAlias = (
     | ReinstateInstance
     | RetireInstance
 )
-OnLrp: TypeAlias = FinishRollout | AwaitPromotion | FailRollout | ForgetLrp | ReleaseVersion
+OnLrp: TypeAlias = (
+    FinishRollout | AwaitPromotion | FailRollout | ForgetLrp | ReleaseVersion | AutoscaleLrp
+)
 Action: TypeAlias = OnTask | OnInstance | OnLrp | OnSchedule | CreateInstance
 
 #: PlaceTask -> place_task: which field of a command carries which message.

@@ -126,6 +126,8 @@ class ClusterSnapshot:
         self.steady: dict[str, None] = {}
         #: The LRPs that are to have an instance on every cell that may run one.
         self.everywhere: dict[str, None] = {}
+        #: The LRPs that have an autoscaling policy.
+        self.autoscaled: dict[str, None] = {}
         #: When each missing cell was lost, in the order of loss; without accepted losses.
         self.missing: list[tuple[float, str]] = []
         self.schedules: dict[str, TaskSchedule] = {}
@@ -430,6 +432,7 @@ class ClusterSnapshot:
     def _set_desired(self, desired: DesiredLrp, removed: bool) -> None:
         guid = desired.process_guid
         self.everywhere.pop(guid, None)
+        self.autoscaled.pop(guid, None)
         before, key = self.desired.pop(guid, None), Key(PROCESS, guid)
         self._note_guest(key, before, None if removed else desired)
         for dependency in (*before.depends_on, *before.waiting.depends_on) if before else ():
@@ -444,6 +447,8 @@ class ClusterSnapshot:
             self._dependents.setdefault(depended_on(dependency), {})[key] = None
         if desired.mode == LrpDefinition.GLOBAL:
             self.everywhere[guid] = None
+        elif desired.HasField("autoscale"):
+            self.autoscaled[guid] = None
 
     def _count_desired(self, desired: DesiredLrp, sign: int) -> None:
         use = self.desired_in.get(desired.domain, NOTHING).plus(use_of(desired), sign)

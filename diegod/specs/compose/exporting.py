@@ -13,6 +13,7 @@ from diegod.models.network.published_ports import port_text
 from diegod.models.network.reachability import DEFAULT_NETWORK
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.defaults import DEFAULT_DOMAIN, fill_defaults, value_of
+from diegod.specs.compose.autoscale import exported_autoscale
 from diegod.specs.compose.canaries import exported_canaries
 from diegod.specs.compose.configs import SECRET_KEY
 from diegod.specs.compose.extension import EXTENSION
@@ -49,7 +50,7 @@ _SAID = (
     *("crash_policy.max_restarts", "crash_policy.backoff_ms", "crash_policy.reset_after_ms"),
     *("crash_policy.max_backoff_ms", "update.order", "update.max_in_flight", "update.on_failure"),
     *("update.min_healthy_ms", "update.watch_ms", "update.max_unavailable"),
-    *("update.canaries", "update.canary_percent"),
+    *("update.canaries", "update.canary_percent", "autoscale"),
     *("container.init", "container.read_only_root", "container.shm_mb", "container.ulimits"),
     *("container.tty", "container.keep_stdin_open"),
     *("container.privileged", "container.devices", "container.sysctls"),
@@ -345,6 +346,7 @@ class _Exported:
     def extension(self) -> dict[str, Any]:
         fields = {"routes": exported_routes(self._given)}
         given = {key: value for key, value in fields.items() if value}
+        given |= exported_autoscale(self._given)
         return given | exported_canaries(self._given.update) | exported_settings(self._given)
 
     def deploy(self) -> dict[str, Any]:

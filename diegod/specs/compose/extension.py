@@ -1,6 +1,7 @@
 """Reads a service's `x-diegod`, which holds the settings that Compose has no key for."""
 
 from diegod.models.hints.did_you_mean import unknown
+from diegod.specs.compose.autoscale import read_autoscale
 from diegod.specs.compose.canaries import read_canaries, read_canary_percent
 from diegod.specs.compose.conversion_report import Conversion
 from diegod.specs.compose.http_routes import read_routes
@@ -13,6 +14,7 @@ _FIELDS: dict[str, ServiceFieldReader] = {
     "routes": read_routes,
     "canaries": read_canaries,
     "canary_percent": read_canary_percent,
+    "autoscale": read_autoscale,
     **INSTANCE_FIELDS,
 }
 

@@ -5,6 +5,7 @@ from collections.abc import Collection, Mapping
 from pathlib import PurePosixPath
 
 from diegod.models.definitions.volume_places import LOCAL
+from diegod.models.lifecycle.autoscaling import may_have_replicas
 from diegod.specs.compose import values
 from diegod.specs.compose.bind_mounts import bind_mount
 from diegod.specs.compose.conversion_report import Conversion, ConversionReport
@@ -85,7 +86,7 @@ def convert_tmpfs_volumes(services: Collection[ComposeService]) -> None:
     uses = Counter(mount.volume for each in services for mount in each.definition.volume_mounts)
     for service in services:
         definition = service.definition
-        has_replicas = isinstance(definition, LrpDefinition) and definition.instances > 1
+        has_replicas = isinstance(definition, LrpDefinition) and may_have_replicas(definition)
         for entry, name in service.mounts.replaced:
             volume = service.volumes.get(name)
             if volume is None or not _is_tmpfs(volume):

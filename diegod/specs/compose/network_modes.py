@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 
+from diegod.models.lifecycle.autoscaling import may_have_replicas
 from diegod.models.network.network_modes import uses_host_network
 from diegod.models.network.published_ports import is_loopback
 from diegod.models.network.reachability import DEFAULT_NETWORK
@@ -78,7 +79,7 @@ def _mark_localhost_group(services: Mapping[str, ComposeService]) -> None:
 def _is_on_localhost(definition: LrpDefinition | TaskDefinition) -> bool:
     if not isinstance(definition, LrpDefinition):
         return uses_host_network(definition)
-    if definition.mode == LrpDefinition.GLOBAL or definition.instances > 1:
+    if definition.mode == LrpDefinition.GLOBAL or may_have_replicas(definition):
         return False
     is_bound = any(is_loopback(each.host_ip) for each in definition.published_ports)
     return is_bound or uses_host_network(definition)

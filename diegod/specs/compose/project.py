@@ -304,6 +304,7 @@ _ORIGINS = {
     "stop_signal": "stop_signal",
     "stop_timeout_ms": "stop_grace_period",
     "instances": "deploy",
+    "autoscale": "x-diegod",
     "update": "deploy",
     "crash_policy": "deploy",
     "placement_tags": "deploy",

@@ -22,6 +22,8 @@ from diegod.world import Clock
 REPORTING_WITHIN_S = 15.0
 #: The proxy of a stopped router still serves its certificates, so its last report stays useful.
 FORGOTTEN_AFTER_S = 86_400.0
+#: A silent router must be noticed before its last request counts expire.
+_COUNTING_WITHIN_S = 6.0
 _NEW_LEADER_WAITS_S = 3.0
 _POLL_S = 0.1
 #: Most gRPC clients accept 4 MiB.
@@ -93,6 +95,28 @@ class IngressService:
             reply.certificates.append(certificate)
         reply.certificates.sort(key=lambda each: (each.name, each.fingerprint))
         return reply
+
+    def missing_request_counts(self) -> str:
+        """Return why this leader may lack some of the current request counts, or ""."""
+        self._require_leader()
+        if self._clock.monotonic() < self._leads_since_s + REPORTING_WITHIN_S:
+            return "the BBS leader is new, and is still collecting request counts"
+        with self._handle.state() as state:
+            registered = sorted(router.node_id for router in state.routers())
+        for node_id in registered:
+            report = self._reports.get(node_id)
+            if report is None or self._age_s(report) >= _COUNTING_WITHIN_S:
+                return f"router {node_id} is not reporting"
+            if report.content.counting == ring.RouterReport.FAILING:
+                return f"router {node_id} cannot read its request counts"
+        return ""
+
+    def has_counting_router(self) -> bool:
+        return any(
+            each.content.counting == ring.RouterReport.COUNTING
+            and self._age_s(each) < _COUNTING_WITHIN_S
+            for each in self._reports.values()
+        )
 
     def _awaits_reports(self, registered: Collection[str], within_s: float) -> bool:
         is_new = self._clock.monotonic() < self._leads_since_s + within_s

@@ -4,7 +4,7 @@ from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from typing import Any
 
 from diegod.internal.v1 import ring_pb2 as api
-from diegod.internal.v1.command_pb2 import Command
+from diegod.internal.v1.command_pb2 import Command, Outcome
 from diegod.models.definitions.image_reference import registry_host
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.api.member_handle import MemberHandle, refuse_long_words
@@ -75,6 +75,8 @@ class RingService:
         for command in commands:
             command.by = by
             refuse_long_words(command)
+        over_quota = await self._over_quota(commands)
+        commands = [each for number, each in enumerate(commands) if number not in over_quota]
         is_small = request.ByteSize() + 8 * len(commands) <= SUBMISSION_BYTES_MAX
         reply = api.SubmitReply()
         for chunk in [commands] if is_small and commands else [*_chunks(commands)]:
@@ -84,7 +86,23 @@ class RingService:
                 if reply.outcomes:  # an earlier part was carried out, so 'nothing was' is not true
                     raise DomainError(Reason.UNKNOWN_OUTCOME, error.message) from error
                 raise
+        for number, outcome in over_quota.items():
+            reply.outcomes.insert(number, outcome)
         return reply
+
+    async def _over_quota(self, commands: Sequence[Command]) -> dict[int, Outcome]:
+        """Return the rejections of autoscaling steps that exceed a quota, by their position.
+
+        The brain observes quotas, but does not know the requests of users that are in flight.
+        """
+        rejections = {}
+        for number, command in enumerate(commands):
+            if command.HasField("autoscale_lrp") and command.by.startswith("brain/"):
+                try:
+                    await self._handle.quotas.admit(self._handle, command)
+                except DomainError as error:
+                    rejections[number] = Outcome(reason=error.reason, message=error.message)
+        return rejections
 
     async def renew(
         self, requests: AsyncIterator[api.RenewRequest], caller: Principal

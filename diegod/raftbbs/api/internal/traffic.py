@@ -3,7 +3,7 @@
 The reports are not replicated or stored. A new leader has the data again after the next reports.
 """
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass
 
 from diegod.internal.v1 import ring_pb2 as ring
@@ -64,6 +64,15 @@ class TrafficService:
         now = self._monotonic()
         self._reports = {key: each for key, each in self._reports.items() if each.until > now}
         return api.GetTrafficReply(services=together(r.request for r in self._reports.values()))
+
+    def rates(self, process_guids: Collection[str]) -> dict[str, float]:
+        """Return the requests per second of these services, from inside and outside together."""
+        now, rates = self._monotonic(), dict[str, float]()
+        for report in (each.request for each in self._reports.values() if each.until > now):
+            for counted in report.services:
+                if (guid := counted.process_guid) in process_guids:
+                    rates[guid] = rates.get(guid, 0.0) + counted.requests / report.period_s
+        return rates
 
     def _only_the_leader(self) -> None:
         if not self._handle.member.leadership.leads:

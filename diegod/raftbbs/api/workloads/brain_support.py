@@ -4,6 +4,7 @@ from collections.abc import Callable
 
 from diegod.models.cluster.brain_lock import BRAIN_LOCK
 from diegod.models.errors import Problem
+from diegod.models.lifecycle.autoscaling import AUTOSCALING
 from diegod.models.lifecycle.dependencies import WAITING_VERSIONS
 from diegod.models.lifecycle.standbys import STANDBYS
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid
@@ -16,6 +17,7 @@ _FIELDS: dict[str, tuple[Callable[[LrpDefinition], object], str]] = {
     "crash_policy.on_success": (lambda lrp: lrp.crash_policy.on_success, WAITING_VERSIONS),
     "container.network_of": (lambda lrp: lrp.container.network_of, WAITING_VERSIONS),
     "published_ports": (lambda lrp: lrp.published_ports, WAITING_VERSIONS),
+    "autoscale": (lambda lrp: lrp.HasField("autoscale"), AUTOSCALING),
 }
 
 

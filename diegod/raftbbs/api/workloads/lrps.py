@@ -7,6 +7,7 @@ from diegod.internal.v1 import command_pb2 as c
 from diegod.models import limits
 from diegod.models.definitions.in_place import changed_in_place
 from diegod.models.errors import DomainError, Problem, Reason
+from diegod.models.lifecycle.dependencies import latest_instances
 from diegod.models.lifecycle.instance_counts import instance_counts
 from diegod.models.network.host_names import hostname_problems
 from diegod.models.network.moved_routes import apply_moves
@@ -287,6 +288,8 @@ def _definition(state: StateView, desired: DesiredLrp, revision: int) -> LrpDefi
     encoded = state.lrp_definition(desired.process_guid, revision)
     definition = LrpDefinition.FromString(encoded or b"")
     definition.instances = desired.instances
+    if desired.HasField("autoscale"):
+        definition.autoscale.CopyFrom(desired.autoscale)
     return definition
 
 
@@ -296,6 +299,8 @@ def _latest_definition(state: StateView, desired: DesiredLrp) -> LrpDefinition:
     if desired.HasField("waiting"):
         row, revision = desired.waiting.desired, desired.waiting.definition_revision
     definition = _definition(state, row, revision)
+    if row.HasField("autoscale"):
+        definition.instances = latest_instances(desired)
     apply_moves(row, definition)
     # After a rollback, the row has protection that the stored definition lacks.
     keep_protection(definition.routes, row.routes, [each.container_port for each in row.ports])
@@ -305,11 +310,13 @@ def _latest_definition(state: StateView, desired: DesiredLrp) -> LrpDefinition:
 def _encoded(definition: LrpDefinition) -> tuple[DesiredLrp, bytes]:
     """The row made of a definition, and the definition, encoded, that is stored beside it.
 
-    The number of instances belongs to the row alone: another number is not another definition.
+    Only the row has the number of instances and the autoscaling policy, so changing them creates no
+    new definition.
     """
     admission.fill_defaults(definition)
     row = admission.lrp_row(definition)
     definition.ClearField("instances")
+    definition.ClearField("autoscale")
     return row, definition.SerializeToString(deterministic=True)
 
 

@@ -5,11 +5,13 @@ Does not belong here: tracking each domain's usage (`raftbbs.quota_ledger`).
 
 import asyncio
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
+from copy import deepcopy
 from typing import Protocol
 
 from diegod.internal.v1.command_pb2 import Command
 from diegod.models.cluster.quotas import unlimited_refusal, use_of
 from diegod.models.errors import DomainError, Reason
+from diegod.models.lifecycle.autoscaling import instances_after_desire
 from diegod.raftbbs.member import Member
 from diegod.raftbbs.store.state import StateView
 from diegod.v1.lrp_pb2 import ControlLrpRequest
@@ -17,7 +19,9 @@ from diegod.v1.record_pb2 import DesiredLrp, Domain
 
 #: The first who asks waits so long for the state to be read; nobody is held up for longer by that.
 _READING_S = 2.0
-_ASKED = frozenset({"desire_task", "desire_lrp", "scale_lrp", "control_lrp", "desire_schedule"})
+_ASKED = frozenset(
+    {"autoscale_lrp", "desire_task", "desire_lrp", "scale_lrp", "control_lrp", "desire_schedule"}
+)
 _ROWS_A_TURN = 500
 
 
@@ -115,10 +119,12 @@ def _as_asked(handle: MemberReader, command: Command) -> DesiredLrp | None:
         row = state.desired_lrp(given.desired_lrp.process_guid if is_new else given.process_guid)
     if is_new:
         is_stopped = row is not None and row.stopped and not row.removing
-        return None if is_stopped else given.desired_lrp
+        asked = deepcopy(given.desired_lrp)
+        asked.instances = instances_after_desire(row, asked)
+        return None if is_stopped else asked
     if row is None or row.removing:
         return None
-    if command.HasField("scale_lrp"):
+    if command.HasField("scale_lrp") or command.HasField("autoscale_lrp"):
         row.instances = given.instances
     elif given.verb == ControlLrpRequest.START:
         row.stopped = False

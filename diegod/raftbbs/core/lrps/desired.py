@@ -8,10 +8,11 @@ commands that need no new definition (`control`).
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
+from diegod.models.lifecycle.autoscaling import bounds_text, instances_after_desire, within_bounds
 from diegod.models.network.moved_routes import carry_moves, record_move
 from diegod.models.timestamps import nanoseconds, set_stamp
 from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed, created, removed
-from diegod.raftbbs.core.formats import knows_health
+from diegod.raftbbs.core.formats import FORMAT_4, knows_health
 from diegod.raftbbs.core.guards import not_found, stale_row
 from diegod.raftbbs.core.lrps import routes, versions, virtual_addresses, waiting
 from diegod.raftbbs.core.resources import owners
@@ -32,6 +33,8 @@ def desire(view: View, command: c.DesireLrp, context: CommandContext) -> Decisio
         return refusal
     if refusal := routes.taken(view, new) or owners.taken_names(view, old, new, context):
         return refusal
+    if _is_autoscaled(view, new):
+        new.instances = instances_after_desire(old, new)
     if old is None:
         return _created(view, new, command.definition, context)
     if old.removing:
@@ -47,6 +50,8 @@ def desire(view: View, command: c.DesireLrp, context: CommandContext) -> Decisio
     _carry_over(old, new, context)
     had_waiting = old.HasField("waiting")  # the row's own definition is wanted again
     as_before = old.instances == new.instances and old.routes == new.routes  # some may be free now
+    if view.cluster_format() >= FORMAT_4 and old.autoscale != new.autoscale:
+        as_before = False
     if same and as_before and not had_waiting and not virtual_addresses.is_due(view, new):
         return Unchanged(old)
     virtual_addresses.allot(view, new)
@@ -70,6 +75,7 @@ def release(view: View, command: c.ReleaseVersion, context: CommandContext) -> D
         return Refused(Reason.RESOURCE_CONFLICT, f"the new version of {guid} waits for {name}")
     new = DesiredLrp()
     new.CopyFrom(version.desired)
+    new.instances = instances_after_desire(old, new)
     routes.leave_taken(view, new, context)
     definition = view.lrp_definition(guid, version.definition_revision) or b""
     as_requested = context._replace(by=version.by, cause=version.cause)
@@ -106,6 +112,8 @@ def scale(view: View, command: c.ScaleLrp, context: CommandContext) -> Decision:
             f"{desired.process_guid} cannot be scaled: its mode is GLOBAL, so it runs one instance "
             "on every eligible cell",
         )
+    if _is_autoscaled(view, desired) and (refusal := outside_bounds(desired, command.instances)):
+        return refusal
     counted = [desired, desired.waiting.desired] if desired.HasField("waiting") else [desired]
     if all(each.instances == command.instances for each in counted):
         return Unchanged(desired)
@@ -159,14 +167,38 @@ def being_removed(desired: DesiredLrp) -> Refused | None:
 
 
 def unexpected(row: DesiredLrp | None, process_guid: str, expected: int) -> Refused | None:
+    """Steps of autoscaling are no conflict: a user cannot foresee them."""
     is_now = row.provenance.revision if row is not None else 0
     if expected in (0, is_now):
+        return None
+    if row is not None and last_revision_without_autoscaling(row) <= expected < is_now:
         return None
     return Refused(
         Reason.RESOURCE_CONFLICT,
         f"{process_guid} was changed by another request: it is at revision {is_now}, "
         f"not {expected}",
     )
+
+
+def last_revision_without_autoscaling(row: DesiredLrp) -> int:
+    step, revision = row.last_autoscale, row.provenance.revision
+    return step.base_revision if step.revision == revision else revision
+
+
+def outside_bounds(desired: DesiredLrp, instances: int) -> Refused | None:
+    if within_bounds(desired.autoscale, instances) == instances:
+        return None
+    return Refused(
+        Reason.INVALID_REQUEST,
+        f"{desired.process_guid} cannot be scaled to {instances}: it is autoscaled within "
+        f"{bounds_text(desired.autoscale)} instances. Change the bounds with --min-instances and "
+        "--max-instances, or disable autoscaling with --no-autoscale",
+    )
+
+
+def _is_autoscaled(view: View, row: DesiredLrp) -> bool:
+    """A leader of format 3 stores a policy as an unknown field, and its members ignore it."""
+    return row.HasField("autoscale") and view.cluster_format() >= FORMAT_4
 
 
 def _created(view: View, new: DesiredLrp, definition: bytes, context: CommandContext) -> Decision:
@@ -211,6 +243,7 @@ def _only_as_desired(new: DesiredLrp) -> None:
         "waiting",
         "routes_moved_in",
         "routes_moved_out",
+        "last_autoscale",
     ):
         new.ClearField(field)
 
@@ -225,6 +258,8 @@ def _carry_over(old: DesiredLrp, new: DesiredLrp, context: CommandContext) -> No
     new.created_at.CopyFrom(old.created_at)
     is_scaled = old.instances != new.instances
     new.scaled_revision = context.revision if is_scaled else old.scaled_revision
+    if new.HasField("autoscale") and old.HasField("last_autoscale"):
+        new.last_autoscale.CopyFrom(old.last_autoscale)
     if old.HasField("rollout"):
         new.rollout.CopyFrom(old.rollout)
 

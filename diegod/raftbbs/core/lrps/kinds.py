@@ -6,6 +6,7 @@ from diegod.models.timestamps import stamp
 from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4
 from diegod.raftbbs.core.lrps import (
     adoption,
+    autoscale,
     control,
     desired,
     instance_presence,
@@ -61,6 +62,7 @@ DESIRED_KIND = RecordKind(
         "move_routes": CommandRule(USER, route_moves.move, retry=_lrp, from_format=FORMAT_4),
         "finish_rollout": CommandRule(BRAIN, rollouts.finish, retry=_lrp),
         "release_version": CommandRule(BRAIN, desired.release, retry=_lrp, from_format=FORMAT_4),
+        "autoscale_lrp": CommandRule(BRAIN, autoscale.autoscale, retry=_lrp, from_format=FORMAT_4),
         "await_promotion": CommandRule(BRAIN, rollouts.await_promotion, retry=_lrp),
         "fail_rollout": CommandRule(BRAIN, rollouts.fail, retry=_lrp),
         "forget_lrp": CommandRule(BRAIN, desired.forget, retry=_lrp),

@@ -14,6 +14,7 @@ from diegod.models.network.route_options import keep_protection
 from diegod.models.timestamps import set_stamp
 from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.core.view import CommandContext, View
+from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import DesiredLrp, LrpVersion, Rollout
 
 _Field: TypeAlias = Literal[
@@ -102,6 +103,8 @@ def go_back(view: View, desired: DesiredLrp, target: LrpVersion) -> None:
     for field in _FROM_DEFINITION:
         desired.ClearField(field)
     desired.MergeFrom(target.scheduling)
+    if desired.mode == LrpDefinition.GLOBAL and view.cluster_format() >= FORMAT_4:
+        desired.ClearField("autoscale")
     apply_moves(present, desired)
     if view.cluster_format() >= FORMAT_4:
         ports = [each.container_port for each in desired.ports]

@@ -34,7 +34,14 @@ ANN, BRAIN, C1, BBS = "user/ann", "brain/b1", "cell/c1", "bbs/m1"
 
 
 #: Commands of the brain whose `row_revision` is the LRP's.
-OF_ROLLOUTS = ("finish_rollout", "await_promotion", "fail_rollout", "forget_lrp", "release_version")
+OF_ROLLOUTS = (
+    "finish_rollout",
+    "await_promotion",
+    "fail_rollout",
+    "forget_lrp",
+    "release_version",
+    "autoscale_lrp",
+)
 NIGHTLY = "nightly"
 #: A slot of it that comes soon.
 SLOT_NS = BEGIN + 60 * SECOND
@@ -255,8 +262,15 @@ def _version_with_met_dependencies(scene: Scene) -> None:
     _after("place_task", "start_task", "complete_task")(scene)
 
 
+def _autoscaled(scene: Scene) -> None:
+    lrp = an_lrp()
+    lrp.autoscale.min, lrp.autoscale.max = 1, 9
+    scene.carried_out("desire_lrp", desired_lrp=lrp)
+
+
 SCENES: dict[str, Callable[[Scene], None]] = {
     "superfluous": _superfluous,
+    "autoscaled": _autoscaled,
     "pending": pending,
     "placed": placed,
     "running": running,
@@ -307,6 +321,7 @@ GOOD: dict[str, tuple[str, str, dict[str, Any]]] = {
     "retire_index": ("running instance", ANN, {"index": 0}),
     "finish_rollout": ("no instance", BRAIN, {}),
     "release_version": ("version with met dependencies", BRAIN, {}),
+    "autoscale_lrp": ("autoscaled", BRAIN, {"instances": 5}),
     "await_promotion": ("no instance", BRAIN, {}),
     "fail_rollout": ("no instance", BRAIN, {"reason": "why"}),
     "forget_lrp": ("removed but for its row", BRAIN, {}),

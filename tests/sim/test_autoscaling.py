@@ -1,0 +1,15 @@
+"""The autoscaling story keeps its invariants, for each kind of target."""
+
+from functools import partial
+
+import pytest
+
+from tests.sim.autoscaling import follows_the_load
+from tests.sim.ring import simulate
+
+
+@pytest.mark.parametrize("metric", ["cpu_percent", "requests_per_second"])
+def test_an_lrp_follows_its_load_without_flapping(metric):
+    report = simulate(1, tell=partial(follows_the_load, metric=metric))
+    assert report.violations == []
+    assert report.counts["autoscaling steps"] >= 4
