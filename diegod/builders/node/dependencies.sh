@@ -1,0 +1,120 @@
+# shellcheck shell=sh disable=SC2154,SC2034
+# Functions that install a Node.js project's dependencies and run its build script.
+cache=$DIEGOD_CACHE/node
+scratch=$(mktemp -d)
+mkdir -p "$cache"
+
+configure_registry() {
+  registry=${NPM_CONFIG_REGISTRY:-${npm_config_registry:-}}
+  if [ -n "$registry" ]; then
+    export pnpm_config_registry="$registry" YARN_NPM_REGISTRY_SERVER="${YARN_NPM_REGISTRY_SERVER:-$registry}"
+  fi
+  # Recent versions of pnpm expand variables only in the user's .npmrc.
+  user_npmrc=${NPM_CONFIG_USERCONFIG:-${HOME:-/root}/.npmrc}
+  for file in "$user_npmrc" .npmrc; do
+    if [ -f "$file" ]; then cat "$file"; echo; fi
+  done >"$scratch/npmrc"
+  if [ -n "${NPM_TOKEN:-}" ] && ! grep -qs NPM_TOKEN .npmrc .yarnrc.yml; then
+    address=${registry:-$(npm config get registry)}
+    address=${address#*:}
+    echo "${address%/}/:_authToken=$NPM_TOKEN" >>"$scratch/npmrc"
+    export YARN_NPM_AUTH_TOKEN="$NPM_TOKEN"
+  fi
+  export NPM_CONFIG_USERCONFIG="$scratch/npmrc" pnpm_config_userconfig="$scratch/npmrc"
+}
+
+# Sets `flavor` (npm, pnpm, yarn or berry), and `spec`, the package to install for it.
+choose_manager() {
+  flavor=$manager version=$manager_version
+  case $manager:$version in
+    pnpm:)
+      case $(grep -s -m1 '^lockfileVersion' pnpm-lock.yaml | tr -dc '0-9.') in
+        5.*) version=7 ;;
+        6.*) version=8 ;;
+        *) if grep -qs '^allowBuilds' pnpm-workspace.yaml || [ "$(grep -cs '^lockfileVersion' pnpm-lock.yaml)" = 2 ]
+           then version=11; else version=10; fi ;;
+      esac ;;
+    yarn:)
+      case $(sed -n '/^__metadata:/{n;p;}' yarn.lock | tr -dc 0-9) in
+        '') version=1 ;;
+        [1-6]) version=3 ;;
+        [78]) version='~4.13' ;;
+        *) version=4 ;;
+      esac ;;
+  esac
+  spec=${version:+$manager@$version}
+  case $manager:${version#[~^]} in
+    yarn:[2-9]*) flavor=berry spec=@yarnpkg/cli-dist@$version ;;
+  esac
+}
+
+install_manager() {
+  [ -n "$spec" ] || return 0
+  manager_directory=$cache/manager-$(echo "$spec $(node -v)" | cksum | tr -dc 0-9)
+  if [ ! -d "$manager_directory" ]; then
+    echo "Installing $spec"
+    rm -rf "$cache"/manager-*
+    npm install --global --prefix "$cache/manager-new" --loglevel error "$spec"
+    mv "$cache/manager-new" "$manager_directory"
+  fi
+  PATH=$manager_directory/bin:$PATH
+}
+
+# Sets `key`, which changes with everything that an installation depends on, `hooks` and `reusable`.
+prepare_node() {
+  export NODE_ENV="${NODE_ENV:-production}"
+  choose_manager
+  description=$(node -e "$inspect_js" -- "$spec" "$1" "${DIEGOD_BASE_IMAGE:-}" "$(cat /etc/os-release Aptfile 2>/dev/null)")
+  eval "$description"
+  configure_registry
+  export npm_config_cache="$cache/npm" npm_config_logs_max=0 npm_config_update_notifier=false \
+    npm_config_fund=false npm_config_audit=false HUSKY=0 NEXT_TELEMETRY_DISABLED=1
+  install_manager
+  case $flavor in
+    pnpm)
+      export npm_config_store_dir="$cache/pnpm" pnpm_config_store_dir="$cache/pnpm" \
+        pnpm_config_verify_deps_before_run=false pnpm_config_update_notifier=false ;;
+    yarn)
+      export YARN_CACHE_FOLDER="$cache/yarn"
+      if [ -n "$registry" ]; then
+        export YARN_REGISTRY="$registry"
+        # Yarn 1 downloads from the addresses in the lock file, regardless of its configuration.
+        [ -z "$lock_file" ] || sed -i -E "s#https://registry\.(yarnpkg\.com|npmjs\.org)/#${registry%/}/#" yarn.lock
+      fi ;;
+    berry) export YARN_GLOBAL_FOLDER="$cache/berry" YARN_NODE_LINKER=node-modules YARN_ENABLE_TELEMETRY=0 ;;
+  esac
+}
+
+# Installs all dependencies, or with the argument `production`, all except the dev dependencies.
+install_dependencies() {
+  echo "Installing dependencies with $manager"
+  if [ "$1" = production ]; then only=true npm_flag=--omit=dev; else only=false npm_flag=--include=dev; fi
+  case $flavor in
+    npm)
+      if [ -n "$lock_file" ]; then verb=ci; else verb=install; fi
+      npm "$verb" --prefer-offline "$npm_flag" ;;
+    pnpm)
+      if [ -n "$lock_file" ]; then frozen=--frozen-lockfile; else frozen=--no-frozen-lockfile; fi
+      if $only; then CI=true pnpm install "$frozen" --prod
+      else CI=true NODE_ENV=development pnpm install "$frozen"; fi ;;
+    yarn) yarn install --non-interactive --prefer-offline --production="$only" ${lock_file:+--frozen-lockfile} ;;
+    berry) if [ -n "$lock_file" ]; then yarn install --immutable; else yarn install --no-immutable; fi ;;
+  esac
+}
+
+run_install_hooks() {
+  echo "Reusing the dependencies of the previous build"
+  for hook in $hooks; do
+    case $flavor:$hook in
+      berry:prepare) ;;
+      npm:*) npm run --ignore-scripts "$hook" ;;
+      *) "$manager" run "$hook" ;;
+    esac
+  done
+}
+
+run_build_script() {
+  [ -n "$build_script" ] || return 0
+  echo "Running $manager run $build_script"
+  "$manager" run "$build_script"
+}
