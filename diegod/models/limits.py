@@ -75,6 +75,7 @@ PLUGIN_SETTINGS_MAX = 64  # `settings` of a plugin check
 DOMAIN_JOBS_MAX = 1000  # job results that a domain retains
 DEPENDENCIES_MAX = 32  # dependencies (`depends_on`) of a task or an LRP
 APP_PROCESS_TYPES_MAX = 32  # process types of an app
+MANIFEST_APPLICATIONS_MAX = 100  # `applications` of a Cloud Foundry manifest
 STEPS_MAX = 32  # steps of a schedule
 RETRIES_MAX = 10  # `retries` of a schedule
 INSTANCES_MAX = 10_000  # instances of an LRP

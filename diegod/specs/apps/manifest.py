@@ -1,0 +1,228 @@
+"""Reads Cloud Foundry's manifest.yml, and reports how each of its keys was converted. Pure."""
+
+import re
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+
+from diegod.models import limits
+from diegod.models.hints.invisible_characters import in_one_line
+from diegod.models.validation import field_rules as rules
+from diegod.specs.apps.manifest_keys import ManifestKeys, require_valid
+from diegod.specs.apps.manifest_processes import mappings, read_processes
+from diegod.specs.apps.manifest_reading import part_of
+from diegod.specs.apps.manifest_routes import read_routes
+from diegod.specs.compose import values
+from diegod.specs.compose.conversion_report import Conversion, ConversionReport
+from diegod.specs.compose.parts import (
+    ComposeError,
+    ComposeMap,
+    ComposePart,
+    ComposePlace,
+    ComposeText,
+    mapping,
+)
+from diegod.specs.compose.report_text import breaking_lines, report_lines
+from diegod.specs.expansion import ExpansionBudget, ExpansionError
+from diegod.specs.files import documents
+from diegod.specs.nodes import DocumentError
+from diegod.v1.app_pb2 import AppConfig
+
+MANIFEST_NAMES = ("manifest.yml", "manifest.yaml")
+
+_APPLICATIONS = re.compile(r"""^[ \t{]*["']?applications["']?[ \t]*:""", re.MULTILINE)
+_LINE_CHARS_MAX = 500
+#: A word in a buildpack's name or URL -> the builder that replaces it.
+_BUILDERS = {"python": "python", "nodejs": "node", "node": "node", "staticfile": "static"}
+#: Key -> what to do instead.
+_IGNORED = {
+    "stack": "the builder selects the base image; use a Dockerfile for another system",
+    "metadata": "apps have no labels or annotations: remove the key",
+    "lifecycle": "the builder is detected from the source: remove the key",
+    "features": "`diegod exec` needs no SSH, and secrets replace service bindings",
+    "cnb-credentials": "store registry passwords with `diegod registry login`",
+}
+_SERVICES = (
+    "there is no service broker, and VCAP_SERVICES is not set. Run the service with "
+    "`diegod lrp run`, and pass its address with `diegod app env`"
+)
+
+
+@dataclass(frozen=True)
+class ManifestApp:
+    name: str  # empty if the manifest has none
+    config: AppConfig  # only what the manifest specifies
+    path: str = "."  # the source directory, relative to the manifest
+    image: str = ""  # an image to run instead of a build
+    random_route: bool = False
+
+
+@dataclass(frozen=True)
+class Manifest:
+    applications: tuple[ManifestApp, ...] = ()
+    report: ConversionReport = field(default_factory=ConversionReport)
+    is_cloud_foundry: bool = True  # False: it is another tool's file, and has no errors
+
+    @property
+    def errors(self) -> list[str]:
+        """One line for each rejected key. If there are any, nothing may be deployed."""
+        rejected = self.report.of(Conversion.REFUSED)
+        return [in_one_line(str(each), _LINE_CHARS_MAX) for each in rejected]
+
+    def report_lines(self) -> Iterator[str]:
+        """Yield the report of the accepted keys, with the warnings last."""
+        if count := len(self.report.of(Conversion.TAKEN)):
+            yield f"{Conversion.TAKEN.value:<8}  {count} key{'' if count == 1 else 's'} unchanged"
+        others = [c for c in self.report.conversions if c.conversion is not Conversion.TAKEN]
+        for line in (*report_lines(others), *breaking_lines(others)):
+            yield line[:10] + in_one_line(line[10:], _LINE_CHARS_MAX)
+
+
+def read_manifest(
+    text: str, file_name: str = MANIFEST_NAMES[0], variables: Mapping[str, str] | None = None
+) -> Manifest:
+    """Read decoded text. `variables` has the values for `((name))`. Never raises."""
+    if not _APPLICATIONS.search(text):
+        return Manifest(is_cloud_foundry=False)
+    report, start = ConversionReport(), ComposePlace(file_name, 1)
+    try:
+        with suppress(ExpansionError), report.refusing(start, ""):
+            node = next(documents(text), None)
+            root = part_of(node, file_name) if node else None
+            if not isinstance(root, ComposeMap) or not _has_applications(root):
+                return Manifest(is_cloud_foundry=False)
+            keys = ManifestKeys(root, "", report, variables or {}, ExpansionBudget())
+            return Manifest(tuple(_applications(keys)), report)
+    except DocumentError as error:
+        report.add(replace(start, line=error.line), "", Conversion.REFUSED, error.message)
+    return Manifest((), report)
+
+
+def _has_applications(root: ComposeMap) -> bool:
+    return "applications" in root.members and "apiVersion" not in root.members
+
+
+def _applications(top: ManifestKeys) -> Iterator[ManifestApp]:
+    root = top.given
+    if inherit := root.get("inherit"):
+        why = "inherit is not supported: copy the keys of that file into this one"
+        raise ComposeError(why, inherit.place)
+    entries = mappings(root.members["applications"])
+    if not 0 < len(entries) <= limits.MANIFEST_APPLICATIONS_MAX:
+        why = f"applications must have 1 to {limits.MANIFEST_APPLICATIONS_MAX} entries"
+        raise ComposeError(why, root.keys["applications"])
+    names: set[str] = set()
+    for number, entry in enumerate(entries):
+        given = entry.get("name")
+        label = given.text if isinstance(given, ComposeText) else number
+        path = f"applications.{rules.shortened(str(label)).replace('.', '-')}"
+        keys = ManifestKeys(
+            _with_defaults(entry, root), path, top.report, top.variables, top.budget
+        )
+        app = _application(keys)
+        if len(entries) > 1 and (given is None or (app.name and app.name in names)):
+            top.report.add(entry.place, path, Conversion.REFUSED, "needs a unique name")
+        names.add(app.name)
+        yield app
+
+
+def _with_defaults(entry: ComposeMap, root: ComposeMap) -> ComposeMap:
+    """Top-level keys are defaults for each application, and the variables of both apply."""
+    members = {k: v for k, v in root.members.items() if k not in ("applications", "version")}
+    shared, own = root.get("env"), entry.get("env")
+    members |= entry.members
+    if isinstance(shared, ComposeMap) and isinstance(own, ComposeMap):
+        both = {**shared.members, **own.members}
+        members["env"] = ComposeMap(both, own.place, {**shared.keys, **own.keys})
+    keys = {**root.keys, **entry.keys}
+    return ComposeMap(members, entry.place, {name: keys[name] for name in members})
+
+
+def _application(keys: ManifestKeys) -> ManifestApp:
+    name = _name(keys)
+    config = AppConfig(
+        environment_variables=keys.read("env", _environment), processes=read_processes(keys)
+    )
+    routes = read_routes(keys, name)
+    if keys.read("no-route", values.truth):
+        config.no_route = True
+        keys.note("routes", Conversion.LEFT_OUT, "no-route is set")
+    elif routes.ByteSize():
+        config.routes.CopyFrom(routes)
+    elif keys.given.get("routes") and not keys.report.refuses(f"{keys.path}.routes"):
+        config.no_route = True  # all of its routes are internal
+    keys.read("default-route", values.truth)
+    if builder := _builder(keys):
+        config.build.builder = builder
+    app = ManifestApp(
+        name,
+        config,
+        path=(keys.read("path", values.text) or ".").replace("\\", "/"),
+        image=_image(keys),
+        random_route=bool(keys.read("random-route", values.truth)),
+    )
+    if not app.image and app.path.lower().endswith((".jar", ".war", ".zip")):
+        why = "an archive cannot be pushed: specify a source directory, or one with a Dockerfile"
+        keys.note("path", Conversion.REFUSED, why)
+    keys.note("services", Conversion.LEFT_OUT, _SERVICES, breaking=True)
+    for key, why in _IGNORED.items():
+        keys.note(key, Conversion.LEFT_OUT, why)
+    keys.finish()
+    return app
+
+
+def _name(keys: ManifestKeys) -> str:
+    """Cloud Foundry accepts any text, but here the name is a DNS label."""
+    given = keys.read("name", values.text) or ""
+    name = re.sub(r"[^a-z0-9]+", "-", given.lower()).strip("-")
+    if given and not name:
+        keys.note("name", Conversion.REFUSED, "must contain a letter or digit from a–z 0–9")
+    elif name != given:
+        why = f"the app is named {rules.shortened(name)}, because its name is also a host name"
+        keys.note("name", Conversion.CHANGED, why)
+    return name
+
+
+def _environment(part: ComposePart) -> dict[str, str]:
+    variables = {}
+    for name, value in mapping(part).members.items():
+        if not isinstance(value, ComposeText):
+            why = f"{rules.shortened(name)} must be a string: put its value in quotes"
+            raise ComposeError(why, value.place)
+        variables[name] = value.text or ""
+        require_valid(rules.environment_name(rules.shortened(name), name), value)
+    require_valid(rules.environment("env", variables), part)
+    return variables
+
+
+def _builder(keys: ManifestKeys) -> str:
+    """Return the builder for the last buildpack, which is the one that starts the app."""
+    key = "buildpacks" if keys.given.get("buildpacks") else "buildpack"
+    if key == "buildpacks":
+        keys.note("buildpack", Conversion.LEFT_OUT, "`buildpacks` replaces this key")
+    names = [n for n in keys.read(key, values.texts) or () if n not in ("default", "null")]
+    if not names:
+        return ""
+    words = re.split(r"[^a-z]+", names[-1].lower())
+    builder = next((_BUILDERS[word] for word in words if word in _BUILDERS), "")
+    if not builder:
+        why = f"no builder replaces {rules.shortened(names[-1])}: add a Dockerfile"
+        keys.note(key, Conversion.LEFT_OUT, why, breaking=True)
+    elif len(names) > 1:
+        why = f"only the {builder} builder runs: use an Aptfile or a Dockerfile for the others"
+        keys.note(key, Conversion.CHANGED, why, breaking=True)
+    else:
+        keys.note(key, Conversion.CHANGED, f"the {builder} builder replaces the buildpack")
+    return builder
+
+
+def _image(keys: ManifestKeys) -> str:
+    if (given := keys.read("docker", mapping)) is None:
+        return ""
+    docker = keys.inner(given, "docker")
+    if given.get("image") is None:
+        keys.note("docker", Conversion.REFUSED, "image is required")
+    image = docker.read("image", values.text) or ""
+    docker.note("username", Conversion.LEFT_OUT, "log in with `diegod registry login`")
+    docker.finish()
+    return image

@@ -1,0 +1,63 @@
+"""Resolves the YAML merge keys and the `((variables))` of a Cloud Foundry manifest. Pure."""
+
+import re
+from collections.abc import Mapping
+
+from diegod.specs.compose.parts import (
+    ComposeError,
+    ComposeList,
+    ComposeMap,
+    ComposePart,
+    ComposePlace,
+    ComposeText,
+)
+from diegod.specs.expansion import ExpansionBudget, size_of
+from diegod.specs.nodes import Node, Scalar, Sequence
+
+_VARIABLE = re.compile(r"\(\(([-/.\w]{1,200})\)\)")
+
+
+def part_of(node: Node, file_name: str) -> ComposePart:
+    """Convert a node. A repeated key replaces the earlier one. Raises ComposeError."""
+    place = ComposePlace(file_name, node.line)
+    if isinstance(node, Scalar):
+        if node.value is None:
+            return ComposeText(None, place)
+        return ComposeText(node.value if isinstance(node.value, str) else node.source, place)
+    if isinstance(node, Sequence):
+        return ComposeList(tuple(part_of(each, file_name) for each in node.items), place)
+    members: dict[str, ComposePart] = {}
+    keys: dict[str, ComposePlace] = {}
+    for entry in node.entries:
+        name, value = entry.key.source, part_of(entry.node, file_name)
+        if name != "<<":
+            members[name], keys[name] = value, ComposePlace(file_name, entry.key.line)
+            continue
+        for merged in value.items if isinstance(value, ComposeList) else (value,):
+            if not isinstance(merged, ComposeMap):
+                raise ComposeError("only mappings can be merged", merged.place)
+            members, keys = {**merged.members, **members}, {**merged.keys, **keys}
+    return ComposeMap(members, place, keys)
+
+
+def with_values(
+    part: ComposePart, variables: Mapping[str, str], budget: ExpansionBudget
+) -> ComposePart:
+    """Replace each `((name))`. Raises ComposeError and ExpansionError."""
+    if isinstance(part, ComposeList):
+        items = tuple(with_values(each, variables, budget) for each in part.items)
+        return ComposeList(items, part.place)
+    if isinstance(part, ComposeMap):
+        members = {name: with_values(v, variables, budget) for name, v in part.members.items()}
+        return ComposeMap(members, part.place, part.keys)
+
+    def value_of(found: re.Match[str]) -> str:
+        if (name := found[1]) not in variables:
+            raise ComposeError(f"(({name})) has no value: pass --var {name}=VALUE", part.place)
+        budget.spend(size_of(variables[name]))
+        return variables[name]
+
+    budget.spend(size_of(part.text or ""), 1)
+    return (
+        part if part.text is None else ComposeText(_VARIABLE.sub(value_of, part.text), part.place)
+    )
