@@ -4,6 +4,7 @@ set -eu
 cd "$(dirname "$0")/.."
 
 shellcheck .ci/run tools/*.sh packaging/deb/hand-over packaging/deb/post* packaging/deb/prerm
+shellcheck --shell=sh diegod/builders/scripts/*.sh diegod/builders/python/*.sh
 shellcheck --shell=bash diegod/cellruntime/actions/runner.sh
 
 # A backup task runs volume_repository.sh followed by one other script, so they are checked

@@ -1,9 +1,9 @@
 """The interfaces that plugins implement.
 
-These are container backends, health checks, placement strategies and filters, volume drivers and
-route emitters. The package is pure: it contains only protocols, the small values that they
-exchange, and adapters for former method names. Together with `diegod.plugins` it is the public API
-for plugin authors.
+These are container backends, health checks, placement strategies and filters, volume drivers,
+route emitters and builders. The package is pure: it contains only protocols, the small values that
+they exchange, and adapters for former method names. Together with `diegod.plugins` it is the public
+API for plugin authors.
 
 Does not belong here: implementations, and plugin discovery (`diegod.plugins`).
 """
@@ -16,4 +16,5 @@ INTERFACE_VERSION = 1
 #: Version 1.4 added `Mount.subpath`, the owner of a tmpfs, devices, sysctls and `privileged`.
 #: It also added `published_ports`, `network_mode` and `network_owner`.
 #: Version 1.5 added `HttpRoute.options`.
-INTERFACE_MINOR = 5
+#: Version 1.6 added `builder`.
+INTERFACE_MINOR = 6

@@ -53,6 +53,7 @@ class BuildPlan:
     build_image: BaseImage
     #: A script for `sh -e`. It runs as root in APP_DIRECTORY, which has a writable copy of the
     #: source. The directory in $DIEGOD_CACHE has what the app's last build left there, or is empty.
+    #: $DIEGOD_BASE_ID changes when the image or its system packages change: use it in cache keys.
     script: str
     run_image: BaseImage | None = None  # None: the same as `build_image`
     #: The directory, relative to APP_DIRECTORY, that becomes APP_DIRECTORY of the image. The script
@@ -62,6 +63,8 @@ class BuildPlan:
     environment: Mapping[str, str] = field(default_factory=dict)
     #: The shell command of each process type, for an app without a Procfile. `web` listens on $PORT.
     processes: Mapping[str, str] = field(default_factory=dict)
+    #: Debian packages to install before the script. Those of the source's Aptfile are added.
+    system_packages: Sequence[str] = ()
     notes: Sequence[str] = ()  # warnings and advice, shown before the build
 
 

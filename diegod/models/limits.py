@@ -97,6 +97,7 @@ SOURCE_MIB_MAX = 1024  # total size of the files that `diegod push` uploads
 SOURCE_FILES_MAX = 100_000  # files and directories that `diegod push` uploads
 SOURCE_TEXT_MIB_MAX = 64  # a source file that a builder reads, such as a lock file
 IGNORE_FILE_BYTES_MAX = 1024 * KIB  # a .gitignore, .cfignore or .dockerignore file
+SYSTEM_PACKAGES_MAX = 500  # packages in an Aptfile
 DOMAIN_LAYERS_MAX = 2000  # file layers (uploaded files and directories) of a domain
 
 PORT_MIN, PORT_MAX = 1, 65_535

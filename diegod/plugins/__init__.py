@@ -1,4 +1,4 @@
-"""Plugin discovery and registration: backends, checks, placement, volume drivers, route emitters.
+"""Plugin discovery and registration, for every kind of plugin.
 
 A plugin is a module with functions marked `@hookimpl` (`hookspecs` lists the hooks). Its
 distribution declares an entry point in the group `diegod`:
@@ -24,6 +24,7 @@ from diegod.plugins.hookspecs import hookimpl
 from diegod.plugins.manager import PluginEntry, Plugins, PluginState, load_plugins
 from diegod.plugins.types import (
     BackendPlugin,
+    BuilderPlugin,
     CheckPlugin,
     FilterPlugin,
     RoutePlugin,
@@ -33,6 +34,7 @@ from diegod.plugins.types import (
 
 __all__ = [
     "BackendPlugin",
+    "BuilderPlugin",
     "CheckPlugin",
     "FilterPlugin",
     "PluginEntry",

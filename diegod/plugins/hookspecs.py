@@ -10,6 +10,7 @@ import pluggy
 
 from diegod.plugins.types import (
     BackendPlugin,
+    BuilderPlugin,
     CheckPlugin,
     FilterPlugin,
     RoutePlugin,
@@ -154,5 +155,25 @@ def diegod_route_emitters() -> Iterable[RoutePlugin]:
             yield RoutePlugin(name="acme", interface_version=1, factory=make)
 
     Interface: `diegod.contracts.routes`. Test suite: `diegod.testing.suite_route_emitter`.
+    """
+    return ()
+
+
+@hookspec
+def diegod_builders() -> Iterable[BuilderPlugin]:
+    """Return builders. `diegod push` uses the one that detects the source, or `--builder NAME`.
+
+        from diegod.plugins import BuilderPlugin, hookimpl
+
+        def make():
+            from acme_builder.builder import AcmeBuilder  # imported only by `diegod push`
+
+            return AcmeBuilder()
+
+        @hookimpl
+        def diegod_builders():
+            yield BuilderPlugin("acme", "1.6", make, looks_for="acme.toml")
+
+    Interface: `diegod.contracts.builder`. Test suite: `diegod.testing.suite_builder`.
     """
     return ()

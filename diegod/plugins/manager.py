@@ -26,7 +26,15 @@ from diegod.plugins.timeouts import in_time
 __all__ = ["PluginEntry", "PluginState", "Plugins", "load_plugins"]
 
 
-_HOOKS = ("backends", "checks", "strategies", "filters", "volume_drivers", "route_emitters")
+_HOOKS = (
+    "backends",
+    "checks",
+    "strategies",
+    "filters",
+    "volume_drivers",
+    "route_emitters",
+    "builders",
+)
 #: The timeout for importing a plugin, and separately for calling its hooks.
 LOAD_S = 10.0
 

@@ -6,7 +6,7 @@ calling their hooks (`manager`).
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from types import MappingProxyType
 from typing import TYPE_CHECKING, TypeVar
@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, TypeVar
 from diegod.contracts import INTERFACE_MINOR, INTERFACE_VERSION
 from diegod.plugins.types import (
     BackendPlugin,
+    BuilderPlugin,
     CheckPlugin,
     FilterPlugin,
     PluginRecord,
@@ -37,6 +38,7 @@ KINDS: Mapping[type[PluginRecord], str] = MappingProxyType(
         FilterPlugin: "filter",
         VolumePlugin: "volume-driver",
         RoutePlugin: "route-emitter",
+        BuilderPlugin: "builder",
     }
 )
 
@@ -97,6 +99,7 @@ class Plugins:
     filters: Mapping[str, FilterPlugin]
     volume_drivers: Mapping[str, VolumePlugin]
     route_emitters: Mapping[str, RoutePlugin]
+    builders: Mapping[str, BuilderPlugin] = field(default_factory=dict)
 
     def is_ready(self, kind: str, name: str) -> bool:
         """Return whether the plugin exists and can be used on this host."""
@@ -213,6 +216,7 @@ def registry(entries: Iterable[PluginEntry]) -> Plugins:
         filters=_by_name(settled, FilterPlugin),
         volume_drivers=_by_name(settled, VolumePlugin),
         route_emitters=_by_name(settled, RoutePlugin),
+        builders=_by_name(settled, BuilderPlugin),
     )
 
 

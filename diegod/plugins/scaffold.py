@@ -16,6 +16,7 @@ _ABOUT = {
     "filter": "A placement filter for diegod",
     "volume-driver": "A volume driver for diegod with fixed-size volumes",
     "route-emitter": "A Traefik route emitter for diegod",
+    "builder": "A builder of Go apps for diegod",
 }
 _NAME = re.compile(r"[a-z][a-z0-9_-]{0,63}")
 

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from diegod.contracts.backend import Capabilities, ContainerBackend, Finding, Owner
+from diegod.contracts.builder import Builder
 from diegod.contracts.check import HealthCheck
 from diegod.contracts.programs import OutsideProgram
 
@@ -106,6 +107,24 @@ class RoutePlugin:
     settings_schema: Mapping[str, object] = field(default_factory=dict)  # JSON Schema
 
 
+@dataclass(frozen=True)
+class BuilderPlugin:
+    """A builder, which `diegod push` uses on the client to plan the build of a source directory."""
+
+    name: str
+    interface_version: int | str
+    factory: Callable[[], Builder]
+    description: str = ""
+    #: The files that it detects, such as "Gemfile". Shown if no builder detects a source.
+    looks_for: str = ""
+
+
 PluginRecord = (
-    BackendPlugin | CheckPlugin | StrategyPlugin | FilterPlugin | VolumePlugin | RoutePlugin
+    BackendPlugin
+    | CheckPlugin
+    | StrategyPlugin
+    | FilterPlugin
+    | VolumePlugin
+    | RoutePlugin
+    | BuilderPlugin
 )

@@ -16,6 +16,7 @@ from diegod.contracts.volume import VolumeDriver
 from diegod.node.plugins import load_all_plugins
 from diegod.testing import pytest_plugin
 from diegod.testing.backend_suite import BackendFactory, BackendSuite
+from diegod.testing.suite_builder import BuilderSuite
 from diegod.testing.suite_check import CheckSuite
 from diegod.testing.suite_concurrency import ConcurrencySuite, FullCellSuite
 from diegod.testing.suite_input import InputSuite, TerminalSuite
@@ -36,6 +37,7 @@ def _record(request: pytest.FixtureRequest) -> Any:
         "filter": plugins.filters,
         "volume-driver": plugins.volume_drivers,
         "route-emitter": plugins.route_emitters,
+        "builder": plugins.builders,
     }
     return by_kind[kind][name]
 
@@ -129,3 +131,19 @@ class TestRouteEmitter(RouteEmitterSuite):
         """Return a factory that creates the emitter with the command line's settings."""
         record, given = _record(request), pytest_plugin.settings(request.config)
         return lambda: record.factory(tmp_path, given)
+
+
+class TestBuilder(BuilderSuite):
+    """Runs the builder suite on the selected builder."""
+
+    @pytest.fixture(autouse=True)
+    def _chosen(self, request: pytest.FixtureRequest) -> None:
+        """Use the directory in the setting `example`, or else the builder's own `example`."""
+        self.builder = _record(request).factory()
+        directory = pytest_plugin.settings(request.config).get("example")
+        if directory is None:
+            self.example = getattr(self.builder, "example", {})
+            return
+        root = Path(str(directory))
+        files = (path for path in root.rglob("*") if path.is_file())
+        self.example = {path.relative_to(root).as_posix(): path.read_bytes() for path in files}

@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-KINDS = ("backend", "check", "strategy", "filter", "volume-driver", "route-emitter")
+KINDS = ("backend", "check", "strategy", "filter", "volume-driver", "route-emitter", "builder")
 _SUITES = Path(__file__).with_name("installed.py")
 #: The keys of the JSON report for pytest's outcomes.
 _OUTCOME_KEYS = {"passed": "proved", "failed": "failed", "skipped": "left out"}

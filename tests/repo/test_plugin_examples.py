@@ -15,6 +15,7 @@ from diegod.contracts.volume import VolumeDriver
 from diegod.plugins import Plugins, PluginState, load_plugins
 from diegod.plugins.registry import KINDS
 from diegod.plugins.scaffold import plugin_files
+from diegod.testing.suite_builder import BuilderSuite
 from diegod.testing.suite_route_emitter import EmitterFactory, RouteEmitterSuite
 from diegod.testing.suite_volume_driver import DriverFactory, VolumeDriverSuite
 from diegod.v1.definition_pb2 import Check, PluginCheck
@@ -104,6 +105,17 @@ def test_a_new_volume_driver_begins_as_the_one_that_is_shown() -> None:
 def test_a_new_route_emitter_begins_as_the_one_that_is_shown() -> None:
     made = plugin_files("route-emitter", "traefik")["diegod_traefik/__init__.py"]
     assert made == examples()["route-emitter"]
+
+
+def test_a_new_builder_is_the_documented_one() -> None:
+    assert plugin_files("builder", "go")["diegod_go/__init__.py"] == examples()["builder"]
+
+
+class TestBuilder(BuilderSuite):
+    @pytest.fixture(autouse=True)
+    def _documented(self) -> None:
+        self.builder = installed("builder").builders["go"].factory()
+        self.example = self.builder.example
 
 
 class TestRouteEmitter(RouteEmitterSuite):

@@ -21,7 +21,7 @@ from diegod.v1.record_pb2 import ActualLrp, Setting, Task
 if TYPE_CHECKING:
     from diegod.client import Client
 
-_KEY_HELP = "Key of the setting: grants or path-locations."
+_KEY_HELP = "Key of the setting: grants, path-locations or base-image.NAME."
 _FLAGS = {"domain": "--domain", "cell_ids": "--cell", "values": "VALUE"}
 
 KeyArgument = Annotated[str, typer.Argument(metavar="KEY", help=_KEY_HELP)]
@@ -68,12 +68,18 @@ async def set_setting(
     mount the path run only there. It is set automatically at the path's first use. To move a
     service, stop it, copy the data, grant the path on the new cell, and set the location.
 
+    The key `base-image.NAME` replaces the official image NAME (python, node or nginx) in the builds
+    of `diegod push`. {version} in its value is the version that the app needs.
+
     Examples:
         # Let the domain media read a directory and use the GPU of cell-1
         diegod config set grants --domain media --cell cell-1 path=/srv/films:ro device=/dev/dri
 
         # The data has been copied to cell-2, so run its services there
         diegod config set path-locations --domain media --cell cell-2 /srv/films
+
+        # Build Python apps on the slim images
+        diegod config set base-image.python 'python:{version}-slim'
     """
     _require_valid(change_problems(key, domain, cells or (), values, is_set=True))
     async with session.client() as client:

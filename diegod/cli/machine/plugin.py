@@ -21,7 +21,7 @@ app = command_group(
     """List, test and create plugins.
 
     Plugins provide container backends, health checks, placement strategies and filters, volume
-    drivers and route emitters.
+    drivers, route emitters and builders.
     """
 )
 
@@ -46,7 +46,8 @@ NewKindArgument = Annotated[
     str,
     typer.Argument(
         metavar="KIND",
-        help="Plugin kind: backend, check, strategy, filter, volume-driver or route-emitter.",
+        help="Plugin kind: backend, check, strategy, filter, volume-driver, route-emitter or "
+        "builder.",
     ),
 ]
 NewNameArgument = Annotated[str, typer.Argument(metavar="NAME", help="Name of the new plugin.")]

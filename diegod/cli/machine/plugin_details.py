@@ -6,7 +6,7 @@ from dataclasses import fields
 from typing import Any
 
 from diegod.contracts.backend import Capabilities
-from diegod.plugins import BackendPlugin, PluginEntry, RoutePlugin, VolumePlugin
+from diegod.plugins import BackendPlugin, BuilderPlugin, PluginEntry, RoutePlugin, VolumePlugin
 
 
 def fields_of(entry: PluginEntry) -> Iterator[tuple[str, str]]:
@@ -17,6 +17,8 @@ def fields_of(entry: PluginEntry) -> Iterator[tuple[str, str]]:
     yield "about", record.description if record else ""
     yield "from", f"{entry.source}, {entry.source.file}"
     yield "interface", str(record.interface_version) if record else ""
+    if isinstance(record, BuilderPlugin):
+        yield "looks for", record.looks_for
     if isinstance(record, VolumePlugin):
         for name, about in record.options.items():
             yield f"option {name}", about
@@ -39,6 +41,8 @@ def details(entry: PluginEntry) -> dict[str, object]:
             "options": dict(record.options),
             "settings": dict(_settings(record)),
         }
+    if isinstance(record, BuilderPlugin):
+        return {"description": record.description, "looks_for": record.looks_for}
     if isinstance(record, RoutePlugin):
         return {"description": record.description, "settings": dict(_settings(record))}
     if not isinstance(record, BackendPlugin):

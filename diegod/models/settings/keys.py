@@ -4,10 +4,12 @@ To add a key, add it to `KEYS`. The API, the command line, the audit log and wat
 The BBS validates before it proposes a change, so a new key needs no new cluster format.
 """
 
+import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from diegod.models import limits
+from diegod.models.definitions.image_reference import registry_image
 from diegod.models.errors import Problem
 from diegod.models.hints.did_you_mean import closest
 from diegod.models.settings.grants import normal_path, parse_grant
@@ -15,6 +17,9 @@ from diegod.models.validation import field_rules as rules
 
 GRANTS = "grants"
 PATH_LOCATIONS = "path-locations"
+#: The prefix of the keys that replace the official images of builders, such as base-image.python.
+BASE_IMAGE = "base-image."
+_BASE_IMAGE_KEY = re.compile(r"base-image\.[a-z0-9][a-z0-9_-]{0,63}")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -26,16 +31,34 @@ class SettingKey:
     per_cell: bool = False
 
 
+def _normal_image(text: str) -> str:
+    name = text.removeprefix("docker://")
+    if registry_image(f"docker://{name.replace('{version}', '1')}") is None:
+        raise ValueError(
+            f'"{rules.shortened(text)}" is not an image name: use [HOST/]NAME[:TAG], where '
+            "{version} in the tag is the version that the app needs"
+        )
+    return name
+
+
 KEYS: Mapping[str, SettingKey] = {
     GRANTS: SettingKey(
         normalize=lambda text: str(parse_grant(text)), is_list=True, per_domain=True, per_cell=True
     ),
     PATH_LOCATIONS: SettingKey(normalize=normal_path, is_list=True, per_domain=True, per_cell=True),
+    f"{BASE_IMAGE}NAME": SettingKey(normalize=_normal_image),
 }
 
 
+def declared_key(key: str) -> SettingKey | None:
+    """Return the rules of a key, or None if there is no such key."""
+    if key.startswith(BASE_IMAGE):
+        return KEYS[f"{BASE_IMAGE}NAME"] if _BASE_IMAGE_KEY.fullmatch(key) else None
+    return KEYS.get(key)
+
+
 def key_problems(key: str) -> Iterator[Problem]:
-    if key not in KEYS:
+    if declared_key(key) is None:
         near = closest(key, KEYS)
         hint = f"Did you mean {near}?" if near else f"The keys are {', '.join(KEYS)}"
         yield Problem("key", f'"{rules.shortened(key)}" is not a cluster setting. {hint}')
@@ -45,7 +68,7 @@ def change_problems(
     key: str, domain: str, cell_ids: Sequence[str], values: Sequence[str], *, is_set: bool
 ) -> Iterator[Problem]:
     """Validate a request to set a key, or to unset it."""
-    declared = KEYS.get(key)
+    declared = declared_key(key)
     if declared is None:
         yield from key_problems(key)
         return

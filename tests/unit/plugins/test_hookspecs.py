@@ -11,6 +11,7 @@ from diegod.plugins import hookspecs, load_plugins
 HOOKS = sorted(name for name in vars(hookspecs) if name.startswith("diegod_"))
 OFFERED = {
     "diegod_backends": ("backend", "acme"),
+    "diegod_builders": ("builder", "acme"),
     "diegod_checks": ("check", "banner"),
     "diegod_filters": ("filter", "calm"),
     "diegod_route_emitters": ("route-emitter", "acme"),

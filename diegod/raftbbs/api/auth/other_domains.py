@@ -13,6 +13,7 @@ from google.protobuf.message import Message
 
 from diegod.models.definitions.image_owners import visible_names
 from diegod.models.definitions.image_reference import registry_image
+from diegod.models.settings.keys import BASE_IMAGE
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.raftbbs.api.auth.own_hostnames import hide_ingress
 from diegod.raftbbs.store.state import StateView
@@ -152,6 +153,8 @@ def _hide_network(reply: cluster_pb2.GetNetworkReply, domains: Collection[str]) 
 
 def _hide_record(record: Any, domains: Collection[str], state: StateView) -> None:
     row = _row_of(record)
+    if isinstance(row, r.Setting) and row.key.startswith(BASE_IMAGE):
+        return  # the builds of every domain use these images
     if isinstance(row, r.Cell):
         _keep(row.pulls, [each for each in row.pulls if _is_own_pull(each, domains, state)])
     if isinstance(row, r.Cell | r.Lock | r.NetworkNode):

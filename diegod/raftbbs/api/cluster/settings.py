@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 
 from diegod.internal.v1 import command_pb2 as c
-from diegod.models.settings.keys import KEYS, change_problems, key_problems
+from diegod.models.settings.keys import SettingKey, change_problems, declared_key, key_problems
 from diegod.models.settings.table import setting_key
 from diegod.models.validation.field_rules import shortened
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid
@@ -34,7 +34,7 @@ class SettingService:
             domain=request.domain,
             cell_ids=request.cell_ids,
             values=request.values,
-            replace=not KEYS[request.key].is_list,
+            replace=not _rules(request.key).is_list,
         )
         outcome = await self._handle.write(caller, request, c.Command(set_setting=change))
         keys = (setting_key(request.key, request.domain, each) for each in change.cell_ids or [""])
@@ -63,6 +63,12 @@ class SettingService:
             return api.ListSettingsReply(settings=rows, revision=state.counters().revision)
 
 
+def _rules(key: str) -> SettingKey:
+    declared = declared_key(key)
+    assert declared is not None, "the request has been validated"
+    return declared
+
+
 def _prepare(request: api.SetSettingRequest | api.UnsetSettingRequest) -> None:
     """Validate and normalize a request, and add the change to its cause for the audit log."""
     is_set = isinstance(request, api.SetSettingRequest)
@@ -71,7 +77,7 @@ def _prepare(request: api.SetSettingRequest | api.UnsetSettingRequest) -> None:
     )
     if problems := [*found]:
         raise invalid(problems)
-    request.values[:] = sorted({*map(KEYS[request.key].normalize, request.values)})
+    request.values[:] = sorted({*map(_rules(request.key).normalize, request.values)})
     request.cell_ids[:] = sorted({*request.cell_ids})
     cells = f" on {_joined(request.cell_ids)}" if request.cell_ids else ""
     change = f"{_joined(request.values) or 'all values'}{cells}"

@@ -1,0 +1,44 @@
+"""Reads the Aptfile, which lists the Debian packages that an app needs. Pure."""
+
+import re
+
+from diegod.contracts.builder import BuildError
+from diegod.models import limits
+from diegod.models.hints.invisible_characters import in_one_line
+
+#: NAME[:ARCHITECTURE][=VERSION or /RELEASE]. apt would remove a package whose name ends in "-".
+_PACKAGE = re.compile(
+    r"[a-z0-9][a-z0-9+.-]+(:[a-z0-9-]+)?([=/][A-Za-z0-9][\w.+:~*-]*)?(?<!-)", re.A
+)
+
+
+def is_package(text: str) -> bool:
+    return _PACKAGE.fullmatch(text) is not None
+
+
+def parse_aptfile(text: str) -> list[str]:
+    """Return the packages, sorted. Raises BuildError."""
+    packages: set[str] = set()
+    for number, line in enumerate(text.split("\n"), start=1):
+        for word in line.partition("#")[0].split():
+            if not is_package(word):
+                raise BuildError(f"Aptfile:{number}: {_problem(word)}")
+            packages.add(word)
+    if len(packages) > limits.SYSTEM_PACKAGES_MAX:
+        raise BuildError(
+            f"Aptfile lists more than {limits.SYSTEM_PACKAGES_MAX} packages. "
+            "Remove those that apt installs as dependencies"
+        )
+    return sorted(packages)
+
+
+def _problem(word: str) -> str:
+    if word.startswith(":repo:") or "://" in word:
+        return (
+            "repositories and package URLs are not supported. Use a base image that has the "
+            "repository (--base-image), or a Dockerfile"
+        )
+    return (
+        f'"{in_one_line(word, 60)}" is not a Debian package name. '
+        "Write NAME or NAME=VERSION, such as libpq-dev"
+    )

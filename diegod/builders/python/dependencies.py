@@ -1,0 +1,165 @@
+"""Decides which tool installs an app's dependencies, and which files the result depends on."""
+
+import posixpath
+import re
+from dataclasses import dataclass, field
+
+from diegod.builders.python.pyproject import Pyproject
+from diegod.contracts.builder import BuildError, Source
+
+#: Build backends whose editable installation only refers to the source directory.
+_PLAIN_BACKENDS = ("hatchling", "uv_build", "poetry", "flit_core", "pdm", "setuptools")
+_BUILD_STEPS = (
+    *("tool.poetry.build", "tool.setuptools.ext-modules", "tool.hatch.build.hooks"),
+    "tool.hatch.build.targets.wheel.hooks",
+)
+_INCLUDE = re.compile(r"(?:-r|-c|--requirement|--constraint)[ =]*(\S+)")
+_LOCAL = re.compile(
+    r"(?P<option>-e|--editable|-f|--find-links)?[ =]*(?:[\w.\[\],-]+ *@ *)?(?:file:(?://)?)?"
+    r"(?P<path>[^\s\[;#:]+)(?=$|[\s\[;#])"
+)
+_LOCKED_PATH = re.compile(r'\b(editable|virtual|directory|path|registry|url) = "([^":]+)"')
+
+
+@dataclass
+class Dependencies:
+    tool: str  # "pip", "uv" or "poetry"
+    origin: str = ""  # the file that lists them
+    requirements: list[str] = field(default_factory=list)  # for pip, if there is no such file
+    installs_project: bool = False
+    #: The files and directories whose content decides what is installed.
+    inputs: set[str] = field(default_factory=set)
+    #: The directories that are installed in editable mode, each "" or ending in a slash.
+    editable: set[str] = field(default_factory=set)
+    text: str = ""  # all text that names a dependency
+
+    def names(self, package: str) -> bool:
+        return re.search(rf"(?im)^(name = \")?{package}(?![\w.-])", self.text) is not None
+
+
+def find_dependencies(source: Source, project: Pyproject) -> Dependencies:
+    paths = source.paths()
+    for lock, tool in (("uv.lock", "uv"), ("poetry.lock", "poetry")):
+        if lock in paths:
+            if "pyproject.toml" not in paths:
+                raise BuildError(f"{lock} needs its pyproject.toml. Add that, or remove {lock}")
+            return _locked(source, project, tool, lock)
+    if "requirements.txt" in paths:
+        return _requirements(source)
+    if project.has("tool.poetry"):
+        return _locked(source, project, "poetry", "pyproject.toml")
+    if project.has("project") or "setup.py" in paths:
+        return _declared(source, project)
+    if "Pipfile" in paths:
+        raise BuildError("Pipfile is not supported. Run: pipenv requirements > requirements.txt")
+    return Dependencies("pip")
+
+
+def _locked(source: Source, project: Pyproject, tool: str, origin: str) -> Dependencies:
+    found = Dependencies(tool, origin, inputs={origin, "pyproject.toml", f"{tool}.toml"})
+    try:
+        found.text = source.read_text(origin) or ""
+    except BuildError:  # too large to read here: its local packages are unknown
+        found.inputs.add(".")
+    for kind, path in _LOCKED_PATH.findall(found.text):
+        if kind == "virtual":
+            found.inputs.add(f"{_prefix(path)}pyproject.toml")
+        elif kind == "editable":
+            found.editable.add(_prefix(path))
+        else:
+            found.inputs.add(path)
+    if tool == "poetry" and project.get("tool.poetry.package-mode", True):
+        found.installs_project = _has_package(source, project)
+    if found.installs_project:
+        found.editable.add("")
+    return found
+
+
+def _declared(source: Source, project: Pyproject) -> Dependencies:
+    origin = "pyproject.toml" if project.has("project") else "setup.py"
+    found = Dependencies("pip", origin, project.strings("project.dependencies"), inputs={origin})
+    found.text = "\n".join(found.requirements) or source.read_text(origin) or ""
+    found.installs_project = (
+        origin == "setup.py"
+        or "dependencies" in project.strings("project.dynamic")
+        or (project.has("build-system") and _has_package(source, project))
+    )
+    for line in found.requirements:
+        _add_local(found, line)
+    if found.installs_project:
+        found.editable.add("")
+        found.requirements = ["-e ."]
+    return found
+
+
+def _requirements(source: Source) -> Dependencies:
+    found = Dependencies("pip", "requirements.txt")
+    pending, seen = ["requirements.txt"], {"requirements.txt"}
+    while pending:
+        path = pending.pop()
+        text = source.read_text(path) or ""
+        found.text += f"{text}\n"
+        for number, line in enumerate(map(str.strip, text.split("\n")), start=1):
+            include = _INCLUDE.match(line)
+            if include is None or "://" in include[1]:
+                _add_local(found, line)
+                continue
+            other = posixpath.normpath(posixpath.join(posixpath.dirname(path), include[1]))
+            if other not in source.paths():
+                raise BuildError(
+                    f"{path}:{number}: the included file {other!r} does not exist, or is ignored"
+                )
+            if other not in seen:
+                seen.add(other)
+                pending.append(other)
+    found.inputs |= seen
+    return found
+
+
+def _add_local(found: Dependencies, line: str) -> None:
+    """Record the local file or directory that a requirement refers to, if there is one."""
+    match = _LOCAL.match(line)
+    if match is None:
+        return
+    path = match["path"]
+    if match["option"] in ("-e", "--editable"):
+        found.editable.add(_prefix(path))
+    elif match["option"] or path[0] == "." or "/" in path or path.endswith((".whl", ".gz", ".zip")):
+        found.inputs.add(path)
+
+
+def _prefix(directory: str) -> str:
+    normal = posixpath.normpath(directory)
+    return "" if normal == "." else f"{normal}/"
+
+
+def _has_package(source: Source, project: Pyproject) -> bool:
+    """Many apps have a pyproject.toml that describes a package which does not exist."""
+    name = project.get("project.name", "") or project.get("tool.poetry.name", "")
+    module = re.sub(r"[-.]", "_", name).lower()
+    starts = (f"{module}/", f"{module}.py", f"src/{module}/", f"src/{module}.py")
+    declared = ("project.scripts", "tool.poetry.packages", "tool.setuptools", "tool.hatch.build")
+    return any(map(project.has, declared)) or any(p.startswith(starts) for p in source.paths())
+
+
+def editable_layout(source: Source, dependencies: Dependencies) -> list[str] | None:
+    """Return the paths and metadata that decide the result of the editable installations.
+
+    Return None if one of them runs a build step, which must then run in every build.
+    """
+    layout: list[str] = []
+    for directory in sorted(dependencies.editable):
+        project = Pyproject(source, directory)
+        backend = project.get("build-system.build-backend", "setuptools")
+        if (
+            not backend.startswith(_PLAIN_BACKENDS)
+            or f"{directory}setup.py" in source.paths()
+            or any(map(project.has, (*_BUILD_STEPS, "project.dynamic")))
+        ):
+            return None
+        module = re.compile(rf"{re.escape(directory)}(src/)?[^/]+(\.py|/__init__\.py)")
+        layout += sorted(filter(module.fullmatch, source.paths()))
+        layout += (
+            source.read_text(f"{directory}{n}") or "" for n in ("pyproject.toml", "setup.cfg")
+        )
+    return layout

@@ -1,0 +1,155 @@
+# Installs a Python app's dependencies into /opt/venv, or restores them from the cache.
+# shellcheck disable=SC2154  # the builder prepends the parameters
+venv=/opt/venv
+cache=$DIEGOD_CACHE/python
+downloads=$cache/downloads
+export PYTHONUNBUFFERED=1 PIP_CACHE_DIR="$downloads/pip" PIP_DISABLE_PIP_VERSION_CHECK=1 \
+    PIP_ROOT_USER_ACTION=ignore PIP_NO_INPUT=1 PIP_PROGRESS_BAR=off \
+    UV_CACHE_DIR="$downloads/uv" UV_LINK_MODE=copy UV_PYTHON_DOWNLOADS=never UV_NO_PROGRESS=1 \
+    POETRY_CACHE_DIR="$downloads/poetry" POETRY_KEYRING_ENABLED=false
+
+# fail STATUS MESSAGE. Status 137 is passed on, because it means that a process was killed.
+fail() {
+    status=$1
+    shift
+    printf 'error: %s\n' "$*"
+    if [ "$status" = 137 ]; then exit 137; fi
+    exit 1
+}
+
+digest() {
+    sha256sum | sed 's/ .*//'
+}
+
+# Prints everything that decides what is installed. Credentials do not, and can change each time.
+describe_inputs() {
+    echo "$DIEGOD_BASE_ID $python_id $plan_key $server"
+    env | grep -E '^(PIP|UV|POETRY)_' | grep -Ev '^[^=]*(PASSWORD|USERNAME|TOKEN)' |
+        sed 's|://[^/ ]*@|://|g' | LC_ALL=C sort
+    printf '%s\n' "$inputs" | while IFS= read -r path; do
+        path=./${path#/app/}
+        if [ "$path" != ./ ] && [ -e "$path" ]; then find -H "$path" -type f -exec sha256sum {} +; fi
+    done | LC_ALL=C sort
+}
+
+# Runs pip for the environment $1, which does not need a pip of its own.
+pip_into() {
+    target=$1
+    shift
+    "$pip_python" -m pip --python "$target/bin/python" install "$@"
+}
+
+find_pip() {
+    pip_python=$python
+    if "$python" -c 'import pip, sys; sys.exit(int(pip.__version__.split(".")[0]) < 23)' 2>/dev/null; then
+        return
+    fi
+    "$python" -m venv /tmp/diegod-pip >/dev/null ||
+        fail $? "the base image has neither pip 23 or newer nor ensurepip. Use an official python image"
+    pip_python=/tmp/diegod-pip/bin/python
+}
+
+# Installs uv or Poetry into the cache, so that it does not become part of the image.
+find_tool() {
+    if tool_path=$(command -v "$tool"); then return; fi
+    tools=$cache/tools/$(echo "$DIEGOD_BASE_ID $python_id $tool_requirement" | digest)
+    tool_path=$tools/bin/$tool
+    if [ -f "$tools/complete" ] && [ -n "$(find "$tools/complete" -mtime -30)" ]; then return; fi
+    echo "-----> Installing $tool"
+    rm -rf "$cache/tools"
+    "$python" -m venv --without-pip "$tools"
+    pip_into "$tools" --quiet --no-compile "$tool_requirement" ||
+        fail $? "pip cannot install $tool. If the cell cannot reach PyPI, set PIP_INDEX_URL"
+    : >"$tools/complete"
+}
+
+install_with_pip() {
+    file=requirements.txt
+    if [ "$origin" != requirements.txt ]; then
+        [ -n "$requirements" ] || return 0
+        file=/tmp/diegod-requirements.txt
+        printf '%s\n' "$requirements" >"$file"
+    fi
+    pip_into "$venv" --no-compile --src "$venv/src" -r "$file" || installation_failed $?
+}
+
+install_with_uv() {
+    find_tool
+    export UV_PROJECT_ENVIRONMENT="$venv" UV_PYTHON="$venv/bin/python"
+    "$tool_path" sync --locked --no-default-groups || installation_failed $?
+}
+
+install_with_poetry() {
+    find_tool
+    set -- --no-root
+    if [ -n "$installs_project" ]; then set --; fi
+    VIRTUAL_ENV=$venv PATH=$venv/bin:$PATH "$tool_path" install --only main --no-interaction \
+        --no-ansi "$@" || installation_failed $?
+}
+
+installation_failed() {
+    case $origin in
+    *.lock) echo "If $origin does not match pyproject.toml or the package index, run: $tool lock" ;;
+    esac
+    command -v cc >/dev/null ||
+        echo "If a package needs a compiler, add build-essential to Aptfile: the base image has none."
+    fail "$1" "$tool cannot install the dependencies in $origin"
+}
+
+# The hashes in bytecode files stay valid when a layer changes the files' times.
+compile() {
+    # A package can contain files that are not valid Python, such as templates.
+    "$python" -m compileall -qq --invalidation-mode "$@" || [ $? = 1 ]
+}
+
+install() {
+    echo "-----> Installing dependencies${origin:+ from $origin}"
+    "$python" -m venv --without-pip "$venv" || fail $? "the base image's Python has no venv module"
+    find_pip
+    "install_with_$tool"
+    if [ -n "$server" ] && [ ! -x "$venv/bin/$server" ]; then
+        echo "-----> Installing $server"
+        pip_into "$venv" --no-compile "$server" ||
+            fail $? "pip cannot install $server. Add it to the app's dependencies"
+    fi
+    compile unchecked-hash -j 2 "$venv/lib"
+    # A download cache records its URLs, which can contain a token.
+    if [ -s "${DIEGOD_SECRET_PATTERNS:-}" ] && grep -rqsF -f "$DIEGOD_SECRET_PATTERNS" "$downloads"; then
+        rm -rf "$downloads"
+    fi
+    rm -f "$cache"/*.tar
+    tar -C /opt -cf "$cache/incomplete" venv
+    mv "$cache/incomplete" "$archive"
+}
+
+python=$(command -v python3 || command -v python) ||
+    fail 1 "the base image has no python3. Use an official python image"
+python_id=$("$python" -VV)
+echo "-----> Using ${python_id%% (*}"
+case $python_id in
+"Python $version"[.\ ]*) ;;
+*) [ -z "$version_origin" ] || echo "warning: $version_origin selects Python $version, but the base image has another version" ;;
+esac
+
+mkdir -p "$cache" /opt "$DIEGOD_IMAGE_ROOT/opt"
+[ ! -e "$venv" ] || fail 1 "the base image already has $venv, which the build creates. Use another image"
+archive=$cache/$(describe_inputs | digest).tar
+if [ -n "$plan_key" ] && [ -f "$archive" ]; then
+    echo "-----> Reusing dependencies${origin:+: $origin is unchanged}"
+    ln -s "$DIEGOD_IMAGE_ROOT$venv" "$venv"
+else
+    install
+fi
+tar -C "$DIEGOD_IMAGE_ROOT/opt" -xpf "$archive" &
+extraction=$!
+compile checked-hash -f -x '/(node_modules|\.[^/]+)/' /app
+wait "$extraction" || {
+    rm -f "$archive"
+    fail 1 "cannot restore the dependencies from the cache. Check the cell's disk space, and push again"
+}
+
+if [ -n "$collects_static" ] && [ "${DISABLE_COLLECTSTATIC:-0}" = 0 ]; then
+    echo "-----> Running python manage.py collectstatic"
+    VIRTUAL_ENV=$venv PATH=$venv/bin:$PATH python manage.py collectstatic --noinput ||
+        fail $? "collectstatic failed. Fix the error above, or skip it with --build-env DISABLE_COLLECTSTATIC=1"
+fi

@@ -1,0 +1,44 @@
+"""Reads pyproject.toml, and reports values of the wrong type as build errors."""
+
+import tomllib
+from typing import Any, TypeVar
+
+from diegod.contracts.builder import BuildError, Source
+
+T = TypeVar("T")
+_TYPE_NAMES = {str: "a string", list: "an array", dict: "a table", bool: "true or false"}
+
+
+class Pyproject:
+    """The pyproject.toml in a directory of the source. A missing file has no values."""
+
+    def __init__(self, source: Source, directory: str = "") -> None:
+        self.path = f"{directory}pyproject.toml"
+        try:
+            self._tables = tomllib.loads(source.read_text(self.path) or "")
+        except (ValueError, RecursionError) as error:
+            raise BuildError(f"{self.path} is not valid TOML: {error}") from None
+
+    def has(self, key: str) -> bool:
+        return self._find(key) is not None
+
+    def get(self, key: str, default: T) -> T:
+        """Return the value of a dotted key. It must have the type of `default`."""
+        value = self._find(key)
+        if value is None:
+            return default
+        if not isinstance(value, type(default)):
+            raise BuildError(f"{self.path}: {key} must be {_TYPE_NAMES[type(default)]}")
+        return value
+
+    def strings(self, key: str) -> list[str]:
+        values = self.get(key, list[str]())
+        if not all(isinstance(value, str) for value in values):
+            raise BuildError(f"{self.path}: {key} must be an array of strings")
+        return values
+
+    def _find(self, key: str) -> Any:
+        value: Any = self._tables
+        for name in key.split("."):
+            value = value.get(name) if isinstance(value, dict) else None
+        return value

@@ -1,0 +1,89 @@
+"""Chooses the Python version from .python-version, runtime.txt or pyproject.toml."""
+
+import re
+from dataclasses import dataclass
+
+from packaging.specifiers import SpecifierSet
+
+from diegod.builders.python.pyproject import Pyproject
+from diegod.contracts.builder import BuildError, Source
+from diegod.models.hints.invisible_characters import in_one_line
+
+#: The versions that a range can select, in order of preference. The first is the default.
+_PREFERRED = ("3.13", "3.14", "3.12", "3.11", "3.10", "3.9", "3.8", "3.15")
+_PIN = re.compile(r"(?:c?python[-@]?)?(3\.[0-9]{1,2}(?:\.[0-9]{1,3})?)")
+
+
+@dataclass(frozen=True)
+class PythonVersion:
+    number: str  # the image's tag, such as "3.13" or "3.12.4"
+    origin: str = ""  # the file that selects it; empty for the default
+
+
+def python_version(source: Source, project: Pyproject) -> PythonVersion:
+    required = project.get("project.requires-python", "") or project.get(
+        "tool.poetry.dependencies.python", ""
+    )
+    ranges = _ranges(required)
+    shown = in_one_line(required, 60)
+    if pinned := _pinned(source):
+        if not _allows(ranges, pinned.number):
+            raise BuildError(
+                f"{pinned.origin} selects Python {pinned.number}, but pyproject.toml requires "
+                f"{shown}. Change one of them"
+            )
+        return pinned
+    for number in (*_PREFERRED, *re.findall(r"3\.[0-9]{1,2}\.[0-9]{1,3}", required)):
+        if _allows(ranges, number):
+            return PythonVersion(number, "pyproject.toml" if required else "")
+    raise BuildError(
+        f"pyproject.toml requires Python {shown}, which matches no known version. "
+        "Write the version into .python-version"
+    )
+
+
+def _pinned(source: Source) -> PythonVersion | None:
+    for path in (".python-version", "runtime.txt"):
+        words = re.sub("#.*", "", source.read_text(path) or "").split()
+        if not words:
+            continue
+        if match := _PIN.fullmatch(words[0]):
+            return PythonVersion(match[1], path)
+        raise BuildError(
+            f'{path}: "{in_one_line(words[0], 60)}" is not a version of CPython 3. '
+            f"Write a version such as {_PREFERRED[0]}"
+        )
+    return None
+
+
+def _allows(ranges: list[SpecifierSet], number: str) -> bool:
+    """A tag without a patch number is the latest patch release."""
+    full = number if number.count(".") == 2 else f"{number}.99"
+    return any(full in each for each in ranges)
+
+
+def _ranges(required: str) -> list[SpecifierSet]:
+    """Parse a PEP 440 range, or Poetry's syntax with ^, ~, * and alternatives."""
+    try:
+        return [
+            SpecifierSet(",".join(map(_standard, re.findall(r"[<>=!~^]*\s*[^\s,]+", alternative))))
+            for alternative in re.split(r"\|\|?", required)
+        ]
+    except ValueError:
+        raise BuildError(
+            f'pyproject.toml: "{in_one_line(required, 60)}" is not a range of Python versions. '
+            'Write a range such as ">=3.12"'
+        ) from None
+
+
+def _standard(clause: str) -> str:
+    clause = "".join(clause.split())
+    if clause == "*":
+        return ">=3"
+    if clause.startswith("^"):
+        return f">={clause[1:]},<4"
+    if re.match(r"~[0-9]", clause):
+        return f">={clause[1:]},=={'.'.join(clause[1:].split('.')[:2])}.*"
+    if re.fullmatch(r"(==)?3(\.[0-9]+)?", clause):
+        return f"=={clause.lstrip('=')}.*"
+    return f"=={clause}" if clause[0].isdigit() else clause

@@ -1,0 +1,63 @@
+# Installs the system packages with apt, and adds every file that this changes to the image. That
+# includes what the packages' scripts write, such as ld.so.cache and alternatives.
+# shellcheck disable=SC2154,SC1091  # parameters.sh is generated, and sets the variables
+set -euf
+. /diegod/scripts/parameters.sh
+cache=/diegod/cache/apt
+changes=$cache/$(echo "$DIEGOD_BASE_ID $packages" | sha256sum | sed 's/ .*//').tar
+
+fail() {
+    printf 'error: %s\n' "$*"
+    exit 1
+}
+
+apt_get() {
+    DEBIAN_FRONTEND=noninteractive apt-get -q -y -o "Dir::Cache::archives=$cache/archives" \
+        -o APT::Cmd::Pattern-Only=true -o Dpkg::Use-Pty=0 -o Dpkg::Options::=--force-confold "$@"
+}
+
+# Prints the paths that changed after the file $1, each after its parent directories.
+changed_paths() {
+    set -- "$1" -path ./diegod
+    for skipped in proc sys dev run tmp root var/tmp var/cache/apt var/lib/apt/lists var/log/apt \
+        etc/hosts etc/hostname etc/resolv.conf; do
+        set -- "$@" -o -path "./$skipped"
+    done
+    marker=$1
+    shift
+    find . -xdev \( "$@" \) -prune -o -cnewer "$marker" ! -type s ! -name '*-old' -print |
+        awk '{ path = $0; while (path != "." && !seen[path]++) { print path; sub("/[^/]*$", "", path) } }' |
+        LC_ALL=C sort
+}
+
+install() {
+    mkdir -p "$cache/archives/partial"
+    # The slim images lack these directories, which the scripts of some packages need.
+    mkdir -p /usr/share/man/man1 /usr/share/man/man7
+    : >/tmp/diegod-before-apt
+    apt_get update || fail "apt-get update failed. Check that the cell can reach the package mirror"
+    # shellcheck disable=SC2086  # one argument for each package
+    apt_get install --no-install-recommends $packages ||
+        fail "apt cannot install the packages in Aptfile. Check their names for $build_image"
+    apt_get autoclean >/dev/null
+    find "$cache" -maxdepth 1 -name '*.tar' -delete
+    changed_paths /tmp/diegod-before-apt >/tmp/diegod-changed
+    tar --no-recursion --numeric-owner -cf "$cache/incomplete" -T /tmp/diegod-changed
+    mv "$cache/incomplete" "$changes"
+}
+
+command -v apt-get >/dev/null ||
+    fail "Aptfile needs apt-get, which the image $build_image does not have." \
+        "Use a Debian-based image, or a Dockerfile"
+cd /
+# After a week, apt runs again, so that the app gets security updates.
+if [ -f "$changes" ] && [ -n "$(find "$changes" -mtime -7)" ]; then
+    echo "-----> Reusing system packages: $packages"
+    tar --numeric-owner -xpf "$changes"
+else
+    echo "-----> Installing system packages: $packages"
+    install
+fi
+if [ -n "$runs_on_build_image" ]; then
+    tar -C "$DIEGOD_IMAGE_ROOT" --numeric-owner -xpf "$changes"
+fi

@@ -1,0 +1,126 @@
+"""Turns a builder's plan into the definition of its staging task, which runs `scripts/`."""
+
+import shlex
+from collections.abc import Iterator, Mapping
+from importlib.resources import files
+
+from diegod.builders.base_images import plan_images
+from diegod.contracts.builder import APP_DIRECTORY, BuildPlan
+from diegod.models.limits import DAY_MS, MINUTE_MS
+from diegod.v1 import definition_pb2 as d
+from diegod.v1.app_pb2 import AppConfig, BuildConfig
+
+DEFAULT_MEMORY_MB = 1024
+DEFAULT_TIMEOUT_MS = 30 * MINUTE_MS
+_DISK_MB = 4096
+_PIDS_MAX = 2048
+#: The CPU weight and the scheduling priority. Other workloads have 50 by default.
+_LOW = 10
+_APP_USER = "1000:1000"
+_SCRIPTS = ("stage.sh", "build.sh", "apt.sh", "mask.sh", "secret_patterns.awk")
+#: The app's values of these variables are meant for its own image, and would break the build.
+_RUNTIME_ONLY = ("PATH", "HOME", "LD_PRELOAD", "PYTHONHOME", "TMPDIR")
+
+
+def staging_task(
+    plan: BuildPlan,
+    *,
+    app: str,
+    domain: str,
+    source_layer: str,
+    build: BuildConfig,
+    config: AppConfig,
+    base_images: Mapping[str, str],
+    preferred_cell_id: str = "",
+    clear_cache: bool = False,
+) -> d.TaskDefinition:
+    """Return the definition, without a `task_guid`. Raises BuildError.
+
+    `base_images` is the result of `base_images.configured_images`.
+    """
+    build_image, run_image = plan_images(plan, base_images, build.base_image)
+    parameters = {
+        "build_image": build_image.removeprefix("docker://"),
+        "runs_on_build_image": "yes" if run_image == build_image else "",
+        "output_directory": plan.output_directory,
+        "app_user": _APP_USER,
+        "packages": " ".join(plan.system_packages),
+        "clear_cache": "yes" if clear_cache else "",
+        **_secret_parameters(build, config),
+    }
+    task = d.TaskDefinition(
+        domain=domain,
+        app=app,
+        annotation="staging",
+        rootfs=build_image,
+        action=d.Action(
+            run=d.RunAction(path="/bin/sh", args=["/diegod/scripts/stage.sh"], dir="/", user="0:0")
+        ),
+        environment_variables=_variables(build, config),
+        secrets=build.secrets,
+        volume_mounts=[
+            d.VolumeMount(path="/diegod/source", layer=source_layer, read_only=True),
+            d.VolumeMount(path="/diegod/cache", cache=f"build-{app}"),
+        ],
+        volume_mounted_files=_script_files(plan, parameters),
+        output_image=_output(plan, "" if run_image == build_image else run_image),
+        memory_mb=build.memory_mb if build.HasField("memory_mb") else DEFAULT_MEMORY_MB,
+        disk_mb=_DISK_MB,
+        cpu_weight=_LOW,
+        priority=_LOW,
+        max_pids=_PIDS_MAX,
+        container=d.ContainerOptions(oom_score_adj=1000),
+        start_deadline_ms=15 * MINUTE_MS,
+        execution_timeout_ms=build.timeout_ms or DEFAULT_TIMEOUT_MS,
+        stop_timeout_ms=1000,
+        retention_ms=DAY_MS,
+    )
+    if preferred_cell_id:
+        task.placement.preferences.add(constraint=f"cell = {preferred_cell_id}")
+    return task
+
+
+def _variables(build: BuildConfig, config: AppConfig) -> dict[str, str]:
+    plain = {k: v for k, v in config.environment_variables.items() if k not in _RUNTIME_ONLY}
+    secret = {each.environment_variable for each in build.secrets}
+    merged = {"HOME": "/root", **plain, **build.environment_variables}
+    return {name: value for name, value in merged.items() if name not in secret}
+
+
+def _secret_parameters(build: BuildConfig, config: AppConfig) -> dict[str, str]:
+    variables = {each.environment_variable for each in build.secrets} - {""}
+    withheld = {each.environment_variable or each.path for each in config.secrets}
+    paths = {each.path for each in build.secrets} - {""}
+    return {
+        "secret_variables": " ".join(sorted(variables)),
+        "secret_paths": "\n".join(sorted(paths)),
+        "withheld": ", ".join(
+            sorted(withheld - variables - paths - {*build.environment_variables})
+        ),
+    }
+
+
+def _script_files(plan: BuildPlan, parameters: Mapping[str, str]) -> Iterator[d.MountedFile]:
+    directory = files("diegod.builders").joinpath("scripts")
+    contents = {name: directory.joinpath(name).read_text("utf-8") for name in _SCRIPTS}
+    contents["parameters.sh"] = shell_assignments(parameters)
+    contents["plan.sh"] = plan.script
+    for name, content in contents.items():
+        yield d.MountedFile(path=f"/diegod/scripts/{name}", content=content)
+
+
+def shell_assignments(values: Mapping[str, str]) -> str:
+    """Return shell code that sets a variable for each value."""
+    return "".join(f"{name}={shlex.quote(value)}\n" for name, value in values.items())
+
+
+def _output(plan: BuildPlan, base: str) -> d.ImageOutput:
+    web = plan.processes.get("web")
+    return d.ImageOutput(
+        directory="/diegod/image",
+        base=base,
+        environment_variables={"HOME": APP_DIRECTORY, **plan.environment},
+        working_dir=APP_DIRECTORY,
+        user=_APP_USER,
+        command=["/bin/sh", "-c", web] if web else [],
+    )
