@@ -12,6 +12,18 @@ def _make_python() -> Builder:
     return PythonBuilder()
 
 
+def _make_node() -> Builder:
+    from diegod.builders.node.builder import NodeBuilder
+
+    return NodeBuilder()
+
+
+def _make_static() -> Builder:
+    from diegod.builders.static.builder import StaticBuilder
+
+    return StaticBuilder()
+
+
 @hookimpl
 def diegod_builders() -> Iterator[BuilderPlugin]:
     yield BuilderPlugin(
@@ -20,4 +32,18 @@ def diegod_builders() -> Iterator[BuilderPlugin]:
         factory=_make_python,
         description="builds Python apps with pip, uv or Poetry",
         looks_for="requirements.txt, pyproject.toml, uv.lock, poetry.lock, main.py or app.py",
+    )
+    yield BuilderPlugin(
+        name="node",
+        interface_version="1.6",
+        factory=_make_node,
+        description="builds Node.js apps with npm, pnpm or Yarn",
+        looks_for="package.json",
+    )
+    yield BuilderPlugin(
+        name="static",
+        interface_version="1.6",
+        factory=_make_static,
+        description="builds static sites, and serves them with nginx",
+        looks_for="index.html, Staticfile, or a package.json that builds a site",
     )

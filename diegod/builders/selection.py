@@ -10,6 +10,9 @@ from diegod.builders.plan_rules import plan_problems
 from diegod.contracts.builder import BuildError, BuildPlan, Detection, Source
 from diegod.plugins import Plugins, load_plugins
 
+#: A match at or below this priority, such as an HTML file, is not worth a note.
+_WEAK_PRIORITY = 10
+
 
 def choose_builder(
     source: Source, name: str = "", *, plugins: Plugins | None = None
@@ -60,7 +63,7 @@ def _detect(source: Source, plugins: Plugins, notes: list[str]) -> str:
         f"The builder {name} also matches ({detection.reason}), but does not run. "
         f"To use it instead, specify --builder {name}."
         for name, detection in found.items()
-        if name != best[0] and name != "static"  # most apps have some HTML files
+        if name != best[0] and detection.priority > _WEAK_PRIORITY
     )
     return best[0]
 

@@ -61,7 +61,7 @@ class BuildPlan:
     output_directory: str = "."
     #: Variables of the image. `${NAME}` in a value is the base image's value, as in a Dockerfile.
     environment: Mapping[str, str] = field(default_factory=dict)
-    #: The shell command of each process type, for an app without a Procfile. `web` listens on $PORT.
+    #: Each process type's shell command, for an app without a Procfile. `web` listens on $PORT.
     processes: Mapping[str, str] = field(default_factory=dict)
     #: Debian packages to install before the script. Those of the source's Aptfile are added.
     system_packages: Sequence[str] = ()

@@ -50,7 +50,7 @@ class PythonBuilder:
         if _PYTHON_WEB.search(procfile) or (
             start and start.server and not _NODE_WEB.search(procfile)
         ):
-            return Detection(reason, 45)
+            return Detection(reason, 40)
         return Detection(reason, 15)
 
     def plan(self, source: Source) -> BuildPlan:

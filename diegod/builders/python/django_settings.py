@@ -25,7 +25,7 @@ def django_advice(settings: str, has_release_command: bool) -> Iterator[str]:
             "*.localhost with DEBUG. Add the host name to ALLOWED_HOSTS."
         )
     if re.search(r"(?m)^DEBUG = True", settings):
-        yield "DEBUG is True, so error pages show the app's code and settings. Disable it in production."
+        yield "DEBUG is True, so error pages show code and settings. Disable it in production."
     if not has_release_command:
         yield (
             "Migrations do not run automatically. To run them before each rollout, add this line "
