@@ -1265,6 +1265,7 @@ class ImageOutput(_message.Message):
     WORKING_DIR_FIELD_NUMBER: _builtins.int
     USER_FIELD_NUMBER: _builtins.int
     COMMAND_FIELD_NUMBER: _builtins.int
+    OCI_LAYOUT_FIELD_NUMBER: _builtins.int
     directory: _builtins.str
     """An absolute path at which the cell mounts an empty directory. Its contents become one layer, relative to /"""
     base: _builtins.str
@@ -1273,6 +1274,8 @@ class ImageOutput(_message.Message):
     """Empty: that of the base image"""
     user: _builtins.str
     """Empty: that of the base image"""
+    oci_layout: _builtins.bool
+    """The directory holds a complete OCI image layout with one image, which the cell stores unchanged. The other fields must be empty"""
     @_builtins.property
     def environment_variables(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
         """Variables to add to those of the base image. `${NAME}` in a value is the base image's value"""
@@ -1290,10 +1293,11 @@ class ImageOutput(_message.Message):
         working_dir: _builtins.str = ...,
         user: _builtins.str = ...,
         command: _abc.Iterable[_builtins.str] | None = ...,
+        oci_layout: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["base", b"base", "command", b"command", "directory", b"directory", "environment_variables", b"environment_variables", "user", b"user", "working_dir", b"working_dir"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["base", b"base", "command", b"command", "directory", b"directory", "environment_variables", b"environment_variables", "oci_layout", b"oci_layout", "user", b"user", "working_dir", b"working_dir"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
