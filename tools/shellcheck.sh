@@ -5,7 +5,7 @@ cd "$(dirname "$0")/.."
 
 shellcheck .ci/run tools/*.sh packaging/deb/hand-over packaging/deb/post* packaging/deb/prerm
 shellcheck --shell=sh diegod/builders/scripts/*.sh diegod/builders/python/*.sh
-shellcheck --shell=bash diegod/cellruntime/actions/runner.sh
+shellcheck --shell=bash diegod/cellruntime/actions/runner.sh diegod/builders/dockerfile/*.sh
 
 # A backup task runs volume_repository.sh followed by one other script, so they are checked
 # together. Their text is stored in task definitions, so exceptions are listed here, not in them:

@@ -70,6 +70,7 @@ DEVICES_MAX = 128  # `container.devices`; a directory of devices is one entry
 SYSCTLS_MAX = 128  # `container.sysctls`
 EGRESS_RULES_MAX = 64  # `egress_rules`, and the destinations or ports of one rule
 MOUNTED_FILES_MAX = 32  # `volume_mounted_files`
+DOCKERFILE_IMAGES_MAX = 100  # different images that a Dockerfile uses on a builder cell
 VOLUME_MOUNTS_MAX = 128  # `volume_mounts`
 PLUGIN_SETTINGS_MAX = 64  # `settings` of a plugin check
 DOMAIN_JOBS_MAX = 1000  # job results that a domain retains

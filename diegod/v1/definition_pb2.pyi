@@ -852,6 +852,7 @@ class VolumeMount(_message.Message):
     EPHEMERAL_FIELD_NUMBER: _builtins.int
     LAYER_FIELD_NUMBER: _builtins.int
     CACHE_FIELD_NUMBER: _builtins.int
+    IMAGE_FIELD_NUMBER: _builtins.int
     PER_INSTANCE_FIELD_NUMBER: _builtins.int
     INDEX_FIELD_NUMBER: _builtins.int
     SUBPATH_FIELD_NUMBER: _builtins.int
@@ -872,6 +873,8 @@ class VolumeMount(_message.Message):
     """Mount files that were uploaded to the workload's domain, by the digest of their file layer. It requires `read_only`"""
     cache: _builtins.str
     """For a task: mount a directory that the cell retains under this key for the domain's later tasks. It may be empty at any start"""
+    image: _builtins.str
+    """For a task: mount the manifest and blobs of docker://IMAGE@DIGEST, in the `dir:` format of skopeo and buildah. The cell pulls the image. It requires `read_only`"""
     per_instance: _builtins.bool
     """Give each instance of the LRP its own directory in the volume. The directories can be on different cells"""
     index: _builtins.int
@@ -901,6 +904,7 @@ class VolumeMount(_message.Message):
         ephemeral: _builtins.bool = ...,
         layer: _builtins.str = ...,
         cache: _builtins.str = ...,
+        image: _builtins.str = ...,
         per_instance: _builtins.bool = ...,
         index: _builtins.int = ...,
         subpath: _builtins.str = ...,
@@ -908,11 +912,11 @@ class VolumeMount(_message.Message):
         no_copy: _builtins.bool = ...,
         seed_layer: _builtins.str = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["cache", b"cache", "ephemeral", b"ephemeral", "host_folder", b"host_folder", "layer", b"layer", "source", b"source", "tmpfs", b"tmpfs", "volume", b"volume"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["cache", b"cache", "ephemeral", b"ephemeral", "host_folder", b"host_folder", "image", b"image", "layer", b"layer", "source", b"source", "tmpfs", b"tmpfs", "volume", b"volume"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cache", b"cache", "create_subpath", b"create_subpath", "ephemeral", b"ephemeral", "host_folder", b"host_folder", "index", b"index", "layer", b"layer", "no_copy", b"no_copy", "path", b"path", "per_instance", b"per_instance", "read_only", b"read_only", "seed_layer", b"seed_layer", "source", b"source", "subpath", b"subpath", "tmpfs", b"tmpfs", "volume", b"volume"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cache", b"cache", "create_subpath", b"create_subpath", "ephemeral", b"ephemeral", "host_folder", b"host_folder", "image", b"image", "index", b"index", "layer", b"layer", "no_copy", b"no_copy", "path", b"path", "per_instance", b"per_instance", "read_only", b"read_only", "seed_layer", b"seed_layer", "source", b"source", "subpath", b"subpath", "tmpfs", b"tmpfs", "volume", b"volume"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    _WhichOneofReturnType_source: _TypeAlias = _typing.Literal["tmpfs", "host_folder", "volume", "ephemeral", "layer", "cache"]  # noqa: Y015
+    _WhichOneofReturnType_source: _TypeAlias = _typing.Literal["tmpfs", "host_folder", "volume", "ephemeral", "layer", "cache", "image"]  # noqa: Y015
     _WhichOneofArgType_source: _TypeAlias = _typing.Literal["source", b"source"]  # noqa: Y015
     def WhichOneof(self, oneof_group: _WhichOneofArgType_source) -> _WhichOneofReturnType_source | None: ...
 

@@ -12,7 +12,7 @@ from diegod.cellruntime.volumes.folders import VolumeDirectory
 from diegod.contracts.backend import BackendError, ContainerOptions, Device, Mount
 from diegod.models.definitions import host_folders
 from diegod.models.definitions.resource_limits import may_exceed_reservation, oom_score_adj
-from diegod.models.settings.grants import PRIVILEGED, Grant, GrantKind
+from diegod.models.settings.grants import BUILDER, BUILDER_CAPABILITY, PRIVILEGED, Grant, GrantKind
 from diegod.models.validation.container_rules import ALL
 from diegod.models.validation.host_option_rules import ALL_PERMISSIONS, device_path
 from diegod.models.validation.mount_rules import DEFAULT_TMPFS_MODE, place_of
@@ -53,7 +53,7 @@ def container_options(
         ulimits=dict(said.ulimits),
         groups=tuple(said.groups),
         add_capabilities=tuple(said.add_capabilities),
-        granted_capabilities=_granted_capabilities(grants),
+        granted_capabilities=_granted_capabilities(grants, user_namespace=said.user_namespace),
         drop_capabilities=tuple(said.drop_capabilities),
         privileged=said.privileged,
         allow_new_privileges=said.allow_new_privileges,
@@ -76,10 +76,11 @@ def container_options(
     )
 
 
-def _granted_capabilities(grants: Sequence[Grant]) -> tuple[str, ...]:
+def _granted_capabilities(grants: Sequence[Grant], *, user_namespace: bool) -> tuple[str, ...]:
     if PRIVILEGED in grants:
         return (ALL,)
-    return tuple(grant.subject for grant in grants if grant.kind is GrantKind.CAPABILITY)
+    names = tuple(grant.subject for grant in grants if grant.kind is GrantKind.CAPABILITY)
+    return (*names, BUILDER_CAPABILITY) if user_namespace and BUILDER in grants else names
 
 
 def _sets_any_option(definition: Definition) -> bool:

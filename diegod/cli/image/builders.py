@@ -23,10 +23,12 @@ class BuiltImage:
 
     def save(self, archive: Path) -> None:
         """As `docker save` writes it."""
-        if Path(self.builder).name == _DOCKER:
-            _run([self.builder, "save", "--output", str(archive), self.digest])
-        else:
-            _run([self.builder, "push", "--quiet", self.digest, f"docker-archive:{archive}"])
+        _run(self.save_command(archive))
+
+    def save_command(self, archive: Path) -> list[str]:
+        if Path(self.builder).stem == _DOCKER:
+            return [self.builder, "save", "--output", str(archive), self.digest]
+        return [self.builder, "push", "--quiet", self.digest, f"docker-archive:{archive}"]
 
     def volumes(self) -> list[str]:
         """Return the paths that the image declares with `VOLUME`."""
@@ -55,6 +57,11 @@ class BuildExtras:
 _NO_EXTRAS = BuildExtras()
 
 
+def find_builder() -> str | None:
+    """Return the path of buildah, or else that of docker."""
+    return shutil.which(_BUILDAH) or shutil.which(_DOCKER)
+
+
 def build_image(
     context: Path | str,
     dockerfile: Path | str | None = None,
@@ -63,23 +70,41 @@ def build_image(
     extras: BuildExtras = _NO_EXTRAS,
 ) -> BuiltImage:
     """`context` may be a URL. `arguments`: NAME=VALUE. The builder prints to standard error."""
-    builder = shutil.which(_BUILDAH) or shutil.which(_DOCKER)
+    builder = find_builder()
     if builder is None:
         raise CliError(
             f"building an image requires {_BUILDAH} or {_DOCKER}, and neither is in PATH. On "
             f"Debian: apt-get install {_BUILDAH}",
             FAILED,
         )
+    with tempfile.TemporaryDirectory(prefix="diegod-build-") as scratch:
+        id_file = Path(scratch) / "id"
+        _run(
+            build_command(
+                builder, id_file, context, dockerfile, arguments, target=target, extras=extras
+            )
+        )
+        return BuiltImage(builder, id_file.read_text().strip())
+
+
+def build_command(
+    builder: str,
+    id_file: Path,
+    context: Path | str,
+    dockerfile: Path | str | None,
+    arguments: Sequence[str],
+    *,
+    target: str = "",
+    extras: BuildExtras = _NO_EXTRAS,
+) -> list[str]:
+    """Return the command. `id_file` must be in a private directory, which also gets the secrets."""
     options = [word for each in arguments for word in ("--build-arg", each)]
     options += ["--file", str(dockerfile)] if dockerfile else []
     options += ["--target", target] if target else []
     if Path(builder).name == _BUILDAH:  # OCI's own format has no place for a HEALTHCHECK
         options += ["--format", "docker", "--layers"]
-    with tempfile.TemporaryDirectory(prefix="diegod-build-") as scratch:
-        written = Path(scratch) / "id"
-        options += _extra_options(extras, Path(scratch), Path(builder).name)
-        _run([builder, "build", "--iidfile", str(written), *options, str(context)])
-        return BuiltImage(builder, written.read_text().strip())
+    options += _extra_options(extras, id_file.parent, Path(builder).name)
+    return [builder, "build", "--iidfile", str(id_file), *options, str(context)]
 
 
 def _extra_options(extras: BuildExtras, scratch: Path, builder: str) -> Iterator[str]:
@@ -99,5 +124,8 @@ def _run(command: Sequence[str]) -> None:
     """Its output is for people; standard output is for data."""
     ended = subprocess.run(command, stdout=_STDERR, check=False)
     if ended.returncode:
-        name = Path(command[0]).name
-        raise CliError(f"{name} {command[1]} exited with status {ended.returncode}", FAILED)
+        raise builder_failure(command, ended.returncode)
+
+
+def builder_failure(command: Sequence[str], status: int) -> CliError:
+    return CliError(f"{Path(command[0]).name} {command[1]} exited with status {status}", FAILED)

@@ -108,7 +108,7 @@ async def import_archive(
         async with session.client() as client:
             for each, image in named:
                 shown = short_name(each)
-                tell = partial(_tell, meter, shown)
+                tell = partial(show_progress, meter, shown)
                 added = await client.imported_images.add(image, each, cause, tell, domain=domain)
                 record, where = await _settled(client, added, meter, wait=wait)
                 kept.append(record)
@@ -134,7 +134,7 @@ async def _settled(
         await asyncio.sleep(_LOOK_AGAIN_S)
 
 
-def _tell(meter: Meter, name: str, sent: int, total: int) -> None:
+def show_progress(meter: Meter, name: str, sent: int, total: int) -> None:
     meter.show(f"{name}: {sent // _MB} of {max(1, round(total / _MB))} MB sent")
 
 

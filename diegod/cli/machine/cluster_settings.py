@@ -62,14 +62,15 @@ async def set_setting(
     The key `grants` lets a domain use parts of the hosts of the named cells. Its values are added
     to the present ones: path=/PATH (with everything below it), path=/PATH:ro (read-only),
     device=/dev/NAME, capability=NAME, privileged and host-network. Add the option `shared` to a
-    path that has the same content on all of these cells, such as an NFS mount.
+    path that has the same content on all of these cells, such as an NFS mount. The value
+    `builder` marks the cells that build the Dockerfiles of the domain's apps.
 
     The key `path-locations` records which cell has a domain's data at a host path. Workloads that
     mount the path run only there. It is set automatically at the path's first use. To move a
     service, stop it, copy the data, grant the path on the new cell, and set the location.
 
-    The key `base-image.NAME` replaces the official image NAME (python, node or nginx) in the builds
-    of `diegod push`. {version} in its value is the version that the app needs.
+    The key `base-image.NAME` replaces the official image NAME (python, node, nginx or buildah) in
+    the builds of `diegod push`. {version} in its value is the version that the app needs.
 
     Examples:
         # Let the domain media read a directory and use the GPU of cell-1

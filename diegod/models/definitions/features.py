@@ -31,6 +31,8 @@ NETWORK_MODES = "network-modes"
 PUBLISHED_PORTS = "published-ports"
 #: The cell mounts granted host paths, and checks the grants of each container.
 GRANTS = "grants"
+#: The cell mounts the manifest and the blobs of an image.
+IMAGE_MOUNTS = "image-mounts"
 #: The cell mounts the `subpath` of a source.
 SUBPATHS = "subpaths"
 #: The cell applies `no_copy`, `ephemeral`, and the owner and `read_only` of a tmpfs.
@@ -153,6 +155,7 @@ _OF_CONTENT: Mapping[str, Callable[[Definition], bool]] = {
     NETWORK_MODES: lambda definition: bool(
         definition.container.network_mode or definition.container.internal
     ),
+    IMAGE_MOUNTS: lambda definition: any(mount.image for mount in definition.volume_mounts),
     MOUNT_OPTIONS: _has_mount_options,
     IDLE_INPUT: lambda each: each.container.tty or each.container.keep_stdin_open,
     SUBPATHS: lambda definition: any(mount.subpath for mount in definition.volume_mounts),

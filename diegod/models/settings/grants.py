@@ -18,8 +18,11 @@ from diegod.models.validation.mount_rules import place_of
 #: Every domain may mount these files read-only.
 TIME_ZONE_FILES = ("/etc/localtime", "/etc/timezone")
 
+#: The grant `builder` allows this capability, but only in a user namespace.
+BUILDER_CAPABILITY = "SYS_ADMIN"
+
 _PATH_OPTIONS = frozenset({"ro", "rw", "shared"})
-_FORMS = "path=/PATH[:ro], device=/dev/NAME, capability=NAME, privileged or host-network"
+_FORMS = "path=/PATH[:ro], device=/dev/NAME, capability=NAME, privileged, host-network or builder"
 
 
 class GrantKind(StrEnum):
@@ -28,6 +31,7 @@ class GrantKind(StrEnum):
     CAPABILITY = "capability"
     PRIVILEGED = "privileged"
     HOST_NETWORK = "host-network"
+    BUILDER = "builder"
 
 
 class Grant(NamedTuple):
@@ -44,6 +48,8 @@ class Grant(NamedTuple):
         return f"{text}:{options}" if options else text
 
     def covers(self, needed: "Grant") -> bool:
+        if needed.kind is GrantKind.BUILDER:
+            return self == needed or self.covers(Grant(GrantKind.CAPABILITY, BUILDER_CAPABILITY))
         if self.kind is GrantKind.PRIVILEGED:  # it includes every capability and device
             return needed.kind in (GrantKind.PRIVILEGED, GrantKind.CAPABILITY, GrantKind.DEVICE)
         if self.kind is not needed.kind:
@@ -57,12 +63,13 @@ class Grant(NamedTuple):
 
 PRIVILEGED = Grant(GrantKind.PRIVILEGED)
 HOST_NETWORK = Grant(GrantKind.HOST_NETWORK)
+BUILDER = Grant(GrantKind.BUILDER)
 
 
 def parse_grant(text: str) -> Grant:
     """Raises ValueError with a message for the user."""
     kind, _, subject = text.partition("=")
-    if text in (GrantKind.PRIVILEGED, GrantKind.HOST_NETWORK):
+    if text in (GrantKind.PRIVILEGED, GrantKind.HOST_NETWORK, GrantKind.BUILDER):
         return Grant(GrantKind(text))
     if kind == GrantKind.PATH:
         return _path_grant(subject)

@@ -9,6 +9,8 @@ from typing import NamedTuple
 from diegod.models.definitions import features, host_folders
 from diegod.models.definitions.host_access import is_within
 from diegod.models.settings.grants import (
+    BUILDER,
+    BUILDER_CAPABILITY,
     HOST_NETWORK,
     PRIVILEGED,
     TIME_ZONE_FILES,
@@ -39,7 +41,9 @@ def of_options(options: ContainerOptions) -> list[Grant]:
     if options.network_mode == ContainerOptions.HOST:
         grants.append(HOST_NETWORK)
     grants += (Grant(GrantKind.DEVICE, place_of(each.host_path)) for each in options.devices)
-    grants += (Grant(GrantKind.CAPABILITY, capability(name)) for name in options.add_capabilities)
+    for name in map(capability, options.add_capabilities):
+        is_confined = options.user_namespace and name == BUILDER_CAPABILITY
+        grants.append(BUILDER if is_confined else Grant(GrantKind.CAPABILITY, name))
     return grants
 
 
@@ -100,9 +104,10 @@ def covering(granted: Iterable[Grant], path: Grant) -> list[Grant]:
 
 def _beyond_settings(cell: Cell, needed: NeededGrants) -> Iterator[Grant]:
     for grant in needed.grants:
-        if grant.kind is GrantKind.CAPABILITY:
+        if grant.kind in (GrantKind.CAPABILITY, GrantKind.BUILDER):
+            name = BUILDER_CAPABILITY if grant == BUILDER else grant.subject
             allowed = cell.allowed_capabilities  # empty: only the cell's backend can tell
-            if allowed and ALL not in allowed and grant.subject not in allowed:
+            if allowed and ALL not in allowed and name not in allowed:
                 yield grant
         elif grant.kind is GrantKind.DEVICE and not is_within(grant.subject, "/dev"):
             yield PRIVILEGED

@@ -1,0 +1,139 @@
+"""Defines the task that builds a Dockerfile on a builder cell. The task runs `build.sh`."""
+
+import shlex
+from collections.abc import Iterable, Iterator, Mapping
+from importlib.resources import files
+
+from diegod.builders.dockerfile.secret_ids import secrets_by_id
+from diegod.builders.dockerfile.used_images import ImageUse
+from diegod.builders.staging import DEFAULT_MEMORY_MB, DEFAULT_TIMEOUT_MS
+from diegod.models.definitions.image_reference import full_name, without_digest
+from diegod.models.limits import DAY_MS, MINUTE_MS
+from diegod.models.settings.grants import BUILDER_CAPABILITY
+from diegod.v1 import definition_pb2 as d
+from diegod.v1.app_pb2 import BuildConfig
+
+_BUILDAH_IMAGE = "quay.io/buildah/stable:{version}"
+_BUILDAH_VERSION = "v1"
+_DISK_MB = 4096
+_PIDS_MAX = 2048
+#: The CPU weight and the scheduling priority. Other workloads have 50 by default.
+_LOW = 10
+_SCRIPTS = ("dockerfile/build.sh", "dockerfile/secret_patterns.sh", "scripts/mask.sh")
+
+
+def buildah_rootfs(base_images: Mapping[str, str]) -> str:
+    """`base_images` is the result of `base_images.configured_images`."""
+    name = base_images.get("buildah", _BUILDAH_IMAGE)
+    return f"docker://{name.replace('{version}', _BUILDAH_VERSION)}"
+
+
+def buildah_task(
+    dockerfile: str,
+    images: Mapping[ImageUse, str],
+    *,
+    rootfs: str,
+    app: str,
+    domain: str,
+    source_layer: str,
+    build: BuildConfig,
+    preferred_cell_id: str = "",
+    clear_cache: bool = False,
+) -> d.TaskDefinition:
+    """Return the definition, without a `task_guid`. Raises BuildError.
+
+    `images` has the rootfs, with its digest, of each image that the Dockerfile uses.
+    """
+    task = _limited_task(app, domain, source_layer, build, preferred_cell_id)
+    task.rootfs = rootfs
+    task.action.run.CopyFrom(
+        d.RunAction(path="/bin/bash", args=["/diegod/scripts/build.sh"], dir="/", user="0:0")
+    )
+    task.container.user_namespace = True
+    task.container.add_capabilities.append(BUILDER_CAPABILITY)
+    task.container.allow_new_privileges = True  # for `RUN sudo`
+    task.output_image.CopyFrom(d.ImageOutput(directory="/diegod/image", oci_layout=True))
+    task.volume_mounts.add(path="/diegod/cache", cache=f"dockerfile-{app}")
+    # buildah mounts overlays here, which the container's own overlay file system cannot hold.
+    task.volume_mounts.add(path="/var/tmp", ephemeral=True)  # noqa: S108
+    parameters = {
+        "dockerfile": [dockerfile],
+        "clear_cache": ["yes" if clear_cache else ""],
+        "images": _mount_images(task, images),
+        "contexts": sorted(set(_contexts(images))),
+        "arguments": _add_arguments(task, build),
+        "secrets": _add_secrets(task, build),
+    }
+    task.volume_mounted_files.extend(_script_files(parameters))
+    return task
+
+
+def _limited_task(
+    app: str, domain: str, source_layer: str, build: BuildConfig, preferred_cell_id: str
+) -> d.TaskDefinition:
+    task = d.TaskDefinition(
+        domain=domain,
+        app=app,
+        annotation="staging",
+        volume_mounts=[d.VolumeMount(path="/diegod/source", layer=source_layer, read_only=True)],
+        memory_mb=build.memory_mb if build.HasField("memory_mb") else DEFAULT_MEMORY_MB,
+        disk_mb=_DISK_MB,
+        cpu_weight=_LOW,
+        priority=_LOW,
+        max_pids=_PIDS_MAX,
+        container=d.ContainerOptions(oom_score_adj=1000),
+        start_deadline_ms=15 * MINUTE_MS,
+        execution_timeout_ms=build.timeout_ms or DEFAULT_TIMEOUT_MS,
+        stop_timeout_ms=1000,
+        retention_ms=DAY_MS,
+    )
+    if preferred_cell_id:
+        task.placement.preferences.add(constraint=f"cell = {preferred_cell_id}")
+    return task
+
+
+def _mount_images(task: d.TaskDefinition, images: Mapping[ImageUse, str]) -> list[str]:
+    by_name = {_local_name(use): rootfs for use, rootfs in images.items()}
+    for number, rootfs in enumerate(by_name.values()):
+        task.volume_mounts.add(path=f"/diegod/images/{number}", image=rootfs, read_only=True)
+    return list(by_name)
+
+
+def _local_name(use: ImageUse) -> str:
+    """A digest becomes a tag, because buildah cannot assign a digest to a local image."""
+    name, digest = full_name(without_digest(use.name)), use.name.partition("@")[2]
+    return f"{name.rpartition(':')[0]}:{digest.replace(':', '-')}" if digest else name
+
+
+def _contexts(uses: Iterable[ImageUse]) -> Iterator[str]:
+    """Depending on the instruction, buildah looks up a name before or after it expands it."""
+    for use in uses:
+        for name in (use.written, use.name) if "@" in use.name else ():
+            yield f"--build-context={name}=docker-image://{_local_name(use)}"
+
+
+def _add_arguments(task: d.TaskDefinition, build: BuildConfig) -> list[str]:
+    """Readers cannot see variables. The prefix keeps one such as PATH from affecting buildah."""
+    names = sorted(build.environment_variables)
+    for number, name in enumerate(names):
+        task.environment_variables[f"BUILD_ARG_{number}"] = build.environment_variables[name]
+    return names
+
+
+def _add_secrets(task: d.TaskDefinition, build: BuildConfig) -> list[str]:
+    secrets = secrets_by_id(build)
+    for number, secret in enumerate(secrets.values()):
+        added = task.secrets.add(name=secret.name, key=secret.key)
+        if secret.environment_variable:
+            added.environment_variable = f"BUILD_SECRET_{number}"
+        else:
+            added.path = f"/diegod/secrets/{number}"
+    return list(secrets)
+
+
+def _script_files(parameters: Mapping[str, list[str]]) -> Iterator[d.MountedFile]:
+    arrays = "".join(f"{name}=({shlex.join(words)})\n" for name, words in parameters.items())
+    yield d.MountedFile(path="/diegod/scripts/parameters.sh", content=arrays)
+    for path in _SCRIPTS:
+        content = files("diegod.builders").joinpath(path).read_text("utf-8")
+        yield d.MountedFile(path=f"/diegod/scripts/{path.partition('/')[2]}", content=content)
