@@ -47,7 +47,7 @@ export PYTHON
 export DIEGOD_TEST_PART := $(PART)
 export PATH := $(ENGINE:%=%:)$(CURDIR)/.cache/bin:$(PATH):/usr/local/sbin:/usr/sbin:/sbin
 
-.PHONY: help setup shellcheck demo test test-long test-docker test-programs test-apps test-compose test-ingress test-windows test-packages test-vm lint types sim fuzz mutants chaos storm powercuts soak steady bench bench-bbs docs reference packages clean environment machine
+.PHONY: help setup shellcheck demo test test-long test-docker test-programs test-apps test-compose test-ingress test-push test-windows test-packages test-vm lint types sim fuzz mutants chaos storm powercuts soak steady bench bench-bbs docs reference packages clean environment machine
 
 define HELP
 Get started
@@ -69,6 +69,7 @@ Before a release
   make test-apps      run the examples of etcd, Redis and PostgreSQL, and lose a machine
   make test-compose   run Compose projects under Docker and under diegod, and compare them
   make test-ingress   run Django, Express and a gRPC server behind a router (needs npm)
+  make test-push      build and push real Python, Node.js and static apps (needs npm, micromamba)
   make test-windows   test a Windows cell on a Windows Python under Wine
   make test-packages  build the Debian package and install it in a copy of this machine
   make test-vm        test a reboot, a power cut and cgroup v2 in an emulated Debian (30 min)
@@ -154,6 +155,12 @@ test-ingress: machine
 	@$(call tests,-n 0 $(if $(ARGS),,tests/ingress))
 
 test-ingress: export DIEGOD_TEST_INGRESS = 1
+
+# The first run builds the base images and fills the package index, in .cache/push.
+test-push: machine
+	@$(call tests,-n 0 --timeout=1800 $(if $(ARGS),,tests/push))
+
+test-push: export DIEGOD_TEST_PUSH = 1
 
 # One process, because all tests share one Wine prefix.
 test-windows: machine

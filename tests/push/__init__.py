@@ -1,0 +1,1 @@
+"""Tests of `diegod push` with real builds. `make test-push` runs them."""

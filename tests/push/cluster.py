@@ -1,0 +1,101 @@
+"""A dev cluster with a mirror of the base images and a package index, and a user's commands."""
+
+import json
+import re
+from collections.abc import Iterator, Mapping
+from contextlib import closing, contextmanager
+from dataclasses import dataclass
+from http.client import HTTPConnection
+from pathlib import Path
+
+from tests.cluster.dev import Dev, dev_cluster
+from tests.cluster.terminal import Done, new_terminal
+from tests.cluster.waiting import until
+from tests.images import registry
+from tests.ingress.site import Response
+from tests.push import base_images
+from tests.push.packages import PACKAGES, fill_index
+
+#: The password of the package index's /private path.
+INDEX_TOKEN = "s3cr3t+t0ken-of-the-index"
+_COMMAND_S = 600.0
+
+
+@dataclass(frozen=True)
+class PushCluster:
+    dev: Dev
+    mirror: registry.Registry
+    http_port: int
+    sources: Path  # has a directory for each app
+
+    def run(self, *arguments: str, given: bytes = b"") -> Done:
+        """Run a diegod command that must succeed."""
+        return self.dev.run(*arguments, given=given, timeout_s=_COMMAND_S).succeeded()
+
+    def write(self, app: str, files: Mapping[str, str]) -> Path:
+        """Write files into an app's source directory, and return that directory."""
+        for name, text in files.items():
+            (self.sources / app / name).parent.mkdir(parents=True, exist_ok=True)
+            (self.sources / app / name).write_text(text)
+        return self.sources / app
+
+    def develop(self, app: str, image: str, script: str) -> Path:
+        """Run a developer's tools in an app's source directory, and return that directory."""
+        (self.sources / app).mkdir(exist_ok=True)
+        self.run(
+            *("task", "run", "--rm", "--image", image, "-m", "1g", "-w", f"/sources/{app}"),
+            *("-v", f"{self.sources}:/sources", "--", "sh", "-ec", script),
+        )
+        return self.sources / app
+
+    def try_push(self, app: str, *flags: str) -> Done:
+        return self.dev.run("push", str(self.sources / app), *flags, timeout_s=_COMMAND_S)
+
+    def push(self, app: str, *flags: str) -> str:
+        """Push an app's source directory, and return all output."""
+        done = self.try_push(app, *flags).succeeded()
+        return done.err + done.out
+
+    def request(self, app: str, path: str = "/", **headers: str) -> Response:
+        with closing(HTTPConnection("127.0.0.1", self.http_port, timeout=60)) as connection:
+            connection.request("GET", path, headers={"Host": f"{app}.localhost", **headers})
+            response = connection.getresponse()
+            return Response(response.status, response.headers, response.read())
+
+    def await_text(self, app: str, text: str, path: str = "/") -> None:
+        until(f"{text!r} from {app}", lambda: text.encode() in self.request(app, path).body, 60)
+
+    def count_index_requests(self) -> int:
+        return self.request("packages", "/requests").json
+
+
+@contextmanager
+def push_cluster(directory: Path, cells: int = 2, **environ: str) -> Iterator[PushCluster]:
+    fill_index()
+    sources = directory / "sources"
+    sources.mkdir(parents=True, exist_ok=True)
+    with registry.running(directory / "mirror") as mirror:
+        for name in base_images.NAMES:
+            mirror.push(base_images.image_source(name), f"library/{name}")
+        terminal = new_terminal(directory / "home").with_environ(
+            DIEGOD_CELL__IMAGES__MIRRORS=f'{{"docker.io" = ["{mirror.address}"]}}',
+            DIEGOD_CELL__VOLUMES__HOST__PACKAGES__PATH=json.dumps(str(PACKAGES)),
+            DIEGOD_CELL__VOLUMES__HOST__SOURCES__PATH=json.dumps(str(sources)),
+            **environ,
+        )
+        with dev_cluster(terminal, "runc", "--cells", str(cells)) as dev:
+            port = int(re.findall(r"NAME\.localhost:(\d+)", dev.output)[0])
+            cluster = PushCluster(dev, mirror, port, sources)
+            _start_index(cluster)
+            yield cluster
+
+
+def _start_index(cluster: PushCluster) -> None:
+    cluster.run(
+        *("lrp", "run", "index", "-d", "packages", "--image", "python:3.13", "-m", "512"),
+        *("--port", "8080", "--check", "tcp:8080", "--min-healthy-ms", "200"),
+        *("--route", "packages.localhost", "-e", f"TOKEN={INDEX_TOKEN}"),
+        *("--file", f"{Path(__file__).with_name('index_server.py')}:/index_server.py"),
+        *("-v", f"{PACKAGES}:/packages:ro", "-w", "/packages", "--", "python", "/index_server.py"),
+    )
+    cluster.await_text("packages", "Package: jq", "/apt/Packages")
