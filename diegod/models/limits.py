@@ -75,6 +75,13 @@ VOLUME_MOUNTS_MAX = 128  # `volume_mounts`
 PLUGIN_SETTINGS_MAX = 64  # `settings` of a plugin check
 DOMAIN_JOBS_MAX = 1000  # job results that a domain retains
 DEPENDENCIES_MAX = 32  # dependencies (`depends_on`) of a task or an LRP
+APP_NAME_BYTES_MAX = 63  # the name of an app, or of a process type
+DOMAIN_APPS_MAX = 1000  # apps of a domain
+#: Retained releases of an app. The current release and the one that it replaced are also retained.
+APP_RELEASES_KEPT = 20
+RELEASE_BYTES_MAX = 256 * KIB  # a release of an app, with its variables
+RELEASE_DESCRIPTION_BYTES_MAX = 1024  # the description of a release; longer ones are truncated
+APP_EXPIRY_MS_MAX = 3650 * DAY_MS  # `push --expires`
 APP_PROCESS_TYPES_MAX = 32  # process types of an app
 MANIFEST_APPLICATIONS_MAX = 100  # `applications` of a Cloud Foundry manifest
 STEPS_MAX = 32  # steps of a schedule

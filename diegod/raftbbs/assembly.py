@@ -46,6 +46,7 @@ from diegod.raftbbs.api.resources.registries import RegistryService
 from diegod.raftbbs.api.resources.secrets import SecretService
 from diegod.raftbbs.api.resources.volumes import VolumeService
 from diegod.raftbbs.api.service_feed.watch import ServiceWatch
+from diegod.raftbbs.api.workloads.apps import AppService
 from diegod.raftbbs.api.workloads.domains import DomainService
 from diegod.raftbbs.api.workloads.lrps import LrpService
 from diegod.raftbbs.api.workloads.maintenance import MaintenanceService
@@ -228,6 +229,7 @@ def handlers(
         **UserService(handle).handlers(),
         **SettingService(handle).handlers(),
         **AuditService(handle).handlers(),
+        **AppService(handle).handlers(),
         **TaskService(handle, images).handlers(),
         **TaskScheduleService(handle, images).handlers(),
         **DomainService(handle).handlers(),

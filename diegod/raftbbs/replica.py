@@ -123,6 +123,8 @@ class Replica:
             )
             if decision.records:
                 state.keep_records(decision.records, context.revision)
+            for record in decision.forgotten:
+                state.remove_record(record, context.revision)
             changes.extend(state.record(decision.changes, provenance))
             if command.HasField("expire_task"):
                 state.count_collected_task()

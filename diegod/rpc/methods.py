@@ -12,6 +12,7 @@ from typing import Any
 from diegod.internal.v1 import blob_pb2, command_pb2, raft_pb2, ring_pb2, volume_copy_pb2
 from diegod.v1 import (
     access_log_pb2,
+    app_pb2,
     audit_pb2,
     brain_pb2,
     cell_pb2,
@@ -139,6 +140,7 @@ _TASK = "diegod.v1.TaskService"
 _SCHEDULE = "diegod.v1.TaskScheduleService"
 _DOMAIN = "diegod.v1.DomainService"
 _LRP = "diegod.v1.LrpService"
+_APP = "diegod.v1.AppService"
 _VOLUME = "diegod.v1.VolumeService"
 _CELL = "diegod.v1.CellService"
 _CLUSTER = "diegod.v1.ClusterService"
@@ -289,6 +291,42 @@ _ROWS: Iterable[Method] = (
     ),
     _read(
         f"{_LRP}/History", lrp_pb2.LrpHistoryRequest, lrp_pb2.LrpHistoryReply,
+        UserAccess.DOMAIN_READER,
+    ),
+    _write(
+        f"{_APP}/Lock", app_pb2.LockAppRequest, app_pb2.LockAppReply,
+        UserAccess.DOMAIN_OPERATOR,
+    ),
+    _write(
+        f"{_APP}/Unlock", app_pb2.UnlockAppRequest, app_pb2.UnlockAppReply,
+        UserAccess.DOMAIN_OPERATOR,
+    ),
+    _write(
+        f"{_APP}/Update", app_pb2.UpdateAppRequest, app_pb2.UpdateAppReply,
+        UserAccess.DOMAIN_OPERATOR,
+    ),
+    _write(
+        f"{_APP}/AddRelease", app_pb2.AddReleaseRequest, app_pb2.AddReleaseReply,
+        UserAccess.DOMAIN_OPERATOR,
+    ),
+    _write(
+        f"{_APP}/FinishRelease", app_pb2.FinishReleaseRequest, app_pb2.FinishReleaseReply,
+        UserAccess.DOMAIN_OPERATOR,
+    ),
+    _write(
+        f"{_APP}/Remove", app_pb2.RemoveAppRequest, app_pb2.RemoveAppReply,
+        UserAccess.DOMAIN_OPERATOR, removes=True,
+    ),
+    _read(
+        f"{_APP}/Get", app_pb2.GetAppRequest, app_pb2.GetAppReply,
+        UserAccess.DOMAIN_READER,
+    ),
+    _read(
+        f"{_APP}/List", app_pb2.ListAppsRequest, app_pb2.ListAppsReply,
+        UserAccess.ANY_USER,
+    ),
+    _read(
+        f"{_APP}/ListReleases", app_pb2.ListReleasesRequest, app_pb2.ListReleasesReply,
         UserAccess.DOMAIN_READER,
     ),
     _read(f"{_CELL}/Get", cell_pb2.GetCellRequest, cell_pb2.GetCellReply, UserAccess.ANY_USER),

@@ -2996,6 +2996,7 @@ class AppLock(_message.Message):
     SINCE_FIELD_NUMBER: _builtins.int
     EXPIRES_AT_FIELD_NUMBER: _builtins.int
     REQUEST_ID_FIELD_NUMBER: _builtins.int
+    RELEASE_FIELD_NUMBER: _builtins.int
     token: _builtins.int
     """The revision that acquired it"""
     by: _builtins.str
@@ -3004,6 +3005,8 @@ class AppLock(_message.Message):
     """The command that holds it, such as "push" """
     request_id: _builtins.str
     """The request that acquired it"""
+    release: _builtins.int
+    """The number of the last release that the holder added. 0: none"""
     @_builtins.property
     def since(self) -> _timestamp_pb2.Timestamp: ...
     @_builtins.property
@@ -3019,10 +3022,11 @@ class AppLock(_message.Message):
         since: _timestamp_pb2.Timestamp | None = ...,
         expires_at: _timestamp_pb2.Timestamp | None = ...,
         request_id: _builtins.str = ...,
+        release: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["expires_at", b"expires_at", "since", b"since"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["by", b"by", "expires_at", b"expires_at", "purpose", b"purpose", "request_id", b"request_id", "since", b"since", "token", b"token"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["by", b"by", "expires_at", b"expires_at", "purpose", b"purpose", "release", b"release", "request_id", b"request_id", "since", b"since", "token", b"token"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

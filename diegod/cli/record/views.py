@@ -336,6 +336,11 @@ def _change_subject(change: record_pb2.Change) -> str:
         volume = change.volume
         cells = dict.fromkeys(folder.cell_id for folder in volume.folders)
         words = [volume.name, ", ".join(cells), "being removed" if volume.removing else ""]
+    elif kind == "app":
+        app = change.app
+        words = [app.name, app.domain, f"v{app.current_release}" if app.current_release else ""]
+        words.append(f"locked by {app.lock.by}" if app.HasField("lock") else "")
+        words.append("being removed" if app.removing else "")
     elif kind == "setting":
         setting = change.setting
         words = [setting.key, setting.domain, setting.cell_id, " ".join(setting.values)]

@@ -4,6 +4,7 @@ isort:skip_file
 The replicated data: the closed set of commands, their outcomes, and the entries of the log."""
 
 from collections import abc as _abc
+from diegod.v1 import app_pb2 as _app_pb2
 from diegod.v1 import cell_pb2 as _cell_pb2
 from diegod.v1 import definition_pb2 as _definition_pb2
 from diegod.v1 import domain_pb2 as _domain_pb2
@@ -2772,6 +2773,284 @@ class AdoptInstance(_message.Message):
 Global___AdoptInstance: _TypeAlias = AdoptInstance  # noqa: Y015
 
 @_typing.final
+class LockApp(_message.Message):
+    """In the commands of apps, `token` is that of the app's lock."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    PURPOSE_FIELD_NUMBER: _builtins.int
+    CREATE_FIELD_NUMBER: _builtins.int
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    domain: _builtins.str
+    name: _builtins.str
+    purpose: _builtins.str
+    create: _builtins.bool
+    request_id: _builtins.str
+    def __init__(
+        self,
+        *,
+        domain: _builtins.str = ...,
+        name: _builtins.str = ...,
+        purpose: _builtins.str = ...,
+        create: _builtins.bool = ...,
+        request_id: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["create", b"create", "domain", b"domain", "name", b"name", "purpose", b"purpose", "request_id", b"request_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___LockApp: _TypeAlias = LockApp  # noqa: Y015
+
+@_typing.final
+class RenewAppLock(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    TOKEN_FIELD_NUMBER: _builtins.int
+    domain: _builtins.str
+    name: _builtins.str
+    token: _builtins.int
+    def __init__(
+        self,
+        *,
+        domain: _builtins.str = ...,
+        name: _builtins.str = ...,
+        token: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["domain", b"domain", "name", b"name", "token", b"token"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RenewAppLock: _TypeAlias = RenewAppLock  # noqa: Y015
+
+@_typing.final
+class UnlockApp(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    TOKEN_FIELD_NUMBER: _builtins.int
+    domain: _builtins.str
+    name: _builtins.str
+    token: _builtins.int
+    def __init__(
+        self,
+        *,
+        domain: _builtins.str = ...,
+        name: _builtins.str = ...,
+        token: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["domain", b"domain", "name", b"name", "token", b"token"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___UnlockApp: _TypeAlias = UnlockApp  # noqa: Y015
+
+@_typing.final
+class UpdateApp(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    TOKEN_FIELD_NUMBER: _builtins.int
+    EXPIRES_IN_MS_FIELD_NUMBER: _builtins.int
+    SOURCE_LAYER_FIELD_NUMBER: _builtins.int
+    STAGING_CELL_ID_FIELD_NUMBER: _builtins.int
+    domain: _builtins.str
+    name: _builtins.str
+    token: _builtins.int
+    expires_in_ms: _builtins.int
+    source_layer: _builtins.str
+    staging_cell_id: _builtins.str
+    def __init__(
+        self,
+        *,
+        domain: _builtins.str = ...,
+        name: _builtins.str = ...,
+        token: _builtins.int = ...,
+        expires_in_ms: _builtins.int | None = ...,
+        source_layer: _builtins.str = ...,
+        staging_cell_id: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_expires_in_ms", b"_expires_in_ms", "expires_in_ms", b"expires_in_ms"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_expires_in_ms", b"_expires_in_ms", "domain", b"domain", "expires_in_ms", b"expires_in_ms", "name", b"name", "source_layer", b"source_layer", "staging_cell_id", b"staging_cell_id", "token", b"token"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__expires_in_ms: _TypeAlias = _typing.Literal["expires_in_ms"]  # noqa: Y015
+    _WhichOneofArgType__expires_in_ms: _TypeAlias = _typing.Literal["_expires_in_ms", b"_expires_in_ms"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__expires_in_ms) -> _WhichOneofReturnType__expires_in_ms | None: ...
+
+Global___UpdateApp: _TypeAlias = UpdateApp  # noqa: Y015
+
+@_typing.final
+class AddRelease(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    TOKEN_FIELD_NUMBER: _builtins.int
+    RELEASE_FIELD_NUMBER: _builtins.int
+    domain: _builtins.str
+    name: _builtins.str
+    token: _builtins.int
+    @_builtins.property
+    def release(self) -> _app_pb2.Release: ...
+    def __init__(
+        self,
+        *,
+        domain: _builtins.str = ...,
+        name: _builtins.str = ...,
+        token: _builtins.int = ...,
+        release: _app_pb2.Release | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["release", b"release"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["domain", b"domain", "name", b"name", "release", b"release", "token", b"token"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___AddRelease: _TypeAlias = AddRelease  # noqa: Y015
+
+@_typing.final
+class FinishRelease(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    TOKEN_FIELD_NUMBER: _builtins.int
+    NUMBER_FIELD_NUMBER: _builtins.int
+    FAILURE_REASON_FIELD_NUMBER: _builtins.int
+    domain: _builtins.str
+    name: _builtins.str
+    token: _builtins.int
+    number: _builtins.int
+    failure_reason: _builtins.str
+    def __init__(
+        self,
+        *,
+        domain: _builtins.str = ...,
+        name: _builtins.str = ...,
+        token: _builtins.int = ...,
+        number: _builtins.int = ...,
+        failure_reason: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["domain", b"domain", "failure_reason", b"failure_reason", "name", b"name", "number", b"number", "token", b"token"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___FinishRelease: _TypeAlias = FinishRelease  # noqa: Y015
+
+@_typing.final
+class RemoveApp(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    FORCE_FIELD_NUMBER: _builtins.int
+    domain: _builtins.str
+    name: _builtins.str
+    force: _builtins.bool
+    def __init__(
+        self,
+        *,
+        domain: _builtins.str = ...,
+        name: _builtins.str = ...,
+        force: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["domain", b"domain", "force", b"force", "name", b"name"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RemoveApp: _TypeAlias = RemoveApp  # noqa: Y015
+
+@_typing.final
+class ContinueAppRemoval(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    domain: _builtins.str
+    name: _builtins.str
+    def __init__(
+        self,
+        *,
+        domain: _builtins.str = ...,
+        name: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["domain", b"domain", "name", b"name"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ContinueAppRemoval: _TypeAlias = ContinueAppRemoval  # noqa: Y015
+
+@_typing.final
+class ExpireAppLock(_message.Message):
+    """By the brain, conditional on the version of the app that the decision was based on."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    ROW_REVISION_FIELD_NUMBER: _builtins.int
+    domain: _builtins.str
+    name: _builtins.str
+    row_revision: _builtins.int
+    def __init__(
+        self,
+        *,
+        domain: _builtins.str = ...,
+        name: _builtins.str = ...,
+        row_revision: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["domain", b"domain", "name", b"name", "row_revision", b"row_revision"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ExpireAppLock: _TypeAlias = ExpireAppLock  # noqa: Y015
+
+@_typing.final
+class ExpireApp(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    ROW_REVISION_FIELD_NUMBER: _builtins.int
+    domain: _builtins.str
+    name: _builtins.str
+    row_revision: _builtins.int
+    def __init__(
+        self,
+        *,
+        domain: _builtins.str = ...,
+        name: _builtins.str = ...,
+        row_revision: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["domain", b"domain", "name", b"name", "row_revision", b"row_revision"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ExpireApp: _TypeAlias = ExpireApp  # noqa: Y015
+
+@_typing.final
 class Command(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -2781,6 +3060,7 @@ class Command(_message.Message):
     CELL_INCARNATION_FIELD_NUMBER: _builtins.int
     LOCK_NAME_FIELD_NUMBER: _builtins.int
     LOCK_TOKEN_FIELD_NUMBER: _builtins.int
+    APP_LOCK_TOKEN_FIELD_NUMBER: _builtins.int
     DESIRE_TASK_FIELD_NUMBER: _builtins.int
     CANCEL_TASK_FIELD_NUMBER: _builtins.int
     DELETE_TASK_FIELD_NUMBER: _builtins.int
@@ -2854,6 +3134,16 @@ class Command(_message.Message):
     RELEASE_VERSION_FIELD_NUMBER: _builtins.int
     MOVE_ROUTES_FIELD_NUMBER: _builtins.int
     AUTOSCALE_LRP_FIELD_NUMBER: _builtins.int
+    LOCK_APP_FIELD_NUMBER: _builtins.int
+    RENEW_APP_LOCK_FIELD_NUMBER: _builtins.int
+    UNLOCK_APP_FIELD_NUMBER: _builtins.int
+    UPDATE_APP_FIELD_NUMBER: _builtins.int
+    ADD_RELEASE_FIELD_NUMBER: _builtins.int
+    FINISH_RELEASE_FIELD_NUMBER: _builtins.int
+    REMOVE_APP_FIELD_NUMBER: _builtins.int
+    CONTINUE_APP_REMOVAL_FIELD_NUMBER: _builtins.int
+    EXPIRE_APP_LOCK_FIELD_NUMBER: _builtins.int
+    EXPIRE_APP_FIELD_NUMBER: _builtins.int
     CREATE_VOLUME_FIELD_NUMBER: _builtins.int
     REMOVE_VOLUME_FIELD_NUMBER: _builtins.int
     USE_VOLUME_FIELD_NUMBER: _builtins.int
@@ -2884,6 +3174,8 @@ class Command(_message.Message):
     lock_name: _builtins.str
     """If set, the command is rejected unless this lock is held with lock_token"""
     lock_token: _builtins.int
+    app_lock_token: _builtins.int
+    """If not 0, a command for a task or an LRP is rejected unless the sender holds the lock of its app"""
     @_builtins.property
     def desire_task(self) -> Global___DesireTask: ...
     @_builtins.property
@@ -3031,6 +3323,26 @@ class Command(_message.Message):
     @_builtins.property
     def autoscale_lrp(self) -> Global___AutoscaleLrp: ...
     @_builtins.property
+    def lock_app(self) -> Global___LockApp: ...
+    @_builtins.property
+    def renew_app_lock(self) -> Global___RenewAppLock: ...
+    @_builtins.property
+    def unlock_app(self) -> Global___UnlockApp: ...
+    @_builtins.property
+    def update_app(self) -> Global___UpdateApp: ...
+    @_builtins.property
+    def add_release(self) -> Global___AddRelease: ...
+    @_builtins.property
+    def finish_release(self) -> Global___FinishRelease: ...
+    @_builtins.property
+    def remove_app(self) -> Global___RemoveApp: ...
+    @_builtins.property
+    def continue_app_removal(self) -> Global___ContinueAppRemoval: ...
+    @_builtins.property
+    def expire_app_lock(self) -> Global___ExpireAppLock: ...
+    @_builtins.property
+    def expire_app(self) -> Global___ExpireApp: ...
+    @_builtins.property
     def create_volume(self) -> Global___CreateVolume: ...
     @_builtins.property
     def remove_volume(self) -> Global___RemoveVolume: ...
@@ -3081,6 +3393,7 @@ class Command(_message.Message):
         cell_incarnation: _builtins.int = ...,
         lock_name: _builtins.str = ...,
         lock_token: _builtins.int = ...,
+        app_lock_token: _builtins.int = ...,
         desire_task: Global___DesireTask | None = ...,
         cancel_task: Global___CancelTask | None = ...,
         delete_task: Global___DeleteTask | None = ...,
@@ -3154,6 +3467,16 @@ class Command(_message.Message):
         release_version: Global___ReleaseVersion | None = ...,
         move_routes: Global___MoveRoutes | None = ...,
         autoscale_lrp: Global___AutoscaleLrp | None = ...,
+        lock_app: Global___LockApp | None = ...,
+        renew_app_lock: Global___RenewAppLock | None = ...,
+        unlock_app: Global___UnlockApp | None = ...,
+        update_app: Global___UpdateApp | None = ...,
+        add_release: Global___AddRelease | None = ...,
+        finish_release: Global___FinishRelease | None = ...,
+        remove_app: Global___RemoveApp | None = ...,
+        continue_app_removal: Global___ContinueAppRemoval | None = ...,
+        expire_app_lock: Global___ExpireAppLock | None = ...,
+        expire_app: Global___ExpireApp | None = ...,
         create_volume: Global___CreateVolume | None = ...,
         remove_volume: Global___RemoveVolume | None = ...,
         use_volume: Global___UseVolume | None = ...,
@@ -3176,11 +3499,11 @@ class Command(_message.Message):
         report_address: Global___ReportAddress | None = ...,
         give_up_volume_folder: Global___GiveUpVolumeFolder | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["acquire_lock", b"acquire_lock", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "autoscale_lrp", b"autoscale_lrp", "await_promotion", b"await_promotion", "cancel_task", b"cancel_task", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_instance", b"create_instance", "create_volume", b"create_volume", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "give_up_volume_folder", b"give_up_volume_folder", "hold_image", b"hold_image", "join_network", b"join_network", "keep_image", b"keep_image", "move_routes", b"move_routes", "move_volume", b"move_volume", "place_instance", b"place_instance", "place_task", b"place_task", "port_forward", b"port_forward", "raise_format", b"raise_format", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "release_version", b"release_version", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "reopen_task", b"reopen_task", "report_address", b"report_address", "report_leaving", b"report_leaving", "report_pulls", b"report_pulls", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "review_cell_isolation", b"review_cell_isolation", "save_authority", b"save_authority", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "set_domain_access", b"set_domain_access", "set_isolation_default", b"set_isolation_default", "set_maintenance", b"set_maintenance", "set_setting", b"set_setting", "skip_slots", b"skip_slots", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "unclaim_instance", b"unclaim_instance", "unname_image", b"unname_image", "unset_setting", b"unset_setting", "unsuspect_instance", b"unsuspect_instance", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["acquire_lock", b"acquire_lock", "add_release", b"add_release", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "autoscale_lrp", b"autoscale_lrp", "await_promotion", b"await_promotion", "cancel_task", b"cancel_task", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "continue_app_removal", b"continue_app_removal", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_instance", b"create_instance", "create_volume", b"create_volume", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_app", b"expire_app", "expire_app_lock", b"expire_app_lock", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_release", b"finish_release", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "give_up_volume_folder", b"give_up_volume_folder", "hold_image", b"hold_image", "join_network", b"join_network", "keep_image", b"keep_image", "lock_app", b"lock_app", "move_routes", b"move_routes", "move_volume", b"move_volume", "place_instance", b"place_instance", "place_task", b"place_task", "port_forward", b"port_forward", "raise_format", b"raise_format", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "release_version", b"release_version", "remove_app", b"remove_app", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "renew_app_lock", b"renew_app_lock", "reopen_task", b"reopen_task", "report_address", b"report_address", "report_leaving", b"report_leaving", "report_pulls", b"report_pulls", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "review_cell_isolation", b"review_cell_isolation", "save_authority", b"save_authority", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "set_domain_access", b"set_domain_access", "set_isolation_default", b"set_isolation_default", "set_maintenance", b"set_maintenance", "set_setting", b"set_setting", "skip_slots", b"skip_slots", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "unclaim_instance", b"unclaim_instance", "unlock_app", b"unlock_app", "unname_image", b"unname_image", "unset_setting", b"unset_setting", "unsuspect_instance", b"unsuspect_instance", "update_app", b"update_app", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["acquire_lock", b"acquire_lock", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "autoscale_lrp", b"autoscale_lrp", "await_promotion", b"await_promotion", "by", b"by", "cancel_task", b"cancel_task", "cause", b"cause", "cell_incarnation", b"cell_incarnation", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_instance", b"create_instance", "create_volume", b"create_volume", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "give_up_volume_folder", b"give_up_volume_folder", "hold_image", b"hold_image", "join_network", b"join_network", "keep_image", b"keep_image", "lock_name", b"lock_name", "lock_token", b"lock_token", "move_routes", b"move_routes", "move_volume", b"move_volume", "place_instance", b"place_instance", "place_task", b"place_task", "port_forward", b"port_forward", "raise_format", b"raise_format", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "release_version", b"release_version", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "reopen_task", b"reopen_task", "report_address", b"report_address", "report_leaving", b"report_leaving", "report_pulls", b"report_pulls", "request_id", b"request_id", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "review_cell_isolation", b"review_cell_isolation", "save_authority", b"save_authority", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "set_domain_access", b"set_domain_access", "set_isolation_default", b"set_isolation_default", "set_maintenance", b"set_maintenance", "set_setting", b"set_setting", "skip_slots", b"skip_slots", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "unclaim_instance", b"unclaim_instance", "unname_image", b"unname_image", "unset_setting", b"unset_setting", "unsuspect_instance", b"unsuspect_instance", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["acquire_lock", b"acquire_lock", "add_release", b"add_release", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "app_lock_token", b"app_lock_token", "autoscale_lrp", b"autoscale_lrp", "await_promotion", b"await_promotion", "by", b"by", "cancel_task", b"cancel_task", "cause", b"cause", "cell_incarnation", b"cell_incarnation", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "continue_app_removal", b"continue_app_removal", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_instance", b"create_instance", "create_volume", b"create_volume", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_app", b"expire_app", "expire_app_lock", b"expire_app_lock", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_release", b"finish_release", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "give_up_volume_folder", b"give_up_volume_folder", "hold_image", b"hold_image", "join_network", b"join_network", "keep_image", b"keep_image", "lock_app", b"lock_app", "lock_name", b"lock_name", "lock_token", b"lock_token", "move_routes", b"move_routes", "move_volume", b"move_volume", "place_instance", b"place_instance", "place_task", b"place_task", "port_forward", b"port_forward", "raise_format", b"raise_format", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "release_version", b"release_version", "remove_app", b"remove_app", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "renew_app_lock", b"renew_app_lock", "reopen_task", b"reopen_task", "report_address", b"report_address", "report_leaving", b"report_leaving", "report_pulls", b"report_pulls", "request_id", b"request_id", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "review_cell_isolation", b"review_cell_isolation", "save_authority", b"save_authority", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "set_domain_access", b"set_domain_access", "set_isolation_default", b"set_isolation_default", "set_maintenance", b"set_maintenance", "set_setting", b"set_setting", "skip_slots", b"skip_slots", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "unclaim_instance", b"unclaim_instance", "unlock_app", b"unlock_app", "unname_image", b"unname_image", "unset_setting", b"unset_setting", "unsuspect_instance", b"unsuspect_instance", "update_app", b"update_app", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    _WhichOneofReturnType_command: _TypeAlias = _typing.Literal["desire_task", "cancel_task", "delete_task", "place_task", "refuse_task", "withdraw_task", "fail_task", "expire_task", "start_task", "reject_task", "complete_task", "resolve_task", "claim_callback", "finish_callback", "reopen_task", "desire_schedule", "control_schedule", "fire_schedule", "skip_slots", "retry_slot", "desire_lrp", "scale_lrp", "remove_lrp", "create_instance", "place_instance", "refuse_instance", "withdraw_instance", "unclaim_instance", "suspect_instance", "unsuspect_instance", "retire_instance", "claim_instance", "start_instance", "crash_instance", "remove_instance", "reject_instance", "adopt_instance", "evacuate_instance", "reinstate_instance", "register_cell", "expire_cell", "acquire_lock", "expire_lock", "release_lock", "upsert_domain", "remove_domain", "set_domain_access", "set_maintenance", "set_isolation_default", "review_cell_isolation", "port_forward", "control_cell", "report_leaving", "report_pulls", "change_members", "raise_format", "save_login", "remove_login", "keep_image", "hold_image", "unname_image", "remove_image", "save_secret", "remove_secret", "control_lrp", "retire_index", "finish_rollout", "await_promotion", "fail_rollout", "forget_lrp", "release_version", "move_routes", "autoscale_lrp", "create_volume", "remove_volume", "use_volume", "drop_volume_folder", "move_volume", "take_volume_folder", "address_lrp", "save_token", "remove_token", "use_token", "save_authority", "remove_machine", "set_setting", "unset_setting", "save_user", "remove_user", "tell_alerts", "register_router", "join_network", "report_address", "give_up_volume_folder"]  # noqa: Y015
+    _WhichOneofReturnType_command: _TypeAlias = _typing.Literal["desire_task", "cancel_task", "delete_task", "place_task", "refuse_task", "withdraw_task", "fail_task", "expire_task", "start_task", "reject_task", "complete_task", "resolve_task", "claim_callback", "finish_callback", "reopen_task", "desire_schedule", "control_schedule", "fire_schedule", "skip_slots", "retry_slot", "desire_lrp", "scale_lrp", "remove_lrp", "create_instance", "place_instance", "refuse_instance", "withdraw_instance", "unclaim_instance", "suspect_instance", "unsuspect_instance", "retire_instance", "claim_instance", "start_instance", "crash_instance", "remove_instance", "reject_instance", "adopt_instance", "evacuate_instance", "reinstate_instance", "register_cell", "expire_cell", "acquire_lock", "expire_lock", "release_lock", "upsert_domain", "remove_domain", "set_domain_access", "set_maintenance", "set_isolation_default", "review_cell_isolation", "port_forward", "control_cell", "report_leaving", "report_pulls", "change_members", "raise_format", "save_login", "remove_login", "keep_image", "hold_image", "unname_image", "remove_image", "save_secret", "remove_secret", "control_lrp", "retire_index", "finish_rollout", "await_promotion", "fail_rollout", "forget_lrp", "release_version", "move_routes", "autoscale_lrp", "lock_app", "renew_app_lock", "unlock_app", "update_app", "add_release", "finish_release", "remove_app", "continue_app_removal", "expire_app_lock", "expire_app", "create_volume", "remove_volume", "use_volume", "drop_volume_folder", "move_volume", "take_volume_folder", "address_lrp", "save_token", "remove_token", "use_token", "save_authority", "remove_machine", "set_setting", "unset_setting", "save_user", "remove_user", "tell_alerts", "register_router", "join_network", "report_address", "give_up_volume_folder"]  # noqa: Y015
     _WhichOneofArgType_command: _TypeAlias = _typing.Literal["command", b"command"]  # noqa: Y015
     def WhichOneof(self, oneof_group: _WhichOneofArgType_command) -> _WhichOneofReturnType_command | None: ...
 
@@ -3206,6 +3529,7 @@ class Outcome(_message.Message):
     VOLUME_FIELD_NUMBER: _builtins.int
     NETWORK_NODE_FIELD_NUMBER: _builtins.int
     SETTING_FIELD_NUMBER: _builtins.int
+    APP_FIELD_NUMBER: _builtins.int
     reason: _builtins.str
     """Empty: success"""
     message: _builtins.str
@@ -3233,6 +3557,8 @@ class Outcome(_message.Message):
     def network_node(self) -> _record_pb2.NetworkNode: ...
     @_builtins.property
     def setting(self) -> _record_pb2.Setting: ...
+    @_builtins.property
+    def app(self) -> _record_pb2.App: ...
     def __init__(
         self,
         *,
@@ -3250,12 +3576,13 @@ class Outcome(_message.Message):
         volume: _record_pb2.Volume | None = ...,
         network_node: _record_pb2.NetworkNode | None = ...,
         setting: _record_pb2.Setting | None = ...,
+        app: _record_pb2.App | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["actual_lrp", b"actual_lrp", "cell", b"cell", "desired_lrp", b"desired_lrp", "domain", b"domain", "lock", b"lock", "network_node", b"network_node", "row", b"row", "setting", b"setting", "task", b"task", "task_schedule", b"task_schedule", "volume", b"volume"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["actual_lrp", b"actual_lrp", "app", b"app", "cell", b"cell", "desired_lrp", b"desired_lrp", "domain", b"domain", "lock", b"lock", "network_node", b"network_node", "row", b"row", "setting", b"setting", "task", b"task", "task_schedule", b"task_schedule", "volume", b"volume"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["actual_lrp", b"actual_lrp", "cell", b"cell", "desired_lrp", b"desired_lrp", "domain", b"domain", "lock", b"lock", "message", b"message", "network_node", b"network_node", "reason", b"reason", "revision", b"revision", "row", b"row", "setting", b"setting", "task", b"task", "task_schedule", b"task_schedule", "unchanged", b"unchanged", "volume", b"volume"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["actual_lrp", b"actual_lrp", "app", b"app", "cell", b"cell", "desired_lrp", b"desired_lrp", "domain", b"domain", "lock", b"lock", "message", b"message", "network_node", b"network_node", "reason", b"reason", "revision", b"revision", "row", b"row", "setting", b"setting", "task", b"task", "task_schedule", b"task_schedule", "unchanged", b"unchanged", "volume", b"volume"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    _WhichOneofReturnType_row: _TypeAlias = _typing.Literal["task", "desired_lrp", "actual_lrp", "cell", "lock", "domain", "task_schedule", "volume", "network_node", "setting"]  # noqa: Y015
+    _WhichOneofReturnType_row: _TypeAlias = _typing.Literal["task", "desired_lrp", "actual_lrp", "cell", "lock", "domain", "task_schedule", "volume", "network_node", "setting", "app"]  # noqa: Y015
     _WhichOneofArgType_row: _TypeAlias = _typing.Literal["row", b"row"]  # noqa: Y015
     def WhichOneof(self, oneof_group: _WhichOneofArgType_row) -> _WhichOneofReturnType_row | None: ...
 

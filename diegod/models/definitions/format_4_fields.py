@@ -42,6 +42,8 @@ def format_4_fields(definition: Message) -> str:
     for feature, fields in FIELDS_OF_FEATURE.items():
         if feature in used:
             return fields
+    if definition.app:
+        return "values for app"
     if any(each.optional or each.condition == Dependency.STARTED for each in definition.depends_on):
         return "optional dependencies and the condition STARTED"
     if isinstance(definition, LrpDefinition) and definition.update.max_crashes:

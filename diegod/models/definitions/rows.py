@@ -27,6 +27,7 @@ def task_row(definition: definition_pb2.TaskDefinition) -> record_pb2.Task:
         max_placement_attempts=definition.max_placement_attempts,
         depends_on=definition.depends_on,
         callback=_callback(definition),
+        app=definition.app,
         name=definition.name,
         networks=definition.networks,
     )
@@ -81,6 +82,7 @@ def lrp_row(definition: definition_pb2.LrpDefinition) -> record_pb2.DesiredLrp:
         routes=definition.routes if definition.HasField("routes") else None,
         name=definition.name,
         aliases=aliases_of(definition),
+        app=definition.app,
         autoscale=definition.autoscale if definition.HasField("autoscale") else None,
         networks=definition.networks,
     )

@@ -34,6 +34,16 @@ def task_name(domain: str, name: str) -> str:
     return f"task {domain} {name}"
 
 
+def app_lrps(domain: str, app: str) -> str:
+    """Held by every LRP of an app."""
+    return f"app lrps {domain} {app}"
+
+
+def app_tasks(domain: str, app: str) -> str:
+    """Held by every task of an app."""
+    return f"app tasks {domain} {app}"
+
+
 def service(name: str) -> str:
     """A name that all domains share, in DNS and on routers: `GUID`, or `NAME.DOMAIN`."""
     return f"service {name}"
@@ -68,6 +78,7 @@ def of_lrp(row: DesiredLrp | None) -> frozenset[str]:
     return frozenset(
         (
             lrp_name(row.domain, name_of(row)),
+            *([app_lrps(row.domain, row.app)] if row.app else []),
             *(service(name) for name in automatic_names(row.process_guid, row.name, row.domain)),
             *([instance_of(row.domain.lower())] if is_like_index else []),
             *(variable(row.domain, name) for name in variables_of(row)),
@@ -77,7 +88,8 @@ def of_lrp(row: DesiredLrp | None) -> frozenset[str]:
 
 
 def of_task(row: Task) -> frozenset[str]:
-    return frozenset([task_name(row.domain, row.name)] if row.name else [])
+    named = [task_name(row.domain, row.name)] if row.name else []
+    return frozenset([*named, app_tasks(row.domain, row.app)] if row.app else named)
 
 
 def of_domain(row: Domain | None) -> frozenset[str]:

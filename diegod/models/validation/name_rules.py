@@ -1,4 +1,4 @@
-"""Validates `name`, `aliases`, `hostname`, `extra_hosts` and `networks`.
+"""Validates `name`, `app`, `aliases`, `hostname`, `extra_hosts` and `networks`.
 
 Cells write these values into /etc/hosts and into the files of their DNS server, so no value may
 contain white space or any other character that has a meaning there.
@@ -16,6 +16,7 @@ from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
 
 _LABEL = r"[a-zA-Z0-9_][a-zA-Z0-9_-]{0,62}"
 _DNS_NAME = re.compile(rf"{_LABEL}(\.{_LABEL})*")
+_APP_NAME = re.compile(r"[a-zA-Z0-9][a-zA-Z0-9_-]*")
 _LIKE_ADDRESS = re.compile(r"[0-9.]+")
 _ADDRESS = re.compile(r"[0-9a-fA-F:.]+")  # `ip_address` also accepts any text after a "%"
 
@@ -25,6 +26,8 @@ _Rule = Callable[[str, str], Iterator[Problem]]
 def workload_names(definition: TaskDefinition | LrpDefinition) -> Iterator[Problem]:
     if definition.name:
         yield from rules.guid("name", definition.name)
+    if definition.app:
+        yield from app_name("app", definition.app)
     if isinstance(definition, LrpDefinition) and definition.aliases:
         yield from _each("aliases", definition.aliases, limits.ALIASES_MAX, alias)
     if definition.hostname:
@@ -42,6 +45,17 @@ def _each(path: str, values: Sequence[str], count_max: int, rule: _Rule) -> Iter
     for number, value in enumerate(values):
         yield from rule(f"{path}[{number}]", value)
     yield from rules.unique(path, values)
+
+
+def app_name(path: str, value: str) -> Iterator[Problem]:
+    yield from rules.required(path, value)
+    if value and not _APP_NAME.fullmatch(value):
+        yield Problem(
+            path,
+            f'"{rules.shortened(value)}" is not a valid app name: use A–Z a–z 0–9 _ -, and start '
+            "with a letter or a digit",
+        )
+    yield from rules.at_most_bytes(path, value, limits.APP_NAME_BYTES_MAX)
 
 
 def alias(path: str, value: str) -> Iterator[Problem]:

@@ -273,6 +273,7 @@ def envelope(caller: Principal, request: Any, command: Command) -> Command:
     command.by = str(caller)
     command.request_id = request.request_id
     command.cause = request.cause
+    command.app_lock_token = getattr(request, "app_lock_token", 0)
     return command
 
 

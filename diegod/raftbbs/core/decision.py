@@ -12,10 +12,12 @@ from diegod.internal.v1.command_pb2 import (
     StoredToken,
 )
 from diegod.models.errors import Reason
+from diegod.v1.app_pb2 import Release
 from diegod.v1.imported_image_pb2 import ImportedImage
 from diegod.v1.machine_pb2 import RemovedMachine
 from diegod.v1.record_pb2 import (
     ActualLrp,
+    App,
     Cell,
     Change,
     DesiredLrp,
@@ -42,6 +44,7 @@ Row: TypeAlias = (
     | Volume
     | NetworkNode
     | Setting
+    | App
 )
 
 
@@ -77,6 +80,7 @@ Record: TypeAlias = (
     | User
     | RemovedMachine
     | StoredRouter
+    | Release
     | StoredIsolationDefault
 )
 
@@ -86,6 +90,7 @@ class Changed(NamedTuple):
 
     changes: tuple[RowChange, ...]
     records: tuple[Record, ...] = ()  # that are so from now on, besides
+    forgotten: tuple[Record, ...] = ()  # records to delete
 
     @property
     def row(self) -> Row:

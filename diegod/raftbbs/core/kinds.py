@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from diegod.raftbbs.core import formats
+from diegod.raftbbs.core.apps import kinds as apps
 from diegod.raftbbs.core.cells import kind as cells
 from diegod.raftbbs.core.cells import network_nodes
 from diegod.raftbbs.core.cluster import isolation_default, locks, machines, membership, routers
@@ -42,6 +43,8 @@ KINDS: tuple[RecordKind[Any], ...] = (
     isolation_default.KIND,
     network_nodes.KIND,
     settings.KIND,
+    apps.APP_KIND,
+    apps.RELEASE_KIND,
 )
 
 WATCHED_KINDS = tuple(kind for kind in KINDS if kind.watched)

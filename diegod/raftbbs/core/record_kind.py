@@ -40,6 +40,8 @@ class CommandRule(NamedTuple):
     """Other roles that may send the command. `decide` limits what they can change."""
     optional_keys: tuple[str, ...] = ()
     """The kind's `key_fields` that this command may leave empty."""
+    audited: bool = True
+    """False for a command that only continues an earlier one, which the audit log has."""
 
 
 class Carried(Enum):

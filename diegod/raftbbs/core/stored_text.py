@@ -24,6 +24,8 @@ RECOVERED = "quorum recovered"
 # `Task.failure_reason`
 
 TASK_CANCELLED = "task was cancelled"
+DEPLOYMENT_ABANDONED = "task was cancelled, because its deployment was interrupted"
+APP_REMOVED = "task was cancelled, because its app was removed"
 
 
 def task_not_started(placements: int, last_rejection: str) -> str:
@@ -33,6 +35,10 @@ def task_not_started(placements: int, last_rejection: str) -> str:
 def outcome_unknown(epoch_cause: str) -> str:
     return f"{epoch_cause}, outcome unknown"
 
+
+# `Release.failure_reason`
+
+RELEASE_ABANDONED = "the deployment was interrupted"
 
 # `ActualLrp.crash_reason`
 

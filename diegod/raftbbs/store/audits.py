@@ -6,7 +6,7 @@ Similar changes in one log entry, such as the creation of thousands of tasks, sh
 from diegod.internal.v1.command_pb2 import Command
 from diegod.models.timestamps import stamp
 from diegod.raftbbs.core.decision import Changed, Decision, RecordRemoved, RecordsKept
-from diegod.raftbbs.core.kinds import key_of
+from diegod.raftbbs.core.kinds import RULES, key_of
 from diegod.raftbbs.store.environment import WriteTransaction
 from diegod.raftbbs.store.tables import Tables, number_key
 from diegod.v1.audit_pb2 import AuditEntry
@@ -24,6 +24,8 @@ class AuditTrail:
 
     def note(self, command: Command, decision: Decision, revision: int, at_ns: int) -> None:
         kind = command.WhichOneof("command") or ""
+        if not RULES[kind].audited:
+            return
         last = self._entries[-1] if self._entries else None
         if last is None or (last.by, last.command, last.cause) != (command.by, kind, command.cause):
             last = AuditEntry(by=command.by, command=kind, cause=command.cause, at=stamp(at_ns))

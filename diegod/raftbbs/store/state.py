@@ -363,7 +363,7 @@ class StateWriter(StateView):
         """Before the row is written: the index follows the difference from the stored one."""
         old: claim_index.Holder | None
         if isinstance(row, Task):
-            if not row.name:  # most tasks claim nothing
+            if not row.name and not row.app:  # most tasks claim nothing
                 return
             old = self.task(row.task_guid)
         elif isinstance(row, Domain):

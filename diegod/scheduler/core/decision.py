@@ -15,6 +15,8 @@ from diegod.internal.v1.command_pb2 import (
     Command,
     CreateInstance,
     EvacuateInstance,
+    ExpireApp,
+    ExpireAppLock,
     ExpireTask,
     FailRollout,
     FailTask,
@@ -51,6 +53,7 @@ OnTask: TypeAlias = (
     | ReopenTask
 )
 OnSchedule: TypeAlias = FireSchedule | SkipSlots | RetrySlot
+OnApp: TypeAlias = ExpireApp | ExpireAppLock
 OnInstance: TypeAlias = (
     PlaceInstance
     | RefuseInstance
@@ -65,7 +68,7 @@ OnInstance: TypeAlias = (
 OnLrp: TypeAlias = (
     FinishRollout | AwaitPromotion | FailRollout | ForgetLrp | ReleaseVersion | AutoscaleLrp
 )
-Action: TypeAlias = OnTask | OnInstance | OnLrp | OnSchedule | CreateInstance
+Action: TypeAlias = OnTask | OnInstance | OnLrp | OnSchedule | OnApp | CreateInstance
 
 #: PlaceTask -> place_task: which field of a command carries which message.
 _FIELD_OF = {
@@ -88,7 +91,7 @@ class RowVersion(NamedTuple):
 class Decision:
     action: Action
     reason: str  # one sentence; it becomes the cause of the change
-    key: Key  # the task, process or schedule that it belongs to
+    key: Key  # the task, process, schedule or app that it belongs to
 
     @cached_property
     def about(self) -> RowVersion:
@@ -101,6 +104,8 @@ class Decision:
             return RowVersion(name, action.process_guid, action.row_revision)
         if isinstance(action, OnSchedule):  # a schedule may be called as some task is
             return RowVersion(name, f"schedule {action.name}", action.row_revision)
+        if isinstance(action, OnApp):
+            return RowVersion(name, f"app {self.key.guid}", action.row_revision)
         guid = action.task_guid if isinstance(action, OnTask) else action.instance_guid
         return RowVersion(name, guid, action.row_revision)
 

@@ -14,6 +14,7 @@ from typing import NamedTuple, TypeAlias, TypeVar
 from diegod.models.cluster.brain_lock import BRAIN_LOCK
 from diegod.models.cluster.outages import Standstill
 from diegod.models.cluster.quotas import NOTHING, LrpUse, use_of
+from diegod.models.lifecycle.apps import app_key
 from diegod.models.network.published_ports import PortClaim, claims_of
 from diegod.models.network.workload_names import name_of
 from diegod.models.settings.table import SettingsTable
@@ -25,6 +26,7 @@ from diegod.v1.definition_pb2 import Dependency, DomainQuota, LrpDefinition
 from diegod.v1.record_pb2 import (
     ActualLrp,
     Alert,
+    App,
     Cell,
     Change,
     DesiredLrp,
@@ -46,13 +48,14 @@ FAILING_FROM = 2
 
 class Key(NamedTuple):
     """What convergence looks at together: a task, a process with its instances, a schedule, a
-    cell, or a domain."""
+    cell, a domain, or an app."""
 
     kind: str
     guid: str
 
 
 TASK, PROCESS, CELL, SCHEDULE, DOMAIN = "task", "process", "cell", "schedule", "domain"
+APP = "app"
 
 
 @dataclass(frozen=True)
@@ -131,6 +134,7 @@ class ClusterSnapshot:
         #: When each missing cell was lost, in the order of loss; without accepted losses.
         self.missing: list[tuple[float, str]] = []
         self.schedules: dict[str, TaskSchedule] = {}
+        self.apps: dict[str, App] = {}  # by `app_key`
         self.told: Sequence[Alert] = ()  # what people know of, or should
         #: All and only the tasks and instances that wait for a placement.
         self.pending: dict[str, Task] = {}
@@ -181,6 +185,8 @@ class ClusterSnapshot:
                     keys.update(self._note_name(key, task, removed))
                     if self._may_bring_a_retry(task):
                         keys[Key(SCHEDULE, task.schedule_name)] = None
+                    if task.app:  # a release command delays the expiry of its app
+                        keys[Key(APP, app_key(task.domain, task.app))] = None
                     room_grew |= self._set_task(task, removed)
                     if task.needs.volumes:
                         self.volume_users.update(task, removed=removed)
@@ -214,6 +220,8 @@ class ClusterSnapshot:
                     keys[Key(CELL, change.setting.cell_id)] = None
                     self.settings.update(change.setting, removed=removed)
                     room_grew = True
+                case "app":
+                    keys[self._set_app(change.app, removed)] = None
                 case "task_schedule":
                     keys[Key(SCHEDULE, change.task_schedule.name)] = None
                     self._set_schedule(change.task_schedule, removed)
@@ -501,6 +509,14 @@ class ClusterSnapshot:
             return False
         schedule = self.schedules.get(task.schedule_name)
         return schedule is not None and bool(schedule.retries_left)
+
+    def _set_app(self, app: App, removed: bool) -> Key:
+        key = app_key(app.domain, app.name)
+        if removed:
+            self.apps.pop(key, None)
+        else:
+            self.apps[key] = app
+        return Key(APP, key)
 
     def _set_schedule(self, schedule: TaskSchedule, removed: bool) -> None:
         if removed:

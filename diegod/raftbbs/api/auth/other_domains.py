@@ -18,6 +18,7 @@ from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.raftbbs.api.auth.own_hostnames import hide_ingress
 from diegod.raftbbs.store.state import StateView
 from diegod.v1 import (
+    app_pb2,
     cell_pb2,
     cluster_pb2,
     domain_pb2,
@@ -44,7 +45,7 @@ VISIBLE: Mapping[type[Message], frozenset[str]] = {
     r.Task: _fields(
         "task_guid domain state needs placed_cell_id attempt placed_at cell_id created_at "
         "started_at completed_at since failed failure outcome_unknown exit_status_known "
-        "exit_status placement_obstacle schedule_name slot name provenance"
+        "exit_status placement_obstacle schedule_name slot name provenance app"
     ),
     r.TaskSchedule: _fields(
         "name domain cron time_zone paused created_at last_slot last_task_guid last_task_guids "
@@ -52,7 +53,7 @@ VISIBLE: Mapping[type[Message], frozenset[str]] = {
     ),
     r.DesiredLrp: _fields(
         "process_guid domain instances definition_revision needs created_at counts mode rollout "
-        "update version stopped removing ports virtual_address routes name provenance waiting"
+        "update version stopped removing ports virtual_address routes name provenance waiting app"
     ),
     r.ActualLrp: _fields(
         "process_guid index domain instance_guid state presence definition_revision needs "
@@ -64,6 +65,7 @@ VISIBLE: Mapping[type[Message], frozenset[str]] = {
     ),
     r.Domain: _fields("domain ttl_s fresh_until hostnames isolated maintenance provenance"),
     r.RouteMaintenance: _fields("hostname path since"),
+    r.App: _fields("name domain current_release created_at expires_at removing provenance"),
     r.Setting: _fields("key domain cell_id provenance"),
     secret_pb2.Secret: _fields("name domain version since"),
     r.PlacementNeeds: _fields("resources host_ports published_ports priority"),
@@ -76,7 +78,7 @@ VISIBLE: Mapping[type[Message], frozenset[str]] = {
     r.Provenance: _fields("revision by"),
     r.Change: _fields(
         "revision at verb by left_cell_id task desired_lrp actual_lrp domain task_schedule volume "
-        "setting"
+        "setting app"
     ),
     domain_pb2.DomainStatus: _fields("domain fresh lrps tasks isolated"),
     volume_pb2.VolumeStatus: _fields("volume lrps tasks absent_cells"),
@@ -106,6 +108,7 @@ _ENVELOPES: Mapping[type[Message], tuple[str, ...]] = {
     volume_pb2.ListVolumesReply: ("volumes",),
     secret_pb2.ListSecretsReply: ("secrets",),
     setting_pb2.ListSettingsReply: ("settings",),
+    app_pb2.ListAppsReply: ("apps",),
     event_pb2.WatchReply: ("rows", "changes"),
     cell_pb2.ListCellsReply: ("cells",),
     cell_pb2.GetCellReply: ("cell",),

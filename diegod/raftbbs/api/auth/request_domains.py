@@ -34,7 +34,7 @@ def domains_of(state: StateView, called: Method, request: Any) -> Iterator[str]:
         yield from _domain_of(task_in(state, request.in_domain, request.task_guid))
         return
     leaves = called.outlives_record and not goes_on(request)
-    described = getattr(request, "definition", None)
+    described = getattr(request, "definition", None) or getattr(request, "release", None)
     for message in (request, described):
         if message is None:
             continue

@@ -1,6 +1,6 @@
 """Rejects the LRP fields that the active brain would ignore, because it runs an earlier release."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 
 from diegod.models.cluster.brain_lock import BRAIN_LOCK
 from diegod.models.errors import Problem
@@ -33,6 +33,11 @@ def check_brain_support(handle: MemberHandle, new: LrpDefinition, before: LrpDef
     if not handle.has_format(FORMAT_4):
         why = "needs cluster format 4: upgrade every BBS member first"
         raise invalid([Problem(path, why) for path in added])
+    require_brain_features(handle, added)
+
+
+def require_brain_features(handle: MemberHandle, added: Mapping[str, str]) -> None:
+    """Raises DomainError. `added` has the feature that each field requires, by the field's path."""
     with handle.state() as state:
         lock = state.lock(BRAIN_LOCK)
     # After a restore, the BBS itself holds the lock for a moment.

@@ -288,6 +288,7 @@ def _definition(state: StateView, desired: DesiredLrp, revision: int) -> LrpDefi
     encoded = state.lrp_definition(desired.process_guid, revision)
     definition = LrpDefinition.FromString(encoded or b"")
     definition.instances = desired.instances
+    definition.app = desired.app  # the history can be that of a removed LRP of the same name
     if desired.HasField("autoscale"):
         definition.autoscale.CopyFrom(desired.autoscale)
     return definition

@@ -28,7 +28,7 @@ PROGRESS_S = 2.0
 _REPLY_BYTES = 1024 * 1024
 _KEYED = frozenset({"desired_lrp", "actual_lrp", "task"})
 #: Clients of earlier releases, which do not know these kinds, also watch without naming a kind.
-_DEFAULT_KINDS = frozenset(KINDS) - {"network_node", "setting"}
+_DEFAULT_KINDS = frozenset(KINDS) - {"network_node", "setting", "app"}
 _ENDED = (Task.COMPLETED, Task.RESOLVING)
 
 
@@ -143,7 +143,7 @@ def _interest(request: WatchRequest, caller: Principal) -> Interest:
         raise DomainError(Reason.PERMISSION_DENIED, f"{caller} may watch only its own workloads")
     kinds = frozenset(request.kinds) or _DEFAULT_KINDS
     if caller.role is Role.BRAIN and not request.kinds:
-        kinds |= {"setting"}  # a brain cannot name this kind, because older members reject it
+        kinds |= {"setting", "app"}  # a brain cannot name them, because older members reject them
     return Interest(kinds, request.domain, request.cell_id, request.guid)
 
 

@@ -11,6 +11,7 @@ from diegod.models.errors import Reason
 from diegod.models.lifecycle.autoscaling import bounds_text, instances_after_desire, within_bounds
 from diegod.models.network.moved_routes import carry_moves, record_move
 from diegod.models.timestamps import nanoseconds, set_stamp
+from diegod.raftbbs.core.apps.membership import check_lrp_app
 from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed, created, removed
 from diegod.raftbbs.core.formats import FORMAT_4, knows_health
 from diegod.raftbbs.core.guards import not_found, stale_row
@@ -29,7 +30,7 @@ def desire(view: View, command: c.DesireLrp, context: CommandContext) -> Decisio
     old = view.desired_lrp(new.process_guid)
     if refusal := unexpected(old, new.process_guid, command.expected_revision):
         return refusal
-    if refusal := check_lrp_name(view, old, new):
+    if refusal := check_lrp_name(view, old, new) or check_lrp_app(view, old, new):
         return refusal
     if refusal := routes.taken(view, new) or owners.taken_names(view, old, new, context):
         return refusal

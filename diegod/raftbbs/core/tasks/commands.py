@@ -13,6 +13,7 @@ from diegod.models.lifecycle import callbacks
 from diegod.models.timestamps import NS_PER_S, set_stamp
 from diegod.models.validation.former_defaults import as_completed_now
 from diegod.raftbbs.core import stored_text
+from diegod.raftbbs.core.apps.membership import app_being_removed
 from diegod.raftbbs.core.decision import Changed, Decision, Refused, Unchanged, created, removed
 from diegod.raftbbs.core.formats import FORMAT_3
 from diegod.raftbbs.core.guards import not_found
@@ -42,6 +43,7 @@ def desire(view: View, command: c.DesireTask, context: CommandContext) -> Decisi
     refusal = kept_guid(view, command.task.task_guid, context)
     refusal = refusal or reserved_guid(view, command.task, context)
     refusal = refusal or check_task_name(view, command.task)
+    refusal = refusal or app_being_removed(view, command.task)
     return refusal or created(pending(command.task, context), command.definition)
 
 

@@ -9,11 +9,13 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 from diegod.internal.v1.command_pb2 import CreateInstance, Outcome
+from diegod.models.lifecycle.apps import app_key
 from diegod.scheduler.core.auction.cell_table import CellTable
 from diegod.scheduler.core.auction.domain_use import DomainUse
 from diegod.scheduler.core.auction.placement_plan import Placement
 from diegod.scheduler.core.decision import (
     Decision,
+    OnApp,
     OnInstance,
     OnLrp,
     OnSchedule,
@@ -22,7 +24,7 @@ from diegod.scheduler.core.decision import (
 )
 from diegod.scheduler.core.snapshot import ClusterSnapshot, Key
 from diegod.scheduler.core.steps import Steps, in_one_go, in_portions
-from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, Task, TaskSchedule
+from diegod.v1.record_pb2 import ActualLrp, App, DesiredLrp, Task, TaskSchedule
 
 _BOOKED_AT_ONCE = 10
 
@@ -139,12 +141,14 @@ def _is_seen(snapshot: ClusterSnapshot, flight: _Flight) -> bool:
 
 
 def _row(
-    snapshot: ClusterSnapshot, action: OnTask | OnInstance | OnLrp | OnSchedule
-) -> Task | ActualLrp | DesiredLrp | TaskSchedule | None:
+    snapshot: ClusterSnapshot, action: OnTask | OnInstance | OnLrp | OnSchedule | OnApp
+) -> Task | ActualLrp | DesiredLrp | TaskSchedule | App | None:
     if isinstance(action, OnTask):
         return snapshot.tasks.get(action.task_guid)
     if isinstance(action, OnSchedule):
         return snapshot.schedules.get(action.name)
+    if isinstance(action, OnApp):
+        return snapshot.apps.get(app_key(action.domain, action.name))
     if isinstance(action, OnLrp):
         return snapshot.desired.get(action.process_guid)
     return snapshot.instances.get(action.instance_guid)

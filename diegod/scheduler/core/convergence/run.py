@@ -7,6 +7,7 @@ pass would find. Does not belong here: placement (`auction`).
 from collections.abc import Callable, Collection, Iterable, Iterator
 
 from diegod.models.cluster.mass_loss import mass_loss
+from diegod.scheduler.core.convergence.apps import repair_app
 from diegod.scheduler.core.convergence.repairs import RepairPlanner, Repairs
 from diegod.scheduler.core.convergence.schedules import repair_schedule
 from diegod.scheduler.core.convergence.task_repairs import repair_task
@@ -14,6 +15,7 @@ from diegod.scheduler.core.decision import RowVersion
 from diegod.scheduler.core.limits import ConvergenceLimits
 from diegod.scheduler.core.lrps.process_repairs import repair_process
 from diegod.scheduler.core.snapshot import (
+    APP,
     CELL,
     DOMAIN,
     PROCESS,
@@ -61,6 +63,8 @@ def converge_in_steps(
             repair_task(planner, task)
         elif key.kind == SCHEDULE:
             repair_schedule(planner, key.guid)
+        elif key.kind == APP:
+            repair_app(planner, key)
     decisions, deadlines = tuple(planner.decisions), tuple(planner.deadlines)
     return Repairs(decisions, deadlines, reviewed, planner.mass_loss, tuple(planner.troubles))
 
@@ -71,11 +75,12 @@ def all_keys(snapshot: ClusterSnapshot) -> Iterator[Key]:
     Not sorted: that alone would take longer than a brain may hold its loop.
     """
     processes, leftovers, tasks = list(snapshot.desired), snapshot.started(), list(snapshot.tasks)
-    schedules = list(snapshot.schedules)
+    schedules, apps = list(snapshot.schedules), list(snapshot.apps)
     yield from (Key(PROCESS, guid) for guid in processes)
     yield from (Key(PROCESS, guid) for guid in leftovers if guid not in snapshot.desired)
     yield from (Key(TASK, guid) for guid in tasks)
     yield from (Key(SCHEDULE, name) for name in schedules)
+    yield from (Key(APP, name) for name in apps)
 
 
 def sliced(

@@ -11,6 +11,7 @@ import pytest
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.raftbbs import core
+from diegod.raftbbs.core.apps.kinds import APP_KIND, RELEASE_KIND
 from diegod.v1.cell_pb2 import ControlCellRequest
 from diegod.v1.record_pb2 import Task, Volume
 from tests.unit.raftbbs.core.replica_board import a_task, an_lrp
@@ -39,6 +40,8 @@ OF_SETTINGS = ("set_setting", "unset_setting")
 OF_MAINTENANCE = ("set_maintenance",)
 #: And that of api/relays/test_containers.py.
 OF_AUDIT = ("port_forward",)
+#: Tested in test_apps.py.
+OF_APPS = (*APP_KIND.commands, *RELEASE_KIND.commands)
 
 
 @dataclass(frozen=True)
@@ -356,7 +359,7 @@ def scene(tmp_path: Path) -> Iterator[Scene]:
 
 
 def test_each_command_has_a_good_form() -> None:
-    others = (*ELSEWHERE, *OF_ISOLATION, *OF_SETTINGS, *OF_MAINTENANCE, *OF_AUDIT)
+    others = (*ELSEWHERE, *OF_ISOLATION, *OF_SETTINGS, *OF_MAINTENANCE, *OF_AUDIT, *OF_APPS)
     assert sorted([*GOOD, *others]) == sorted(core.RULES)
 
 

@@ -25,6 +25,9 @@ CONSTANTS = {
     "RESTORED": "cluster restored",
     "RECOVERED": "quorum recovered",
     "TASK_CANCELLED": "task was cancelled",
+    "DEPLOYMENT_ABANDONED": "task was cancelled, because its deployment was interrupted",
+    "APP_REMOVED": "task was cancelled, because its app was removed",
+    "RELEASE_ABANDONED": "the deployment was interrupted",
     "LRP_REMOVING": "REMOVING",
     "LRP_STOPPED": "STOPPED",
     "CELL_DRAINING": "DRAINING",
@@ -121,6 +124,8 @@ def test_index_keys_are_pinned() -> None:
         "below *.example.com",
     }
     assert claims.of_task(Task(task_guid="a-1", name="A", domain="shop")) == {"task shop A"}
+    assert claims.of_task(Task(task_guid="t", app="a", domain="shop")) == {"app tasks shop a"}
+    assert "app lrps shop a" in claims.of_lrp(DesiredLrp(process_guid="a", app="a", domain="shop"))
 
 
 def test_released_table_names_are_pinned() -> None:

@@ -33,6 +33,7 @@ from diegod.raftbbs.store.state import StateWriter
 from diegod.raftbbs.store.tables import number_key
 from diegod.security.at_rest import NO_KEYS, Keyring
 from diegod.v1 import definition_pb2, options_pb2, record_pb2
+from diegod.v1.app_pb2 import Release
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition, TaskScheduleDefinition
 from diegod.v1.machine_pb2 import RemovedMachine
 from diegod.v1.record_pb2 import (
@@ -60,6 +61,7 @@ ROOTS: tuple[type[Message], ...] = (
     *(Batch, *ROWS, *DEFINITIONS),
     *(Change, LrpVersion, Transition, StoredLogin, StoredSecret, StoredToken, StoredAuthority),
     User,
+    Release,
     RemovedMachine,
     StoredIsolationDefault,
     StoredRouter,
@@ -77,6 +79,10 @@ KEYS = {
     "diegod.v1.NetworkNode.cell_id",
     "diegod.v1.Domain.domain",
     "diegod.v1.Lock.name",
+    "diegod.v1.App.domain",
+    "diegod.v1.App.name",
+    "diegod.v1.Release.domain",
+    "diegod.v1.Release.app",
     "diegod.v1.Setting.key",
     "diegod.v1.Setting.domain",
     "diegod.v1.Setting.cell_id",
@@ -217,6 +223,10 @@ def write_state(made: Parts) -> None:
                 secret = stored.versions[0].secret
                 secret.name = secret.name or f"key-{revision}"
                 writer.keep_records([stored], revision)
+            elif planted.root is Release:
+                release = planted.message
+                release.number = revision
+                writer.keep_records([release], revision)
             elif planted.root is User:
                 user = planted.message
                 user.name = user.name or f"key-{revision}"

@@ -1,0 +1,62 @@
+"""Validates a release of an app.
+
+The definitions that are derived from a release are validated again, and completely, when they are
+desired. These rules reject a mistake before the release command runs.
+"""
+
+from collections.abc import Iterator
+
+from diegod.models import limits
+from diegod.models.errors import Problem
+from diegod.models.validation import field_rules as rules
+from diegod.models.validation.secret_rules import secret_references
+from diegod.v1.app_pb2 import AppConfig, AppProcess, BuildConfig, Release
+from diegod.v1.definition_pb2 import LrpDefinition
+
+_PROCESS_BOUNDS = {
+    "instances": (0, limits.INSTANCES_MAX),
+    "memory_mb": (limits.MEMORY_MB_MIN, limits.MEMORY_MB_MAX),
+    "disk_mb": (0, limits.DISK_MB_MAX),
+    "start_timeout_ms": (0, limits.START_TIMEOUT_MS_MAX),
+}
+
+
+def release_problems(release: Release) -> Iterator[Problem]:
+    size, allowed = release.ByteSize(), limits.RELEASE_BYTES_MAX
+    if size > allowed:
+        yield Problem("", f"the release is {size} bytes long, at most {allowed} are allowed")
+        return
+    yield from rules.rootfs("image", release.image)
+    yield from rules.plugin_name("builder", release.builder)
+    yield from config_problems("config", release.config)
+
+
+def config_problems(path: str, config: AppConfig) -> Iterator[Problem]:
+    yield from _environment(path, config)
+    yield from _environment(f"{path}.build", config.build)
+    yield from rules.argument(f"{path}.release_command", config.release_command)
+    path, count, allowed = f"{path}.processes", len(config.processes), limits.APP_PROCESS_TYPES_MAX
+    if count > allowed:
+        yield Problem(path, f"{count} process types, at most {allowed} are allowed")
+        return
+    for number, process in enumerate(config.processes):
+        yield from _process(f"{path}[{number}]", process)
+    yield from rules.unique(path, (each.type for each in config.processes), ".type")
+
+
+def _environment(path: str, config: AppConfig | BuildConfig) -> Iterator[Problem]:
+    variables = config.environment_variables
+    yield from rules.environment(f"{path}.environment_variables", variables)
+    as_lrp = LrpDefinition(environment_variables=variables, secrets=config.secrets)
+    yield from secret_references(f"{path}.secrets", as_lrp)
+
+
+def _process(path: str, process: AppProcess) -> Iterator[Problem]:
+    too_long = [*rules.at_most_bytes(f"{path}.type", process.type, limits.APP_NAME_BYTES_MAX)]
+    yield from too_long or rules.guid(f"{path}.type", process.type)
+    yield from rules.argument(f"{path}.command", process.command)
+    yield from rules.url_path(f"{path}.health_check_path", process.health_check_path)
+    yield from rules.url_path(f"{path}.readiness_check_path", process.readiness_check_path)
+    for field, value in process.ListFields():
+        if bounds := _PROCESS_BOUNDS.get(field.name):
+            yield from rules.between(f"{path}.{field.name}", value, *bounds)
