@@ -13,6 +13,7 @@ from diegod.cli.definition.grant_check import require_grants
 from diegod.cli.definition.name_support import check_format
 from diegod.cli.definition.program_status import failure_line, program_status
 from diegod.cli.definition.pulls import pulls_told
+from diegod.cli.definition.task_follower import TaskFollower, cancel_all
 from diegod.cli.terminal.errors import as_cli_error, one_line
 from diegod.cli.terminal.given_input import is_given
 from diegod.cli.terminal.keyboard import (
@@ -21,7 +22,7 @@ from diegod.cli.terminal.keyboard import (
     resizes,
     terminal_size,
 )
-from diegod.cli.terminal.output import copy_output
+from diegod.cli.terminal.output import write_stream
 from diegod.cli.terminal.session import Session
 from diegod.client import Client
 from diegod.models.errors import DomainError
@@ -29,10 +30,6 @@ from diegod.models.network.workload_names import set_identity
 from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.v1.record_pb2 import Task
 
-#: After the end of the task its output is waited for as long as something comes.
-_OUTPUT_SILENCE_S = 10.0
-#: A task that was placed at once need not hear that it wasn't.
-_PLACEMENT_NOTE_S = 3.0
 #: A short program can exit before its input is attached, which is no failure.
 _ATTACH_FAILURE_S = 3.0
 #: What people, `timeout` and service managers end a program with.
@@ -73,10 +70,7 @@ class _Attachment:
         self._takes_input = definition.standard_input
         self._has_terminal = definition.terminal
         self._input: asyncio.Task[None] | None = None
-        self._output: asyncio.Task[None] | None = None
         self._cancelling: asyncio.Task[None] | None = None
-        self._note: asyncio.TimerHandle | None = None
-        self._chunks = 0
         self._signal = signal.SIGINT.value  # the one that came last
         self._signalled_at = 0.0  # the first time, on the clock of the event loop
         self.detached = asyncio.Event()
@@ -87,7 +81,8 @@ class _Attachment:
         with suppress(NotImplementedError, RuntimeError, ValueError):  # not on the main thread
             for number in _ENDING:
                 loop.add_signal_handler(number, self._interrupt, number)
-        ended = asyncio.create_task(self._end())
+        follower = TaskFollower(self._session, self._client, self._guid, write_stream)
+        ended = asyncio.create_task(follower.follow(self._start_input))
         left = asyncio.create_task(self.detached.wait())
         try:
             await asyncio.wait((ended, left), return_when=asyncio.FIRST_COMPLETED)
@@ -100,8 +95,7 @@ class _Attachment:
             with suppress(NotImplementedError, RuntimeError, ValueError):
                 for number in _ENDING:
                     loop.remove_signal_handler(number)
-            self._forget_note()
-            await _stop(ended, left, self._output, self._cancelling, self._input)
+            await cancel_all(ended, left, self._cancelling, self._input)
 
     def _status(self, task: Task) -> int:
         if self._cancelling is not None:
@@ -110,40 +104,9 @@ class _Attachment:
             print(f"diegod: {one_line(line)}", file=sys.stderr)
         return program_status(task)
 
-    async def _end(self) -> Task:
-        """Follow the task to its end, and its output to its last byte."""
-        last, attempt = Task(), None
-        async for task in self._client.tasks.follow(self._guid):
-            last = task
-            self._note_placement(task)
-            # A cell that rejects the start has no output: it is on the cell of the next attempt.
-            if task.cell_id and task.attempt != attempt and not self._chunks:
-                attempt = task.attempt
-                await _stop(self._output)
-                self._output = asyncio.create_task(self._copy(task))
-                if self._takes_input and self._input is None:
-                    self._input = asyncio.create_task(self._give(task))
-        if self._output is not None:
-            await self._drained(self._output)
-        return last
-
-    def _note_placement(self, task: Task) -> None:
-        """Report why the task is pending, unless it is placed within a few seconds."""
-        self._forget_note()
-        if task.state == Task.PENDING and task.placement_error:
-            line = f"task {self._guid} is pending: {task.placement_error}. See diegod cell ls"
-            loop = asyncio.get_running_loop()
-            self._note = loop.call_later(_PLACEMENT_NOTE_S, self._session.say, line)
-
-    def _forget_note(self) -> None:
-        if self._note is not None:
-            self._note.cancel()
-
-    async def _copy(self, task: Task) -> None:
-        try:
-            await copy_output(self._client.logs(task, follow=True), self._count)
-        except DomainError as error:
-            self._session.say(f"diegod: the output is incomplete ({error.message})")
+    def _start_input(self, task: Task) -> None:
+        if self._takes_input and self._input is None:
+            self._input = asyncio.create_task(self._give(task))
 
     async def _give(self, task: Task) -> None:
         """Forward standard input to the task until end of file."""
@@ -165,20 +128,6 @@ class _Attachment:
             await asyncio.sleep(_ATTACH_FAILURE_S)  # cancelled when the task ends
             self._session.say(f"diegod: {one_line(program.end.failure)}")
 
-    async def _drained(self, output: asyncio.Task[None]) -> None:
-        """Wait for the rest of the output; not for ever, should its cell never end the stream."""
-        before = -1
-        while not output.done() and self._chunks > before:
-            before = self._chunks
-            await asyncio.wait((output,), timeout=_OUTPUT_SILENCE_S)
-        if output.done():
-            output.result()
-        else:
-            self._session.say("diegod: the output may be incomplete (the log stream timed out)")
-
-    def _count(self) -> None:
-        self._chunks += 1
-
     def _interrupt(self, number: int) -> None:
         self._signal, now = number, asyncio.get_running_loop().time()
         if self._cancelling is not None:
@@ -194,11 +143,3 @@ class _Attachment:
             await self._client.tasks.cancel(self._guid, cause=f"{by} to diegod task run")
         except DomainError as error:
             self._session.say(f"diegod: {as_cli_error(error).message}")
-
-
-async def _stop(*tasks: asyncio.Task[object] | None) -> None:
-    """End what still goes on, and take note of how it ended."""
-    running = [task for task in tasks if task is not None]
-    for task in running:
-        task.cancel()
-    await asyncio.gather(*running, return_exceptions=True)

@@ -114,6 +114,7 @@ def environment(
     files: Sequence[Path],
     own: Mapping[str, str],
     say: Callable[[str], None],
+    flag: str = "-e",
 ) -> dict[str, str]:
     """Merge `--env-file` and `-e`, which takes precedence. `-e NAME` takes its value from `own`.
 
@@ -140,7 +141,9 @@ def environment(
         if equals or name in own:
             variables[name] = value if equals else own[name]
         else:
-            problems.append(f"-e: {name} is not set in your environment. Use -e {name}=VALUE")
+            problems.append(
+                f"{flag}: {name} is not set in your environment. Use {flag} {name}=VALUE"
+            )
     if problems:
         raise CliError("nothing was stored", USAGE, problems)
     return variables

@@ -24,7 +24,7 @@ class SecretFlags:
 
     def apply(self, definition: Work) -> None:
         """A secret replaces the one with the same variable or path."""
-        given = [_reference(text) for text in self.secret or ()]
+        given = [secret_reference(text) for text in self.secret or ()]
         targets = {_target(each) for each in given}
         others = [each for each in definition.secrets if _target(each) not in targets]
         del definition.secrets[:]
@@ -35,13 +35,13 @@ def _target(reference: SecretReference) -> tuple[str, str]:
     return reference.environment_variable, reference.path
 
 
-def _reference(text: str) -> SecretReference:
+def secret_reference(text: str, flag: str = "--secret") -> SecretReference:
     """Without a key, the whole secret is mounted as a directory with one file for each key."""
     source, equals, target = text.partition("=")
     name, _, key = source.partition("/")
     if not (name and equals and target):
         raise CliError(
-            f'--secret: "{text}" is not NAME/KEY=VARIABLE or NAME/KEY=/PATH. To store a value, '
+            f'{flag}: "{text}" is not NAME/KEY=VARIABLE or NAME/KEY=/PATH. To store a value, '
             "run diegod secret set",
             USAGE,
         )

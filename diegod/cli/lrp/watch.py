@@ -55,6 +55,19 @@ async def wait_until_up(
     else:
         session.say(f"{guid}  {_headline(desired)}")
     progress = RolloutProgress(desired, session.clock.monotonic(), awaited_revision=awaited)
+    with _interruption_reported(session, guid):
+        verdict = await follow_rollout(session, client, progress, dependencies)
+    logs = f". Logs: diegod lrp logs {guid} -f" if verdict.runs else ""
+    session.say(f"{verdict.message}{logs}")
+
+
+async def follow_rollout(
+    session: Session,
+    client: "Client",
+    progress: RolloutProgress,
+    dependencies: DependencyWait | None = None,
+) -> WaitResult:
+    """Print the progress, and return the result. Raises CliError if the rollout fails."""
 
     def waiting_row() -> DesiredLrp | None:
         row = progress.desired
@@ -62,12 +75,10 @@ async def wait_until_up(
             return row if progress.awaited_revision else None
         return row if has_unplaced(progress.rows.values()) and progress.rows else None
 
-    with _interruption_reported(session, guid):
-        verdict = await (dependencies or DependencyWait(session, client)).during(
-            _outcome(session, client, progress, guid), name_of(desired), waiting_row
-        )
-    logs = f". Logs: diegod lrp logs {guid} -f" if verdict.runs else ""
-    session.say(f"{verdict.message}{logs}")
+    lrp = progress.desired
+    return await (dependencies or DependencyWait(session, client)).during(
+        _outcome(session, client, progress, lrp.process_guid), name_of(lrp), waiting_row
+    )
 
 
 async def wait_until_replaced(

@@ -7,7 +7,7 @@ from functools import partial
 
 import pytest
 
-from diegod.cli.definition import attached
+from diegod.cli.definition import attached, task_follower
 from diegod.cli.definition.program_status import failure_line, program_status
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.event_pb2 import WatchReply
@@ -125,7 +125,7 @@ def test_output_that_breaks_off_is_said_and_the_status_still_counts(
 def test_output_that_never_ends_does_not_hold_the_terminal(
     running: FakeCluster, run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(attached, "_OUTPUT_SILENCE_S", 0.05)
+    monkeypatch.setattr(task_follower, "_OUTPUT_SILENCE_S", 0.05)
     running.streams = {"LogService/Read": [*output((0, b"a")), 60.0]}
     result = run("task", "run", "true")
     assert result.status == 3
@@ -135,7 +135,7 @@ def test_output_that_never_ends_does_not_hold_the_terminal(
 def test_why_it_waits_is_told_when_it_lasts(
     running: FakeCluster, run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(attached, "_PLACEMENT_NOTE_S", 0.02)
+    monkeypatch.setattr(task_follower, "_PLACEMENT_NOTE_S", 0.02)
     refused = a_change(Task.PENDING, placement_error="2 short of memory")
     running.watched = [BEGINNING, refused, 0.1, ended(exit_status_known=True)]
     result = run("task", "run", "--guid", "t", "true")

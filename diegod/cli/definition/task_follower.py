@@ -1,0 +1,93 @@
+"""Follows a task until it finishes, and copies its output to the last byte."""
+
+import asyncio
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+from diegod.cli.terminal.session import Session
+from diegod.models.errors import DomainError
+from diegod.v1.record_pb2 import Task
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+#: After the task has finished, its output is awaited until there has been none for this long.
+_OUTPUT_SILENCE_S = 10.0
+#: A placement error is reported only if it lasts this long.
+_PLACEMENT_NOTE_S = 3.0
+
+
+class TaskFollower:
+    """`write` receives the stream and the data of each chunk of output."""
+
+    def __init__(
+        self, session: Session, client: "Client", guid: str, write: Callable[[int, bytes], None]
+    ) -> None:
+        self._session = session
+        self._client = client
+        self._guid = guid
+        self._write = write
+        self._note: asyncio.TimerHandle | None = None
+        self._chunks = 0
+
+    async def follow(self, on_start: Callable[[Task], None] = lambda task: None) -> Task:
+        """Return the finished task. `on_start` is called whenever a cell attempts to start it."""
+        last, attempt, output = Task(), None, None
+        try:
+            async for last in self._client.tasks.follow(self._guid):
+                self._note_placement(last)
+                # A cell that rejects the start has no output: the next attempt's cell has it.
+                if last.cell_id and last.attempt != attempt and not self._chunks:
+                    attempt = last.attempt
+                    await cancel_all(output)
+                    output = asyncio.create_task(self._copy(last))
+                    on_start(last)
+            if output is not None:
+                await self._drain(output)
+            return last
+        finally:
+            self._cancel_note()
+            await cancel_all(output)
+
+    def _note_placement(self, task: Task) -> None:
+        """Report why the task is pending, unless it is placed within a few seconds."""
+        self._cancel_note()
+        if task.state == Task.PENDING and task.placement_error:
+            line = f"task {self._guid} is pending: {task.placement_error}. See diegod cell ls"
+            loop = asyncio.get_running_loop()
+            self._note = loop.call_later(_PLACEMENT_NOTE_S, self._session.say, line)
+
+    def _cancel_note(self) -> None:
+        if self._note is not None:
+            self._note.cancel()
+
+    async def _copy(self, task: Task) -> None:
+        from diegod.cli.terminal.output import copy_output  # it imports the client
+
+        try:
+            await copy_output(self._client.logs(task, follow=True), self._count_and_write)
+        except DomainError as error:
+            self._session.say(f"diegod: the output is incomplete ({error.message})")
+
+    def _count_and_write(self, stream: int, data: bytes) -> None:
+        self._write(stream, data)
+        self._chunks += 1
+
+    async def _drain(self, output: asyncio.Task[None]) -> None:
+        """Wait for the rest of the output, unless the cell never closes the stream."""
+        before = -1
+        while not output.done() and self._chunks > before:
+            before = self._chunks
+            await asyncio.wait((output,), timeout=_OUTPUT_SILENCE_S)
+        if output.done():
+            output.result()
+        else:
+            self._session.say("diegod: the output may be incomplete (the log stream timed out)")
+
+
+async def cancel_all(*tasks: asyncio.Task[object] | None) -> None:
+    """Cancel asyncio tasks, and wait until they have stopped."""
+    running = [task for task in tasks if task is not None]
+    for task in running:
+        task.cancel()
+    await asyncio.gather(*running, return_exceptions=True)
