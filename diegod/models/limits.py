@@ -165,6 +165,7 @@ AUTOSCALE_CPU_PERCENT_OF_LIMIT_MAX = 90
 #: The size of a spec file. Larger files are not read.
 SPEC_FILE_BYTES_MAX = 64 * KIB * KIB  # a spec file
 SETTINGS_FILE_BYTES_MAX = KIB * KIB  # `diegod.toml`
+APP_FILE_BYTES_MAX = KIB * KIB  # a Procfile, a manifest.yml or a file for `--vars-file`
 ENVIRONMENT_FILE_BYTES_MAX = KIB * KIB  # a file for `--env-file`
 #: Values in a spec file: a few nested YAML aliases could otherwise expand to billions.
 DOCUMENT_VALUES_MAX = 200_000

@@ -2,6 +2,9 @@
 
 # The order is that of the help.
 # isort: off
+from diegod.cli.apps import rollback
+from diegod.cli.apps import scale
+from diegod.cli.apps import env
 from diegod.cli.apps.group import app
 
-__all__ = ["app"]
+__all__ = ["app", "env", "rollback", "scale"]

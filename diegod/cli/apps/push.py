@@ -1,13 +1,98 @@
 """`diegod push`: builds a source directory on the cluster and deploys the result."""
 
-from diegod.cli.terminal.errors import CliError
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from diegod.cli.apps.config_flags import ConfigFlags, SkipReleaseOption
+from diegod.cli.apps.manifest_file import ManifestFlags
+from diegod.cli.apps.targets import push_targets
+from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
-from diegod.cli.terminal.verbs import single, verb
+from diegod.cli.terminal.verbs import WorkDomainOption, single, verb
+from diegod.models import limits
+from diegod.models.hints.units import number_for
 
 app = single()
 
 
-@verb(app, "push")
-async def push(session: Session) -> None:
-    """Build and deploy an app from its source code."""
-    raise CliError("diegod push is not implemented yet")
+@verb(app, "push", finds_names=True)
+async def push(
+    session: Session,
+    directory: Annotated[
+        Path | None,
+        typer.Argument(metavar="[DIR]", help="Source directory (default: the current directory)."),
+    ] = None,
+    *,
+    name: Annotated[
+        str,
+        typer.Option(
+            "--name",
+            metavar="APP",
+            help="Name of the app (default: the name in manifest.yml, or the name of DIR).",
+        ),
+    ] = "",
+    domain: WorkDomainOption = None,
+    config_flags: ConfigFlags,
+    no_cache: Annotated[
+        bool, typer.Option("--no-cache", help="Empty the app's dependency cache before the build.")
+    ] = False,
+    no_release_command: SkipReleaseOption = False,
+    manifest_flags: ManifestFlags,
+    expires: Annotated[
+        str,
+        typer.Option(
+            "--expires",
+            metavar="DURATION",
+            help="Remove the app automatically after this time, such as 3d. Requires --name "
+            "(default: unchanged, or never).",
+        ),
+    ] = "",
+) -> None:
+    """Build and deploy an app from its source code.
+
+    Uploads the directory, builds an image on the cluster, runs the Procfile's release command, and
+    replaces the app's instances without downtime. It then prints the app's URL. If a step fails,
+    the previous release continues to serve.
+
+    Python, Node.js, static sites and Dockerfiles are detected. Later pushes retain the variables,
+    secrets, sizes, routes and build settings of a successful push.
+
+    Examples:
+        # Deploy the current directory
+        diegod push
+
+        # Deploy with a database, a host name and two instances
+        diegod push -d shop --secret db/url=DATABASE_URL --route shop.example.com -n 2
+
+        # Deploy a preview that is removed after three days
+        diegod push --name pr-42 --expires 3d
+    """
+    from diegod.cli.apps.pushing import PushOptions, push_app  # --help does not need the builders
+
+    options = PushOptions(
+        flags=config_flags.config(session),
+        unset=config_flags.unset or (),
+        expires_in_ms=_expiry_ms(expires, name),
+        no_cache=no_cache,
+        with_release_command=not no_release_command,
+    )
+    targets = push_targets(session, directory or Path(), name, manifest_flags)
+    if len(targets) > 1 and config_flags.web.route:
+        raise CliError("--route applies to one application. Select it with --name", USAGE)
+    async with session.client() as client:
+        for target in targets:
+            await push_app(session, client, target, options)
+
+
+def _expiry_ms(text: str, name: str) -> int | None:
+    if text in ("", "never"):
+        return 0 if text else None
+    duration_ms = number_for("_ms", text)
+    if duration_ms is None or duration_ms > limits.APP_EXPIRY_MS_MAX:
+        days = limits.APP_EXPIRY_MS_MAX // limits.DAY_MS
+        raise CliError(f'--expires: "{text}" is neither a duration up to {days}d nor never', USAGE)
+    if not name:
+        raise CliError("--expires requires --name, so that it cannot remove the wrong app", USAGE)
+    return duration_ms

@@ -37,10 +37,9 @@ def default_hostname(ingress: GetIngressReply, app: str, domain: str, *, is_take
     routers = sorted(ingress.routers, key=lambda each: not each.is_reporting)
     base = next((each.domain for each in routers if each.domain), "")
     short, *long = names(app, domain)
-    if domain == DEFAULT_DOMAIN and not is_taken:
-        return base and f"{short}.{base}"
-    # A domain can contain an underscore, which certificates and web frameworks reject.
-    return f"{long[0].replace('_', '-')}.{base}" if base and long else ""
+    name = short if domain == DEFAULT_DOMAIN and not is_taken else "".join(long)
+    # Names can contain an underscore, which certificates and web frameworks reject.
+    return f"{name.replace('_', '-')}.{base}" if base and name else ""
 
 
 def certificates_of(ingress: GetIngressReply, hostname: str) -> list[IngressCertificate]:
@@ -68,5 +67,5 @@ def instance_urls(instances: Iterable[ActualLrp]) -> Iterator[str]:
     """Yield the address of each ready instance on its cell, which needs no router."""
     for each in instances:
         if each.routable and not each.stopping and each.net_info.ports:
-            host = each.net_info.address
-            yield f"http://{f'[{host}]' if ':' in host else host}:{each.net_info.ports[0].host_port}"
+            host, port = each.net_info.address, each.net_info.ports[0].host_port
+            yield f"http://[{host}]:{port}" if ":" in host else f"http://{host}:{port}"

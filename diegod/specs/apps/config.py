@@ -10,7 +10,7 @@ the Procfile, the manifest, and the flags. There are three exceptions:
   that was set with `app env` survives a push.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from diegod.specs.apps.procfile import RELEASE, WEB, Procfile
@@ -19,6 +19,8 @@ from diegod.v1.definition_pb2 import SecretReference
 
 #: As `detected`, for an image that has its own command, such as that of a Dockerfile.
 IMAGE_COMMAND: Mapping[str, str] = {WEB: ""}
+#: As the value of --builder or --base-image: remove the choice of an earlier push.
+AUTO = "auto"
 
 
 class AppConfigError(Exception):
@@ -31,16 +33,21 @@ class MergedConfig:
     notes: tuple[str, ...] = ()  # what the user may not expect, to show before the build
 
 
-def merge_build(*layers: AppConfig | None) -> BuildConfig:
-    """Merge the build settings of (previous, manifest, flags), which select the builder."""
+def chosen_builder(previous: AppConfig | None, manifest: AppConfig | None, flags: AppConfig) -> str:
+    """Return the builder of the last --builder, or else that of the manifest. Empty: detect it."""
+    return _merge_build(previous, flags).builder or (manifest or AppConfig()).build.builder
+
+
+def _merge_build(*layers: AppConfig | None) -> BuildConfig:
     build = BuildConfig()
     for layer in filter(None, layers):
-        build.builder = layer.build.builder or build.builder
-        build.base_image = layer.build.base_image or build.base_image
+        for choice in ("builder", "base_image"):
+            if value := getattr(layer.build, choice):
+                setattr(build, choice, "" if value == AUTO else value)
         for name in ("memory_mb", "timeout_ms"):
             if layer.build.HasField(name):
                 setattr(build, name, getattr(layer.build, name))
-        _merge_environment(build, layer.build)
+        merge_environment(build, layer.build)
     return build
 
 
@@ -51,17 +58,20 @@ def merge_config(
     procfile: Procfile | None = None,
     manifest: AppConfig | None = None,
     flags: AppConfig | None = None,
+    unset: Sequence[str] = (),
 ) -> MergedConfig:
     """Return the configuration of a push. Raises AppConfigError.
 
     `manifest` and `flags` have only the fields that were specified.
     """
     previous, flags = previous or AppConfig(), flags or AppConfig()
-    config = AppConfig(build=merge_build(previous, manifest, flags))
-    _merge_environment(config, previous)
+    config = AppConfig(build=_merge_build(previous))
+    merge_environment(config, previous)
     config.manifest_variables.update(previous.manifest_variables)
     notes = [] if manifest is None else _apply_manifest_variables(config, manifest, flags)
-    _merge_environment(config, flags)
+    notes += unset_variables(config, unset)
+    merge_environment(config, flags)
+    config.build.CopyFrom(_merge_build(config, flags))
     layers = (manifest or AppConfig(), flags)
     for layer in (previous, *layers):
         _merge_routes(config, layer)
@@ -83,7 +93,7 @@ def process_of(config: AppConfig | None, process_type: str) -> AppProcess | None
     return next((each for each in processes if each.type == process_type), None)
 
 
-def _merge_environment(into: AppConfig | BuildConfig, layer: AppConfig | BuildConfig) -> None:
+def merge_environment(into: AppConfig | BuildConfig, layer: AppConfig | BuildConfig) -> None:
     """A variable replaces a secret that sets the same variable, and the reverse."""
     replaced = {*layer.environment_variables, *map(_target, layer.secrets)}
     secrets = [each for each in into.secrets if _target(each) not in replaced]
@@ -92,6 +102,39 @@ def _merge_environment(into: AppConfig | BuildConfig, layer: AppConfig | BuildCo
     for secret in layer.secrets:
         into.environment_variables.pop(secret.environment_variable, "")
     into.environment_variables.update(layer.environment_variables)
+
+
+def unset_variables(config: AppConfig, names: Sequence[str]) -> list[str]:
+    """Remove variables and secrets from the app and its builds, and return notes."""
+    known = {*_values(config), *_values(config.build)}
+    for scope in (config, config.build):
+        secrets = [each for each in scope.secrets if _target(each) not in names]
+        del scope.secrets[:]
+        scope.secrets.extend(secrets)
+        for name in names:
+            scope.environment_variables.pop(name, "")
+    return [f"{name!r} is not set" for name in names if name not in known]
+
+
+def changed_variables(old: AppConfig, new: AppConfig) -> list[str]:
+    """Return the variables and the paths of secret files that differ, without their values."""
+    of_app = _values(old).items() ^ _values(new).items()
+    of_build = _values(old.build).items() ^ _values(new.build).items()
+    return sorted({name for name, _ in of_app | of_build})
+
+
+def retain_instances(config: AppConfig, current: AppConfig) -> None:
+    """Copy the numbers of instances from `current`, so that a rollback does not change them."""
+    for process in config.processes:
+        if (now := process_of(current, process.type)) is not None:
+            process.ClearField("instances")
+            if now.HasField("instances"):
+                process.instances = now.instances
+
+
+def _values(config: AppConfig | BuildConfig) -> dict[str, str | tuple[str, str]]:
+    secrets = {_target(each): (each.name, each.key) for each in config.secrets}
+    return {**config.environment_variables, **secrets}
 
 
 def _target(secret: SecretReference) -> str:
@@ -107,7 +150,7 @@ def _apply_manifest_variables(
         if name not in now and config.environment_variables.get(name) == value:
             del config.environment_variables[name]
     changed = {name: value for name, value in now.items() if before.get(name) != value}
-    _merge_environment(config, AppConfig(environment_variables=changed, secrets=manifest.secrets))
+    merge_environment(config, AppConfig(environment_variables=changed, secrets=manifest.secrets))
     config.manifest_variables.clear()
     config.manifest_variables.update(now)
     return [

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 
 from diegod.models import limits
 from diegod.models.validation.defaults import fill_defaults
-from diegod.specs.apps.config import process_of
+from diegod.specs.apps.config import changed_variables, process_of
 from diegod.specs.apps.process_checks import check_definition, checks_port
 from diegod.specs.apps.procfile import WEB
 from diegod.specs.apps.shell_commands import run_action
@@ -35,8 +35,11 @@ RELEASE_TIMEOUT_MS = limits.HOUR_MS
 DOCKERFILE_BUILDER = "dockerfile"
 
 _STOP_TIMEOUT_MS = 30_000
-#: A new instance is healthy before an old one stops, so that one instance is enough.
-_UPDATE = UpdatePolicy(order=UpdatePolicy.START_FIRST, max_unavailable=0, min_healthy_ms=2000)
+#: A new instance is healthy before an old one stops, so that one instance is enough. A finished
+#: update is not watched: a later rollback of one LRP would mix two releases.
+_UPDATE = UpdatePolicy(order=UpdatePolicy.START_FIRST, max_unavailable=0, max_crashes=2, watch_ms=0)
+#: `web` has passed a check by then. Other processes have none, and get the longer default.
+_WEB_MIN_HEALTHY_MS = 2000
 #: Of several exposed ports, these are the most likely to serve HTTP.
 _HTTP_PORTS = (APP_PORT, 80, 8000, 3000, 5000)
 #: What a task needs to reach the same files and services as the app's LRP.
@@ -59,12 +62,12 @@ def lrp_definitions(
     previous: AppConfig | None = None,
     exposed_ports: Sequence[int] = (),
     ingress: AppIngress | None = None,
-    instances: Mapping[str, int] | None = None,
+    flags: AppConfig | None = None,
 ) -> dict[str, LrpDefinition]:
     """Return the definition of each process type. Desire them with `by_name`.
 
     `present`: the app's LRPs with their definitions, by name. `previous`: the configuration of the
-    current release. `instances`: counts by process type that apply even if they have not changed.
+    current release. `flags`: sizes that apply even if the previous release has them too.
     """
     definitions = {}
     for process in release.config.processes:
@@ -72,8 +75,8 @@ def lrp_definitions(
         before = process_of(previous, process.type) if lrp.HasField("definition") else None
         definition = _base(release, process, lrp)
         _set_sizes(definition, process, before)
-        if process.type in (instances or {}):
-            definition.instances = (instances or {})[process.type]
+        if given := process_of(flags, process.type):
+            _set_sizes(definition, given, None)
         if process.type == WEB:
             routes = web_routes(
                 release.config, previous or AppConfig(), lrp, ingress or AppIngress()
@@ -86,6 +89,20 @@ def lrp_definitions(
         fill_defaults(definition)
         definitions[process.type] = definition
     return definitions
+
+
+def runs_release(definition: LrpDefinition, release: Release) -> bool:
+    """Whether an LRP has the release's image, variables and secrets."""
+    differences = changed_variables(
+        AppConfig(
+            environment_variables=definition.environment_variables, secrets=definition.secrets
+        ),
+        AppConfig(
+            environment_variables=release.config.environment_variables,
+            secrets=release.config.secrets,
+        ),
+    )
+    return definition.rootfs == release.image and set(differences) <= {"PORT"}
 
 
 def release_task(
@@ -126,6 +143,8 @@ def _base(release: Release, process: AppProcess, lrp: DesiredLrp) -> LrpDefiniti
         definition.instances = lrp.instances
     else:
         definition.process_guid = lrp_name(release.app, process.type)
+        if process.type == WEB:
+            definition.update.min_healthy_ms = _WEB_MIN_HEALTHY_MS
     for name in ("environment_variables", "secrets", "sidecars"):
         definition.ClearField(name)
     _set_release(definition, release)

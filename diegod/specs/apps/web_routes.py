@@ -40,11 +40,16 @@ def web_routes(
         http=[each for each in routes.values() if isinstance(each, HttpRoute)],
         tcp=[each for each in routes.values() if isinstance(each, TcpRoute)],
     )
-    for http in merged.http:
-        is_open = not http.HasField("https_redirect") and http.protocol != HttpRoute.TLS
-        if is_open and ingress.has_certificate(http.hostname):
-            http.https_redirect = True
+    redirect_to_https(merged, ingress.has_certificate)
     return merged
+
+
+def redirect_to_https(routes: Routes, has_certificate: Callable[[str], bool]) -> None:
+    """Redirect each route that has a certificate, unless a user has decided otherwise."""
+    for http in routes.http:
+        is_open = not http.HasField("https_redirect") and http.protocol != HttpRoute.TLS
+        if is_open and has_certificate(http.hostname):
+            http.https_redirect = True
 
 
 def _each(routes: Routes) -> list[HttpRoute | TcpRoute]:

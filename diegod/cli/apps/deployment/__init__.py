@@ -1,0 +1,1 @@
+"""The steps that change a running app, which `push`, `app env`, `scale` and `rollback` share."""

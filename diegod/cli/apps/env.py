@@ -1,0 +1,132 @@
+"""`diegod app env`: lists an app's variables, or changes them with a new release."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import asdict, dataclass
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from diegod.cli.apps.config_flags import SecretOption, SkipReleaseOption, UnsetOption
+from diegod.cli.apps.deployment.locked_app import LockedApp
+from diegod.cli.apps.deployment.locking import locked_app
+from diegod.cli.apps.deployment.releasing import Deployment, copy_of
+from diegod.cli.apps.deployment.result import print_result
+from diegod.cli.apps.group import app
+from diegod.cli.apps.naming import app_name
+from diegod.cli.definition.flags import environment
+from diegod.cli.definition.secret_flags import secret_reference
+from diegod.cli.record.workloads import caller_domain
+from diegod.cli.terminal.errors import USAGE, CliError
+from diegod.cli.terminal.render import Column, RecordView, print_rows
+from diegod.cli.terminal.session import Session
+from diegod.cli.terminal.verbs import verb
+from diegod.models.validation.field_rules import shortened
+from diegod.specs.apps.config import changed_variables, merge_environment, unset_variables
+from diegod.v1.app_pb2 import AppConfig, BuildConfig
+
+
+@dataclass(frozen=True)
+class _Variable:
+    name: str  # or the path of a secret's file
+    value: str
+    secret: str  # NAME/KEY
+    scope: str  # "app" or "build"
+
+
+_VIEW: RecordView[_Variable] = RecordView(
+    columns=[
+        Column("NAME", lambda row: row.name),
+        Column("SCOPE", lambda row: row.scope),
+        Column("VALUE", lambda row: f"(secret {row.secret})" if row.secret else row.value),
+    ],
+    name=lambda row: row.name,
+    form=asdict,
+    nothing="the app has no variables",
+)
+
+
+@verb(app, "env", finds_names=True)
+async def env(
+    session: Session,
+    words: Annotated[
+        list[str] | None,
+        typer.Argument(
+            metavar="[APP] [NAME=VALUE...]",
+            help="Name of the app (default: the app of the current directory), and the variables "
+            "to set.",
+        ),
+    ] = None,
+    env_file: Annotated[
+        list[Path] | None,
+        typer.Option("--env-file", metavar="FILE", help="Set a file's variables (repeatable)."),
+    ] = None,
+    secret: SecretOption = None,
+    unset: UnsetOption = None,
+    no_release_command: SkipReleaseOption = False,
+) -> None:
+    """List or change an app's environment variables.
+
+    A change creates a release with the same image, runs the release command, and replaces the
+    instances without downtime. Values that a build writes into files need a push.
+
+    Examples:
+        # List the variables
+        diegod app env shop
+
+        # Set one variable, and remove another
+        diegod app env shop LOG_LEVEL=debug --unset OLD_FLAG
+
+        # Set a variable from a secret
+        diegod app env shop --secret db/url=DATABASE_URL
+    """
+    name, assignments = _split(words or [])
+    given = AppConfig(
+        environment_variables=environment(
+            assignments, env_file or (), session.environ, session.say
+        ),
+        secrets=[secret_reference(each) for each in secret or ()],
+    )
+    async with session.client() as client:
+        if assignments or env_file or secret or unset:
+            async with locked_app(session, client, name, "app env") as locked:
+                await _change(locked, given, unset or (), not no_release_command)
+            return
+        config = (await client.apps.get(name, domain=caller_domain(client))).current_release.config
+    print_rows(session, _VIEW, [*_variables(config, "app"), *_variables(config.build, "build")])
+
+
+def _split(words: list[str]) -> tuple[str, list[str]]:
+    has_name = bool(words) and "=" not in words[0]
+    assignments = words[1:] if has_name else words
+    for word in assignments:
+        if "=" not in word:
+            raise CliError(
+                f'"{shortened(word)}" is not NAME=VALUE. To remove it, use --unset', USAGE
+            )
+    return app_name(words[0] if has_name else ""), assignments
+
+
+async def _change(
+    locked: LockedApp, given: AppConfig, unset: Sequence[str], with_release_command: bool
+) -> None:
+    current = locked.require_release()
+    release = copy_of(current, "")
+    for note in unset_variables(release.config, unset):
+        locked.session.say(f"note: {note}")
+    merge_environment(release.config, given)
+    if not (changed := changed_variables(current.config, release.config)):
+        locked.session.say(f"{locked.name}: no change")
+        return
+    release.description = f"env {shortened(', '.join(changed))}"
+    deployment = Deployment(locked, release, current.config)
+    await deployment.deploy(with_release_command=with_release_command)
+    await print_result(locked)
+
+
+def _variables(config: AppConfig | BuildConfig, scope: str) -> Iterator[_Variable]:
+    for name, value in sorted(config.environment_variables.items()):
+        yield _Variable(name, value, "", scope)
+    for each in config.secrets:
+        source = f"{each.name}/{each.key}".removesuffix("/")
+        yield _Variable(each.environment_variable or each.path, "", source, scope)

@@ -1,0 +1,78 @@
+"""`diegod app rollback`: restores the image and the configuration of an earlier release."""
+
+from collections.abc import Sequence
+from typing import Annotated
+
+import typer
+
+from diegod.cli.apps.deployment.locked_app import LockedApp
+from diegod.cli.apps.deployment.locking import locked_app
+from diegod.cli.apps.deployment.releasing import Deployment, copy_of
+from diegod.cli.apps.deployment.result import print_result
+from diegod.cli.apps.group import AppArgument, app
+from diegod.cli.apps.naming import app_name
+from diegod.cli.terminal.errors import NOT_FOUND, REFUSED, CliError
+from diegod.cli.terminal.session import Session
+from diegod.cli.terminal.verbs import verb
+from diegod.specs.apps.config import changed_variables, retain_instances
+from diegod.v1.app_pb2 import Release
+
+
+@verb(app, "rollback", finds_names=True)
+async def rollback(
+    session: Session,
+    name: AppArgument = "",
+    to: Annotated[
+        int | None,
+        typer.Option(
+            "--to",
+            metavar="RELEASE",
+            min=1,
+            help="Number of the release to restore (default: the one that served last).",
+        ),
+    ] = None,
+) -> None:
+    """Restore an earlier release, without a build.
+
+    Its image, variables and process types are rolled out as a new release. The release command
+    does not run, and migrations are not undone. The numbers of instances do not change.
+
+    Examples:
+        # Undo the last push or change of variables
+        diegod app rollback shop
+
+        # Restore a specific release
+        diegod app releases shop
+        diegod app rollback shop --to 12
+    """
+    name = app_name(name)
+    async with (
+        session.client() as client,
+        locked_app(session, client, name, "app rollback") as locked,
+    ):
+        current = locked.require_release()
+        target = _target(locked, await client.apps.releases(name, domain=locked.domain), to)
+        release = copy_of(target, f"rollback to {target.number}")
+        release.rollback_of = target.number
+        retain_instances(release.config, current.config)
+        locked.step(f"Restoring release {target.number} ({target.description})")
+        if changed := changed_variables(current.config, release.config):
+            locked.detail(f"This also changes {', '.join(changed)}")
+        await Deployment(locked, release, current.config).deploy(with_release_command=False)
+        await print_result(locked)
+
+
+def _target(locked: LockedApp, releases: Sequence[Release], number: int | None) -> Release:
+    """`releases`: newest first."""
+    if number is None:
+        for each in releases:
+            if each.state == Release.SUPERSEDED:
+                return each
+        raise CliError(f"{locked.name} has no earlier release to restore", REFUSED)
+    found = next((each for each in releases if each.number == number), None)
+    hint = f"Choose one from: {locked.command('releases')}"
+    if found is None:
+        raise CliError(f"release {number} of {locked.name} was not found. {hint}", NOT_FOUND)
+    if found.state == Release.FAILED:
+        raise CliError(f"release {number} failed, so it cannot be restored. {hint}", REFUSED)
+    return found
