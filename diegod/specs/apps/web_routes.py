@@ -36,9 +36,12 @@ def web_routes(
         routes[_claim(default)] = default
     for claim in set(present.routes_moved_out) - set(claims(stored)):
         routes.pop(claim, None)
+    # The release's own routes come first, so that the first URL is not the default one.
+    own = set(claims(config.routes))
+    ordered = sorted(routes.values(), key=lambda each: _claim(each) not in own)
     merged = Routes(
-        http=[each for each in routes.values() if isinstance(each, HttpRoute)],
-        tcp=[each for each in routes.values() if isinstance(each, TcpRoute)],
+        http=[each for each in ordered if isinstance(each, HttpRoute)],
+        tcp=[each for each in ordered if isinstance(each, TcpRoute)],
     )
     redirect_to_https(merged, ingress.has_certificate)
     return merged
