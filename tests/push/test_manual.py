@@ -1,0 +1,70 @@
+"""Runs the manual's examples of `diegod push` word for word, with a mirror of the base images."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from tests.push import base_images
+from tests.repo.console import blocks, matches
+
+pytestmark = pytest.mark.timeout(900)
+
+ROOT = Path(__file__).parents[2]
+SHOP = """
+import os, socket, urllib.parse
+import flask
+
+app = flask.Flask(__name__)
+
+
+@app.route("/")
+def index():
+    database = urllib.parse.urlparse(os.environ["DATABASE_URL"])
+    socket.create_connection((database.hostname, 5432)).close()
+    return os.environ["LOG_LEVEL"]
+
+
+@app.route("/upload")
+def upload():
+    with open("/app/media/file", "a") as file:
+        file.write("x")
+        return str(file.tell())
+"""
+
+
+def shell_example(page: str, heading: str) -> str:
+    section = (ROOT / "docs/howto" / page).read_text().partition(f"## {heading}\n")[2]
+    return re.search(r"```sh\n(.*?)```", section, re.DOTALL)[1]
+
+
+@pytest.mark.parametrize("page", ["README.md", "docs/first-ten-minutes.md"])
+def test_the_first_push(cluster, page, tmp_path, request):
+    request.addfinalizer(lambda: cluster.dev.run("app", "rm", "hello"))
+    for block in blocks((ROOT / page).read_text()):
+        for command, expected in block.commands() if "test_manual.py" in block.order else ():
+            done = cluster.dev.terminal.shell(f"cd {tmp_path}; exec 2>&1; {command}", 300)
+            assert matches(expected, done.succeeded().out), done.out
+    assert cluster.request("hello").body.strip() in (b"Hello", b"<h1>Hello</h1>")
+
+
+def test_an_app_with_a_database_and_a_volume(cluster, request):
+    request.addfinalizer(lambda: cluster.dev.run("lrp", "rm", "db", "-d", "shop"))
+    request.addfinalizer(lambda: cluster.dev.run("app", "rm", "shop", "-d", "shop"))
+    cluster.mirror.push(base_images.image_source("postgres:15"), "library/postgres:17")
+    files = {"app.py": SHOP, "requirements.txt": "flask\ngunicorn\n", "production.env": "A=1\n"}
+    directory = cluster.write("shop", files)
+
+    def run(script: str, **environ: str) -> None:
+        terminal = cluster.dev.terminal.with_environ(**environ)
+        terminal.shell(f"set -e; cd {directory}\n{script}", 600).succeeded()
+
+    run(shell_example("push.md", "A database, variables and secrets"))
+    assert cluster.request("shop.shop").body == b"info"
+    run(shell_example("apps.md", "Variables"), DIEGOD_DOMAIN="shop")
+    assert cluster.request("shop.shop").body == b"debug"
+    run(shell_example("apps.md", "Volumes and other LRP settings"), DIEGOD_DOMAIN="shop")
+    assert cluster.request("shop.shop", "/upload").body == b"1"
+    cluster.write("shop", {"Procfile": "release: printf x >>media/file\n"})
+    run("diegod push -d shop")
+    assert cluster.request("shop.shop", "/upload").body == b"3"
