@@ -40,6 +40,7 @@ from diegod.cellruntime.counters import ContainerCounters
 from diegod.cellruntime.disk.disk_watch import DiskWatch
 from diegod.cellruntime.executor import Executor
 from diegod.cellruntime.interfaces import (
+    Builds,
     CellBbs,
     ContainerRecords,
     ContainerSockets,
@@ -60,6 +61,7 @@ from diegod.cellruntime.volumes.manager import CellVolumes
 from diegod.cellruntime.volumes.upkeep import Loop, VolumeUpkeep
 from diegod.contracts.adapters import as_host_repair
 from diegod.contracts.backend import BackendError, ContainerBackend, Owner, ReopensLog
+from diegod.models.definitions.features import CACHE_MOUNTS, OUTPUT_IMAGES
 from diegod.models.network.network_modes import uses_host_network
 from diegod.plugins.types import CheckFactory
 from diegod.v1.record_pb2 import Cell, Resources
@@ -119,6 +121,7 @@ class Agent:
         layers: LayerStore | None = None,
         host_paths: GrantedPaths | None = None,
         sockets: ContainerSockets | None = None,
+        builds: Builds | None = None,
     ) -> None:
         """`backend`: the one, or several by name, in order of preference.
 
@@ -177,9 +180,11 @@ class Agent:
             emit=self._emit,
             layers=layers,
             sockets=sockets,
+            builds=builds,
             note=lambda note: self._story.put(note, clock.wall()),
         )
         self._layers = layers
+        self._builds = builds
         self._services = services
         self._volumes = volumes
         self._upkeep = (
@@ -356,6 +361,10 @@ class Agent:
         providers = [*self._backends.rootfs_providers(), *fetched]
         self.row.offer(providers, self._backends.isolation, self._backends.exec_rootfs_providers())
         self.row.allow_capabilities(self._backends.allowed_capabilities())
+        if self._builds is None or not self._backends.support_mounts:
+            self.row.withdraw((OUTPUT_IMAGES, CACHE_MOUNTS))
+        elif self._images is not None and not fetched:
+            self.row.withdraw((OUTPUT_IMAGES,))
         if self._services is not None:
             self.row.withdraw(self._services.missing_features)
         if self._upkeep is not None:
@@ -369,6 +378,8 @@ class Agent:
             self._images.release_others({*handles, *(record.handle for record in records)})
         if self._layers is not None:
             await self._layers.open({*handles, *(record.handle for record in records)})
+        if self._builds is not None:
+            self._builds.open({*handles, *(record.handle for record in records)})
         self._emit(e.Recovered(records, handles, self._clock.boottime()))
 
     def _local_containers(self) -> dict[str, LocalContainer | None] | None:
@@ -413,7 +424,7 @@ class Agent:
         yield "secrets", self._secret_renewal.keep_renewing()
         yield "stop", self._until_stopped()
         yield "inputs", StdinTimeout(machine, backend_of, self._clock).keep_watching()
-        yield "disks", DiskWatch(machine, backend_of, self._emit).keep_watching()
+        yield "disks", DiskWatch(machine, backend_of, self._emit, self._builds).keep_watching()
         fetchers = [each for each in (self._images, self._actions, self._executor) if each]
         yield "pulls", PullReport(fetchers, self._bbs, registration).keep_reporting()
         backends = self._backends.all().values()

@@ -65,6 +65,10 @@ class Backends:
         """Whether one of them runs an image that the cell has unpacked."""
         return next(self._with_folders(), None) is not None
 
+    @property
+    def support_mounts(self) -> bool:
+        return any("mounts" in each.capabilities.options for each in self._backends.values())
+
     def _with_folders(self) -> Iterator[str]:
         """Backends whose containers have any folder of the cell as their root file system."""
         for name, offered in self._providers.items():

@@ -29,8 +29,9 @@ from diegod.cellruntime.core.states import CellFacts
 from diegod.cellruntime.core.story import Note
 from diegod.cellruntime.core.work import ContainerWork
 from diegod.cellruntime.failures import step_failed
-from diegod.cellruntime.images.image import Image, Pull
+from diegod.cellruntime.images.image import Image, Pull, require_domain
 from diegod.cellruntime.interfaces import (
+    Builds,
     CellLease,
     ContainerSockets,
     Directories,
@@ -51,6 +52,7 @@ from diegod.contracts.backend import (
     Owner,
     ProgramNotFound,
 )
+from diegod.models.definitions.built_images import builds_image
 from diegod.models.definitions.file_layers import layer_references
 from diegod.plugins.types import CheckFactory
 from diegod.world import Clock
@@ -89,7 +91,9 @@ class Executor:
         layers: LayerStore | None = None,
         note: Callable[[Note], None] = lambda note: None,
         sockets: ContainerSockets | None = None,
+        builds: Builds | None = None,
     ) -> None:
+        self._builds = builds
         self._layers = layers
         self._note = note
         self._emit = emit
@@ -123,6 +127,8 @@ class Executor:
         self._commands: dict[str, asyncio.Future[None]] = {}
         #: The tasks that wait for the end of a container; all and only those under way.
         self._waiting: dict[str, asyncio.Task[Any]] = {}
+        #: The tasks that store the image of a container.
+        self._storing: dict[str, asyncio.Task[Any]] = {}
         self._performers: dict[type[Any], Callable[[Any], Awaitable[e.Event | None]]] = {
             i.Prepare: self._prepare,
             i.AbandonImage: self._abandon,
@@ -133,6 +139,7 @@ class Executor:
             i.AwaitEnd: self._await_end,
             i.Signal: self._signal,
             i.ReadResult: self._read_result,
+            i.StoreImage: self._store_image,
             i.Destroy: self._destroy,
             i.Probe: self._prober.probe,
             i.ReadSockets: self._prober.read_sockets,
@@ -207,13 +214,18 @@ class Executor:
         rootfs = work.definition.rootfs
         if self._images is None or self._backends.fetches(work.handle, rootfs):
             return None
-        return await self._fetch(work.handle, self._images.provide(rootfs, work.handle), rootfs)
+        image = await self._fetch(work.handle, self._images.provide(rootfs, work.handle), rootfs)
+        require_domain(image, rootfs, work.definition.domain)
+        return image
 
     async def _download(self, work: ContainerWork) -> None:
         """Fetches the files of its download actions and layers before the container is created."""
         if self._layers is not None and any(layer_references(work.definition)):
             with self._track_preparation(work):
                 await self._fetch(work.handle, self._layers.fetch(work), "uploaded files")
+        if _uses_builds(work):
+            with self._track_preparation(work):
+                await self._fetch(work.handle, self._require_builds().prepare(work), "a base image")
         if self._actions is not None and not is_plain(work.definition):
             directory = await self._directory(work.handle)
             await self._fetch(work.handle, self._actions.fetch(work, directory), "a file")
@@ -314,13 +326,32 @@ class Executor:
             raise BackendError(f"timed out after {READ_MAX_S:g} s") from None
         return e.ResultRead(instruction.handle, content)
 
+    def _require_builds(self) -> Builds:
+        if self._builds is None:
+            raise BackendError("this cell does not support output_image and cache mounts")
+        return self._builds
+
+    async def _store_image(self, instruction: i.StoreImage) -> e.Event:
+        handle, task = instruction.handle, asyncio.current_task()
+        assert task is not None
+        self._storing[handle] = task
+        try:
+            return e.ImageStored(handle, await self._require_builds().store_image(handle))
+        finally:
+            del self._storing[handle]
+
     async def _destroy(self, instruction: i.Destroy) -> e.Event:
         handle = instruction.handle
+        if storing := self._storing.get(handle):
+            storing.cancel()
+            await asyncio.wait([storing])
         self._created_directories.pop(handle, None)
         await self._directories.keep_log(handle)
         async with self._destroying:
             await self._backends.of(handle).destroy(handle)
         await self._directories.discard(handle)
+        if self._builds is not None:
+            await self._builds.release(handle)
         if self._images is not None:
             self._images.release(handle)
         if self._layers is not None:
@@ -342,6 +373,8 @@ class Executor:
         given = self._given.get(work.handle)
         if self._layers is not None and any(layer_references(work.definition)):
             given = await self._layers.provide(work, given or {}, self._note)
+        if _uses_builds(work):
+            given = {**(given or {}), **self._require_builds().directories(work)}
         facts = self._facts_of(work.handle)
         if work.definition.volume_mounts:
             await create_domain_directories(work.definition, facts.host_folders)
@@ -377,3 +410,9 @@ class Executor:
 
     def _facts_of(self, handle: str) -> CellFacts:
         return self._facts.of_backend(self._backends.name_of(handle))
+
+
+def _uses_builds(work: ContainerWork) -> bool:
+    return any(each.cache for each in work.definition.volume_mounts) or builds_image(
+        work.definition
+    )

@@ -27,6 +27,7 @@ _STEPS: dict[type[Any], e.ContainerStep] = {
     i.AwaitEnd: e.ContainerStep.WAIT,
     i.Signal: e.ContainerStep.SIGNAL,
     i.ReadResult: e.ContainerStep.READ,
+    i.StoreImage: e.ContainerStep.STORE,
     i.Destroy: e.ContainerStep.DESTROY,
     i.Forget: e.ContainerStep.FORGET,
 }

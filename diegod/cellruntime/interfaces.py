@@ -9,10 +9,11 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapp
 from pathlib import Path
 from typing import Protocol, TypeVar
 
-from diegod.cellruntime.core.container_record import ContainerRecord
+from diegod.cellruntime.core.container_record import BuiltImage, ContainerRecord
 from diegod.cellruntime.core.sockets import SocketTable
 from diegod.cellruntime.core.work import ContainerWork
 from diegod.cellruntime.images.image import Image, Pull
+from diegod.cellruntime.volumes.folders import VolumeDirectory
 from diegod.contracts.backend import ContainerStatus, Mount
 from diegod.internal.v1.command_pb2 import Command, Outcome
 from diegod.internal.v1.ring_pb2 import (
@@ -118,6 +119,28 @@ class Images(ListsPulls, Protocol):
 
     def release_others(self, handles: Collection[str]) -> None:
         """Only these containers are left: an agent may have ended before it could release one."""
+
+
+class Builds(Protocol):
+    """The output images and the `cache` mounts of tasks. Methods raise BackendError or OSError."""
+
+    def open(self, handles: Collection[str]) -> None:
+        """Release the directories of all containers except these."""
+
+    async def prepare(self, work: ContainerWork) -> None:
+        """Create the container's directories, and pull its base image. Idempotent."""
+
+    def directories(self, work: ContainerWork) -> Mapping[str, VolumeDirectory]:
+        """Return the directories of a prepared container by mount point."""
+
+    async def store_image(self, handle: str) -> BuiltImage:
+        """Store the output of a container that has exited. Idempotent, also for a new agent."""
+
+    async def written_mb(self, handle: str) -> int:
+        """Return how much of the container's directories counts against its disk limit."""
+
+    async def release(self, handle: str) -> None:
+        """Delete the output of a destroyed container, and retain its caches."""
 
 
 class CellLease(Protocol):

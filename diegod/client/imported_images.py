@@ -1,11 +1,15 @@
 """Imported images, which the cluster stores itself so that they need no registry."""
 
 import asyncio
+import json
 from collections.abc import AsyncIterator, Callable, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from diegod.client.interfaces import Cluster
+from diegod.models.definitions.built_images import DOMAIN_ANNOTATION, built_rootfs
 from diegod.models.errors import DomainError, Reason
+from diegod.models.validation.defaults import IMAGE_COPIES
 from diegod.v1 import imported_image_pb2 as api
 from diegod.world import Ids
 
@@ -18,6 +22,7 @@ _RETRYABLE = (Reason.UNAVAILABLE, Reason.UNKNOWN_OUTCOME)
 #: The maximum number of upload attempts. Parts that have arrived are not sent again.
 _TRIES = 5
 _PAUSE_S = 1.0
+_POLL_S = 0.2
 
 
 #: A progress callback: bytes sent, total bytes.
@@ -67,13 +72,68 @@ class ImportedImages:
         reply: api.KeepImageReply = await self._call("Keep", request)
         return reply.image
 
+    async def add_built(
+        self,
+        image: "ArchivedImage",
+        domain: str,
+        app: str,
+        cause: str = "",
+        tell: Tell = _ignore_progress,
+    ) -> str:
+        """Upload an image that was built for an app, and return its rootfs.
+
+        Like a task's `built_image`, it has no name, only the domain's workloads can run it, and
+        the cluster removes it when nothing refers to it.
+        """
+        fields = json.loads(image.manifest)
+        fields["annotations"] = {DOMAIN_ANNOTATION: domain}
+        image = replace(image, manifest=json.dumps(fields).encode())
+        known = await self.overview()
+        earlier = [each for each in known.images if (each.built_domain, each.app) == (domain, app)]
+        request = api.KeepImageRequest(
+            request_id=self._ids.new_id(),
+            digest=image.digest,
+            size=image.size,
+            cell_id=await self._send_with_retries(image, tell, _newest_holder(earlier, known)),
+            cause=cause,
+            domain=domain,
+            app=app,
+        )
+        await self._call("Keep", request)
+        config = json.loads(b"".join(image.parts[fields["config"]["digest"]]()))
+        return built_rootfs(domain, app, str(config.get("architecture") or ""), image.digest)
+
+    async def wait_for_copies(self, rootfs: str) -> api.ImportedImage:
+        """Wait until two cells store an image, or all cells that can, and return its record.
+
+        `rootfs` is a reference with a digest, or a digest. Limit the wait with `asyncio.timeout`.
+        """
+        digest = rootfs.rpartition("@")[2]
+        while True:
+            known = await self.overview()
+            image = next((each for each in known.images if each.digest == digest), None)
+            if image is None:
+                raise DomainError(Reason.RESOURCE_NOT_FOUND, f"the cluster does not store {rootfs}")
+            staying = {cell.cell_id for cell in known.cells if not cell.leaving}
+            if len(staying.intersection(image.cell_ids)) >= min(IMAGE_COPIES, len(staying)):
+                return image
+            await asyncio.sleep(_POLL_S)
+
     async def add_layer(
-        self, layer: "FileLayer", cause: str = "", tell: Tell = _ignore_progress
+        self,
+        layer: "FileLayer",
+        cause: str = "",
+        tell: Tell = _ignore_progress,
+        *,
+        previous: str = "",
     ) -> api.ImportedImage:
         """Upload a layer from `diegod.client.file_layers`, unless a connected cell has it.
 
         Workloads of the layer's domain can then mount it by its digest. The cluster removes it
         when no definition uses it, but not within an hour of this call.
+
+        Only the blobs that the receiving cell lacks are sent. That cell is one that stores the
+        layer with the digest `previous`, or else the domain's newest layer.
         """
         known = await self.overview(with_layers=True)
         present = {cell.cell_id for cell in known.cells}
@@ -84,11 +144,17 @@ class ImportedImages:
             for cell_id in each.cell_ids
             if cell_id in present
         ]
+        own = [each for each in known.images if each.layer_domain == layer.domain]
+        similar = [each for each in own if each.digest == previous]
+        target = _newest_holder(similar, known) or _newest_holder(own, known)
+        cell_id = (
+            holders[0] if holders else await self._send_with_retries(layer.image, tell, target)
+        )
         request = api.KeepImageRequest(
             request_id=self._ids.new_id(),
             digest=layer.digest,
             size=layer.image.size,
-            cell_id=holders[0] if holders else await self._send_with_retries(layer.image, tell),
+            cell_id=cell_id,
             cause=cause,
             domain=layer.domain,
             is_layer=True,
@@ -113,23 +179,25 @@ class ImportedImages:
         reply: api.RemoveImageReply = await self._call("Remove", request)
         return reply.revision
 
-    async def _send_with_retries(self, image: "ArchivedImage", tell: Tell) -> str:
+    async def _send_with_retries(
+        self, image: "ArchivedImage", tell: Tell, preferred_cell_id: str = ""
+    ) -> str:
         """Upload the image with retries, and return the ID of the cell that received it."""
         tries_left = _TRIES
         while True:
             try:
-                return await self._send(image, tell)
+                return await self._send(image, tell, preferred_cell_id)
             except DomainError as error:
                 tries_left -= 1
                 if error.reason not in _RETRYABLE or not tries_left:
                     raise
             await asyncio.sleep(_PAUSE_S)
 
-    async def _send(self, image: "ArchivedImage", tell: Tell) -> str:
+    async def _send(self, image: "ArchivedImage", tell: Tell, preferred_cell_id: str) -> str:
         missing: asyncio.Future[Sequence[str]] = asyncio.get_running_loop().create_future()
 
         async def requests() -> AsyncIterator[api.SendImageRequest]:
-            yield api.SendImageRequest(manifest=image.manifest)
+            yield api.SendImageRequest(manifest=image.manifest, preferred_cell_id=preferred_cell_id)
             sizes, sent = image.sizes, 0
             total = sum(sizes[digest] for digest in await missing)
             for digest in await missing:
@@ -150,3 +218,10 @@ class ImportedImages:
 
     async def _call(self, verb: str, request: Any) -> Any:
         return await self._cluster.call(f"{_SERVICE}/{verb}", request, self._timeout_s)
+
+
+def _newest_holder(images: Sequence[api.ImportedImage], known: api.ListImportedImagesReply) -> str:
+    """Return an available cell that stores the newest possible of these images, or ""."""
+    staying = {cell.cell_id for cell in known.cells if not cell.leaving}
+    newest_first = sorted(images, key=lambda each: -each.since.ToNanoseconds())
+    return next((cell for each in newest_first for cell in each.cell_ids if cell in staying), "")

@@ -106,6 +106,13 @@ SOURCE_FILES_MAX = 100_000  # files and directories that `diegod push` uploads
 SOURCE_TEXT_MIB_MAX = 64  # a source file that a builder reads, such as a lock file
 IGNORE_FILE_BYTES_MAX = 1024 * KIB  # a .gitignore, .cfignore or .dockerignore file
 SYSTEM_PACKAGES_MAX = 500  # packages in an Aptfile
+DOMAIN_BUILT_IMAGES_MAX = 2000  # built images that a domain's releases and workloads refer to
+OUTPUT_FILES_MAX = 1_000_000  # files in the directory of a task's `output_image`
+OUTPUT_PATH_BYTES_MAX = 2048  # a path in the directory of a task's `output_image`
+OUTPUT_DEPTH_MAX = 128  # components of a path in the directory of a task's `output_image`
+TASK_CACHE_GIB_MAX = 10  # size of a `cache` mount that a cell retains
+CELL_TASK_CACHES_GIB_MAX = 30  # total size of the unused `cache` mounts that a cell retains
+TASK_CACHE_UNUSED_MS_MAX = 30 * DAY_MS  # time for which a cell retains an unused `cache` mount
 DOMAIN_LAYERS_MAX = 2000  # file layers (uploaded files and directories) of a domain
 
 PORT_MIN, PORT_MAX = 1, 65_535

@@ -44,6 +44,7 @@ from diegod.raftbbs.api.resources.images import ImageNames
 from diegod.raftbbs.api.resources.imported_images import ImportedImageService
 from diegod.raftbbs.api.resources.registries import RegistryService
 from diegod.raftbbs.api.resources.secrets import SecretService
+from diegod.raftbbs.api.resources.unused_images import keep_collecting_images
 from diegod.raftbbs.api.resources.volumes import VolumeService
 from diegod.raftbbs.api.service_feed.watch import ServiceWatch
 from diegod.raftbbs.api.workloads.apps import AppService
@@ -185,6 +186,7 @@ def assemble(
             address_earlier_services(member),
             report_isolation_setting(MemberHandle(member), dialer, isolate_domains),
             review_cells(MemberHandle(member)),
+            keep_collecting_images(MemberHandle(member), clock.wall),
             end_when_removed(member, dialer, clock),
             permissions.keep_looking(),
             keep_caller_rules(MemberHandle(member), caller_rules),

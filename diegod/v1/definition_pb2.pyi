@@ -840,7 +840,7 @@ Global___Tmpfs: _TypeAlias = Tmpfs  # noqa: Y015
 
 @_typing.final
 class VolumeMount(_message.Message):
-    """Mounts a directory into the container. Set exactly one of `tmpfs`, `host_folder`, `volume`, `ephemeral` and `layer`."""
+    """Mounts a directory into the container. Set exactly one of `tmpfs`, `host_folder`, `volume`, `ephemeral`, `layer` and `cache`."""
 
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -1279,7 +1279,7 @@ class ImageOutput(_message.Message):
     user: _builtins.str
     """Empty: that of the base image"""
     oci_layout: _builtins.bool
-    """The directory holds a complete OCI image layout with one image, which the cell stores unchanged. The other fields must be empty"""
+    """The directory holds a complete OCI image layout with one image, whose config and files the cell stores unchanged. Set only `directory` with it"""
     @_builtins.property
     def environment_variables(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
         """Variables to add to those of the base image. `${NAME}` in a value is the base image's value"""

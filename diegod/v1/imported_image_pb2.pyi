@@ -25,19 +25,23 @@ class SendImageRequest(_message.Message):
 
     MANIFEST_FIELD_NUMBER: _builtins.int
     DATA_FIELD_NUMBER: _builtins.int
+    PREFERRED_CELL_ID_FIELD_NUMBER: _builtins.int
     manifest: _builtins.bytes
     """The OCI manifest of one image"""
     data: _builtins.bytes
     """The next chunk of data. Each blob is sent completely before the next"""
+    preferred_cell_id: _builtins.str
+    """With `manifest`: a cell that probably has most of the blobs"""
     def __init__(
         self,
         *,
         manifest: _builtins.bytes = ...,
         data: _builtins.bytes = ...,
+        preferred_cell_id: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["data", b"data", "manifest", b"manifest", "of", b"of"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["data", b"data", "manifest", b"manifest", "of", b"of"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["data", b"data", "manifest", b"manifest", "of", b"of", "preferred_cell_id", b"preferred_cell_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType_of: _TypeAlias = _typing.Literal["manifest", "data"]  # noqa: Y015
     _WhichOneofArgType_of: _TypeAlias = _typing.Literal["of", b"of"]  # noqa: Y015
@@ -86,6 +90,7 @@ class KeepImageRequest(_message.Message):
     CAUSE_FIELD_NUMBER: _builtins.int
     DOMAIN_FIELD_NUMBER: _builtins.int
     IS_LAYER_FIELD_NUMBER: _builtins.int
+    APP_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     name: _builtins.str
     """The name as users write it: app, app:1.2, HOST/app:1.2"""
@@ -100,6 +105,8 @@ class KeepImageRequest(_message.Message):
     """The domain that owns the name, in a cluster with users. Empty: the caller's domains, or all"""
     is_layer: _builtins.bool
     """It is a file layer of `domain`, which has no name"""
+    app: _builtins.str
+    """If set, it is an image that was built for this app of `domain`, and has no name"""
     def __init__(
         self,
         *,
@@ -111,10 +118,11 @@ class KeepImageRequest(_message.Message):
         cause: _builtins.str = ...,
         domain: _builtins.str = ...,
         is_layer: _builtins.bool = ...,
+        app: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "cell_id", b"cell_id", "digest", b"digest", "domain", b"domain", "is_layer", b"is_layer", "name", b"name", "request_id", b"request_id", "size", b"size"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "cause", b"cause", "cell_id", b"cell_id", "digest", b"digest", "domain", b"domain", "is_layer", b"is_layer", "name", b"name", "request_id", b"request_id", "size", b"size"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -245,6 +253,8 @@ class ImportedImage(_message.Message):
     BY_FIELD_NUMBER: _builtins.int
     OWNERS_FIELD_NUMBER: _builtins.int
     LAYER_DOMAIN_FIELD_NUMBER: _builtins.int
+    BUILT_DOMAIN_FIELD_NUMBER: _builtins.int
+    APP_FIELD_NUMBER: _builtins.int
     digest: _builtins.str
     """sha256:… of its manifest"""
     size: _builtins.int
@@ -253,6 +263,10 @@ class ImportedImage(_message.Message):
     """Who imported it: role/ID"""
     layer_domain: _builtins.str
     """If set, it is a file layer: files that this domain's workloads can mount. It has no names"""
+    built_domain: _builtins.str
+    """If set, it is a built image, which only this domain's workloads can run. It has no names"""
+    app: _builtins.str
+    """For a built image: the app that it was first built for, if any"""
     @_builtins.property
     def names(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Full names, such as docker.io/library/app:latest. Empty: other images have taken them over"""
@@ -278,10 +292,12 @@ class ImportedImage(_message.Message):
         by: _builtins.str = ...,
         owners: _abc.Iterable[Global___ImageOwner] | None = ...,
         layer_domain: _builtins.str = ...,
+        built_domain: _builtins.str = ...,
+        app: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["since", b"since"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["by", b"by", "cell_ids", b"cell_ids", "digest", b"digest", "layer_domain", b"layer_domain", "names", b"names", "owners", b"owners", "since", b"since", "size", b"size"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "built_domain", b"built_domain", "by", b"by", "cell_ids", b"cell_ids", "digest", b"digest", "layer_domain", b"layer_domain", "names", b"names", "owners", b"owners", "since", b"since", "size", b"size"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -683,6 +683,8 @@ class Task(_message.Message):
         """The host shut down while it ran. How far it got is unknown"""
         OUT_OF_DISK: Task._Failure.ValueType  # 15
         """Its writable layer exceeded disk_mb"""
+        IMAGE_NOT_STORED: Task._Failure.ValueType  # 16
+        """Its process succeeded, but the cell could not store its `output_image`"""
 
     class Failure(_Failure, metaclass=_FailureEnumTypeWrapper):
         """The machine-readable reason why a task failed. `failure_reason` has the text for users."""
@@ -715,6 +717,8 @@ class Task(_message.Message):
     """The host shut down while it ran. How far it got is unknown"""
     OUT_OF_DISK: Task.Failure.ValueType  # 15
     """Its writable layer exceeded disk_mb"""
+    IMAGE_NOT_STORED: Task.Failure.ValueType  # 16
+    """Its process succeeded, but the cell could not store its `output_image`"""
 
     TASK_GUID_FIELD_NUMBER: _builtins.int
     DOMAIN_FIELD_NUMBER: _builtins.int

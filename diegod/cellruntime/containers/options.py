@@ -11,6 +11,7 @@ from diegod.cellruntime.core.work import Definition
 from diegod.cellruntime.volumes.folders import VolumeDirectory
 from diegod.contracts.backend import BackendError, ContainerOptions, Device, Mount
 from diegod.models.definitions import host_folders
+from diegod.models.definitions.built_images import builds_image
 from diegod.models.definitions.resource_limits import may_exceed_reservation, oom_score_adj
 from diegod.models.settings.grants import BUILDER, BUILDER_CAPABILITY, PRIVILEGED, Grant, GrantKind
 from diegod.models.validation.container_rules import ALL
@@ -46,6 +47,10 @@ def container_options(
     mounts = tuple(_mounts(definition, offered, given or {}, tmpfs_mb, host_paths or {}))
     ephemeral = [mount.path for mount in definition.volume_mounts if mount.ephemeral]
     taken = {place_of(mount.path) for mount in definition.volume_mounts}
+    if builds_image(definition) and given:
+        path = definition.output_image.directory
+        mounts = (*mounts, Mount(path, given[path].path))
+        taken.add(place_of(path))
     return ContainerOptions(
         init=said.init if said.HasField("init") else default.init,
         read_only_root=said.read_only_root,
@@ -85,7 +90,7 @@ def _granted_capabilities(grants: Sequence[Grant], *, user_namespace: bool) -> t
 
 def _sets_any_option(definition: Definition) -> bool:
     if isinstance(definition, TaskDefinition) and (
-        definition.standard_input or definition.terminal
+        definition.standard_input or definition.terminal or builds_image(definition)
     ):
         return True
     has_lists = definition.volume_mounts or definition.egress_rules
@@ -127,7 +132,7 @@ def _of_volume(mount: VolumeMount, directory: VolumeDirectory) -> Mount:
         subpath=mount.subpath,
         create_subpath=mount.create_subpath,
         no_copy=mount.no_copy,
-        fill_if_empty=not (has_own_content or directory.is_shared),
+        fill_if_empty=not (has_own_content or mount.cache or directory.is_shared),
     )
 
 

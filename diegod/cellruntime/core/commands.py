@@ -220,6 +220,8 @@ def _report_task(command: c.Command, key: TaskKey, verdict: ContainerOutcome) ->
             exit_status=verdict.exit_status or 0,
             failure=verdict.failure,
             result=verdict.result,
+            built_image=verdict.built_image.rootfs if verdict.built_image else "",
+            built_image_size=verdict.built_image.size if verdict.built_image else 0,
         )
     )
 

@@ -81,6 +81,9 @@ class Container:
     record_issued: bool = False
     stop: StopRule = field(default_factory=StopRule)
     result_file: str = ""
+    builds_image: bool = False
+    #: The content of the result file, while the image is being stored.
+    result: str = ""
     #: What its image says of the program, and the check among that: known again after a restart.
     image: ImageConfig = NO_IMAGE
     image_check: Check | None = None
@@ -182,6 +185,7 @@ class Container:
             started_boottime_s=self.started_boottime_s,
             boot_id=self.boot_id,
             result_file=self.result_file,
+            builds_image=self.builds_image,
             verdict=self.verdict if phase is Phase.ENDING else None,
         )
 

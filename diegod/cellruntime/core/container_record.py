@@ -40,6 +40,14 @@ class OutcomeKind(StrEnum):
 
 
 @value
+class BuiltImage:
+    """The image that the cell has stored for a task's `output_image`."""
+
+    rootfs: str
+    size: int  # of its blobs, in bytes
+
+
+@value
 class ContainerOutcome:
     """What the BBS is told of the end of a container. `failed`, `outcome_unknown`, `failure`
     and `result` apply only to tasks."""
@@ -53,6 +61,7 @@ class ContainerOutcome:
     result: str = ""
     no_room: bool = False  # of a rejection: the cell was full, which is no fault of the work
     host_shut_down: bool = False  # of a crash: nor is that
+    built_image: BuiltImage | None = None  # not recorded: a new agent requests it again
 
 
 @value
@@ -84,3 +93,4 @@ class ContainerRecord:
     network_owner: str = ""  # the handle of the container whose network it shares
     status_check: StatusCheck | None = None  # completed from its image
     memory_limit_mb: int = 0  # 0: the same as `memory_mb`
+    builds_image: bool = False  # it is a task with `output_image`

@@ -260,7 +260,7 @@ def on_unassigned(s: CellState, container: Container, now: float) -> None:
             steps.destroy(s, container, why)
         case State.RUNNING:
             stop(s, container, why, now)
-        case State.READING:
+        case State.READING | State.STORING:
             steps.destroy(s, container, why)
         case State.ADOPTING if container.recorded is Phase.INTENT:
             steps.destroy(s, container, why)

@@ -6,7 +6,7 @@ about a container that has since changed state.
 
 from enum import StrEnum
 
-from diegod.cellruntime.core.container_record import ContainerRecord, Phase
+from diegod.cellruntime.core.container_record import BuiltImage, ContainerRecord, Phase
 from diegod.cellruntime.core.image_config import NO_IMAGE, ImageConfig
 from diegod.cellruntime.core.sockets import SocketTable
 from diegod.contracts.backend import ContainerStatus, Exit
@@ -174,6 +174,12 @@ class ResultRead:
 
 
 @value
+class ImageStored:
+    handle: str
+    image: BuiltImage
+
+
+@value
 class Destroyed:
     handle: str
 
@@ -222,6 +228,7 @@ class ContainerStep(StrEnum):
     WAIT = "wait"
     SIGNAL = "signal"
     READ = "read"
+    STORE = "store"
     DESTROY = "destroy"
     FORGET = "forget"
 
@@ -265,6 +272,7 @@ Event = (
     | Exited
     | Ended
     | ResultRead
+    | ImageStored
     | Destroyed
     | Forgotten
     | Probed

@@ -23,9 +23,11 @@ def is_its_turn(
 ) -> bool:
     """`lacking_for_s`: since when this cell has seen too few."""
     number = lacking(image, cells)
+    # The images of an app, and the layers of a domain, share blobs, so they go to the same cell.
+    group = f"{image.built_domain}/{image.app}" if image.built_domain else image.layer_domain
     others = sorted(
         _staying(cells).difference(image.cell_ids),
-        key=lambda each: sha256(f"{image.digest} {each}".encode()).digest(),
+        key=lambda each: sha256(f"{group or image.digest} {each}".encode()).digest(),
     )
     if number <= 0 or cell_id not in others:
         return False

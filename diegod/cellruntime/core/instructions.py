@@ -97,6 +97,13 @@ class ReadResult:
 
 
 @value
+class StoreImage:
+    """Store the output of a task that has succeeded as an image. `Destroy` cancels this."""
+
+    handle: str
+
+
+@value
 class Destroy:
     """End whatever runs, keep the log, remove everything else."""
 
@@ -141,6 +148,7 @@ Instruction = (
     | Inspect
     | Signal
     | ReadResult
+    | StoreImage
     | Destroy
     | Forget
     | Probe

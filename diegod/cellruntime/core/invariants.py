@@ -34,7 +34,7 @@ def _of(c: Container) -> Iterator[str]:
         yield "is being created without a grant"
     if c.state is State.REPORTING and not c.destroyed and not c.ended:
         yield "is being reported while it may still be running"
-    if c.state is State.READING and (c.exit is None or not c.is_task):
+    if c.state in (State.READING, State.STORING) and (c.exit is None or not c.is_task):
         yield "has its result file read but is not a task that has exited"
     if c.state is State.REPORTING and c.pending is None:
         yield "is being reported but has no pending command"

@@ -8,7 +8,7 @@ the documentation is based on it.
                                                                                        │
     GONE ◄─ FORGETTING ◄─ REPORTING ◄─► DESTROYING ◄─ STOPPING ◄─ ENDING ◄─────────────┤
                               ▲                                                        │
-                              └────────────────────── READING ◄────────────────────────┘
+                              └─────────── STORING ◄─ READING ◄────────────────────────┘
 
 After the agent restarts, a container enters at ADOPTING, or later if its record shows that.
 """
@@ -27,6 +27,7 @@ class State(StrEnum):
     RUNNING = "running"
     ADOPTING = "adopting"  # found after a restart; the backend (or the BBS) is being asked about it
     READING = "reading"  # a task has ended by itself; its result file is being read
+    STORING = "storing"  # a task has succeeded; its output is being stored as an image
     ENDING = "ending"  # what will be said of it is being recorded
     STOPPING = "stopping"  # asked to end; killed if it does not
     DESTROYING = "destroying"
@@ -46,8 +47,9 @@ TRANSITIONS: dict[State, tuple[State, ...]] = {
     State.CREATED: (State.STARTING, State.DESTROYING),
     State.STARTING: (State.RUNNING, *_END),
     State.ADOPTING: (State.PREPARING, State.RUNNING, *_END),
-    State.RUNNING: (State.READING, State.STOPPING, State.REPORTING, *_END),
-    State.READING: (State.REPORTING, State.DESTROYING),
+    State.RUNNING: (State.READING, State.STORING, State.STOPPING, State.REPORTING, *_END),
+    State.STORING: (State.REPORTING, State.DESTROYING),
+    State.READING: (State.STORING, State.REPORTING, State.DESTROYING),
     State.ENDING: (State.STOPPING, State.DESTROYING),
     State.STOPPING: (State.DESTROYING,),
     State.DESTROYING: (State.REPORTING, State.FORGETTING, State.GONE),
@@ -70,11 +72,20 @@ NOT_STARTED = (
 MAY_RUN = (State.STARTING, State.RUNNING, State.ADOPTING, State.ENDING, State.STOPPING)
 
 #: In these, something of it runs, or is being made or removed.
-BUSY = (*MAY_RUN, State.GRANTED, State.CREATING, State.CREATED, State.READING, State.DESTROYING)
+BUSY = (
+    *MAY_RUN,
+    State.GRANTED,
+    State.CREATING,
+    State.CREATED,
+    State.READING,
+    State.STORING,
+    State.DESTROYING,
+)
 
 #: In these, it is on its way out, and what it holds will soon be free.
 LEAVING = (
     State.READING,
+    State.STORING,
     State.ENDING,
     State.STOPPING,
     State.DESTROYING,

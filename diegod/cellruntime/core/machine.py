@@ -154,6 +154,11 @@ def _on_result_read(s: CellState, event: e.ResultRead, now: float) -> None:
         tasks.on_result_read(s, container, event.content)
 
 
+def _on_image_stored(s: CellState, event: e.ImageStored, now: float) -> None:
+    if container := s.in_state(event.handle, State.STORING):
+        tasks.on_image_stored(s, container, event.image)
+
+
 def _on_destroyed(s: CellState, event: e.Destroyed, now: float) -> None:
     if container := s.in_state(event.handle, State.DESTROYING):
         ending.on_destroyed(s, container)
@@ -224,6 +229,8 @@ def _on_step_failed(s: CellState, event: e.StepFailed, now: float) -> None:
         starting.on_step_failed(s, container, event)
     elif event.step is e.ContainerStep.READ and container.state is State.READING:
         tasks.on_result_unreadable(s, container, event.reason)
+    elif event.step is e.ContainerStep.STORE and container.state is State.STORING:
+        tasks.on_image_not_stored(s, container, event.reason)
     elif _TRIED_AGAIN.get(event.step) is container.state:
         steps.try_again_later(container, now)
     elif event.step is e.ContainerStep.WAIT and container.state in MAY_RUN:
@@ -295,6 +302,7 @@ _HANDLERS: dict[type[Any], _Handler] = {
     e.Exited: _on_exited,
     e.Ended: _on_ended,
     e.ResultRead: _on_result_read,
+    e.ImageStored: _on_image_stored,
     e.Destroyed: _on_destroyed,
     e.Forgotten: _on_forgotten,
     e.Probed: _on_probed,

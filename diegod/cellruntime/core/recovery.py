@@ -59,6 +59,7 @@ def _from_record(record: ContainerRecord, boottime: float, now: float) -> Contai
         status_check=record.status_check,
         memory_limit_mb=record.memory_limit_mb or record.memory_mb,
         result_file=record.result_file,
+        builds_image=record.builds_image,
         start_issued=record.phase not in (Phase.INTENT, Phase.GRANTED),
         started_at=now - ran_for_s if record.started_boottime_s else now,
         started_boottime_s=record.started_boottime_s or boottime,

@@ -30,6 +30,7 @@ from diegod.cellruntime.core.status_check import effective_check
 from diegod.cellruntime.core.work import Definition
 from diegod.contracts.backend import PortSpec
 from diegod.models.definitions.actions import disk_mb, kind_of, memory_mb
+from diegod.models.definitions.built_images import builds_image
 from diegod.models.definitions.resource_limits import memory_limit_mb
 from diegod.models.network.network_modes import requested_host_ports
 from diegod.models.network.published_ports import PortClaim, claims_of, first_overlap
@@ -92,6 +93,7 @@ def admit(s: CellState, container: Container) -> None:
     )
     container.stop = _stop_rule(definition)
     container.result_file = tasks.result_file(definition)
+    container.builds_image = builds_image(definition)
     _prepare(s, container)
 
 

@@ -10,6 +10,7 @@ from diegod.cellruntime.core.lifecycle import State
 from diegod.cellruntime.core.states import CellState
 from diegod.internal.v1.command_pb2 import Command
 from diegod.models.cluster.epochs import epoch_of
+from diegod.models.definitions.built_images import builds_image
 from diegod.models.definitions.image_reference import is_image
 from diegod.v1.definition_pb2 import TaskDefinition
 
@@ -48,7 +49,8 @@ def prepare(s: CellState, container: Container, why: str) -> None:
 
 def abandon_image(s: CellState, container: Container) -> None:
     """What is being prepared is not wanted any more. Its preparation ends all the sooner."""
-    if container.definition is not None and is_image(container.definition.rootfs):
+    definition = container.definition
+    if definition is not None and (is_image(definition.rootfs) or builds_image(definition)):
         s.emit(i.AbandonImage(container.handle))
 
 
@@ -78,6 +80,12 @@ def read_result(s: CellState, container: Container, why: str) -> None:
     s.move(container, State.READING, why)
     container.pending = None
     s.emit(i.ReadResult(container.handle, container.result_file, RESULT_BYTES_MAX))
+
+
+def store_image(s: CellState, container: Container) -> None:
+    s.move(container, State.STORING, "exited with status 0: storing its output as an image")
+    container.pending = None
+    s.emit(i.StoreImage(container.handle))
 
 
 def destroy(s: CellState, container: Container, why: str) -> None:

@@ -37,7 +37,7 @@ def of_move(before: State, after: State, why: str) -> str:
             return f"prepared, and {why}" if before is State.PREPARING else why
         case State.RUNNING:
             return _ADOPTED if before is State.ADOPTING else ""
-        case State.READING | State.ENDING:
+        case State.READING | State.STORING | State.ENDING:
             return why
         case State.REPORTING:
             return why if before is State.RUNNING else ""

@@ -1,8 +1,9 @@
-"""The rules specific to tasks: the start grant, the time limit, and the result file.
+"""The rules specific to tasks: the start grant, the time limit, the result file and the image.
 
 The result file is read after the process has exited on its own, successfully or not, and before the
 outcome is reported to the BBS. If the agent dies in between, the next agent finds the container and
-its exit status, and reads the file again.
+its exit status, and reads the file again. The same applies to the output image, which is stored
+next, and only if the task has succeeded.
 
 A task starts only on a grant that answers this cell's own request. A row that shows RUNNING on this
 cell is not a grant, because the reply may have gone to an earlier agent.
@@ -12,7 +13,12 @@ from codecs import getincrementaldecoder
 
 from diegod.cellruntime.core import commands, ending, steps
 from diegod.cellruntime.core.container import Container, RowView, note_away, note_row
-from diegod.cellruntime.core.container_record import ContainerOutcome, OutcomeKind, Phase
+from diegod.cellruntime.core.container_record import (
+    BuiltImage,
+    ContainerOutcome,
+    OutcomeKind,
+    Phase,
+)
 from diegod.cellruntime.core.keys import TaskKey
 from diegod.cellruntime.core.lifecycle import State
 from diegod.cellruntime.core.states import CellState
@@ -137,6 +143,9 @@ def on_exited(s: CellState, container: Container, how: Exit) -> None:
     if container.result_file and not container.is_away:
         container.exit = how
         steps.read_result(s, container, why)
+    elif container.builds_image and how.status == 0 and not container.is_away:
+        container.exit = how
+        steps.store_image(s, container)
     else:
         ending.report_first(s, container, outcome(how, oom_advice(s, container)), why)
 
@@ -157,7 +166,32 @@ def _report(s: CellState, container: Container, *, result: str = "", problem: st
     how = container.exit
     assert how is not None
     verdict = outcome(how, oom_advice(s, container), result, problem)
-    ending.report_first(s, container, verdict, "checked for the result file")
+    if container.builds_image and not verdict.failed:
+        container.result = result
+        steps.store_image(s, container)
+    else:
+        ending.report_first(s, container, verdict, "checked for the result file")
+
+
+def on_image_stored(s: CellState, container: Container, image: BuiltImage) -> None:
+    verdict = ContainerOutcome(
+        OutcomeKind.COMPLETE, exit_status=0, result=container.result, built_image=image
+    )
+    s.note(container, f"stored the image {image.rootfs}")
+    ending.report_first(s, container, verdict, "stored the image")
+
+
+def on_image_not_stored(s: CellState, container: Container, why: str) -> None:
+    verdict = ContainerOutcome(
+        OutcomeKind.COMPLETE,
+        f"cannot store the image: {why}",
+        failed=True,
+        exit_status=0,
+        failure=Task.IMAGE_NOT_STORED,
+        result=container.result,
+    )
+    s.note(container, verdict.reason)
+    ending.report_first(s, container, verdict, verdict.reason)
 
 
 def result_file(definition: Definition) -> str:

@@ -10,6 +10,9 @@ HEX is the digest of a manifest. An image in `ready` is complete, because a sing
 there. Containers do not wait for their image to be synced to disk, so an image that was not yet
 synced when the machine crashed is recognised by its boot id and removed. Aliases and holds are
 dangling symbolic links, which serve as small files that are written atomically.
+
+A built image shares files with its base image (`base_sharing.py`). Only the base's size includes
+them, so a base is never removed before the images that share its files.
 """
 
 import asyncio
@@ -26,7 +29,7 @@ import structlog
 
 from diegod.cellruntime.images import image_config
 from diegod.cellruntime.images.image import CachedImage, Image
-from diegod.cellruntime.images.manifest import DOCUMENT_BYTES_MAX
+from diegod.cellruntime.images.manifest import DOCUMENT_BYTES_MAX, ImageManifest
 from diegod.cellruntime.images.tools import free_bytes, sync
 from diegod.cellruntime.interfaces import RunBlocking
 from diegod.world import Clock
@@ -60,6 +63,14 @@ class ImageRecord:
     name: str = ""  # the rootfs that it was fetched for first
     sharing: Sharing | None = None
     is_imported: bool = False
+    domain: str = ""  # of a built image
+    base: str = ""  # HEX of the image whose files it shares
+
+
+def built_record(found: ImageManifest, name: str, size: int, base: Image | None) -> ImageRecord:
+    blobs = frozenset(map(_hex, (found.digest, *(blob.digest for blob in found.blobs))))
+    shared = _hex(base.digest) if base else ""
+    return ImageRecord(size, blobs, name, is_imported=True, domain=found.domain, base=shared)
 
 
 @dataclass
@@ -108,6 +119,19 @@ class ImageCache:
         kept = self._kept.get(self._aliases.get(hex_digest, hex_digest))
         return None if kept is None else kept.image
 
+    def find_base(self, layers: Collection[str], diff_ids: tuple[str, ...]) -> Image | None:
+        """Return an image that consists of exactly these layers, and is not a built image."""
+        names = set(map(_hex, layers))
+        for kept in self._kept.values():
+            if not kept.record.domain and names.issubset(kept.record.blobs):
+                config = kept.image.root.with_name("config.json").read_bytes()
+                if image_config.diff_ids(config) == diff_ids:
+                    return kept.image
+        return None
+
+    def blob_names(self, image: Image) -> Collection[str]:
+        return self._kept[_hex(image.digest)].record.blobs
+
     def shared_blob(self, digest: str, repository: str, *, is_authorized: bool) -> Path | None:
         """The file, if a peer may fetch it. `is_authorized`: the registry has admitted the peer."""
         for kept in self._kept.values():
@@ -127,12 +151,16 @@ class ImageCache:
             "boot_id": self._boot_id,
             "sharing": record.sharing and asdict(record.sharing),
             "is_imported": record.is_imported,
+            "domain": record.domain,
+            "base": record.base,
         }
         (made / "record.json").write_text(json.dumps(fields))
         hex_digest = _hex(digest)
         if hex_digest not in self._kept:
             made.rename(self._folder / "ready" / hex_digest)
             self._kept[hex_digest] = self._read(hex_digest)
+            if record.base:
+                self._use(hex_digest)
         return self._kept[hex_digest].image
 
     def add_name(self, image: Image, rootfs: str) -> None:
@@ -167,10 +195,19 @@ class ImageCache:
     def holders(self) -> Collection[str]:
         return list(self._holds)
 
-    def images(self) -> Sequence[CachedImage]:
+    def held_by(self, holder: str) -> Image:
+        return self._kept[self._holds[holder]].image
+
+    def _holders_by_image(self) -> dict[str, list[str]]:
         holders: dict[str, list[str]] = {}
         for handle, hex_digest in self._holds.items():
             holders.setdefault(hex_digest, []).append(handle)
+            if (kept := self._kept.get(hex_digest)) and kept.record.base:
+                holders.setdefault(kept.record.base, []).append(handle)
+        return holders
+
+    def images(self) -> Sequence[CachedImage]:
+        holders = self._holders_by_image()
         return [
             CachedImage(
                 kept.image.digest,
@@ -180,6 +217,7 @@ class ImageCache:
                 holders.get(hex_digest, ()),
                 tuple(kept.names),
                 kept.record.is_imported,
+                bool(kept.record.domain),
             )
             for hex_digest, kept in self._kept.items()
         ]
@@ -191,7 +229,10 @@ class ImageCache:
         """
         async with self._trimming:
             blobs = await self._run_blocking(self._blob_sizes)
-            unheld = set(map(_hex, digests)).intersection(self._kept) - set(self._holds.values())
+            unheld = set(map(_hex, digests)).intersection(self._kept) - set(
+                self._holders_by_image()
+            )
+            unheld |= {each for each, kept in self._kept.items() if kept.record.base in unheld}
             own: set[str] = set()
             doomed = []
             for each in unheld:
@@ -243,7 +284,7 @@ class ImageCache:
 
     def _evict(self, blobs: Mapping[str, int], excess: int) -> Iterator[Path]:
         """Yields paths to delete, each already moved away so that no container can get it."""
-        unheld = sorted(set(self._kept) - set(self._holds.values()), key=self._used_at)
+        unheld = sorted(set(self._kept) - set(self._holders_by_image()), key=self._eviction_order)
         unwanted: set[str] = set()
         while True:
             for each in self._unreferenced(blobs) - unwanted:
@@ -264,13 +305,15 @@ class ImageCache:
         path.rename(away)
         return away
 
-    def _used_at(self, hex_digest: str) -> float:
-        return self._kept[hex_digest].used_at
+    def _eviction_order(self, hex_digest: str) -> tuple[float, bool]:
+        kept = self._kept[hex_digest]
+        return kept.used_at, not kept.record.base
 
     def _use(self, hex_digest: str) -> None:
         if kept := self._kept.get(hex_digest):
             kept.used_at = self._clock.wall()
             os.utime(self._folder / "ready" / hex_digest, (kept.used_at, kept.used_at))
+            self._use(kept.record.base)
 
     def _blob_sizes(self) -> dict[str, int]:
         with suppress(FileNotFoundError), os.scandir(self.blobs / "sha256") as entries:
@@ -315,13 +358,15 @@ class ImageCache:
         name = fields.get("name", "")
         sharing = Sharing(**fields["sharing"]) if fields.get("sharing") else None
         return _CacheEntry(
-            Image(f"sha256:{hex_digest}", folder / "rootfs", config),
+            Image(f"sha256:{hex_digest}", folder / "rootfs", config, fields.get("domain", "")),
             ImageRecord(
                 fields["size"],
                 frozenset(fields["blobs"]),
                 name,
                 sharing,
                 fields.get("is_imported", False),
+                fields.get("domain", ""),
+                fields.get("base", ""),
             ),
             folder.stat().st_mtime,
             is_synced,

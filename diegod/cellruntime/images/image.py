@@ -16,6 +16,7 @@ __all__ = [
     "ImageFault",
     "ImageHealthCheck",
     "Pull",
+    "require_domain",
 ]
 
 
@@ -44,6 +45,13 @@ class Image:
     digest: str  # sha256:… of the manifest for this platform
     root: Path  # its root file system: shared by all that run it, and never written to
     config: ImageConfig
+    domain: str = ""  # of a built image: the only domain that may use it
+
+
+def require_domain(image: Image, rootfs: str, domain: str) -> None:
+    """Raises ImageError for an image that was built for another domain."""
+    if image.domain not in ("", domain):
+        raise ImageError(ImageFault.NOT_ALLOWED, f"{rootfs} does not belong to domain {domain}")
 
 
 @dataclass(frozen=True)
@@ -57,6 +65,7 @@ class CachedImage:
     holders: Collection[str]  # handles of the containers that run on it
     names: Sequence[str] = ()  # all that it was asked for by
     is_imported: bool = False  # it came from the cluster, not from a registry or a file
+    is_built: bool = False
 
 
 @dataclass(frozen=True)

@@ -54,6 +54,11 @@ def platform(document: bytes) -> Platform | None:
     return made_for(os, architecture, variant) if os and architecture else None
 
 
+def diff_ids(document: bytes) -> tuple[str, ...]:
+    """Return the digests of the uncompressed layers. Raises InvalidImageError."""
+    return _words(_table(parse_json(document, "config"), "rootfs"), "diff_ids")
+
+
 def _health_check(fields: Mapping[str, Any]) -> ImageHealthCheck | None:
     """`NONE` takes away the check of the image that this one was built from."""
     match _words(fields, "Test"):

@@ -7,7 +7,9 @@ those that are no longer listed or used.
 
 import asyncio
 import itertools
+import os
 from collections.abc import AsyncIterator, Callable, Collection, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
@@ -64,6 +66,8 @@ class LocalCache(Protocol):
 
     def cached(self) -> Sequence[CachedImage]: ...
 
+    async def remove(self, digests: Collection[str]) -> None: ...
+
 
 @dataclass(frozen=True)
 class FoundImage:
@@ -97,6 +101,10 @@ class ImageCopies:
         self._clean_at = 0.0
         self._turns = itertools.count()
 
+    @property
+    def blobs(self) -> Path:
+        return self._kept.blobs
+
     async def find(self, digest: str) -> FoundImage | None:
         """Returns None if it is not imported or the BBS is unreachable; a registry may have it."""
         if self._kept.has(digest):
@@ -126,6 +134,8 @@ class ImageCopies:
         parts = [Blob(found.manifest.digest, len(found.document), ""), *found.manifest.blobs]
         for part in parts:
             target = blobs / part.digest.replace(":", "/")
+            with suppress(OSError):  # another image that this cell stores may have the same blob
+                os.link(self._kept.path(part.digest), target)
             if not target.exists():
                 arriving = BlobWriter(part, work / "arriving", target)
                 try:
@@ -164,6 +174,7 @@ class ImageCopies:
         if now >= self._clean_at:
             self._clean_at = now + _CLEAN_EVERY_S
             await self._run_blocking(lambda: self._kept.clean(now - _UNWANTED_FOR_S))
+            await self._remove_unpacked({*protected, *(each.digest for each in listed.images)})
         present = {cell.cell_id for cell in listed.cells} - {self._cell_id}
         failures: list[Exception] = []
         for image in (each for each in listed.images if each.digest not in here):
@@ -176,6 +187,12 @@ class ImageCopies:
                 failures.append(error)  # the other images need their copies all the same
         if failures:
             raise failures[0]
+
+    async def _remove_unpacked(self, wanted: Collection[str]) -> None:
+        """No new container can use a built image that the cluster has removed."""
+        built = {each.digest for each in self._cache().cached() if each.is_built}
+        if unwanted := built.difference(wanted):
+            await self._cache().remove(unwanted)
 
     def _protected(self, here: Collection[str], listed: ListImportedImagesReply) -> set[str]:
         """The images that cleaning must not remove: those that the BBS lists or a container uses,
@@ -215,13 +232,20 @@ class ImageCopies:
         document = await self._document(image.digest, holders)
         found = read_manifest(document)
         with self._kept.arriving(found):
-            missing = await self._run_blocking(lambda: self._kept.missing(found))
+            missing = await self._run_blocking(lambda: self._link_cached(found))
             require_disk_space(self._kept.folder, sum(blob.size for blob in missing))
             for blob in missing:
                 await self._fetch(self._kept.begin(blob), blob.digest, holders)
             await self._run_blocking(lambda: self._kept.finish(document))
         await self._bbs.report(image.digest, held=True)
         _log.info("image.copied", digest=image.digest, names=list(image.names))
+
+    def _link_cached(self, found: ImageManifest) -> list[Blob]:
+        """Adds the blobs that this cell has already pulled. Returns the missing ones."""
+        for blob in self._kept.missing(found):
+            with suppress(FileNotFoundError):
+                self._kept.link(blob, self._cache().blobs / blob.digest.replace(":", "/"))
+        return self._kept.missing(found)
 
     def _holders(
         self, image: ImportedImage, listed: ListImportedImagesReply

@@ -110,6 +110,17 @@ class ImportedImageStore:
             return False
         return True
 
+    def link(self, blob: Blob, source: Path) -> None:
+        """Adds a verified blob as a hard link, or as a copy if it is on another file system."""
+        with source.open("rb") as file:
+            os.fsync(file.fileno())
+        try:
+            os.link(source, self.path(blob.digest))
+        except FileExistsError:
+            return
+        except OSError:
+            self._copy_in(blob, source)
+
     def _copy_in(self, blob: Blob, source: Path) -> None:
         arriving = self.begin(blob)
         try:

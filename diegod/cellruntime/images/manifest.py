@@ -12,6 +12,7 @@ from hashlib import sha256
 from typing import Any
 
 from diegod.cellruntime.images.platform import Platform, made_for
+from diegod.models.definitions.built_images import BASE_LAYERS_ANNOTATION, DOMAIN_ANNOTATION
 
 #: What registries and their clients agree on, for manifests and configs alike.
 DOCUMENT_BYTES_MAX = 4 << 20
@@ -20,6 +21,7 @@ CONFIG_TYPES = (
     "application/vnd.oci.image.config.v1+json",
     "application/vnd.docker.container.image.v1+json",
 )
+OCI_LAYER = "application/vnd.oci.image.layer.v1.tar"
 _LAYERS_MAX = 512  # Docker builds at most 127
 _DIGEST = re.compile(r"sha256:[0-9a-f]{64}")
 
@@ -42,6 +44,8 @@ class ImageManifest:
     digest: str
     config: Blob
     layers: Sequence[Blob]
+    domain: str = ""  # of a built image
+    base_layers: int = 0  # of a built image: how many of its layers are those of its base
 
     @property
     def blobs(self) -> Sequence[Blob]:
@@ -86,9 +90,38 @@ def read(document: bytes) -> ImageManifest | ImageIndex:
     layers = fields.get("layers")
     if not isinstance(layers, list) or len(layers) > _LAYERS_MAX:
         raise InvalidImageError("its manifest has no valid list of layers")
+    shared = _annotation(fields, BASE_LAYERS_ANNOTATION)
     return ImageManifest(
-        digest_of(document), _blob(fields.get("config")), tuple(_blob(layer) for layer in layers)
+        digest_of(document),
+        _blob(fields.get("config")),
+        tuple(_blob(layer) for layer in layers),
+        _annotation(fields, DOMAIN_ANNOTATION),
+        min(int(shared), len(layers)) if re.fullmatch("[0-9]{1,3}", shared) else 0,
     )
+
+
+def write(
+    config: bytes, layers: Sequence[Blob], annotations: Mapping[str, str] | None = None
+) -> bytes:
+    """Return the OCI manifest of an image."""
+    fields = {
+        "schemaVersion": 2,
+        "mediaType": "application/vnd.oci.image.manifest.v1+json",
+        "config": _descriptor(Blob(digest_of(config), len(config), CONFIG_TYPES[0])),
+        "layers": [_descriptor(layer) for layer in layers],
+        "annotations": dict(annotations or {}),
+    }
+    return json.dumps(fields).encode()
+
+
+def _descriptor(blob: Blob) -> dict[str, object]:
+    return {"mediaType": blob.media_type, "digest": blob.digest, "size": blob.size}
+
+
+def _annotation(fields: Mapping[str, Any], key: str) -> str:
+    annotations = fields.get("annotations")
+    value = annotations.get(key) if isinstance(annotations, dict) else None
+    return value if isinstance(value, str) else ""
 
 
 def parse_json(document: bytes, what: str) -> dict[str, Any]:

@@ -8,8 +8,16 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from diegod.cellruntime.images import image_config, manifest, platform, refusals, tools, umoci
-from diegod.cellruntime.images.cache import ImageCache, ImageRecord, Sharing
+from diegod.cellruntime.images import (
+    base_sharing,
+    image_config,
+    manifest,
+    platform,
+    refusals,
+    tools,
+    umoci,
+)
+from diegod.cellruntime.images.cache import ImageCache, ImageRecord, Sharing, built_record
 from diegod.cellruntime.images.direct import NeedsSkopeoError, RegistryAccess, RemoteRepository
 from diegod.cellruntime.images.image import Image, ImageFault
 from diegod.cellruntime.images.image_copies import FoundImage, ImageCopies
@@ -21,7 +29,7 @@ from diegod.cellruntime.images.registry_client import ARRIVING
 from diegod.cellruntime.images.skopeo import Skopeo
 from diegod.cellruntime.images.sources import DirectSource, ImageSource, SkopeoSource
 from diegod.cellruntime.interfaces import RunBlocking
-from diegod.models.definitions import file_layers
+from diegod.models.definitions import built_images, file_layers
 from diegod.models.definitions.image_reference import RegistryImage, registry_image, scheme_of
 
 _GIB = 1 << 30
@@ -106,6 +114,9 @@ class ActivePull:
             copies = self._context.copies if named.digest else None
             if copies is not None and (found := await copies.find(named.digest)):
                 return await self._from_cluster(copies, found)
+            if named.host == built_images.HOST:
+                why = "the cluster does not store this built image, or the BBS is unreachable"
+                raise ImageAttemptError(ImageFault.UNREACHABLE, why, is_transient=True)
             return await self._from_registry(named)
         async with self._context.turns:
             return await self._from_file()
@@ -203,12 +214,57 @@ class ActivePull:
             self._check_platform(config)
             umoci.write_layout(self._layout, found.document)
             try:
+                if found.manifest.domain:
+                    return await self._unpack_built(found.manifest, blobs, config)
                 return await self._unpack(found.manifest.digest, blobs, config, is_imported=True)
             except ImageAttemptError as failed:
                 if failed.fault in _MAY_BE_CORRUPT:
                     is_spoiled = await cache.remove_corrupt(self.wanted())
                     failed.is_transient |= await copies.remove_corrupt(found) or is_spoiled
                 raise
+
+    async def _unpack_built(self, found: ImageManifest, blobs: Path, config: bytes) -> Image:
+        cache, holder = self._context.cache, f"pull-base-{self._folder.name}"
+        made, diff_ids = self._folder / "made", image_config.diff_ids(config)
+        made.mkdir()
+        (made / "config.json").write_bytes(config)
+        try:
+            base = await self._base_of(found, blobs, diff_ids) if found.base_layers else None
+            if base is not None:
+                cache.hold(holder, base)
+                if not await base_sharing.clone(base.root, made / "rootfs"):
+                    base = None
+                    await self._context.run_blocking(lambda: shutil.rmtree(made / "rootfs"))
+            first, layout = found.base_layers if base else 0, self._folder / "top-layout"
+            base_sharing.write_partial_layout(layout, blobs, found.layers[first:], diff_ids[first:])
+            size = await self._extract(layout, made, base)
+            return cache.add(made, found.digest, built_record(found, self._rootfs, size, base))
+        finally:
+            cache.release(holder)
+
+    async def _base_of(self, found: ImageManifest, blobs: Path, diff_ids: tuple[str, ...]) -> Image:
+        """Finds the base of a built image in the cache, or unpacks it from the image's layers."""
+        layers, diff_ids = found.layers[: found.base_layers], diff_ids[: found.base_layers]
+        names = frozenset(layer.digest.removeprefix("sha256:") for layer in layers)
+        if base := self._context.cache.find_base(names, diff_ids):
+            return base
+        made, layout = self._folder / "base", self._folder / "base-layout"
+        digest, config = base_sharing.write_partial_layout(layout, blobs, layers, diff_ids)
+        made.mkdir()
+        (made / "config.json").write_bytes(config)
+        size = await self._extract(layout, made)
+        record = ImageRecord(size, names, f"{built_images.PREFIX}base", is_imported=True)
+        return self._context.cache.add(made, digest, record)
+
+    async def _extract(self, layout: Path, made: Path, base: Image | None = None) -> int:
+        """Unpacks a layout into `made`/rootfs, and returns the size of the new files."""
+        found, limits = _read_layout_manifest(layout, layout / "blobs"), self._context.limits
+        bytes_max = limits.unpacked(found.size)
+        if found.has_zstd:  # umoci 0.4.7 can't read them
+            source, layout = layout, layout.with_suffix(".gzip")
+            await self._context.skopeo.recompress(source, source / "blobs", layout, bytes_max)
+        bounds = tools.Bounds(self._folder, bytes_max, limits.free_bytes_min)
+        return await umoci.unpack(layout, made / "rootfs", bounds, base.root if base else None)
 
     def _check_platform(self, config: bytes) -> None:
         made_for = image_config.platform(config)
@@ -262,19 +318,12 @@ class ActivePull:
         is_imported: bool = False,
     ) -> Image:
         copied, layout = _read_layout_manifest(self._layout, blobs), self._layout
-        limits = self._context.limits
-        bytes_max = limits.unpacked(copied.size)
-        if copied.has_zstd:  # umoci 0.4.7 can't read them
-            layout = self._folder / "gzip"
-            await self._context.skopeo.recompress(self._layout, blobs, layout, bytes_max)
-        else:
-            (layout / "blobs").rmdir()
-            (layout / "blobs").symlink_to(blobs)
+        (layout / "blobs").rmdir()
+        (layout / "blobs").symlink_to(blobs)
         made = self._folder / "made"
         made.mkdir()
         (made / "config.json").write_bytes(config)
-        bounds = tools.Bounds(self._folder, bytes_max, limits.free_bytes_min)
-        size = await umoci.unpack(layout, made / "rootfs", bounds)
+        size = await self._extract(layout, made)
         used = {copied.digest, *(blob.digest for blob in copied.blobs)}
         used.update(sharing.documents if sharing else ())
         record = ImageRecord(

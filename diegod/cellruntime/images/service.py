@@ -114,7 +114,7 @@ class ImageService:
             is_imported=image.is_imported,
             used_at=stamp(int(image.used_at * NS_PER_S)),
         )
-        for handle in sorted(image.holders):
+        for handle in sorted({each.partition("@")[0] for each in image.holders}):
             match key_of_handle(handle):
                 case TaskKey(task_guid=guid):
                     told.used_by.add(task_guid=guid)

@@ -18,7 +18,7 @@ from diegod.cellruntime.interfaces import RunBlocking
 from diegod.models.definitions.image_reference import RegistryImage
 
 _OCI = "application/vnd.oci.image"
-_LAYERS = (
+LAYER_TYPES = (
     *(f"{_OCI}.layer.v1.tar{end}" for end in ("", "+gzip", "+zstd")),
     *(f"application/vnd.docker.image.rootfs.diff.tar{end}" for end in ("", ".gzip")),
 )
@@ -67,7 +67,7 @@ class DirectSource:
 
     async def config(self, found: ImageManifest) -> bytes:
         kinds = {layer.media_type for layer in found.layers}
-        if found.config.media_type not in CONFIG_TYPES or not kinds.issubset(_LAYERS):
+        if found.config.media_type not in CONFIG_TYPES or not kinds.issubset(LAYER_TYPES):
             raise NeedsSkopeoError
         return await self._document("blobs", found.config.digest)
 
@@ -91,9 +91,7 @@ class DirectSource:
 
     def _write_layout(self, found: ImageManifest, layout: Path, blobs: Path) -> None:
         """umoci reads only OCI's media types. Builders mislabel compression, so it is detected."""
-        layers = [
-            _descriptor(each, _layer_type(_path(blobs, each.digest))) for each in found.layers
-        ]
+        layers = [_descriptor(each, layer_type(_path(blobs, each.digest))) for each in found.layers]
         config = _descriptor(found.config, CONFIG_TYPES[0])
         converted = json.dumps({"schemaVersion": 2, "config": config, "layers": layers}).encode()
         for document in (converted, *self.documents.values()):
@@ -111,7 +109,7 @@ def _descriptor(blob: Blob, media_type: str) -> dict[str, object]:
     return {"mediaType": media_type, "digest": blob.digest, "size": blob.size}
 
 
-def _layer_type(path: Path) -> str:
+def layer_type(path: Path) -> str:
     with path.open("rb") as file:
         start = file.read(4)
     ends = (end for magic, end in _COMPRESSIONS.items() if start.startswith(magic))

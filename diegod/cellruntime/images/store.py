@@ -16,10 +16,11 @@ import structlog
 from diegod.cellruntime.concurrency.blocking_calls import BlockingCalls
 from diegod.cellruntime.images import platform, refusals, tools
 from diegod.cellruntime.images.backoff import Backoff
-from diegod.cellruntime.images.cache import ImageCache
+from diegod.cellruntime.images.cache import ImageCache, ImageRecord
 from diegod.cellruntime.images.direct import NeedsSkopeoError, RegistryAccess
 from diegod.cellruntime.images.host_config import HostConfig, of_this_host
 from diegod.cellruntime.images.image import CachedImage, Image, Pull
+from diegod.cellruntime.images.image_blobs import ImageBlobs, find_blobs
 from diegod.cellruntime.images.image_copies import ImageCopies
 from diegod.cellruntime.images.logins import Logins, no_logins, with_helpers
 from diegod.cellruntime.images.manifest import InvalidImageError, digest_of
@@ -114,6 +115,10 @@ class ImageStore:
     def blobs(self) -> Path:
         return self._cache.blobs
 
+    @property
+    def platform(self) -> Platform:
+        return self._context.here
+
     async def open(self) -> None:
         """Find what an earlier agent has left, and remove what it did not finish."""
         await self._cache.open()
@@ -148,12 +153,32 @@ class ImageStore:
             return image
 
     def release(self, handle: str) -> None:
-        self._cache.release(handle)
+        for holder in self._holders_of(handle):
+            self._cache.release(holder)
         self._has_changed.set()
+
+    def held_by(self, handle: str) -> list[Image]:
+        return [self._cache.held_by(holder) for holder in self._holders_of(handle)]
+
+    def _holders_of(self, handle: str) -> list[str]:
+        """A container holds images other than its rootfs as HANDLE@PURPOSE."""
+        return [each for each in self._cache.holders() if each.partition("@")[0] == handle]
+
+    async def blobs_of(self, image: Image) -> ImageBlobs:
+        """Return the config and the layer files of a held image. Raises InvalidImageError."""
+        copies, names = self._context.copies, self._cache.blob_names(image)
+        stores = [self.blobs, copies.blobs] if copies else [self.blobs]
+        return await self._blocking.run(lambda: find_blobs(image, names, stores))
+
+    def add_unpacked(self, directory: Path, digest: str, record: ImageRecord) -> None:
+        """Move a directory with `rootfs` and `config.json` into the cache."""
+        self._cache.add(directory, digest, record)
 
     def release_others(self, handles: Collection[str]) -> None:
         """Only these containers are left: an agent may have ended before it could release one."""
-        for handle in set(self._cache.holders()).difference(handles):
+        for handle in {each.partition("@")[0] for each in self._cache.holders()}.difference(
+            handles
+        ):
             self.release(handle)
 
     def pulls(self) -> Sequence[Pull]:

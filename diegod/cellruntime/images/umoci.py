@@ -24,8 +24,8 @@ def write_layout(layout: Path, manifest: bytes) -> None:
     (layout / "index.json").write_text(json.dumps({"schemaVersion": 2, "manifests": [entry]}))
 
 
-async def unpack(layout: Path, rootfs: Path, bounds: tools.Bounds) -> int:
-    """Returns how many bytes the files take. Raises ImageAttemptError."""
+async def unpack(layout: Path, rootfs: Path, bounds: tools.Bounds, base: Path | None = None) -> int:
+    """Returns the `disk_bytes`. `base`: `rootfs` is a clone of it. Raises ImageAttemptError."""
     argv = ["umoci", "raw", "unpack", "--image", f"{layout}:image", str(rootfs)]
     finished = await tools.run(argv, bounds)
     if finished.stop is tools.Stop.TOO_MUCH:
@@ -35,7 +35,7 @@ async def unpack(layout: Path, rootfs: Path, bounds: tools.Bounds) -> int:
     if finished.status:
         raise refusals.from_unpacking(finished.complaint)
     await _remove_devices(rootfs, bounds)
-    return await _size(rootfs, bounds)
+    return await disk_bytes(rootfs, bounds, base)
 
 
 async def _remove_devices(rootfs: Path, bounds: tools.Bounds) -> None:
@@ -48,6 +48,8 @@ async def _remove_devices(rootfs: Path, bounds: tools.Bounds) -> None:
         raise refusals.damaged(f"it contains a device file outside /dev: {name}")
 
 
-async def _size(rootfs: Path, bounds: tools.Bounds) -> int:
-    found = await tools.run(["du", "--summarize", "--block-size=1", str(rootfs)], bounds)
-    return int(found.output.partition(b"\t")[0])
+async def disk_bytes(rootfs: Path, bounds: tools.Bounds, base: Path | None = None) -> int:
+    """Returns the size of the files, without those that are hard links to files in `base`."""
+    paths = [str(each) for each in (base, rootfs) if each]
+    found = await tools.run(["du", "--summarize", "--block-size=1", *paths], bounds)
+    return int(found.output.splitlines()[-1].partition(b"\t")[0])

@@ -45,6 +45,7 @@ def encode(record: ContainerRecord) -> bytes:
         "status_check": MessageToDict(record.status_check) if record.status_check else None,
         "memory_limit_mb": record.memory_limit_mb,
         "result_file": record.result_file,
+        **({"builds_image": True} if record.builds_image else {}),
         "verdict": _verdict_fields(record.verdict),
     }
     return json.dumps({"format": FORMAT, "record": body}).encode()
@@ -76,6 +77,7 @@ def decode(data: bytes) -> ContainerRecord:
         status_check=_status_check(body.get("status_check")),
         memory_limit_mb=body.get("memory_limit_mb", 0),
         result_file=body.get("result_file", ""),
+        builds_image=body.get("builds_image", False),
         verdict=_verdict(body["verdict"]),
     )
 

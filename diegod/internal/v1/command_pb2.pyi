@@ -397,6 +397,8 @@ class CompleteTask(_message.Message):
     EXIT_STATUS_FIELD_NUMBER: _builtins.int
     RESULT_FIELD_NUMBER: _builtins.int
     FAILURE_FIELD_NUMBER: _builtins.int
+    BUILT_IMAGE_FIELD_NUMBER: _builtins.int
+    BUILT_IMAGE_SIZE_FIELD_NUMBER: _builtins.int
     task_guid: _builtins.str
     attempt: _builtins.int
     failed: _builtins.bool
@@ -406,6 +408,9 @@ class CompleteTask(_message.Message):
     exit_status: _builtins.int
     result: _builtins.str
     failure: _record_pb2.Task.Failure.ValueType
+    built_image: _builtins.str
+    """The rootfs of the image that the cell has stored for `output_image`"""
+    built_image_size: _builtins.int
     def __init__(
         self,
         *,
@@ -418,10 +423,12 @@ class CompleteTask(_message.Message):
         exit_status: _builtins.int = ...,
         result: _builtins.str = ...,
         failure: _record_pb2.Task.Failure.ValueType = ...,
+        built_image: _builtins.str = ...,
+        built_image_size: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempt", b"attempt", "exit_status", b"exit_status", "exit_status_known", b"exit_status_known", "failed", b"failed", "failure", b"failure", "failure_reason", b"failure_reason", "outcome_unknown", b"outcome_unknown", "result", b"result", "task_guid", b"task_guid"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempt", b"attempt", "built_image", b"built_image", "built_image_size", b"built_image_size", "exit_status", b"exit_status", "exit_status_known", b"exit_status_known", "failed", b"failed", "failure", b"failure", "failure_reason", b"failure_reason", "outcome_unknown", b"outcome_unknown", "result", b"result", "task_guid", b"task_guid"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

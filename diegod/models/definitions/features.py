@@ -39,6 +39,10 @@ SUBPATHS = "subpaths"
 MOUNT_OPTIONS = "mount-options"
 #: The cell mounts file layers, and seeds volumes from them.
 FILE_LAYERS = "file-layers"
+#: The cell stores a task's `output_image`.
+OUTPUT_IMAGES = "output-images"
+#: The cell provides `cache` mounts.
+CACHE_MOUNTS = "cache-mounts"
 #: The cell applies `container.tty` and `container.keep_stdin_open`.
 IDLE_INPUT = "idle-input"
 
@@ -77,6 +81,7 @@ _OF_FIELD: Mapping[str, str] = {
     "networks": SCOPED_NAMES,
     "published_ports": PUBLISHED_PORTS,
     "drain_timeout_ms": DRAIN_TIMEOUT,
+    "output_image": OUTPUT_IMAGES,
 }
 
 
@@ -156,6 +161,7 @@ _OF_CONTENT: Mapping[str, Callable[[Definition], bool]] = {
         definition.container.network_mode or definition.container.internal
     ),
     IMAGE_MOUNTS: lambda definition: any(mount.image for mount in definition.volume_mounts),
+    CACHE_MOUNTS: lambda definition: any(mount.cache for mount in definition.volume_mounts),
     MOUNT_OPTIONS: _has_mount_options,
     IDLE_INPUT: lambda each: each.container.tty or each.container.keep_stdin_open,
     SUBPATHS: lambda definition: any(mount.subpath for mount in definition.volume_mounts),
@@ -213,6 +219,8 @@ def of_cell(cell: Cell) -> frozenset[str]:
 def lacking(supported: Collection[str], used: Iterable[str]) -> str:
     """Return why a cell can't run work that uses these features, or "" if it can."""
     missing = sorted(feature for feature in used if feature not in supported)
+    if missing and FILE_LAYERS in supported and {OUTPUT_IMAGES, CACHE_MOUNTS}.issuperset(missing):
+        return f"has no backend that supports {', '.join(missing)}: use runc or docker"
     return f"runs a version of diegod without {', '.join(missing)}: upgrade it" if missing else ""
 
 

@@ -26,6 +26,8 @@ FIELDS_OF_FEATURE = {
     features.MOUNT_OPTIONS: "no_copy, ephemeral mounts, and uid, gid and read_only of a tmpfs",
     features.HOST_OPTIONS: "privileged, devices and sysctls",
     features.FILE_LAYERS: "layer and seed_layer",
+    features.OUTPUT_IMAGES: "values for output_image",
+    features.CACHE_MOUNTS: "cache mounts",
     features.IDLE_INPUT: "container.tty and container.keep_stdin_open",
     features.ROUTE_OPTIONS: "route options",
 }

@@ -5,6 +5,7 @@ The definition itself is stored separately, encoded. `apply` sets states, times 
 
 from diegod.models.definitions import features
 from diegod.models.definitions.actions import disk_mb, memory_mb
+from diegod.models.definitions.built_images import platform_constraints
 from diegod.models.definitions.image_reference import is_image
 from diegod.models.definitions.resource_limits import may_exceed_reservation
 from diegod.models.network.network_modes import requested_host_ports, uses_host_network
@@ -118,6 +119,8 @@ def _needs(
         needs.max_per_cell, needs.max_per_zone = asked.max_per_cell, asked.max_per_zone
         needs.constraints.extend(asked.constraints)
         needs.preferences.extend(asked.preferences)
+    if constraints := platform_constraints(definition.rootfs):
+        needs.constraints.extend(constraints)
     if definition.volume_mounts:
         needs.host_folders.extend(_host_folders(definition))
         needs.volumes.extend(_volumes(definition))

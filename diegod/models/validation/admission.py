@@ -29,6 +29,7 @@ from diegod.models.validation.lifecycle_rules import memory_limit, status_check
 from diegod.models.validation.mount_rules import volume_mounts
 from diegod.models.validation.mounted_files import mounted_files
 from diegod.models.validation.name_rules import workload_names
+from diegod.models.validation.output_image_rules import output_image
 from diegod.models.validation.secret_rules import secret_references
 from diegod.models.validation.update_rules import update_policy
 from diegod.v1 import definition_pb2
@@ -74,6 +75,8 @@ def _schedule(schedule: definition_pb2.TaskScheduleDefinition) -> Iterator[Probl
                 f"{path}.standard_input",
                 "is only for `task run -i`: a scheduled task has no client to provide input",
             )
+        if task.HasField("output_image"):
+            yield Problem(f"{path}.output_image", "cannot be used in a schedule")
         if task.name:
             yield Problem(f"{path}.name", "must be omitted: a schedule generates its tasks' names")
         if task.app:
@@ -107,6 +110,8 @@ def _task(task: definition_pb2.TaskDefinition) -> Iterator[Problem]:
         yield from dependencies("depends_on", task.depends_on, ("task", name_of(task)))
     yield from rules.stop_signal("stop_signal", task.stop_signal)
     yield from rules.between("stop_timeout_ms", task.stop_timeout_ms, 0, limits.STOP_TIMEOUT_MS_MAX)
+    if task.HasField("output_image"):
+        yield from output_image("output_image", task)
     if task.HasField("run_before"):
         yield from _run_before("run_before", task.run_before)
 
@@ -156,6 +161,8 @@ def _lrp(lrp: definition_pb2.LrpDefinition) -> Iterator[Problem]:
     yield from _labels(lrp)
     yield from _mode(lrp)
     for number, mount in enumerate(lrp.volume_mounts):
+        if mount.HasField("cache"):
+            yield Problem(f"volume_mounts[{number}].cache", "is only for tasks: use a volume")
         if mount.index and mount.per_instance:
             yield Problem(
                 f"volume_mounts[{number}].index",

@@ -38,7 +38,7 @@ def place_of(path: str) -> str:
 
 
 def _mount(path: str, mount: VolumeMount) -> Iterator[Problem]:
-    yield from _place(f"{path}.path", mount.path)
+    yield from mount_point(f"{path}.path", mount.path)
     source = mount.WhichOneof("source")
     if source is None:
         yield Problem(path, "has no source: set tmpfs, host_folder or volume")
@@ -48,6 +48,10 @@ def _mount(path: str, mount: VolumeMount) -> Iterator[Problem]:
         yield from _ephemeral(path, mount)
     elif source == "host_folder":
         yield from _host_folder(f"{path}.host_folder", mount.host_folder)
+    elif source == "cache":
+        yield from rules.guid(f"{path}.cache", mount.cache)
+        if mount.read_only or mount.subpath:
+            yield Problem(f"{path}.cache", "cannot be used with read_only or subpath")
     elif source == "layer":
         yield from _layer(f"{path}.layer", mount.layer)
         if not mount.read_only or mount.create_subpath:
@@ -96,7 +100,7 @@ def _subpath(path: str, mount: VolumeMount) -> Iterator[Problem]:
 
 
 def can_mount_at(path: str) -> bool:
-    return not any(_place("", place_of(path)))
+    return not any(mount_point("", place_of(path)))
 
 
 def is_folder_name(value: str) -> bool:
@@ -104,7 +108,7 @@ def is_folder_name(value: str) -> bool:
     return _FOLDER_NAME.fullmatch(value) is not None
 
 
-def _place(path: str, value: str) -> Iterator[Problem]:
+def mount_point(path: str, value: str) -> Iterator[Problem]:
     if not value:
         yield from rules.required(path, value)
         return

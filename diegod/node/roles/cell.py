@@ -13,6 +13,7 @@ from typing import Any, TypeVar
 import structlog
 
 from diegod.cellruntime.agent import Agent
+from diegod.cellruntime.builds.service import CellBuilds
 from diegod.cellruntime.container_access.service import ContainerService
 from diegod.cellruntime.container_access.usage import UsageService
 from diegod.cellruntime.containers.host_access import HostGuard
@@ -128,6 +129,7 @@ async def _serve(
         settings, data, clock, _in_thread, logins_of(bbs), copies, peers
     )
     layers = LayerStore(data / "layers", copies, clock, _in_thread, boot_id())
+    builds = CellBuilds(data / "builds", images, kept, clock, _in_thread)
     drivers = make_volume_drivers(settings.cell.volumes.drivers, data)
     volumes = CellVolumes(data / "volumes", volumes_of_bbs, ids, _in_thread, drivers, cell_id)
     volume_copies = VolumeCopies(
@@ -157,6 +159,7 @@ async def _serve(
         services_here,
         HostGuard([*protected, *map(Path, _KERNEL_DIRECTORIES)], lambda: listened_to(_ALL_PORTS)),
         layers=layers,
+        builds=builds,
         host_paths=HostPaths(described, protected),
         sockets=KernelSockets(services_here.is_container) if sys.platform == "linux" else None,
     )
@@ -197,12 +200,12 @@ async def _serve(
         room = DiskCleaner(
             lambda: free_bytes(data),
             settings.cell.min_free_disk_mb,
-            (images.free_space, layers.free_space, actions.free_space, directories.free_space),
+            [each.free_space for each in (builds, images, layers, actions, directories)],
             agent.row.report_disk_problem,
         )
         uploads = make_uploads(settings, data, agent, bbs)
         kept_on = (copies.keep, volume_copies.keep, uploads.keep, room.keep_watching, traffic.keep)
-        keeping = asyncio.create_task(_keep_services(agent, kept_on))
+        keeping = asyncio.create_task(_keep_services(agent, (*kept_on, builds.keep_cleaning)))
         encrypting = asyncio.create_task(mesh.keep()) if mesh is not None else None
         in_touch = keep_in_touch(who.source, client, clock, ids, data, caller_rules)
         try:

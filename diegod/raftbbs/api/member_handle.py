@@ -16,6 +16,10 @@ from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.validation import admission
 from diegod.models.validation.constraint_rules import asks_of_cells
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
+from diegod.raftbbs.api.resources.built_image_admission import (
+    built_image_problems,
+    involves_built_images,
+)
 from diegod.raftbbs.api.resources.secret_references import (
     has_secrets,
     unresolved,
@@ -117,6 +121,10 @@ class MemberHandle:
         if not found and self._missing_layers(definition):
             await self.read(stale=False)  # it may have been uploaded a moment ago
             found += self._missing_layers(definition)
+        if not found and involves_built_images(definition):
+            await self.read(stale=False)  # it may have been built a moment ago
+            with self.state() as state:
+                found += built_image_problems(state, definition)
         if found:
             raise invalid(found)
 

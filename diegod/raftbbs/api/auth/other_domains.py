@@ -209,7 +209,7 @@ def _keep_own_names(image: imported_image_pb2.ImportedImage, domains: Collection
     """Whether any is left. An image without one is left out: its digest is enough to run it."""
     image.names[:] = visible_names(image, domains)
     _keep(image.owners, [each for each in image.owners if each.name in image.names])
-    return bool(image.names) or image.layer_domain in domains
+    return bool(image.names) or (image.layer_domain or image.built_domain) in domains
 
 
 def _hide_cached(images: Any, domains: Collection[str], state: StateView) -> None:
@@ -235,4 +235,4 @@ def _may_see(digest: str, rootfs: str, domains: Collection[str], state: StateVie
     imported = state.imported_image(digest) or state.imported_image(named.digest if named else "")
     if imported is None:
         return named is not None or not rootfs  # not a path of the host
-    return bool(visible_names(imported, domains))
+    return bool(visible_names(imported, domains)) or imported.built_domain in domains

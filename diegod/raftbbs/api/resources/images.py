@@ -9,6 +9,7 @@ import asyncio
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 
+from diegod.models.definitions.built_images import builds_image
 from diegod.models.definitions.image_reference import DOCKER, is_same_image, needs_resolving
 from diegod.models.errors import DomainError, Reason
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
@@ -92,6 +93,8 @@ class ImageNames:
                 each.rootfs = next(same, None) or await self._known(
                     each.rootfs, [each.domain or domain or DEFAULT_DOMAIN]
                 )
+            if builds_image(each) and needs_resolving(base := each.output_image.base):
+                each.output_image.base = await self._known(base, [each.domain or DEFAULT_DOMAIN])
 
     async def ask_for(self, definitions: Iterable[TaskDefinition]) -> None:
         """Ask for all of them at a time, so that `pin` need not wait for one after the other."""

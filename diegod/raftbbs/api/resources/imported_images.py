@@ -1,11 +1,10 @@
 """ImportedImageService on a member: forwards an image to a cell, and tracks the imported images.
 
 The BBS never stores blobs. An image that has lost its last name is removed if no definition uses
-it, and so is a file layer that is not recent. The retained versions of an LRP count as definitions.
-That is checked whenever a layer is stored, or a name is assigned or removed.
+it, and so is a file layer or a built image that is not recent (`unused_images`). That is checked
+periodically, and whenever a layer is stored, or a name is assigned or removed.
 """
 
-import re
 from collections.abc import AsyncIterator, Callable, Collection, Iterator, Sequence
 
 from diegod.internal.v1 import command_pb2 as c
@@ -14,9 +13,9 @@ from diegod.models.definitions.image_reference import full_name, is_digest, with
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.validation import field_rules as rules
 from diegod.raftbbs.api.auth.permissions import require_domains
-from diegod.raftbbs.api.member_handle import MemberHandle, invalid, unhurried
+from diegod.raftbbs.api.member_handle import MemberHandle, invalid
+from diegod.raftbbs.api.resources.unused_images import unused_digests
 from diegod.raftbbs.core.formats import FORMAT_4
-from diegod.raftbbs.core.resources.imported_images import is_recent_layer
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
@@ -29,7 +28,6 @@ _SERVICE = "diegod.v1.ImportedImageService"
 SEND = f"{_SERVICE}/Send"
 #: What cells that take images can run.
 _DOCKER = "docker"
-_DIGEST = re.compile(rb"sha256:[0-9a-f]{64}")
 
 
 class ImportedImageService:
@@ -51,8 +49,15 @@ class ImportedImageService:
     ) -> AsyncIterator[api.SendImageReply]:
         """Back-pressured: the next piece is taken from the client when the cell has taken this."""
         await self._handle.read(stale=False)
-        cell = self._taker()
-        async for reply in self._dialer.duplex(cell.address, method(SEND), requests, None):
+        first = await anext(requests, api.SendImageRequest())
+        cell = self._taker(first.preferred_cell_id)
+
+        async def relayed() -> AsyncIterator[api.SendImageRequest]:
+            yield first
+            async for request in requests:
+                yield request
+
+        async for reply in self._dialer.duplex(cell.address, method(SEND), relayed(), None):
             yield reply
 
     async def keep(self, request: api.KeepImageRequest, caller: Principal) -> api.KeepImageReply:
@@ -62,9 +67,12 @@ class ImportedImageService:
             digest=request.digest, size=request.size, cell_ids=[request.cell_id]
         )
         if request.is_layer:
-            self._require_layers(caller, request.domain)
+            self._require_domain(caller, request.domain, "is_layer", "file layers")
             image.layer_domain = request.domain
             await self._remove_unused(caller, request)  # first, in case the domain is at its limit
+        elif request.app:
+            self._require_domain(caller, request.domain, "app", "built images")
+            image.built_domain, image.app = request.domain, request.app
         else:
             image.names.append(full_name(request.name))
             if request.domain and self._has_owners(caller, request.domain):
@@ -110,30 +118,32 @@ class ImportedImageService:
             has_users = state.has_users()
         return has_users and self._handle.has_format(FORMAT_4)
 
-    def _require_layers(self, caller: Principal, domain: str) -> None:
+    def _require_domain(self, caller: Principal, domain: str, field: str, what: str) -> None:
         with self._handle.state() as state:
             require_domains(state.user(caller.id), [domain])
         if not self._handle.has_format(FORMAT_4):
-            why = "file layers need cluster format 4: upgrade every BBS member first"
-            raise invalid([Problem("is_layer", why)])
+            why = f"{what} need cluster format 4: upgrade every BBS member first"
+            raise invalid([Problem(field, why)])
 
-    def _taker(self) -> Cell:
+    def _taker(self, preferred_cell_id: str) -> Cell:
         """All new images go to one cell while it is here: it has the layers that they share."""
         with self._handle.state() as state:
             cells = [cell for cell in _takers(state) if not cell.HasField("drain")]
-            held = [cell_id for image in state.imported_images() for cell_id in image.cell_ids]
+            images = [each for each in state.imported_images() if not each.built_domain]
+        held = [cell_id for image in images for cell_id in image.cell_ids]
         if not cells:
             raise DomainError(
                 Reason.IMAGE_NOT_AVAILABLE,
                 "no connected cell can store imported images (run diegod doctor on each cell)",
             )
-        return max(cells, key=lambda cell: (held.count(cell.cell_id), cell.cell_id))
+        preferred = [cell for cell in cells if cell.cell_id == preferred_cell_id]
+        return max(preferred or cells, key=lambda cell: (held.count(cell.cell_id), cell.cell_id))
 
     async def _remove_unused(
         self, caller: Principal, request: api.KeepImageRequest | api.RemoveImageRequest
     ) -> None:
         async with self._handle.snapshot() as state:
-            unused = await _unused(state, self._wall())
+            unused = await unused_digests(state, self._wall())
         stored = request.digest if isinstance(request, api.KeepImageRequest) else ""
         for digest in (each for each in unused if each != stored):
             command = c.Command(remove_image=c.RemoveImage(digest=digest))
@@ -165,34 +175,18 @@ def _takers(state: StateView) -> Sequence[Cell]:
     ]
 
 
-async def _unused(state: StateView, now: float) -> Collection[str]:
-    """Digests of images without a name that no definition has in its bytes."""
-    left = {
-        image.digest.encode()
-        for image in state.imported_images()
-        if not image.names and not is_recent_layer(image, now)
-    }
-    tables = state.tables
-    for table in (
-        *(tables.task_definitions, tables.lrp_definitions),
-        *(tables.schedule_definitions, tables.schedule_task_definitions),
-    ):
-        if left:
-            async for _, stored in unhurried(state.transaction.scan(table)):
-                left.difference_update(_DIGEST.findall(stored))
-    return sorted(digest.decode() for digest in left)
-
-
 def _name_problems(name: str) -> Iterator[Problem]:
     if not full_name(name):
         yield Problem("name", f'"{name}" is not of the form [HOST/]NAME[:TAG]')
 
 
 def _problems(request: api.KeepImageRequest) -> Iterator[Problem]:
-    if not request.is_layer:
+    if request.app:
+        yield from rules.guid("app", request.app)
+    if not (request.is_layer or request.app):
         yield from _name_problems(request.name)
     elif request.name:
-        yield Problem("name", "must be empty for a file layer")
+        yield Problem("name", "must be empty for a file layer or a built image")
     else:
         yield from rules.required("domain", request.domain)
     if not is_digest(request.digest):

@@ -3,21 +3,24 @@
 A name refers to one image at a time. An image without names is retained until nothing uses it
 (`api.resources.imported_images`). Imported images are not watched. From cluster format 4, each name
 has owners (`models.definitions.image_owners`), and a record can be a file layer, which has a domain
-instead of names (`models.definitions.file_layers`).
+instead of names (`models.definitions.file_layers`). So has a built image
+(`models.definitions.built_images`).
 """
 
 from collections.abc import Collection
 
 from diegod.internal.v1 import command_pb2 as c
+from diegod.models.definitions.built_images import built_reference
 from diegod.models.definitions.file_layers import UNUSED_RETAINED_S
 from diegod.models.definitions.image_owners import owners_of
 from diegod.models.errors import Reason
-from diegod.models.limits import DOMAIN_LAYERS_MAX, IMPORTED_IMAGES_MAX
+from diegod.models.limits import DOMAIN_BUILT_IMAGES_MAX, DOMAIN_LAYERS_MAX, IMPORTED_IMAGES_MAX
 from diegod.models.timestamps import NS_PER_S, seconds, set_stamp
 from diegod.raftbbs.core.decision import Decision, RecordRemoved, RecordsKept, Refused
 from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.record_kind import (
+    BBS,
     CELL,
     USER,
     CommandRule,
@@ -26,6 +29,7 @@ from diegod.raftbbs.core.record_kind import (
 from diegod.raftbbs.core.resources.owners import restricted_user
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.imported_image_pb2 import ImageOwner, ImportedImage
+from diegod.v1.record_pb2 import Task
 
 
 def keep(view: View, command: c.KeepImage, context: CommandContext) -> Decision:
@@ -39,14 +43,15 @@ def keep(view: View, command: c.KeepImage, context: CommandContext) -> Decision:
             return refusal
     owners = [_owner(view, given, name, context) for name in given.names]
     kept = view.imported_image(given.digest)
-    layer_domain = given.layer_domain if view.cluster_format() >= FORMAT_4 else ""
+    new = ImportedImage(digest=given.digest, size=given.size, by=context.by)
+    if view.cluster_format() >= FORMAT_4:
+        new.layer_domain, new.built_domain = given.layer_domain, given.built_domain
+        new.app = given.app
     if kept is None:
-        if refusal := _over_limit(view, layer_domain):
+        if refusal := _over_limit(view, new):
             return refusal
-        kept = ImportedImage(
-            digest=given.digest, size=given.size, by=context.by, layer_domain=layer_domain
-        )
-    elif kept.layer_domain != layer_domain:
+        kept = new
+    elif (kept.layer_domain, kept.built_domain) != (new.layer_domain, new.built_domain):
         return Refused(
             Reason.RESOURCE_CONFLICT,
             f"{given.digest} is already stored as another kind of record, or for another domain",
@@ -64,6 +69,31 @@ def keep(view: View, command: c.KeepImage, context: CommandContext) -> Decision:
         if image.digest != kept.digest
     ]
     return RecordsKept((*others, kept), context.revision)
+
+
+def built_by(
+    view: View, task: Task, command: c.CompleteTask, context: CommandContext
+) -> ImportedImage | None:
+    """Return the record of the image that a task has built, if there is one.
+
+    The digest covers the domain, so the cell's report overrides what a client claimed for it.
+    """
+    named = built_reference(command.built_image)
+    if named is None or not named.digest or view.cluster_format() < FORMAT_4:
+        return None
+    image = view.imported_image(named.digest)
+    if image is None or image.built_domain != task.domain:
+        image = ImportedImage(
+            digest=named.digest,
+            size=command.built_image_size,
+            by=context.by,
+            built_domain=task.domain,
+            app=task.app,
+        )
+    set_stamp(image.since, context.at_ns)
+    if context.caller_id not in image.cell_ids:
+        image.cell_ids.append(context.caller_id)
+    return image
 
 
 def hold(view: View, command: c.HoldImage, context: CommandContext) -> Decision:
@@ -96,18 +126,35 @@ def remove(view: View, command: c.RemoveImage, context: CommandContext) -> Decis
             Reason.RESOURCE_CONFLICT,
             f"the image cannot be removed: it is still named {image.names[0]}",
         )
-    if is_recent_layer(image, context.at_ns / NS_PER_S):
-        return Refused(Reason.RESOURCE_CONFLICT, "the file layer was uploaded recently")
+    if is_recent(image, context.at_ns / NS_PER_S):
+        return Refused(Reason.RESOURCE_CONFLICT, "the layer or image was stored recently")
     return RecordRemoved(image, context.revision)
 
 
-def is_recent_layer(image: ImportedImage, now: float) -> bool:
-    """Whether it is a layer whose definition may still be on its way."""
-    return bool(image.layer_domain) and now < seconds(image.since) + UNUSED_RETAINED_S
+def is_recent(image: ImportedImage, now: float) -> bool:
+    """Whether it is a layer or a built image whose definition may still be on its way."""
+    has_domain = bool(image.layer_domain or image.built_domain)
+    return has_domain and now < seconds(image.since) + UNUSED_RETAINED_S
 
 
-def _over_limit(view: View, layer_domain: str) -> Refused | None:
-    count = sum(image.layer_domain == layer_domain for image in view.imported_images())
+def over_built_limit(view: View, domain: str) -> Refused | None:
+    if (
+        sum(each.built_domain == domain for each in view.imported_images())
+        < DOMAIN_BUILT_IMAGES_MAX
+    ):
+        return None
+    return Refused(
+        Reason.RESOURCE_EXHAUSTED,
+        f"domain {domain} already has the maximum of {DOMAIN_BUILT_IMAGES_MAX} built images: "
+        "remove apps and completed tasks that are no longer needed, and try again in an hour",
+    )
+
+
+def _over_limit(view: View, new: ImportedImage) -> Refused | None:
+    if new.built_domain:
+        return over_built_limit(view, new.built_domain)
+    layer_domain, images = new.layer_domain, view.imported_images()
+    count = sum(each.layer_domain == layer_domain and not each.built_domain for each in images)
     if layer_domain and count >= DOMAIN_LAYERS_MAX:
         return Refused(
             Reason.RESOURCE_EXHAUSTED,
@@ -181,6 +228,6 @@ KIND = RecordKind(
         "keep_image": CommandRule(USER, keep),
         "hold_image": CommandRule(CELL, hold),
         "unname_image": CommandRule(USER, unname),
-        "remove_image": CommandRule(USER, remove),
+        "remove_image": CommandRule(USER, remove, other_roles=(BBS,)),
     },
 )

@@ -11,6 +11,7 @@ from diegod.raftbbs.core import stored_text
 from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed
 from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4
 from diegod.raftbbs.core.guards import not_found
+from diegod.raftbbs.core.resources.imported_images import built_by
 from diegod.raftbbs.core.tasks.rows import (
     clear_placement,
     completed,
@@ -89,6 +90,9 @@ def complete(view: View, command: c.CompleteTask, context: CommandContext) -> De
     task.exit_status = command.exit_status
     task.result = shortened(command.result, limits.RESULT_BYTES_MAX)
     if not (command.failed or command.outcome_unknown):
+        if image := built_by(view, task, command, context):
+            task.built_image = command.built_image
+            return completed(context, task)._replace(records=(image,))
         return completed(context, task)
     return failed(
         context,

@@ -1,0 +1,1 @@
+"""Task features for builds: output images and cache mounts."""

@@ -1,0 +1,69 @@
+"""Implements `interfaces.Builds` with the output directories and the caches on a cell's disk."""
+
+import asyncio
+from collections.abc import Collection, Mapping
+from pathlib import Path
+
+from diegod.cellruntime.builds.caches import CacheLimits, TaskCaches
+from diegod.cellruntime.builds.outputs import TaskOutputs
+from diegod.cellruntime.builds.trash import Trash
+from diegod.cellruntime.core.container_record import BuiltImage
+from diegod.cellruntime.core.work import ContainerWork
+from diegod.cellruntime.images.kept_images import ImportedImageStore
+from diegod.cellruntime.images.store import ImageStore
+from diegod.cellruntime.interfaces import RunBlocking
+from diegod.cellruntime.process_backend.processes import boot_id
+from diegod.cellruntime.volumes.folders import VolumeDirectory
+from diegod.contracts.backend import BackendError
+from diegod.contracts.volume import VolumeError
+from diegod.models.definitions.built_images import builds_image
+from diegod.world import Clock
+
+
+class CellBuilds:
+    def __init__(
+        self,
+        directory: Path,
+        images: ImageStore,
+        imported: ImportedImageStore,
+        clock: Clock,
+        run_blocking: RunBlocking,
+    ) -> None:
+        self._trash = trash = Trash(directory / "trash")
+        self._outputs = TaskOutputs(directory / "outputs", trash, images, imported, run_blocking)
+        self._caches = TaskCaches(directory / "caches", trash, clock, boot_id(), CacheLimits())
+
+    def open(self, handles: Collection[str]) -> None:
+        self._outputs.open(handles)
+        self._caches.open(handles)
+
+    async def prepare(self, work: ContainerWork) -> None:
+        if builds_image(work.definition):
+            await self._outputs.prepare(work.handle, work.definition)
+        await self._caches.acquire(work)
+
+    def directories(self, work: ContainerWork) -> Mapping[str, VolumeDirectory]:
+        found = dict(self._caches.directories(work))
+        if builds_image(work.definition):
+            output = self._outputs.output_directory(work.handle)
+            found[work.definition.output_image.directory] = VolumeDirectory(output, False, "")
+        return found
+
+    async def store_image(self, handle: str) -> BuiltImage:
+        return await self._outputs.store(handle)
+
+    async def written_mb(self, handle: str) -> int:
+        try:
+            return await self._outputs.written_mb(handle) + await self._caches.excess_mb(handle)
+        except VolumeError as error:
+            raise BackendError(str(error)) from None
+
+    async def release(self, handle: str) -> None:
+        self._caches.release(handle)
+        await self._outputs.release(handle)
+
+    async def free_space(self, wanted_bytes: int) -> None:
+        await self._caches.free_space(wanted_bytes)
+
+    async def keep_cleaning(self) -> None:
+        await asyncio.gather(self._trash.keep_emptying(), self._caches.keep_trimming())

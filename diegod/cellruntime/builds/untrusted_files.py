@@ -1,0 +1,75 @@
+"""Opens and copies files that a container wrote, without following links. Blocking."""
+
+import os
+import stat
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+from diegod.cellruntime.images.image_copies import require_disk_space
+from diegod.cellruntime.images.kept_images import PIECE_BYTES
+from diegod.cellruntime.images.manifest import InvalidImageError
+
+_CHECK_DISK_EVERY_BYTES = 32 << 20
+
+
+@dataclass
+class WriteBudget:
+    """Limits the bytes that are stored for one image, and stops a thread that is cancelled."""
+
+    directory: Path
+    size_mb_max: int
+    cancelled: threading.Event
+    _spent: int = 0
+    _checked: int = 0
+
+    def spend(self, size: int) -> None:
+        """Call this before writing. Raises InvalidImageError or ImageAttemptError."""
+        self._spent += size
+        if self._spent > self.size_mb_max << 20:
+            raise InvalidImageError(
+                f"the output is larger than {self.size_mb_max} MB: remove files, or raise disk_mb"
+            )
+        if self._spent > self._checked:
+            require_disk_space(self.directory, size)
+            self._checked = self._spent + _CHECK_DISK_EVERY_BYTES
+        self.check_cancelled()
+
+    def check_cancelled(self) -> None:
+        if self.cancelled.is_set():
+            raise InterruptedError("the task was cancelled")
+
+
+@contextmanager
+def open_directory(name: str | Path, parent: int | None = None) -> Iterator[int]:
+    descriptor = os.open(name, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=parent)
+    try:
+        yield descriptor
+    finally:
+        os.close(descriptor)
+
+
+@contextmanager
+def open_file(name: str, parent: int) -> Iterator[int]:
+    """The caller has seen a regular file there. If that was replaced, this still cannot block."""
+    descriptor = os.open(name, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK, dir_fd=parent)
+    try:
+        if not stat.S_ISREG(os.fstat(descriptor).st_mode):
+            raise InvalidImageError(f"{name!r} is not a regular file")
+        yield descriptor
+    finally:
+        os.close(descriptor)
+
+
+def read_exactly(descriptor: int, size: int, budget: WriteBudget) -> Iterator[bytes]:
+    """The holes of a sparse file count as data."""
+    budget.spend(size)
+    while size:
+        budget.check_cancelled()
+        piece = os.read(descriptor, min(size, PIECE_BYTES))
+        if not piece:
+            raise InvalidImageError("a file was truncated while it was read")
+        size -= len(piece)
+        yield piece

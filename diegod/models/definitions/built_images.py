@@ -1,0 +1,49 @@
+"""The references and manifest annotations of built images, which belong to one domain. Pure.
+
+    docker://diegod.invalid/DOMAIN/APP:ARCHITECTURE@sha256:DIGEST
+
+No registry can have that host. The path is only for display, and the tag restricts placement. The
+manifest names the domain, so the digest covers it and every cell can check it.
+"""
+
+import re
+from typing import TypeGuard
+
+from diegod.models.definitions.image_reference import RegistryImage, registry_image
+from diegod.v1.definition_pb2 import TaskDefinition
+
+HOST = "diegod.invalid"
+PREFIX = f"docker://{HOST}/"
+DOMAIN_ANNOTATION = "diegod.domain"
+#: How many of the first layers are those of a base image, which cells unpack only once.
+BASE_LAYERS_ANNOTATION = "diegod.base-layers"
+
+_COMPONENT_CHARS_MAX = 100
+#: Architecture of an image -> the values of `Cell.arch` for it, where they differ.
+_CELL_ARCHITECTURES = {"arm": "armv6l, armv7l", "386": "i386, i686", "loong64": "loongarch64"}
+
+
+def builds_image(definition: object) -> TypeGuard[TaskDefinition]:
+    return isinstance(definition, TaskDefinition) and definition.HasField("output_image")
+
+
+def built_rootfs(domain: str, app: str, architecture: str, digest: str) -> str:
+    tag = f":{_component(architecture)}" if architecture else ""
+    return f"{PREFIX}{_component(domain)}/{_component(app)}{tag}@{digest}"
+
+
+def built_reference(rootfs: str) -> RegistryImage | None:
+    """Return the parts of a rootfs if it refers to a built image."""
+    return registry_image(rootfs) if rootfs.startswith(PREFIX) else None
+
+
+def platform_constraints(rootfs: str) -> list[str]:
+    """Return the placement constraints that a built image implies."""
+    image = built_reference(rootfs)
+    if image is None or not image.tag:
+        return []
+    return ["os = linux", f"arch in {_CELL_ARCHITECTURES.get(image.tag, image.tag)}"]
+
+
+def _component(name: str) -> str:
+    return "-".join(re.findall("[a-z0-9]+", name.lower()[:_COMPONENT_CHARS_MAX])) or "image"
