@@ -1,10 +1,9 @@
 """Turns a builder's plan into the definition of its staging task, which runs `scripts/`."""
 
-import shlex
 from collections.abc import Iterator, Mapping
-from importlib.resources import files
 
 from diegod.builders.base_images import plan_images
+from diegod.builders.shell_scripts import read_script, shell_assignments
 from diegod.contracts.builder import APP_DIRECTORY, BuildPlan
 from diegod.models.limits import DAY_MS, MINUTE_MS
 from diegod.v1 import definition_pb2 as d
@@ -48,22 +47,28 @@ def staging_task(
         "clear_cache": "yes" if clear_cache else "",
         **_secret_parameters(build, config),
     }
+    task = build_task(app, domain, source_layer, build, preferred_cell_id)
+    task.rootfs = build_image
+    task.action.run.CopyFrom(
+        d.RunAction(path="/bin/sh", args=["/diegod/scripts/stage.sh"], dir="/", user="0:0")
+    )
+    task.environment_variables.update(_variables(build, config))
+    task.secrets.extend(build.secrets)
+    task.volume_mounts.add(path="/diegod/cache", cache=f"build-{app}")
+    task.volume_mounted_files.extend(_script_files(plan, parameters))
+    task.output_image.CopyFrom(_output(plan, "" if run_image == build_image else run_image))
+    return task
+
+
+def build_task(
+    app: str, domain: str, source_layer: str, build: BuildConfig, preferred_cell_id: str
+) -> d.TaskDefinition:
+    """Return the fields that all builds share: the source, the limits and the low priority."""
     task = d.TaskDefinition(
         domain=domain,
         app=app,
         annotation="staging",
-        rootfs=build_image,
-        action=d.Action(
-            run=d.RunAction(path="/bin/sh", args=["/diegod/scripts/stage.sh"], dir="/", user="0:0")
-        ),
-        environment_variables=_variables(build, config),
-        secrets=build.secrets,
-        volume_mounts=[
-            d.VolumeMount(path="/diegod/source", layer=source_layer, read_only=True),
-            d.VolumeMount(path="/diegod/cache", cache=f"build-{app}"),
-        ],
-        volume_mounted_files=_script_files(plan, parameters),
-        output_image=_output(plan, "" if run_image == build_image else run_image),
+        volume_mounts=[d.VolumeMount(path="/diegod/source", layer=source_layer, read_only=True)],
         memory_mb=build.memory_mb if build.HasField("memory_mb") else DEFAULT_MEMORY_MB,
         disk_mb=_DISK_MB,
         cpu_weight=_LOW,
@@ -101,17 +106,11 @@ def _secret_parameters(build: BuildConfig, config: AppConfig) -> dict[str, str]:
 
 
 def _script_files(plan: BuildPlan, parameters: Mapping[str, str]) -> Iterator[d.MountedFile]:
-    directory = files("diegod.builders").joinpath("scripts")
-    contents = {name: directory.joinpath(name).read_text("utf-8") for name in _SCRIPTS}
+    contents = {name: read_script(f"scripts/{name}") for name in _SCRIPTS}
     contents["parameters.sh"] = shell_assignments(parameters)
     contents["plan.sh"] = plan.script
     for name, content in contents.items():
         yield d.MountedFile(path=f"/diegod/scripts/{name}", content=content)
-
-
-def shell_assignments(values: Mapping[str, str]) -> str:
-    """Return shell code that sets a variable for each value."""
-    return "".join(f"{name}={shlex.quote(value)}\n" for name, value in values.items())
 
 
 def _output(plan: BuildPlan, base: str) -> d.ImageOutput:

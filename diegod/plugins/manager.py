@@ -16,8 +16,8 @@ from diegod.plugins import hookspecs
 from diegod.plugins.registry import (
     PluginEntry,
     Plugins,
+    PluginSource,
     PluginState,
-    Source,
     judged,
     registry,
 )
@@ -73,7 +73,9 @@ def _loaded(manager: pluggy.PluginManager, entry_point: EntryPoint) -> Iterable[
     return _offers(manager, plugin, _with_file(source, plugin))
 
 
-def _offers(manager: pluggy.PluginManager, plugin: object, source: Source) -> Iterable[PluginEntry]:
+def _offers(
+    manager: pluggy.PluginManager, plugin: object, source: PluginSource
+) -> Iterable[PluginEntry]:
     """Return one validated entry for each record that the plugin provides."""
     name = _name(plugin)
     try:
@@ -101,7 +103,7 @@ def _records(manager: pluggy.PluginManager, plugin: object) -> Iterator[object]:
             yield from answer
 
 
-def _broken(name: str, source: Source, reason: str) -> PluginEntry:
+def _broken(name: str, source: PluginSource, reason: str) -> PluginEntry:
     return PluginEntry("plugin", name, source, PluginState.BROKEN, reason)
 
 
@@ -110,20 +112,20 @@ def _one_line(error: BaseException) -> str:
     return f"{type(error).__name__}: {error}".splitlines()[0]
 
 
-def _source(entry_point: EntryPoint) -> Source:
+def _source(entry_point: EntryPoint) -> PluginSource:
     """Describe an entry point's distribution without importing it."""
     distribution = entry_point.dist
     if distribution is None:
-        return Source(entry_point.value, "", "")
-    return Source(distribution.name, distribution.version, "")
+        return PluginSource(entry_point.value, "", "")
+    return PluginSource(distribution.name, distribution.version, "")
 
 
-def _with_file(source: Source, plugin: object) -> Source:
-    return Source(source.distribution, source.version, _file(plugin))
+def _with_file(source: PluginSource, plugin: object) -> PluginSource:
+    return PluginSource(source.distribution, source.version, _file(plugin))
 
 
-def _built_in(plugin: object) -> Source:
-    return Source("diegod", diegod.__version__, _file(plugin), built_in=True)
+def _built_in(plugin: object) -> PluginSource:
+    return PluginSource("diegod", diegod.__version__, _file(plugin), built_in=True)
 
 
 def _file(plugin: object) -> str:

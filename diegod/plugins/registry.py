@@ -61,7 +61,7 @@ _STATE_WORDS = {PluginState.REFUSED: "rejected"}
 
 
 @dataclass(frozen=True)
-class Source:
+class PluginSource:
     """The distribution and file that provide a plugin."""
 
     distribution: str
@@ -79,7 +79,7 @@ class PluginEntry:
 
     kind: str  # a value of KINDS, or "plugin" if it failed before its kind was known
     name: str
-    source: Source
+    source: PluginSource
     state: PluginState
     reason: str = ""  # why it cannot be used; "" if READY
     record: PluginRecord | None = None  # set if and only if READY or UNAVAILABLE
@@ -139,7 +139,7 @@ def name_of_check(check: "Check") -> str:
     return check.plugin_check.name if kind == "plugin_check" else kind.removesuffix("_check")
 
 
-def judged(record: object, source: Source, platform: str) -> PluginEntry:
+def judged(record: object, source: PluginSource, platform: str) -> PluginEntry:
     """Validate one record on its own, and return its registry entry."""
     kind = KINDS.get(type(record))  # type: ignore[arg-type]  # a hook may return anything
     if kind is None:
@@ -185,7 +185,7 @@ def without_duplicates(entries: Iterable[PluginEntry]) -> Iterator[PluginEntry]:
     choice would depend on the order in which distributions are discovered.
     """
     entries = list(entries)
-    claims: dict[tuple[str, str], list[Source]] = {}
+    claims: dict[tuple[str, str], list[PluginSource]] = {}
     for entry in entries:
         if entry.record is not None:
             claims.setdefault((entry.kind, entry.name), []).append(entry.source)
@@ -198,7 +198,7 @@ def without_duplicates(entries: Iterable[PluginEntry]) -> Iterator[PluginEntry]:
             yield replace(entry, state=PluginState.REFUSED, reason=reason, record=None)
 
 
-def _conflict(entry: PluginEntry, rivals: Sequence[Source]) -> str:
+def _conflict(entry: PluginEntry, rivals: Sequence[PluginSource]) -> str:
     names = list(dict.fromkeys(str(rival) for rival in rivals))
     if len(names) == 1:
         return f"{names[0]} provides two {entry.kind} plugins named {entry.name}"

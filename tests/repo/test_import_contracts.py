@@ -32,6 +32,7 @@ VIOLATIONS = (
     ("diegod/cli/__init__.py", "import ruamel.yaml", "One door: ruamel.yaml"),
     ("diegod/scheduler/__init__.py", "import cronsim", "One door: cronsim"),
     ("diegod/router/__init__.py", "import idna", "Only diegod.models.network.host_names"),
+    ("diegod/node/__init__.py", "import packaging", "Only diegod.builders.python.versions"),
     ("diegod/node/__init__.py", "import pluggy", "One door: pluggy"),
     ("diegod/raftbbs/__init__.py", "import numpy", "Two doors: numpy"),
     ("diegod/cellruntime/__init__.py", "import grpc", "One door: gRPC"),

@@ -1,7 +1,11 @@
 """Plans the build of a Node.js server."""
 
-from diegod.builders.node.project import assignments, read_project, script_text
+from collections.abc import Mapping
+from typing import ClassVar
+
+from diegod.builders.node.project import read_project
 from diegod.builders.node.start_command import detect_start, dev_tool_at_run_time
+from diegod.builders.shell_scripts import read_script, shell_assignments
 from diegod.contracts.builder import APP_DIRECTORY, BuildPlan, Detection, Source
 
 #: The directory of the image that has the package manager and its wrappers.
@@ -9,6 +13,13 @@ _TOOLS = "/opt/diegod/node"
 
 
 class NodeBuilder:
+    example: ClassVar[Mapping[str, str]] = {
+        "package.json": '{"scripts": {"start": "node server.js"}, "engines": {"node": ">=22"}}',
+        "package-lock.json": "{}",
+        ".nvmrc": "24\n",
+        "Procfile": "web: npm start\n",
+    }
+
     def detect(self, source: Source) -> Detection | None:
         return Detection("package.json", priority=20) if "package.json" in source.paths() else None
 
@@ -29,14 +40,14 @@ class NodeBuilder:
         variables = {
             "tools": _TOOLS,
             "retain_dev": "1" if dev_tool else "",
-            "run_script_js": script_text("node", "run_script.cjs"),
+            "run_script_js": read_script("node/run_script.cjs"),
         }
         return BuildPlan(
             summary=project.summary,
             build_image=project.image,
             script=project.install_functions()
-            + assignments(variables)
-            + script_text("node", "server.sh"),
+            + shell_assignments(variables)
+            + read_script("node/server.sh"),
             environment={
                 "NODE_ENV": "production",
                 "HOST": "0.0.0.0",  # noqa: S104 - Astro and others listen on localhost otherwise

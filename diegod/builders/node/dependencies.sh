@@ -64,7 +64,7 @@ install_manager() {
 prepare_node() {
   export NODE_ENV="${NODE_ENV:-production}"
   choose_manager
-  description=$(node -e "$inspect_js" -- "$spec" "$1" "${DIEGOD_BASE_IMAGE:-}" "$(cat /etc/os-release Aptfile 2>/dev/null)")
+  description=$(node -e "$inspect_js" -- "$spec" "$1" "$DIEGOD_BASE_ID")
   eval "$description"
   configure_registry
   export npm_config_cache="$cache/npm" npm_config_logs_max=0 npm_config_update_notifier=false \

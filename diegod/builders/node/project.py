@@ -1,13 +1,11 @@
 """Describes a Node.js project, and renders the script that installs and builds it."""
 
-import shlex
-from collections.abc import Mapping
 from dataclasses import dataclass
-from importlib.resources import files
 
 from diegod.builders.node.node_version import choose_node_tag
 from diegod.builders.node.package_json import Package, read_package
 from diegod.builders.node.package_managers import PackageManager, choose_package_manager
+from diegod.builders.shell_scripts import read_script, shell_assignments
 from diegod.contracts.builder import BaseImage, Source
 
 
@@ -24,15 +22,15 @@ class Project:
 
     def install_functions(self) -> str:
         """Return shell code that defines the functions of dependencies.sh for this project."""
-        return assignments(
+        return shell_assignments(
             {
                 "manager": self.manager.name,
                 "manager_version": self.manager.version,
                 "lock_file": self.manager.lock_file,
                 "build_script": self.package.build_script,
-                "inspect_js": script_text("node", "inspect.cjs"),
+                "inspect_js": read_script("node/inspect.cjs"),
             }
-        ) + script_text("node", "dependencies.sh")
+        ) + read_script("node/dependencies.sh")
 
 
 def read_project(source: Source) -> Project:
@@ -40,11 +38,3 @@ def read_project(source: Source) -> Project:
     tag, version_notes = choose_node_tag(source, package)
     manager, manager_notes = choose_package_manager(source, package)
     return Project(package, manager, BaseImage("node", tag), version_notes + manager_notes)
-
-
-def assignments(variables: Mapping[str, str]) -> str:
-    return "".join(f"{name}={shlex.quote(value)}\n" for name, value in variables.items())
-
-
-def script_text(builder: str, name: str) -> str:
-    return files(f"diegod.builders.{builder}").joinpath(name).read_text(encoding="utf-8")

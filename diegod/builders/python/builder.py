@@ -3,7 +3,6 @@
 import hashlib
 import re
 from collections.abc import Iterator, Mapping
-from importlib.resources import files
 from typing import ClassVar
 
 from diegod.builders.python import django_settings
@@ -11,7 +10,7 @@ from diegod.builders.python.dependencies import Dependencies, editable_layout, f
 from diegod.builders.python.pyproject import Pyproject
 from diegod.builders.python.start_command import django_package, readable_text, start_command
 from diegod.builders.python.versions import python_version
-from diegod.builders.staging import shell_assignments
+from diegod.builders.shell_scripts import read_script, shell_assignments
 from diegod.contracts.builder import BaseImage, BuildPlan, Detection, Source
 
 _DEPENDENCY_FILES = ("uv.lock", "poetry.lock", "requirements.txt", "Pipfile", "setup.py")
@@ -63,7 +62,7 @@ class PythonBuilder:
         notes = list(_dependency_notes(source, dependencies, server))
         if is_django:
             notes += django_settings.django_advice(settings, _has_release_command(source, procfile))
-        script = files("diegod.builders.python").joinpath("install.sh").read_text("utf-8")
+        script = read_script("python/install.sh")
         parameters = {
             **_install_parameters(source, project, dependencies, script),
             "version": version.number,

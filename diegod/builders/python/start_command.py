@@ -9,6 +9,7 @@ _GUNICORN = "gunicorn {} --bind 0.0.0.0:$PORT"
 _UVICORN = "uvicorn {} --host 0.0.0.0 --port $PORT"
 _MODULES = ("main", "app", "wsgi", "asgi", "server", "application", "api", "__init__")
 _ENTRY = re.compile(rf"(src/)?([A-Za-z_]\w*/)?({'|'.join(_MODULES)})\.py", re.ASCII)
+_OTHER_MODULE = re.compile(r"(?!test|conftest)[A-Za-z]\w*\.py", re.ASCII)
 _INSTANCE = re.compile(
     r"^(\w+) *(?::[^=\n]+)?= *(?:\w+\.)?(Flask|FastAPI|Starlette|Quart|create_app)\(", re.M | re.A
 )
@@ -54,7 +55,9 @@ def start_command(source: Source) -> StartCommand | None:
     for path in ("main.py", "app.py", "server.py"):
         if path in source.paths():
             return StartCommand(f"python {path}", path)
-    return None
+    others = filter(_OTHER_MODULE.fullmatch, source.paths())
+    apps = [found for path in others if (found := _framework(source, path))]
+    return apps[0] if len(apps) == 1 else None
 
 
 def _django(source: Source, package: str) -> StartCommand | None:
@@ -76,10 +79,19 @@ def _framework(source: Source, path: str) -> StartCommand | None:
         return None
     module = path.removeprefix("src/")[:-3].removesuffix("/__init__").replace("/", ".")
     target, in_src = f"{module}:{match[1]}", path.startswith("src/")
-    if _ASGI.search(text):
+    if _is_asgi(source, text):
         options = ("" if instance else " --factory") + (" --app-dir src" if in_src else "")
         return StartCommand(_UVICORN.format(target) + options, path, "uvicorn")
     if not instance and "flask" not in text.lower():
         return None
     command = _GUNICORN.format(target if instance else f"'{target}()'")
     return StartCommand(command + (" --pythonpath src" if in_src else ""), path, "gunicorn")
+
+
+def _is_asgi(source: Source, module_text: str) -> bool:
+    """A module that only calls a factory does not import its framework."""
+    if _ASGI.search(module_text):
+        return True
+    listed = "\n".join(readable_text(source, p) for p in ("requirements.txt", "pyproject.toml"))
+    names = set(re.findall(r"\b(fastapi|starlette|quart|flask)\b", listed.lower()))
+    return bool(names) and "flask" not in names and "flask" not in module_text

@@ -11,7 +11,8 @@ from diegod.models.hints.invisible_characters import in_one_line
 
 #: The versions that a range can select, in order of preference. The first is the default.
 _PREFERRED = ("3.13", "3.14", "3.12", "3.11", "3.10", "3.9", "3.8", "3.15")
-_PIN = re.compile(r"(?:c?python[-@]?)?(3\.[0-9]{1,2}(?:\.[0-9]{1,3})?)")
+_PIN = re.compile(r"(?:c?python[-@]?)?(3\.[0-9]{1,2}(?:\.[0-9]{1,3})?)(?:\.x)?")
+_CLAUSE = re.compile(r"(?:[<>=!~^]+\s*)?[^\s,]+")
 
 
 @dataclass(frozen=True)
@@ -26,14 +27,16 @@ def python_version(source: Source, project: Pyproject) -> PythonVersion:
     )
     ranges = _ranges(required)
     shown = in_one_line(required, 60)
+    patches = re.findall(r"3\.[0-9]{1,2}\.[0-9]{1,3}", required)
     if pinned := _pinned(source):
-        if not _allows(ranges, pinned.number):
-            raise BuildError(
-                f"{pinned.origin} selects Python {pinned.number}, but pyproject.toml requires "
-                f"{shown}. Change one of them"
-            )
-        return pinned
-    for number in (*_PREFERRED, *re.findall(r"3\.[0-9]{1,2}\.[0-9]{1,3}", required)):
+        for number in (pinned.number, *patches):
+            if f"{number}.".startswith(f"{pinned.number}.") and _allows(ranges, number):
+                return PythonVersion(number, pinned.origin)
+        raise BuildError(
+            f"{pinned.origin} selects Python {pinned.number}, but pyproject.toml requires "
+            f"{shown}. Change one of them"
+        )
+    for number in (*_PREFERRED, *patches):
         if _allows(ranges, number):
             return PythonVersion(number, "pyproject.toml" if required else "")
     raise BuildError(
@@ -66,7 +69,7 @@ def _ranges(required: str) -> list[SpecifierSet]:
     """Parse a PEP 440 range, or Poetry's syntax with ^, ~, * and alternatives."""
     try:
         return [
-            SpecifierSet(",".join(map(_standard, re.findall(r"[<>=!~^]*\s*[^\s,]+", alternative))))
+            SpecifierSet(",".join(map(_standard, _CLAUSE.findall(alternative))))
             for alternative in re.split(r"\|\|?", required)
         ]
     except ValueError:

@@ -48,13 +48,16 @@ build_with_secrets() {
     sh "$scripts/build.sh"
     built=$?
     in_cache=$(files_with_secrets "$cache") || fail "cannot search the cache for secrets"
-    if [ -n "$in_cache" ]; then empty_cache; fi
+    if [ -n "$in_cache" ]; then
+        empty_cache
+        echo "warning: the cache was emptied, because these files contained a build secret:"
+        printf '%s\n' "$in_cache" | sed -n "1,20s|^\\.|  $cache|p"
+    fi
     rm -f "$cache/unchecked"
     [ "$built" = 0 ] || exit "$built"
     in_image=$(files_with_secrets /diegod/image) || fail "cannot search the image for secrets"
-    [ -n "$in_image$in_cache" ] || exit 0
+    [ -n "$in_image" ] || exit 0
     printf '%s\n' "$in_image" | sed -n '1,20s|^\.|A build secret is in the image, in |p'
-    printf '%s\n' "$in_cache" | sed -n "1,20s|^\\.|A build secret is in the cache, in $cache|p"
     fail "the image was discarded, because these files contain a build secret." \
         "Change the build so that it does not store the secret, or pass a public value as a variable"
 }

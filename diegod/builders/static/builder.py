@@ -1,8 +1,12 @@
 """Plans the build of a static site, from plain files or from the output of a Node.js build."""
 
+from collections.abc import Mapping
+from typing import ClassVar
+
 from diegod.builders.node.package_json import read_package
-from diegod.builders.node.project import assignments, read_project, script_text
+from diegod.builders.node.project import read_project
 from diegod.builders.node.start_command import INDEX_FILES, is_static_site
+from diegod.builders.shell_scripts import read_script, shell_assignments
 from diegod.builders.static.staticfile import read_staticfile
 from diegod.contracts.builder import (
     APP_DIRECTORY,
@@ -18,6 +22,12 @@ _OUTPUT = ".diegod-site"
 
 
 class StaticBuilder:
+    example: ClassVar[Mapping[str, str]] = {
+        "index.html": "<h1>Hello</h1>\n",
+        "package.json": '{"scripts": {"build": "vite build"}, "devDependencies": {"vite": "7"}}',
+        "Staticfile": "root: dist\n",
+    }
+
     def detect(self, source: Source) -> Detection | None:
         paths = source.paths()
         if "Staticfile" in paths:
@@ -44,18 +54,18 @@ class StaticBuilder:
             "source_root": "." if "index.html" in paths else source_root,
             "pushstate": settings.pushstate,
             "output": _OUTPUT,
-            "nginx_conf": script_text("static", "nginx.conf"),
-            "start_sh": script_text("static", "start.sh"),
+            "nginx_conf": read_script("static/nginx.conf"),
+            "start_sh": read_script("static/start.sh"),
         }
-        build = project.install_functions() + script_text("static", "build.sh") if project else ""
+        build = project.install_functions() + read_script("static/build.sh") if project else ""
         return BuildPlan(
             summary="Static site" + (f", built by {project.summary}" if project else ""),
             build_image=project.image if project else _NGINX,
             run_image=_NGINX,
-            script=assignments(variables)
+            script=shell_assignments(variables)
             + "site=$PWD/$output\n"
             + build
-            + script_text("static", "publish.sh"),
+            + read_script("static/publish.sh"),
             output_directory=_OUTPUT,
             processes={"web": f"{APP_DIRECTORY}/start"},
             notes=[*settings.notes, *(project.notes if project else ())],

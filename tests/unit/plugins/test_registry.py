@@ -4,11 +4,11 @@ import pytest
 
 from diegod.cellruntime.checks.tcp import make_tcp_check
 from diegod.contracts.check import HealthCheck
-from diegod.plugins.registry import Plugins, PluginState, Source, judged, registry
+from diegod.plugins.registry import Plugins, PluginSource, PluginState, judged, registry
 from diegod.plugins.types import BackendPlugin, CheckPlugin
 from diegod.v1.definition_pb2 import Check, CommandCheck, PluginCheck, TcpCheck
 
-ACME = Source("acme", "1.0", "/site/acme.py")
+ACME = PluginSource("acme", "1.0", "/site/acme.py")
 
 
 def backend(name: str = "acme", **fields: object) -> BackendPlugin:

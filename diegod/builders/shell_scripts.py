@@ -1,0 +1,15 @@
+"""Reads the scripts of the builders, and passes parameters to them."""
+
+import shlex
+from collections.abc import Mapping
+from importlib.resources import files
+
+
+def read_script(path: str) -> str:
+    """`path` is relative to this package."""
+    return files("diegod.builders").joinpath(path).read_text("utf-8")
+
+
+def shell_assignments(values: Mapping[str, str]) -> str:
+    """Return shell code that sets a variable for each value."""
+    return "".join(f"{name}={shlex.quote(value)}\n" for name, value in values.items())

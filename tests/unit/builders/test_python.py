@@ -1,0 +1,98 @@
+"""The Python builder's choice of version, tool, cache key and start command."""
+
+import pytest
+
+from diegod.builders.python.dependencies import editable_layout, find_dependencies
+from diegod.builders.python.pyproject import Pyproject
+from diegod.contracts.builder import BuildError
+from diegod.testing.memory_source import MemorySource
+from tests.unit.builders.plans import FLASK, Files, plan_build
+
+FASTAPI = "from fastapi import FastAPI\napi: FastAPI = FastAPI()\n"
+MANAGE = {"manage.py": "os.environ.setdefault('DJANGO_SETTINGS_MODULE', 'shop.settings.prod')"}
+
+
+def requiring(versions: str) -> Files:
+    return {"pyproject.toml": f'[project]\nrequires-python = "{versions}"'}
+
+
+@pytest.mark.parametrize(
+    ("files", "summary"),
+    [
+        ({}, "3.13 with pip"),
+        ({".python-version": "\ufeff# pinned\r\n3.12\r\n3.11"}, "3.12 with pip"),
+        ({"runtime.txt": "python-3.11.9"}, "3.11.9 with pip"),
+        ({"runtime.txt": "python-3.11.x"}, "3.11 with pip"),
+        (requiring(">=3.9"), "3.13 with pip"),
+        (requiring(">= 3.9, < 3.12"), "3.11 with pip"),
+        (requiring("~=3.12.2"), "3.12 with pip"),
+        (requiring("==3.12.2"), "3.12.2 with pip"),
+        ({**requiring("==3.12.2"), ".python-version": "3.12"}, "3.12.2 with pip"),
+        ({**requiring(">=3.14"), "uv.lock": "", "requirements.txt": ""}, "3.14 with uv"),
+        ({**requiring("^3.10"), "poetry.lock": ""}, "3.13 with Poetry"),
+        ({"pyproject.toml": 'tool.poetry.dependencies.python = "~2.7||~3.9"'}, "3.9 with Poetry"),
+    ],
+)
+def test_version_and_tool(files: Files, summary: str) -> None:
+    plan = plan_build(files, "python")
+    assert plan.summary == f"Python {summary}"
+    assert plan.build_image.version == summary.partition(" ")[0]
+
+
+@pytest.mark.parametrize(
+    ("files", "place"),
+    [
+        ({".python-version": "pypy3.10"}, ".python-version"),
+        ({".python-version": "3.9", **requiring(">=3.12")}, ".python-version"),
+        (requiring("<3"), "pyproject.toml"),
+        (requiring("new"), "pyproject.toml"),
+        ({"pyproject.toml": "[project"}, "pyproject.toml"),
+        ({"pyproject.toml": "project.dependencies = [1]"}, "pyproject.toml"),
+        ({"requirements.txt": "six\n-r base.txt"}, "requirements.txt:2"),
+        ({"uv.lock": ""}, "uv.lock"),
+        ({"Pipfile": ""}, "Pipfile"),
+    ],
+)
+def test_an_error_names_its_file(files: Files, place: str) -> None:
+    with pytest.raises(BuildError, match=f"^{place}"):
+        plan_build(files, "python")
+
+
+@pytest.mark.parametrize(
+    ("files", "start"),
+    [
+        ({**MANAGE, "a/wsgi.py": "", "shop/wsgi.py": ""}, "gunicorn shop.wsgi:application "),
+        ({**MANAGE, "shop/asgi.py": ""}, "uvicorn shop.asgi:application "),
+        ({"main.py": "", "app.py": FLASK}, "gunicorn app:app "),
+        ({"hello.py": FLASK}, "gunicorn hello:app "),
+        ({"blog/__init__.py": "import flask\ndef create_app():"}, "gunicorn 'blog:create_app()' "),
+        ({"app/main.py": FASTAPI}, "uvicorn app.main:api "),
+        ({"main.py": "app = create_app()", "requirements.txt": "fastapi"}, "uvicorn main:app "),
+        ({"main.py": "", "tests/app.py": FLASK}, "python main.py"),
+    ],
+)
+def test_start_command(files: Files, start: str) -> None:
+    assert plan_build(files).processes["web"].startswith(start)
+
+
+def test_included_files_and_local_packages_are_inputs_of_the_cache() -> None:
+    source = MemorySource(
+        {
+            "requirements.txt": "-r deps/a.txt\n./lib[x]\nvendor/b.whl\n-e ./own\nsix # a/b",
+            "deps/a.txt": "-c ../requirements.txt\n--find-links wheels",
+        }
+    )
+    found = find_dependencies(source, Pyproject(source))
+    assert found.inputs == {"requirements.txt", "deps/a.txt", "./lib", "vendor/b.whl", "wheels"}
+    assert found.editable == {"own/"}
+
+
+def test_an_editable_package_with_a_build_step_is_never_reused() -> None:
+    source = MemorySource({"setup.py": ""})
+    assert editable_layout(source, find_dependencies(source, Pyproject(source))) is None
+
+
+def test_django_development_settings_are_reported() -> None:
+    notes = " ".join(plan_build({**MANAGE, "shop/settings.py": "DEBUG = True"}, "python").notes)
+    assert "DEBUG" in notes
+    assert "release: python manage.py migrate" in notes

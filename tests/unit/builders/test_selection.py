@@ -1,0 +1,107 @@
+"""Detection of the builder, and the Aptfile and Staticfile."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+import pytest
+
+from diegod.builders import builtin
+from diegod.builders.selection import choose_builder
+from diegod.contracts.builder import BaseImage, BuildError, BuildPlan, Detection, Source
+from diegod.plugins import BuilderPlugin, hookimpl, load_plugins
+from diegod.testing.memory_source import MemorySource
+from tests.unit.builders.plans import FLASK, Files, chosen_builder, package_json, plan_build
+
+VITE = package_json(scripts={"build": "vite build"}, devDependencies={"vite": "7"})
+EXPRESS = package_json(scripts={"start": "node bin/www"}, dependencies={"express": "5"})
+NEXT = package_json(scripts={"build": "next build", "start": "next start"})
+PAGE = {"index.html": ""}
+
+
+@pytest.mark.parametrize(
+    ("files", "builder"),
+    [
+        ({"requirements.txt": ""}, "python"),
+        ({"pyproject.toml": "[project]"}, "python"),
+        ({"main.py": "", **PAGE}, "python"),
+        ({"app.py": FLASK, **VITE}, "python"),
+        ({"requirements.txt": "", "Procfile": "web: python x.py", **EXPRESS}, "python"),
+        ({"requirements.txt": "mkdocs", **EXPRESS}, "node"),
+        ({"app.py": FLASK, "Procfile": "web: npm start", **EXPRESS}, "node"),
+        ({"public/index.html": "", **EXPRESS}, "node"),
+        ({"server.js": "", **VITE}, "node"),
+        ({"Procfile": "web: vite preview", **VITE}, "node"),
+        (NEXT, "node"),
+        ({"next.config.js": "module.exports = { output: 'export' }", **NEXT}, "static"),
+        (VITE, "static"),
+        ({"pyproject.toml": "[tool.ruff]", **PAGE}, "static"),
+        ({"Staticfile": "", "app.py": FLASK}, "static"),
+        ({**package_json(scripts={"start": "ng serve", "build": "ng build"}), **PAGE}, "static"),
+    ],
+)
+def test_detection(files: Files, builder: str) -> None:
+    assert chosen_builder(files) == builder
+
+
+def test_an_undetected_source_gets_the_list_of_expected_files() -> None:
+    with pytest.raises(BuildError, match=r"(?s)requirements\.txt.*--builder"):
+        plan_build({"README.md": ""})
+
+
+def test_a_second_match_is_reported() -> None:
+    assert any("--builder node" in note for note in plan_build({"app.py": FLASK, **EXPRESS}).notes)
+
+
+def test_an_unknown_builder_is_rejected() -> None:
+    with pytest.raises(BuildError, match="python"):
+        plan_build(PAGE, "pyton")
+
+
+def test_the_aptfile_lists_packages() -> None:
+    plan = plan_build({"main.py": "", "Aptfile": "# tools\r\njq g++ # two\n\nlibpq5=15.1-1\njq"})
+    assert plan.system_packages == ["g++", "jq", "libpq5=15.1-1"]
+
+
+@pytest.mark.parametrize(
+    ("file", "line"),
+    [
+        *(("Aptfile", line) for line in ("-oX=y", "jq;id", "apt-", ":repo:deb x", "$(id)", "*")),
+        *(("Staticfile", line) for line in ("root: ../x", "pushstate: maybe")),
+    ],
+)
+def test_an_invalid_line_is_reported_with_its_number(file: str, line: str) -> None:
+    with pytest.raises(BuildError, match=f"^{file}:2: "):
+        plan_build({file: f"# first\n{line}", **PAGE})
+
+
+@pytest.mark.parametrize("files", [{"Staticfile.auth": "ann:x"}, {"Staticfile": "root: missing"}])
+def test_a_site_that_would_be_unprotected_or_empty_is_rejected(files: Files) -> None:
+    with pytest.raises(BuildError, match="Staticfile"):
+        plan_build({**files, **PAGE})
+
+
+class FaultyPlugin:
+    """Its detection raises for a source without a file named `priority`. Its plan is invalid."""
+
+    __name__ = "faulty"
+
+    @hookimpl
+    def diegod_builders(self) -> Iterator[BuilderPlugin]:
+        yield BuilderPlugin("faulty", "1.6", FaultyPlugin, "fails")
+
+    def detect(self, source: Source) -> Detection:
+        return Detection("priority", int(source.read_text("priority")))
+
+    def plan(self, source: Source) -> BuildPlan:
+        return replace(plan_build(PAGE), output_directory="../etc", run_image=BaseImage("a", " "))
+
+
+def test_the_faults_of_a_plugin_are_reported() -> None:
+    plugins = load_plugins([builtin, FaultyPlugin()])
+    name, plan = choose_builder(MemorySource(PAGE), plugins=plugins)
+    assert name == "static"
+    assert "TypeError" in plan.notes[0]
+    with pytest.raises(BuildError, match=r"image name.*output_directory"):
+        choose_builder(MemorySource({"priority": "50", **PAGE}), plugins=plugins)
+    with pytest.raises(BuildError, match="--builder faulty or --builder static"):
+        choose_builder(MemorySource({"priority": "10", **PAGE}), plugins=plugins)
