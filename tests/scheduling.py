@@ -43,6 +43,7 @@ _LONG_TESTS_S = {
     "plugins/docker/tests/test_reachability.py": 100,
     "plugins/runc/tests/test_full_cell.py": 40,
     "tests/chaos/": 90,
+    "tests/cluster/test_app_commands.py": 30,
     "tests/cluster/test_autoscale.py": 80,
     "tests/cluster/test_backup.py": 110,
     "tests/cluster/test_compose_commands.py": 140,

@@ -6,5 +6,6 @@ from diegod.cli.apps import rollback
 from diegod.cli.apps import scale
 from diegod.cli.apps import env
 from diegod.cli.apps.group import app
+from diegod.cli.apps import ls, show, logs, releases, run, rm  # noqa: F401
 
 __all__ = ["app", "env", "rollback", "scale"]

@@ -1,6 +1,5 @@
 """`diegod compose exec`: runs a command in a running container of a service."""
 
-import sys
 from typing import Annotated
 
 import typer
@@ -10,27 +9,11 @@ from diegod.cli.compose.group import ProjectFlags, app
 from diegod.cli.container_access.exec_flags import ExecFlags
 from diegod.cli.terminal.errors import NOT_FOUND, USAGE, CliError
 from diegod.cli.terminal.session import Session
+from diegod.cli.terminal.tty_flags import InteractiveOption, NoTtyOption, TtyOption, wants_terminal
 from diegod.cli.terminal.verbs import verb
 from diegod.v1.record_pb2 import ActualLrp, Task
 
 ServiceArgument = Annotated[str, typer.Argument(metavar="SERVICE", help="Service of the project.")]
-NoTtyOption = Annotated[
-    bool,
-    typer.Option(
-        "-T",
-        "--no-tty",
-        "--no-TTY",
-        help="Do not allocate a terminal (default: allocate one if input and output are "
-        "terminals).",
-    ),
-]
-#: Both are the default. Docker Compose accepts them, because users type -it by habit.
-InteractiveOption = Annotated[bool, typer.Option("-i", "--interactive", hidden=True)]
-TtyOption = Annotated[bool, typer.Option("-t", "--tty", hidden=True)]
-
-
-def wants_terminal(*, no_tty: bool) -> bool:
-    return not no_tty and sys.stdin.isatty() and sys.stdout.isatty()
 
 
 @verb(app, "exec", runs_a_program=True)

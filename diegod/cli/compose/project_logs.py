@@ -1,23 +1,12 @@
 """Prints the logs of all containers of a project, and follows them across restarts and updates."""
 
 import asyncio
-import sys
-from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from dataclasses import dataclass
 
 from diegod.cli.compose.deployed import DeployedProject, service_of
-from diegod.cli.compose.log_lines import LogStyle, PrefixedLines
+from diegod.cli.container_access.prefixed_logs import PrefixedLogs
 from diegod.cli.record.views import instances_in_order
-from diegod.cli.terminal.session import Session
-from diegod.models.errors import DomainError, Reason
 from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, Task
-
-if TYPE_CHECKING:
-    from diegod.client import Client
-
-#: A container that was just claimed has no log yet.
-_TRIES = 20
-_RETRY_S = 0.5
 
 
 def prefix_width(deployed: DeployedProject) -> int:
@@ -25,13 +14,9 @@ def prefix_width(deployed: DeployedProject) -> int:
 
 
 @dataclass
-class ProjectLogs:
-    session: Session
-    client: "Client"
-    style: LogStyle
+class ProjectLogs(PrefixedLogs):
     tail: int | None = None  # None: all lines
     index: int | None = None  # only this instance of each LRP
-    incomplete: int = field(default=0, init=False)  # the number of logs that could not be read
 
     async def print(self, deployed: DeployedProject) -> None:
         """Print one container after another, so that the output has a stable order."""
@@ -83,31 +68,5 @@ class ProjectLogs:
     ) -> None:
         """`is_new`: it started after this command, so --tail does not apply."""
         number = container.index + 1 if isinstance(container, ActualLrp) else 1
-        lines = PrefixedLines(f"{service}-{number}", self.style)
         tail = None if is_new else self.tail
-        if tail == 0 and not follow:
-            return
-        # The API reads 0 as "all lines". For --tail 0, earlier lines are filtered by their time.
-        since = self.session.clock.wall() if tail == 0 else 0.0
-        logs = self.client.logs(container, follow=follow, tail_lines=1 if tail == 0 else tail or 0)
-        for _ in range(_TRIES if follow else 1):
-            try:
-                async for chunk in logs:
-                    if chunk.at.ToMicroseconds() >= since * 1e6:
-                        _write(lines.feed(chunk))
-                break
-            except DomainError as error:
-                if error.reason is Reason.PERMISSION_DENIED:
-                    raise
-                if error.reason is not Reason.RESOURCE_NOT_FOUND:
-                    self.session.say(f"{lines.name}: {error.message}")
-                    self.incomplete += 1
-                    break
-            await asyncio.sleep(_RETRY_S if follow else 0)
-        _write(b"".join(lines.finish()))
-
-
-def _write(data: bytes) -> None:
-    """Docker Compose prints both streams of a container to stdout, so that `| grep` sees both."""
-    sys.stdout.buffer.write(data)
-    sys.stdout.buffer.flush()
+        await self.copy(f"{service}-{number}", container, follow=follow, tail=tail)

@@ -9,13 +9,7 @@ from typing import Annotated
 import typer
 
 from diegod.cli.compose.deployment import DeployOptions, deploy_project, prepare_one_off
-from diegod.cli.compose.execute import (
-    InteractiveOption,
-    NoTtyOption,
-    ServiceArgument,
-    TtyOption,
-    wants_terminal,
-)
+from diegod.cli.compose.execute import ServiceArgument
 from diegod.cli.compose.group import LongProjectFlags, app
 from diegod.cli.compose.health_wait import wait_until_healthy
 from diegod.cli.compose.image_versions import ImagePolicy
@@ -26,6 +20,7 @@ from diegod.cli.definition.flags import admitted
 from diegod.cli.task.submit import desired
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
+from diegod.cli.terminal.tty_flags import InteractiveOption, NoTtyOption, TtyOption, wants_terminal
 from diegod.cli.terminal.verbs import verb
 from diegod.specs.compose.one_off import RunOverrides, healthy_dependencies, one_off_task
 from diegod.world import RandomIds

@@ -16,10 +16,10 @@ from diegod.cli.compose.former_tasks import keep_tasks_during_upgrade
 from diegod.cli.compose.group import ProjectFlags, ServicesArgument, app
 from diegod.cli.compose.health_wait import wait_until_healthy
 from diegod.cli.compose.image_versions import ImagePolicy
-from diegod.cli.compose.log_lines import LogStyle
 from diegod.cli.compose.project_logs import ProjectLogs, prefix_width
 from diegod.cli.compose.selected_project import loaded_model, selected_project
 from diegod.cli.terminal.errors import INTERRUPTED, USAGE, CliError
+from diegod.cli.terminal.log_lines import LogStyle
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.models import limits

@@ -38,32 +38,37 @@ _ENDING = (signal.SIGINT, signal.SIGTERM)
 _SAME_SIGNAL_S = 0.3
 
 
-async def run_attached(session: Session, definition: TaskDefinition, *, remove: bool) -> int:
+async def run_attached(
+    session: Session, definition: TaskDefinition, *, remove: bool, cause: str = "diegod task run"
+) -> int:
     """Desire the task and stay with it; the exit status."""
     if is_given() and not definition.standard_input:
         session.say("standard input is not forwarded to the task. Use -i to forward it")
     async with session.client() as client:
         await check_format(client, [definition])
         await require_grants(client, [definition])
-        reply = await client.tasks.desire(definition, cause="diegod task run", by_name=True)
+        reply = await client.tasks.desire(definition, cause=cause, by_name=True)
         set_identity(definition, reply.task.task_guid, reply.task.name)
         if reply.already_there:
             state = Task.State.Name(reply.task.state)
             session.say(f"task {definition.task_guid} already exists ({state})")
-        attachment = _Attachment(session, client, definition)
+        attachment = _Attachment(session, client, definition, cause)
         is_typed = definition.standard_input and definition.terminal
         async with pulls_told(session, client, [reply.task.definition.rootfs]):
             with raw_keys(is_typed):
                 status = await attachment.outcome()
         if remove and not attachment.detached.is_set():
-            await client.tasks.delete(definition.task_guid, cause="diegod task run --rm")
+            await client.tasks.delete(definition.task_guid, cause=f"{cause} --rm")
         return status
 
 
 class _Attachment:
     """One task and this terminal."""
 
-    def __init__(self, session: Session, client: Client, definition: TaskDefinition) -> None:
+    def __init__(
+        self, session: Session, client: Client, definition: TaskDefinition, cause: str
+    ) -> None:
+        self._cause = cause
         self._session = session
         self._client = client
         self._guid = definition.task_guid
@@ -140,6 +145,6 @@ class _Attachment:
 
     async def _cancel(self, by: str) -> None:
         try:
-            await self._client.tasks.cancel(self._guid, cause=f"{by} to diegod task run")
+            await self._client.tasks.cancel(self._guid, cause=f"{by} to {self._cause}")
         except DomainError as error:
             self._session.say(f"diegod: {as_cli_error(error).message}")

@@ -30,6 +30,7 @@ def lrp_fields(lrp: DesiredLrp, instances: Sequence[ActualLrp] = ()) -> Iterator
     yield "lrp", name_of(lrp)
     yield "guid", lrp.process_guid if lrp.name else ""
     yield "domain", lrp.domain
+    yield "app", lrp.app
     yield "running", running_of(lrp) + (f"  ({others})" if others else "")
     yield "autoscaling", policy_text(lrp.autoscale) if lrp.HasField("autoscale") else ""
     yield "rootfs", definition.rootfs

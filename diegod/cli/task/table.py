@@ -14,6 +14,7 @@ def task_fields(task: Task) -> Iterator[tuple[str, str]]:
     yield "task", name_of(task)
     yield "guid", task.task_guid if task.name else ""
     yield "domain", task.domain
+    yield "app", task.app
     yield "state", Task.State.Name(task.state)
     yield "result", task_result(task)
     yield "cell", task.cell_id or task.placed_cell_id

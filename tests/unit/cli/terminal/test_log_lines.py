@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from diegod.cli.compose.log_lines import LogStyle, PrefixedLines, parse_moment
+from diegod.cli.terminal.log_lines import LogStyle, PrefixedLines, parse_moment
 from diegod.v1.stream_pb2 import LogChunk
 
 NOW = 1_800_000_000.0

@@ -1,0 +1,106 @@
+"""`diegod app logs`: prints the logs of an app's processes, its build or its release command."""
+
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from diegod.cli.apps.group import AppArgument, app
+from diegod.cli.apps.instance_logs import InstanceLogs, prefix_width
+from diegod.cli.apps.lookup import find_app, find_process
+from diegod.cli.apps.naming import app_name
+from diegod.cli.container_access.prefixed_logs import PrefixedLogs
+from diegod.cli.record.views import task_result
+from diegod.cli.record.workloads import or_none
+from diegod.cli.terminal.errors import NO_ANSWER, NOT_FOUND, USAGE, CliError, one_line
+from diegod.cli.terminal.log_flags import LogFlags
+from diegod.cli.terminal.log_lines import LogStyle
+from diegod.cli.terminal.moments import since_s
+from diegod.cli.terminal.session import Session
+from diegod.cli.terminal.verbs import verb
+from diegod.v1.record_pb2 import App, Task
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+
+@verb(app, "logs", finds_names=True)
+async def logs(
+    session: Session,
+    flags: LogFlags,
+    name: AppArgument = "",
+    process: Annotated[
+        str,
+        typer.Option(
+            "--process", metavar="TYPE", help="Print only this process type (default: all)."
+        ),
+    ] = "",
+    build: Annotated[
+        bool, typer.Option("--build", help="Print the log of the last build.")
+    ] = False,
+    release: Annotated[
+        bool, typer.Option("--release", help="Print the log of the last release command.")
+    ] = False,
+    timestamps: Annotated[
+        bool, typer.Option("-t", "--timestamps", help="Print the time of each line, in UTC.")
+    ] = False,
+    since: Annotated[
+        str,
+        typer.Option(
+            "--since", metavar="TIME", help="Omit earlier lines: 30m, or 2026-01-02T13:23:37Z."
+        ),
+    ] = "",
+) -> None:
+    """Print the logs of an app.
+
+    The logs of all instances are merged by time, and --tail applies to each instance. --follow
+    continues across restarts and pushes, until the app is removed. For instances that were
+    replaced, use `diegod lrp logs --previous`.
+
+    Examples:
+        # Follow the workers, from their last 20 lines
+        diegod app logs shop --process worker -f --tail 20
+
+        # Find out why the last build failed
+        diegod app logs shop --build
+    """
+    if bool(process) + build + release > 1:
+        raise CliError("specify only one of --process, --build and --release", USAGE)
+    first = since_s(since, session.clock.wall()) if since else 0.0
+    async with session.client() as client:
+        found = await find_app(client, app_name(name))
+        lrps = [find_process(found, process)] if process else list(found.lrps)
+        width = None if build or release else prefix_width(lrps)
+        output = PrefixedLogs(session, client, LogStyle(width, timestamps, first))
+        if build or release:
+            await _copy_task(output, await _last_task(client, found.app, build=build), flags)
+        else:
+            instances = InstanceLogs(output, found.app, process, flags.tail or None)
+            await (instances.follow() if flags.follow else instances.print(lrps))
+    if output.incomplete and not flags.follow:
+        raise CliError("the logs of some containers are incomplete", NO_ANSWER)
+
+
+async def _last_task(client: "Client", row: App, *, build: bool) -> Task:
+    guid = row.staging_task_guid if build else row.release_task_guid
+    what = "build" if build else "release command"
+    if not guid:
+        raise CliError(f"app {row.name} has not run a {what} in the cluster", NOT_FOUND)
+    task = await or_none(client.tasks.get(guid, in_domain=row.domain))
+    if task is None:
+        raise CliError(f"the last {what} of app {row.name} is no longer retained", NOT_FOUND)
+    return task
+
+
+async def _copy_task(output: PrefixedLogs, task: Task, flags: LogFlags) -> None:
+    guid = task.task_guid
+    if flags.follow:
+        async for task in output.client.tasks.follow(guid):
+            if task.cell_id:
+                break
+    if not task.cell_id:
+        why = task_result(task) or "it is pending"
+        raise CliError(f"task {guid} has no log, because it has not run: {why}", NOT_FOUND)
+    if not await output.copy(guid, task, follow=flags.follow, tail=flags.tail or None):
+        raise CliError(f"cell {task.cell_id} has no log of task {guid}", NOT_FOUND)
+    if task.failed:
+        output.session.say(one_line(f"task {guid} failed: {task.failure_reason}"))

@@ -1,0 +1,53 @@
+"""`diegod app releases`: lists the releases of an app."""
+
+from diegod.cli.apps.group import AppArgument, app
+from diegod.cli.apps.lookup import find_app
+from diegod.cli.apps.naming import app_name
+from diegod.cli.record.views import since
+from diegod.cli.terminal.render import Column, RecordView, print_rows
+from diegod.cli.terminal.session import Session
+from diegod.cli.terminal.verbs import verb
+from diegod.specs.json_form import json_form
+from diegod.v1.app_pb2 import Release
+
+
+@verb(app, "releases", finds_names=True)
+async def releases(session: Session, name: AppArgument = "") -> None:
+    """List the releases of an app, newest first.
+
+    The cluster retains the last 20 releases. It also retains the current release and the one that
+    it replaced.
+
+    Examples:
+        # Include the image of each release
+        diegod app releases shop -o wide
+    """
+    async with session.client() as client:
+        found = (await find_app(client, app_name(name))).app
+        rows = await client.apps.releases(found.name, domain=found.domain)
+    print_rows(session, _view(session.clock.wall()), rows)
+
+
+def _view(now: float) -> RecordView[Release]:
+    return RecordView(
+        columns=[
+            Column("RELEASE", _name),
+            Column("STATE", lambda row: Release.State.Name(row.state)),
+            Column("AGE", lambda row: since(row.created_at, now)),
+            Column("BY", lambda row: row.by),
+            Column("DESCRIPTION", _description),
+            Column("BUILDER", lambda row: row.builder, wide=True),
+            Column("IMAGE", lambda row: row.image, wide=True),
+        ],
+        name=_name,
+        form=json_form,
+        nothing="no releases",
+    )
+
+
+def _name(release: Release) -> str:
+    return f"v{release.number}"
+
+
+def _description(release: Release) -> str:
+    return ": ".join(filter(None, [release.description, release.failure_reason]))

@@ -1,0 +1,65 @@
+"""`diegod app rm`: removes an app."""
+
+import asyncio
+from typing import Annotated
+
+import typer
+
+from diegod.cli.apps.group import AppArgument, app
+from diegod.cli.apps.lookup import find_app, processes
+from diegod.cli.apps.naming import app_name
+from diegod.cli.lrp.group import DetachStopOption
+from diegod.cli.lrp.watch import wait_until_gone
+from diegod.cli.record.views import instances_text
+from diegod.cli.terminal.asking import YesOption, is_agreed
+from diegod.cli.terminal.errors import FAILED, REFUSED, CliError
+from diegod.cli.terminal.render import RecordView, print_row
+from diegod.cli.terminal.session import Output, Session
+from diegod.cli.terminal.verbs import verb
+from diegod.models.errors import DomainError, Reason
+from diegod.specs.json_form import json_form
+from diegod.v1.record_pb2 import App
+
+_VIEW: RecordView[App] = RecordView(columns=[], name=lambda row: row.name, form=json_form)
+
+
+@verb(app, "rm", finds_names=True)
+async def rm(
+    session: Session,
+    name: AppArgument = "",
+    yes: YesOption = False,
+    force: Annotated[
+        bool, typer.Option("--force", help="Also remove the app while it is being deployed.")
+    ] = False,
+    detach: DetachStopOption = False,
+) -> int:
+    """Remove an app with its releases, LRPs and tasks.
+
+    Volumes and secrets are not removed. Asks for confirmation on a terminal.
+
+    Examples:
+        # Remove a preview from a pipeline
+        diegod app rm pr-42 --yes --force
+    """
+    async with session.client() as client:
+        found = await find_app(client, app_name(name))
+        name, domain = found.app.name, found.app.domain
+        count = instances_text(sum(lrp.instances for lrp in processes(found.lrps).values()))
+        question = f"Remove app {name} in domain {domain} ({count}), with all its releases?"
+        if not is_agreed(question, yes=yes):
+            session.say("nothing was removed")
+            return FAILED
+        try:
+            await client.apps.remove(name, domain=domain, force=force, cause="diegod app rm")
+        except DomainError as error:
+            if error.reason is not Reason.LOCK_COLLISION:
+                raise
+            fix = "Wait until that has finished, or add --force"
+            raise CliError(f"{error.message}. {fix}", REFUSED) from None
+        session.say(f"app {name} is removed")
+        if not detach:
+            waits = (wait_until_gone(session, client, lrp, removed=True) for lrp in found.lrps)
+            await asyncio.gather(*waits)
+    if session.output not in (Output.TABLE, Output.WIDE):
+        print_row(session, _VIEW, found.app)
+    return 0

@@ -1,0 +1,137 @@
+"""`diegod app run`: runs a one-off command with an app's image and configuration."""
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Annotated, Any
+
+import typer
+
+from diegod.cli.apps.group import AppArgument, app
+from diegod.cli.apps.lookup import find_app, find_process, processes
+from diegod.cli.apps.naming import app_name
+from diegod.cli.container_access.exec_flags import ExecFlags
+from diegod.cli.definition.flags import admitted, memory_of
+from diegod.cli.definition.repeated_fields import remove_where
+from diegod.cli.task.submit import desired
+from diegod.cli.terminal.errors import REFUSED, CliError
+from diegod.cli.terminal.help import Command
+from diegod.cli.terminal.session import Session
+from diegod.cli.terminal.tty_flags import InteractiveOption, NoTtyOption, TtyOption, wants_terminal
+from diegod.cli.terminal.verbs import verb
+from diegod.specs.apps.definitions import one_off_task
+from diegod.v1.definition_pb2 import TaskDefinition
+from diegod.world import RandomIds
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+_CAUSE = "diegod app run"
+_NO_COMMAND = "specify the command after --, as in: diegod app run [APP] -- python manage.py shell"
+
+
+class _Run(Command):
+    """Splits the command line at the first `--`, because the name before it is optional."""
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        at = args.index("--") if "--" in args else len(args)
+        own, command = args[:at], args[at + 1 :]
+        if not (command or ctx.resilient_parsing or {*own} & {*ctx.help_option_names}):
+            ctx.fail(_NO_COMMAND)
+        rest = super().parse_args(ctx, own)
+        if ctx.params.get("command") and not ctx.resilient_parsing:
+            ctx.fail(_NO_COMMAND)
+        ctx.params["command"] = command
+        return rest
+
+
+@dataclass(frozen=True)
+class RunFlags:
+    process: Annotated[
+        str,
+        typer.Option(
+            "--process",
+            metavar="TYPE",
+            help="Use the memory limit, volumes and networks of this process type (default: web).",
+        ),
+    ] = ""
+    memory: Annotated[
+        str,
+        typer.Option(
+            "-m",
+            "--memory-mb",
+            metavar="MB",
+            help="Memory limit, in MB or with a unit, such as 1g (default: that of the process).",
+        ),
+    ] = ""
+    detach: Annotated[
+        bool, typer.Option("--detach", help="Run in the background and print the task's name.")
+    ] = False
+    remove: Annotated[
+        bool, typer.Option("--rm", help="Delete the task's record when it finishes.")
+    ] = False
+    no_tty: NoTtyOption = False
+    interactive: InteractiveOption = False
+    tty: TtyOption = False
+
+
+@verb(app, "run", cls=_Run, finds_names=True)
+async def run(
+    session: Session,
+    flags: RunFlags,
+    overrides: ExecFlags,
+    name: AppArgument = "",
+    command: Annotated[
+        list[str] | None,
+        typer.Argument(
+            metavar="-- COMMAND",
+            help="Command and arguments. A single word is a process type or a shell command.",
+        ),
+    ] = None,
+) -> int:
+    """Run a one-off command in a new container of an app.
+
+    The container is a task with the image, variables and secrets of the current release. Standard
+    input is forwarded. The exit statuses are those of `diegod task run`.
+
+    Examples:
+        # Open a shell, in the app's source directory
+        diegod app run -- bash
+
+        # Run a management command of the app shop
+        diegod app run shop -- python manage.py createsuperuser
+    """
+    session.invocation.passes_status = not flags.detach
+    async with session.client() as client:
+        task = await _task(client, app_name(name), command or [], flags.process)
+    _override(task, overrides, session)
+    if flags.memory:
+        task.memory_mb = memory_of(flags.memory)
+    task.standard_input = not flags.detach
+    task.terminal = not flags.detach and wants_terminal(no_tty=flags.no_tty)
+    admitted(task)
+    if flags.detach:
+        return await desired(session, [task], wait=False, cause=_CAUSE)
+    from diegod.cli.definition.attached import run_attached
+
+    return await run_attached(session, task, remove=flags.remove, cause=_CAUSE)
+
+
+async def _task(client: "Client", name: str, command: list[str], process: str) -> TaskDefinition:
+    found = await find_app(client, name)
+    if not found.app.current_release:
+        raise CliError(f"app {name} has no successful release yet. Run diegod push first", REFUSED)
+    lrps = processes(found.lrps)
+    if not process:
+        process = command[0] if len(command) == 1 and command[0] in lrps else next(iter(lrps), "")
+    like = None
+    if process:
+        reply = await client.lrps.get(find_process(found, process).process_guid)
+        like = reply.desired_lrp.definition
+    guid = f"{name}-run-{RandomIds().new_id()[:8]}"
+    return one_off_task(found.current_release, command, guid=guid, like=like)
+
+
+def _override(task: TaskDefinition, flags: ExecFlags, session: Session) -> None:
+    variables, action = flags.variables(session), task.action.run
+    remove_where(task.secrets, lambda secret: secret.environment_variable in variables)
+    task.environment_variables.update(variables)
+    action.user, action.dir = flags.user or action.user, flags.workdir or action.dir

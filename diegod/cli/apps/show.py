@@ -1,0 +1,102 @@
+"""`diegod app show`: prints an app's release, processes and instances."""
+
+from collections.abc import Iterator
+
+from diegod.cli.apps.group import AppArgument, app
+from diegod.cli.apps.lookup import find_app, process_type, processes
+from diegod.cli.apps.naming import app_name
+from diegod.cli.apps.summary import AppSummary
+from diegod.cli.record import views
+from diegod.cli.terminal.quantities import amount_mb
+from diegod.cli.terminal.render import (
+    Column,
+    RecordView,
+    print_fields,
+    print_json,
+    print_rows,
+    print_yaml,
+)
+from diegod.cli.terminal.session import Output, Session
+from diegod.cli.terminal.verbs import verb
+from diegod.models.lifecycle.autoscaling import policy_text
+from diegod.specs.json_form import json_form
+from diegod.v1.app_pb2 import AppConfig, GetAppReply
+from diegod.v1.record_pb2 import DesiredLrp, Task
+
+
+@verb(app, "show", finds_names=True)
+async def show(session: Session, name: AppArgument = "") -> None:
+    """Show an app's release, URLs and processes.
+
+    The values of variables are not shown. Use `diegod app env` for them.
+
+    Examples:
+        # Print the first URL of an app
+        diegod app show shop -o json | jq -r '.urls[0]'
+    """
+    async with session.client() as client:
+        found = await find_app(client, app_name(name))
+        ingress = await client.ingress.get()
+        rows = await client.lrps.instances(domain=found.app.domain)
+    guids = {lrp.process_guid for lrp in found.lrps}
+    instances = views.instances_in_order([row for row in rows if row.process_guid in guids])
+    summary = AppSummary(found.app, processes(found.lrps), ingress, session.clock.wall())
+    if session.output is Output.NAME:
+        print(found.app.name)
+    elif session.output in (Output.JSON, Output.YAML):
+        form = summary.form() | {
+            "release": json_form(found.current_release) if summary.release else None,
+            "instances": [json_form(each) for each in instances],
+            "tasks": [json_form(each) for each in found.tasks],
+        }
+        (print_json if session.output is Output.JSON else print_yaml)(form)
+    else:
+        print_fields(_fields(summary, found))
+        if lrps := list(summary.processes.values()):
+            print()
+            print_rows(session, _process_view(found.current_release.config), lrps)
+        if instances:
+            print()
+            print_rows(session, views.instance_view(summary.now), instances)
+
+
+def _fields(summary: AppSummary, found: GetAppReply) -> Iterator[tuple[str, str]]:
+    release, config = found.current_release, found.current_release.config
+    yield "app", found.app.name
+    yield "domain", found.app.domain
+    yield "state", summary.note
+    yield from (("url", url) for url in summary.urls)
+    if summary.release:
+        yield "release", f"{summary.release}  {release.description}".rstrip()
+        yield "released", f"{views.since(release.created_at, summary.now)} ago, by {release.by}"
+    yield "image", release.image
+    yield "builder", release.builder
+    yield "release command", config.release_command
+    yield "variables", " ".join(sorted(config.environment_variables))
+    yield "secrets", " ".join(each.environment_variable or each.path for each in config.secrets)
+    yield "expires", summary.expiry
+    for task in found.tasks:
+        if task.state in (Task.PENDING, Task.RUNNING):
+            yield "task", f"{task.task_guid}  {Task.State.Name(task.state)}"
+        elif task.failed and task.task_guid == found.app.staging_task_guid:
+            yield "last build", f"{views.task_result(task)}. See diegod app logs --build"
+
+
+def _process_view(config: AppConfig) -> RecordView[DesiredLrp]:
+    commands = {each.type: each.command or "(the image's command)" for each in config.processes}
+    return RecordView(
+        columns=[
+            Column("PROCESS", process_type),
+            Column("RUNNING", views.running_of),
+            Column("MEMORY", lambda lrp: amount_mb(lrp.needs.resources.memory_mb)),
+            Column("NOTE", _note, wide=True, needed_by=lambda lrp: bool(_note(lrp))),
+            Column("COMMAND", lambda lrp: commands.get(process_type(lrp), "")),
+        ],
+        name=process_type,
+        form=json_form,
+    )
+
+
+def _note(lrp: DesiredLrp) -> str:
+    policy = f"autoscaled: {policy_text(lrp.autoscale)}" if lrp.HasField("autoscale") else ""
+    return "; ".join(filter(None, [views.lrp_note(lrp), policy]))

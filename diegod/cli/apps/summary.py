@@ -1,0 +1,54 @@
+"""Describes an app for `app ls` and `app show`. Pure."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from diegod.cli.apps.urls import route_urls
+from diegod.cli.terminal.quantities import age
+from diegod.models.lifecycle.apps import is_locked
+from diegod.models.timestamps import seconds
+from diegod.specs.json_form import json_form
+from diegod.v1.ingress_pb2 import GetIngressReply
+from diegod.v1.record_pb2 import App, DesiredLrp
+
+
+@dataclass(frozen=True)
+class AppSummary:
+    app: App
+    processes: Mapping[str, DesiredLrp]
+    ingress: GetIngressReply
+    now: float
+
+    @property
+    def urls(self) -> list[str]:
+        lrps = self.processes.values()
+        return [url for lrp in lrps for url in route_urls(lrp.routes, self.ingress)]
+
+    @property
+    def release(self) -> str:
+        return f"v{self.app.current_release}" if self.app.current_release else ""
+
+    @property
+    def expiry(self) -> str:
+        if not self.app.HasField("expires_at"):
+            return ""
+        left_s = seconds(self.app.expires_at) - self.now
+        return f"in {age(left_s)}" if left_s > 0 else "now"
+
+    @property
+    def note(self) -> str:
+        app = self.app
+        if app.removing:
+            return "being removed"
+        if is_locked(app, self.now):
+            return f"{app.lock.purpose or 'deployment'} in progress, by {app.lock.by}"
+        if app.pending_release:
+            return f"the deployment of v{app.pending_release} was interrupted"
+        if app.last_release > app.current_release:
+            return f"v{app.last_release} failed"
+        return "" if app.current_release else "not deployed yet"
+
+    def form(self) -> dict[str, Any]:
+        lrps = {name: json_form(lrp) for name, lrp in self.processes.items()}
+        return {**json_form(self.app), "urls": self.urls, "processes": lrps}
