@@ -306,7 +306,11 @@ def test_a_reader_that_leaves_early_does_no_harm(dev: Dev) -> None:
 @ONLY_EXEC
 @pytest.mark.parametrize(
     ("example", "said"),
-    [("hello", "3 hi\n"), ("lrp", ' instances so far\nLRP "nobody" not found\n')],
+    [
+        ("hello", "3 hi\n"),
+        ("lrp", ' instances so far\nLRP "nobody" not found\n'),
+        ("app", "release 1\n"),
+    ],
 )
 def test_the_client_does_what_the_manual_shows(dev: Dev, example: str, said: str) -> None:
     page = (tree.ROOT / "docs/python-client.md").read_text(encoding="utf-8")

@@ -15,6 +15,7 @@ from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 from diegod.raftbbs.store.quarantine import MARK_FILE
 from diegod.raftbbs.store.state import COMPARED_EVERY
+from diegod.v1.app_pb2 import Release
 from diegod.v1.definition_pb2 import (
     ContainerOptions,
     CrashPolicy,
@@ -127,6 +128,8 @@ async def _check_newer_fields_are_rejected(client):
     lrps[3].update.max_crashes = 5
     lrps.append(_service("db", "default", "db.test"))
     lrps[-1].routes.http[0].allow_from.append("192.0.2.0/24")
+    lrps.append(_service("db", "default", "db.test"))
+    lrps[-1].app = "db"
     for lrp in lrps:
         with pytest.raises(DomainError, match="need cluster format 4"):
             await client.lrps.desire(lrp)
@@ -143,6 +146,30 @@ async def _check_traffic_changes_are_rejected(client):
     for request in (client.lrps.desire(lrp), client.lrps.move_routes(lrp.routes, "first")):
         with pytest.raises(DomainError, match="cluster format 4"):
             await request
+
+
+async def _check_apps_are_rejected(client, name):
+    """The old member ignores a token, so current members must ignore it too."""
+    with pytest.raises(DomainError, match="apps need cluster format 4"):
+        await _deploy_app(client)
+    await client.lrps.scale(f"{name}-once", 0, app_lock_token=7)
+
+
+async def _deploy_app(client):
+    """The old brain receives the app's row, and the old cell runs its task."""
+    async with client.apps.locked("site", create=True) as lock:
+        release = await lock.add_release(Release(image=BUSYBOX))
+        job = task_definition("site-release", rootfs=BUSYBOX, argv=["true"])
+        job.app, job.placement.cell_id = "site", "cell-old"
+        await client.tasks.desire(job, app_lock_token=lock.token)
+        assert not (await client.tasks.wait(job.task_guid)).failed
+        await lock.finish_release(release.number)
+        with pytest.raises(DomainError, match="upgrade every brain"):
+            await lock.update(expires_in_ms=1000)
+    job.task_guid, job.placement.cell_id = "site-pending", "missing"
+    await client.tasks.desire(job)
+    await client.apps.remove("site")
+    assert await client.apps.list() == []
 
 
 async def _virtual_addresses(client):
@@ -235,6 +262,7 @@ async def test_an_upgrade_from_format_3(mixed):
         async with mixed.site.client(timeout_s=30.0) as admin:
             await _start_worker(admin, name)
             await _use_compose_commands(admin, name)
+            await _check_apps_are_rejected(admin, name)
             assert not any(await _virtual_addresses(admin))
     async with mixed.site.client(mixed.site.nodes[NEW[0]].address) as admin:
         with pytest.raises(DomainError) as too_new:
@@ -270,6 +298,7 @@ async def test_an_upgrade_from_format_3(mixed):
         await _check_standbys_are_rejected(admin, "upgrade every brain")
         await _check_fields_of_the_brain_are_rejected(admin)
         await _check_names_are_rejected(admin, "cell cell-old runs")
+        await _deploy_app(admin)
         async with asyncio.timeout(30):
             while not all(await _virtual_addresses(admin)):
                 await asyncio.sleep(0.1)

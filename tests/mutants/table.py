@@ -1,5 +1,6 @@
 """All mutants, by name."""
 
+from tests.mutants.apps import APPS
 from tests.mutants.at_rest import AT_REST
 from tests.mutants.autoscaling import AUTOSCALING
 from tests.mutants.cluster_network import CLUSTER_NETWORK
@@ -41,5 +42,6 @@ MUTANTS = _by_name(
     *(LEASES, GUARDS, ISOLATION, MACHINES, OWNERS, SHARED_VOLUMES, SPEAKERS, STANDBYS, LIVES),
     ROUTE_MOVES,
     AUTOSCALING,
+    APPS,
     CLUSTER_NETWORK,
 )
