@@ -69,14 +69,15 @@ def test_lrps_follow_their_cpu_usage_and_their_requests(dev, request):
         assert "no change" in dev.run("lrp", "apply", str(spec)).succeeded().err
         assert row(dev, "site")["instances"] == 3
         until("explain", lambda: "the maximum is 3" in dev.run("explain", "site").out, 30)
-        print(dev.run("explain", "site").out, dev.run("lrp", "ls").out)
+        assert "1-3" in dev.run("lrp", "ls").succeeded().out
     dev.run("exec", "worker/0", "--", "rm", "/tmp/busy").succeeded()
     until("both are at their minimum", lambda: counts(dev) == (1, 1), 90)
 
     story = dev.run("story", "worker").succeeded().out
-    print(story, dev.run("explain", "worker").out, dev.run("explain", "worker", "-o", "json").out)
+    [explained, *_] = dev.run("explain", "worker", "-o", "json").succeeded().records
+    assert explained["autoscale"]["last_step"]["to_instances"] == 1
     assert "autoscaled from 1 to 2 instances: CPU" in story
-    assert "autoscaled from 2 to 1 instances: CPU" in story
+    assert "autoscaled from 2 to 1 instance: CPU" in story
     assert first in dev.run("lrp", "ps", "site", "-o", "json").succeeded().out
     assert "can change again" in dev.run("lrp", "scale", "site", "2").succeeded().err
     assert "autoscaled within 1-3" in dev.run("lrp", "scale", "site", "4").err

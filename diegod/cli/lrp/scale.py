@@ -96,7 +96,7 @@ def _report_policy(
     elif after.HasField("autoscale"):
         session.say(
             f"{name} is autoscaled ({policy_text(after.autoscale)}), so the number can change "
-            "again. To fix it, add --no-autoscale"
+            "again. To prevent that, add --no-autoscale"
         )
     elif before.HasField("autoscale"):
         session.say(f"{name} is no longer autoscaled, and has {instances_text(after.instances)}")

@@ -48,6 +48,9 @@ def recommend(situation: Situation) -> Recommendation:
     if sample.missing:
         why = f"not scaling down while metrics are missing: {sample.missing}"
         return Recommendation(current, AutoscaleStatus.MISSING_METRICS, why)
+    if any(_is_above((each.value or 0) / each.target, 1) for each in sample.readings):
+        why = "the load is above the target, because too few of the instances are ready"
+        return Recommendation(current, AutoscaleStatus.BLOCKED, why)
     if _instances_for(situation, sample.high) < current:
         return _scale_down(situation)
     return Recommendation(current, AutoscaleStatus.STEADY, "the number of instances fits the load")
@@ -103,7 +106,9 @@ def _scale_down(situation: Situation) -> Recommendation:
     if situation.now - history.since < window_s or instances >= current:
         why = f"the load is below the target; scaling down when it has stayed low for {window_s:g}s"
         return Recommendation(current, AutoscaleStatus.STABILIZING, why)
-    return _step(situation, max(instances, policy.min))
+    step = _step(situation, max(instances, policy.min))
+    peak = f"at most {history.peak(window_s) / current:.0%} of the target for {window_s:g}s"
+    return step._replace(reason=f"{step.reason}, and {peak}")
 
 
 def _obstacle_to_shrinking(situation: Situation) -> str:
@@ -118,9 +123,10 @@ def _instances_for(situation: Situation, load: float) -> int:
     """Return the number to scale down to for this load, or the current number.
 
     Scaling down stops the highest indexes, so the remaining ones must include enough ready ones.
+    They get spare capacity, so that random variation does not cause the next step up.
     """
     current = situation.desired.instances
-    needed = max(1, ceil(load))
+    needed = max(1, ceil(load * (1 + TOLERANCE)))
     ready = sorted({row.index for row in situation.rows if is_ready(row) and row.index < current})
     if load >= current * (1 - TOLERANCE) or not ready:
         return current
@@ -134,5 +140,6 @@ def _instances_for(situation: Situation, load: float) -> int:
 def _step(situation: Situation, instances: int) -> Recommendation:
     readings = situation.sample.readings
     measured = "; ".join(reading_text(each.metric, each.value, each.target) for each in readings)
-    why = f"autoscaled from {situation.desired.instances} to {instances} instances: {measured}"
+    noun = "instance" if instances == 1 else "instances"
+    why = f"autoscaled from {situation.desired.instances} to {instances} {noun}: {measured}"
     return Recommendation(instances, AutoscaleStatus.SCALING, why)

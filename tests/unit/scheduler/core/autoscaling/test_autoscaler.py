@@ -134,7 +134,20 @@ def test_the_additional_instance_of_a_rollout_is_no_load():
 def test_scaling_down_retains_enough_ready_instances():
     web = Web(5)
     web.instance(0, state=ActualLrp.CRASHED, routable=False)
-    assert web.run(300, rps=20) == 3
+    assert web.run(300, rps=18) == 3
+
+
+def test_scaling_down_leaves_spare_capacity():
+    assert Web(4).run(300, rps=29) is None
+    assert Web(4).run(300, rps=27) == 3
+
+
+@pytest.mark.parametrize("load", [{"cpu": 70}, {"rps": 26}])
+def test_overloaded_instances_prevent_scaling_down_while_others_have_crashed(load):
+    web = Web(6)
+    for index in range(2, 6):
+        web.instance(index, state=ActualLrp.CRASHED, routable=False)
+    assert (web.run(300, **load), web.state) == (None, Status.BLOCKED)
 
 
 def test_without_capacity_it_stops_growing_but_can_shrink():
