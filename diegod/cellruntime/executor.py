@@ -413,6 +413,5 @@ class Executor:
 
 
 def _uses_builds(work: ContainerWork) -> bool:
-    return any(each.cache for each in work.definition.volume_mounts) or builds_image(
-        work.definition
-    )
+    mounts = work.definition.volume_mounts
+    return any(each.cache or each.image for each in mounts) or builds_image(work.definition)

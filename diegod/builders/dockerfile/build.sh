@@ -6,6 +6,7 @@ set -uo pipefail
 export LC_ALL=C
 scripts=/diegod/scripts cache=/diegod/cache output=/diegod/image
 work=/dev/shm/diegod # in memory, because it holds the secrets
+result=localhost/diegod-result
 options=()
 . "$scripts/parameters.sh"
 
@@ -27,6 +28,8 @@ configure_buildah() {
     local processes
     processes=$(ulimit -Hu)
     options+=("--ulimit=nofile=$(ulimit -Hn)" "--ulimit=nproc=${processes/unlimited/1048576}")
+    # Older versions give these to RUN, and fail because this container lacks them.
+    options+=(--cap-drop=CAP_MKNOD --cap-drop=CAP_NET_RAW)
 }
 
 open_cache() {
@@ -83,7 +86,7 @@ run_buildah() {
     for name in .containerignore .dockerignore "$dockerfile.dockerignore"; do
         if [[ -f /diegod/source/$name ]]; then ignore_file=/diegod/source/$name; fi
     done
-    buildah build --layers --force-rm --format=docker --pull-never --iidfile="$work/id" \
+    buildah build --layers --force-rm --format=docker --pull-never --tag="$result" \
         --ignorefile="$ignore_file" --file="/diegod/source/$dockerfile" \
         "${contexts[@]}" "${options[@]}" /diegod/source 2>&1
 }
@@ -103,7 +106,7 @@ build_image() {
 write_layout() {
     local blobs=$output/blobs/sha256 digest size
     mkdir -p "$blobs"
-    buildah push --quiet --disable-compression "$(<"$work/id")" "dir:$blobs" || return
+    buildah push --quiet --disable-compression "$result" "dir:$blobs" || return
     read -r digest _ < <(sha256sum "$blobs/manifest.json")
     size=$(wc -c <"$blobs/manifest.json")
     mv "$blobs/manifest.json" "$blobs/$digest"
@@ -133,7 +136,7 @@ reject_stored_secrets() {
 remove_unused_layers() {
     local id
     for id in $(buildah images --quiet | sort -u); do
-        grep -qF "${id:0:11}" "$work/id" "$work/used" "$TMPDIR/log" ||
+        grep -qF "${id:0:11}" "$work/used" "$TMPDIR/log" ||
             buildah rmi --force "$id" >/dev/null
     done
 }

@@ -2,23 +2,18 @@
 
 import shlex
 from collections.abc import Iterable, Iterator, Mapping
-from importlib.resources import files
 
 from diegod.builders.dockerfile.secret_ids import secrets_by_id
 from diegod.builders.dockerfile.used_images import ImageUse
-from diegod.builders.staging import DEFAULT_MEMORY_MB, DEFAULT_TIMEOUT_MS
+from diegod.builders.shell_scripts import read_script
+from diegod.builders.staging import build_task
 from diegod.models.definitions.image_reference import full_name, without_digest
-from diegod.models.limits import DAY_MS, MINUTE_MS
 from diegod.models.settings.grants import BUILDER_CAPABILITY
 from diegod.v1 import definition_pb2 as d
 from diegod.v1.app_pb2 import BuildConfig
 
 _BUILDAH_IMAGE = "quay.io/buildah/stable:{version}"
 _BUILDAH_VERSION = "v1"
-_DISK_MB = 4096
-_PIDS_MAX = 2048
-#: The CPU weight and the scheduling priority. Other workloads have 50 by default.
-_LOW = 10
 _SCRIPTS = ("dockerfile/build.sh", "dockerfile/secret_patterns.sh", "scripts/mask.sh")
 
 
@@ -44,7 +39,7 @@ def buildah_task(
 
     `images` has the rootfs, with its digest, of each image that the Dockerfile uses.
     """
-    task = _limited_task(app, domain, source_layer, build, preferred_cell_id)
+    task = build_task(app, domain, source_layer, build, preferred_cell_id)
     task.rootfs = rootfs
     task.action.run.CopyFrom(
         d.RunAction(path="/bin/bash", args=["/diegod/scripts/build.sh"], dir="/", user="0:0")
@@ -65,30 +60,6 @@ def buildah_task(
         "secrets": _add_secrets(task, build),
     }
     task.volume_mounted_files.extend(_script_files(parameters))
-    return task
-
-
-def _limited_task(
-    app: str, domain: str, source_layer: str, build: BuildConfig, preferred_cell_id: str
-) -> d.TaskDefinition:
-    task = d.TaskDefinition(
-        domain=domain,
-        app=app,
-        annotation="staging",
-        volume_mounts=[d.VolumeMount(path="/diegod/source", layer=source_layer, read_only=True)],
-        memory_mb=build.memory_mb if build.HasField("memory_mb") else DEFAULT_MEMORY_MB,
-        disk_mb=_DISK_MB,
-        cpu_weight=_LOW,
-        priority=_LOW,
-        max_pids=_PIDS_MAX,
-        container=d.ContainerOptions(oom_score_adj=1000),
-        start_deadline_ms=15 * MINUTE_MS,
-        execution_timeout_ms=build.timeout_ms or DEFAULT_TIMEOUT_MS,
-        stop_timeout_ms=1000,
-        retention_ms=DAY_MS,
-    )
-    if preferred_cell_id:
-        task.placement.preferences.add(constraint=f"cell = {preferred_cell_id}")
     return task
 
 
@@ -135,5 +106,5 @@ def _script_files(parameters: Mapping[str, list[str]]) -> Iterator[d.MountedFile
     arrays = "".join(f"{name}=({shlex.join(words)})\n" for name, words in parameters.items())
     yield d.MountedFile(path="/diegod/scripts/parameters.sh", content=arrays)
     for path in _SCRIPTS:
-        content = files("diegod.builders").joinpath(path).read_text("utf-8")
+        content = read_script(path)
         yield d.MountedFile(path=f"/diegod/scripts/{path.partition('/')[2]}", content=content)

@@ -5,6 +5,7 @@ from collections.abc import Collection, Mapping
 from pathlib import Path
 
 from diegod.cellruntime.builds.caches import CacheLimits, TaskCaches
+from diegod.cellruntime.builds.image_mounts import ImageMounts
 from diegod.cellruntime.builds.outputs import TaskOutputs
 from diegod.cellruntime.builds.trash import Trash
 from diegod.cellruntime.core.container_record import BuiltImage
@@ -31,19 +32,22 @@ class CellBuilds:
     ) -> None:
         self._trash = trash = Trash(directory / "trash")
         self._outputs = TaskOutputs(directory / "outputs", trash, images, imported, run_blocking)
+        self._mounts = ImageMounts(directory / "images", trash, images, run_blocking)
         self._caches = TaskCaches(directory / "caches", trash, clock, boot_id(), CacheLimits())
 
     def open(self, handles: Collection[str]) -> None:
         self._outputs.open(handles)
+        self._mounts.open(handles)
         self._caches.open(handles)
 
     async def prepare(self, work: ContainerWork) -> None:
         if builds_image(work.definition):
             await self._outputs.prepare(work.handle, work.definition)
+        await self._mounts.prepare(work)
         await self._caches.acquire(work)
 
     def directories(self, work: ContainerWork) -> Mapping[str, VolumeDirectory]:
-        found = dict(self._caches.directories(work))
+        found = {**self._caches.directories(work), **self._mounts.directories(work)}
         if builds_image(work.definition):
             output = self._outputs.output_directory(work.handle)
             found[work.definition.output_image.directory] = VolumeDirectory(output, False, "")
@@ -59,6 +63,7 @@ class CellBuilds:
             raise BackendError(str(error)) from None
 
     async def release(self, handle: str) -> None:
+        self._mounts.release(handle)
         self._caches.release(handle)
         await self._outputs.release(handle)
 

@@ -132,7 +132,7 @@ def _of_volume(mount: VolumeMount, directory: VolumeDirectory) -> Mount:
         subpath=mount.subpath,
         create_subpath=mount.create_subpath,
         no_copy=mount.no_copy,
-        fill_if_empty=not (has_own_content or mount.cache or directory.is_shared),
+        fill_if_empty=not (has_own_content or mount.cache or mount.image or directory.is_shared),
     )
 
 

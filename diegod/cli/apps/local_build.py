@@ -21,7 +21,6 @@ from diegod.cli.terminal.session import Session
 from diegod.client import image_archives
 from diegod.client.file_layers import LayerEntry, entry_content
 from diegod.client.sources import SourceTree
-from diegod.models.definitions.image_reference import with_digest
 from diegod.v1.app_pb2 import BuildConfig
 
 T = TypeVar("T")
@@ -72,7 +71,6 @@ async def build_archive(
 
 async def import_built_image(session: Session, archive: Path, app: str, domain: str) -> str:
     """Upload the image for the domain, and return its rootfs with the digest."""
-    name = f"apps/{domain}/{app}".lower()
     with ExitStack() as files:
         opened = image_archives.opened(files.enter_context(archive.open("rb")))
         try:
@@ -81,10 +79,9 @@ async def import_built_image(session: Session, archive: Path, app: str, domain: 
             raise CliError(f"cannot read the built image: {error}", FAILED) from None
         progress = partial(show_progress, files.enter_context(Meter(session)), app)
         async with session.client() as client:
-            added = await client.imported_images.add(
-                images[0], name, "diegod push", progress, domain=domain
+            return await client.imported_images.add_built(
+                images[0], domain, app, "diegod push", progress
             )
-    return with_digest(f"docker://{name}", added.digest)
 
 
 async def _in_thread(function: Callable[[], T]) -> T:

@@ -27,6 +27,7 @@ FIELDS_OF_FEATURE = {
     features.HOST_OPTIONS: "privileged, devices and sysctls",
     features.FILE_LAYERS: "layer and seed_layer",
     features.OUTPUT_IMAGES: "values for output_image",
+    features.IMAGE_MOUNTS: "image mounts",
     features.CACHE_MOUNTS: "cache mounts",
     features.IDLE_INPUT: "container.tty and container.keep_stdin_open",
     features.ROUTE_OPTIONS: "route options",

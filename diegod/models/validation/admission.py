@@ -161,6 +161,8 @@ def _lrp(lrp: definition_pb2.LrpDefinition) -> Iterator[Problem]:
     yield from _labels(lrp)
     yield from _mode(lrp)
     for number, mount in enumerate(lrp.volume_mounts):
+        if mount.HasField("image"):
+            yield Problem(f"volume_mounts[{number}].image", "is only for tasks")
         if mount.HasField("cache"):
             yield Problem(f"volume_mounts[{number}].cache", "is only for tasks: use a volume")
         if mount.index and mount.per_instance:

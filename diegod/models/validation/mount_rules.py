@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterator, Sequence
 
 from diegod.models import limits
-from diegod.models.definitions.image_reference import is_digest
+from diegod.models.definitions.image_reference import is_digest, registry_image
 from diegod.models.errors import Problem
 from diegod.models.validation import field_rules as rules
 from diegod.v1.definition_pb2 import Tmpfs, VolumeMount
@@ -48,6 +48,8 @@ def _mount(path: str, mount: VolumeMount) -> Iterator[Problem]:
         yield from _ephemeral(path, mount)
     elif source == "host_folder":
         yield from _host_folder(f"{path}.host_folder", mount.host_folder)
+    elif source == "image":
+        yield from _image(f"{path}.image", mount)
     elif source == "cache":
         yield from rules.guid(f"{path}.cache", mount.cache)
         if mount.read_only or mount.subpath:
@@ -71,6 +73,14 @@ def _mount(path: str, mount: VolumeMount) -> Iterator[Problem]:
         yield Problem(
             f"{path}.index", "requires per_instance: without it, the volume has only one directory"
         )
+
+
+def _image(path: str, mount: VolumeMount) -> Iterator[Problem]:
+    named = registry_image(mount.image)
+    if named is None or not named.digest:
+        yield Problem(path, "must be of the form docker://[HOST/]NAME[:TAG]@DIGEST")
+    if not mount.read_only or mount.subpath:
+        yield Problem(path, "requires read_only, and excludes subpath")
 
 
 def _layer(path: str, digest: str) -> Iterator[Problem]:

@@ -35,3 +35,5 @@ def _images(definition: Definition) -> Iterator[tuple[str, str]]:
         yield "rootfs", definition.rootfs
     if isinstance(definition, TaskDefinition):
         yield "output_image.base", definition.output_image.base
+        for number, mount in enumerate(definition.volume_mounts):
+            yield f"volume_mounts[{number}].image", mount.image
