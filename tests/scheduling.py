@@ -48,6 +48,7 @@ _LONG_TESTS_S = {
     "tests/cluster/test_backup.py": 110,
     "tests/cluster/test_compose_commands.py": 140,
     "tests/cluster/test_compose_names.py": 60,
+    "tests/cluster/test_credentials.py": 40,
     "tests/cluster/test_dashboard.py": 40,
     "tests/cluster/test_dashboard_pages.py": 30,
     "tests/cluster/test_database.py": 160,

@@ -83,7 +83,7 @@ COMMANDS: dict[str, list[tuple[str, str, str]]] = {
         ("bbs", "bbs.app", "Manage, back up and restore the cluster state (BBS)"),
         ("upgrade", "machine.upgrade", "Check the cluster before an upgrade of diegod"),
         ("alerts", "alerts", "Set up monitoring and alerts (Prometheus, Grafana)"),
-        ("user", "user", "Manage users and access control (RBAC)"),
+        ("user", "user.app", "Manage users and access control (RBAC)"),
         ("ca", "machine.ca", "Manage the cluster's CA and TLS certificates"),
         ("config", "machine.config", "Manage cluster-wide and machine settings"),
         ("context", "machine.context", "Select the cluster that commands connect to"),

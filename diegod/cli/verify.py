@@ -10,7 +10,7 @@ from diegod.cli.terminal.errors import FAILED, REFUSED, USAGE, CliError
 from diegod.cli.terminal.render import TextTable, print_json, print_yaml
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import command_group, verb
-from diegod.config.contexts import ClusterTarget
+from diegod.config.contexts import ClusterTarget, TlsFiles
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -95,7 +95,7 @@ def dev_layout(target: ClusterTarget) -> "Layout":
     """Return the layout of the context's dev cluster. Reject any other kind of cluster."""
     from diegod.dev import layout as layouts
 
-    directory = target.tls.ca_cert.parent.parent
+    directory = target.tls.ca_cert.parent.parent if isinstance(target.tls, TlsFiles) else Path()
     layout = layouts.load(directory) if directory != Path() else None
     if layout is None or tuple(layout.bbs_addresses) != target.addresses:
         where = f'context "{target.context}"' if target.context else ", ".join(target.addresses)

@@ -12,6 +12,7 @@ from diegod.client.audit import Audit
 from diegod.client.brains import Brains
 from diegod.client.cells import Cells
 from diegod.client.connect import Connection, connect
+from diegod.client.credentials import UserCredentials
 from diegod.client.domains import Domains
 from diegod.client.forwarded_connection import ForwardedConnection
 from diegod.client.images import ClusterImages
@@ -45,7 +46,7 @@ class Client:
 
     Operations are grouped by resource in the attributes `tasks`, `lrps`, `schedules`, `domains`,
     `cells`, `images`, `imported_images`, `registries`, `secrets`, `volumes`, `users`, `audit`,
-    `machines`, `members`, `ingress`, `brains`, `stories` and `apps`.
+    `credentials`, `machines`, `members`, `ingress`, `brains`, `stories` and `apps`.
     """
 
     def __init__(
@@ -75,9 +76,9 @@ class Client:
     ) -> Self:
         """Create a client for the named context.
 
-        Without a name, use the cluster that the environment selects, or else the current context.
-        `environ` replaces `os.environ`. Raise ContextError if no usable cluster is configured, or
-        SecurityError if the certificate cannot be used.
+        Without a name, use the cluster that DIEGOD_CREDENTIALS or another variable selects, or else
+        the current context. `environ` replaces `os.environ`. Raise ContextError if no usable
+        cluster is configured, or SecurityError if the certificate cannot be used.
         """
         target = resolve(os.environ if environ is None else environ, name)
         return cls.over(connect(target), domain=target.domain, timeout_s=timeout_s)
@@ -116,6 +117,7 @@ class Client:
         self.registries = Registries(connection.cluster, ids, timeout_s)
         self.settings = ClusterWideSettings(connection.cluster, ids, timeout_s)
         self.users = Users(connection.cluster, ids, timeout_s)
+        self.credentials = UserCredentials(connection, ids, timeout_s)
         self.access_logs = AccessLogs(connection.cluster, timeout_s)
         self.audit = Audit(connection.cluster, timeout_s)
         self.secrets = Secrets(connection.cluster, ids, timeout_s)

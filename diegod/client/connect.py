@@ -10,18 +10,21 @@ from typing import TYPE_CHECKING
 
 from diegod.client.interfaces import Cluster
 from diegod.config.contexts import ClusterTarget, TlsFiles
+from diegod.config.credentials_variable import InlineTls
 from diegod.rpc.channel import GrpcDialer
 from diegod.rpc.client import ClusterClient
+from diegod.security.credential_identity import expiry_warnings, load_credential
 from diegod.security.credentials import (
     Identity,
     IdentitySource,
+    MemoryIdentity,
     TlsFolder,
     channel_credentials,
     endings_of,
     load_from,
 )
 from diegod.security.identity import Role
-from diegod.world import RandomIds, SystemClock
+from diegod.world import Clock, RandomIds, SystemClock
 
 if TYPE_CHECKING:
     from diegod.security.diagnosis import Diagnosis
@@ -45,6 +48,10 @@ class Connection:
     endings: Callable[[], Sequence[str]] = tuple
     #: The user name in the client's certificate.
     user: str = ""
+    #: The configured addresses of BBS members.
+    addresses: tuple[str, ...] = ()
+    #: The CA certificates that the client trusts.
+    ca_pem: bytes = b""
 
     def member(self, address: str) -> Cluster:
         """Return a connection to the member at `address`, for requests about that member."""
@@ -61,9 +68,8 @@ def connect(target: ClusterTarget) -> Connection:
     Raise SecurityError if the client's certificate, key or CA certificate cannot be used.
     """
     clock = SystemClock()
-    identity = identity_of(target.tls, clock.wall(), target.cluster or None)
-    source = IdentitySource(identity, clock, _ignore_reload_failure)
-    dialer = GrpcDialer(lambda: channel_credentials(source.current), source.latest)
+    latest = _identity_source(target, clock)
+    dialer = GrpcDialer(lambda: channel_credentials(latest()), latest)
     cluster = ClusterClient(dialer, target.addresses, clock, RandomIds())
 
     def at(address: str) -> Cluster:
@@ -73,15 +79,39 @@ def connect(target: ClusterTarget) -> Connection:
         from diegod.security.diagnosis import diagnose  # only after a failure
 
         probes = (
-            diagnose(address, source.latest(), timeout_s, context=target.context)
+            diagnose(address, latest(), timeout_s, context=target.context)
             for address in target.addresses
         )
         return await asyncio.gather(*probes)
 
     def endings() -> Sequence[str]:
-        return endings_of(source.latest(), clock.wall())
+        identity = latest()
+        if isinstance(identity, MemoryIdentity):
+            return expiry_warnings(identity, clock.wall())
+        return endings_of(identity, clock.wall())
 
-    return Connection(cluster, dialer.close, probe, at, endings, identity.principal.id)
+    first = latest()
+    return Connection(
+        cluster,
+        dialer.close,
+        probe,
+        at,
+        endings,
+        first.principal.id,
+        target.addresses,
+        first.ca_pem,
+    )
+
+
+def _identity_source(
+    target: ClusterTarget, clock: Clock
+) -> Callable[[], Identity | MemoryIdentity]:
+    """Return a function that returns the current identity. Files are reloaded when they change."""
+    if isinstance(target.tls, InlineTls):
+        fixed = load_credential(target.tls.parts, clock.wall())
+        return lambda: fixed
+    identity = identity_of(target.tls, clock.wall(), target.cluster or None)
+    return IdentitySource(identity, clock, _ignore_reload_failure).latest
 
 
 def identity_of(files: TlsFiles, now: float, cluster: str | None = None) -> Identity:

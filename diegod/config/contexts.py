@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from diegod.config import rules
+from diegod.config.credentials_variable import VARIABLE, InlineTls, decode_credentials
 from diegod.config.errors import ContextError
 from diegod.config.toml_lines import Path as KeyPath
 from diegod.config.toml_lines import key_lines, line_of, read_toml
@@ -84,7 +85,7 @@ class ClusterTarget:
     """The cluster that a command is about, after flags, environment and context."""
 
     addresses: tuple[str, ...]
-    tls: TlsFiles
+    tls: TlsFiles | InlineTls
     cluster: str
     domain: str
     context: str  # its name; empty when the environment alone said where
@@ -93,6 +94,10 @@ class ClusterTarget:
 def resolve(environ: Mapping[str, str], flag: str | None = None) -> ClusterTarget:
     """The cluster to talk to. Raises ContextError with one line."""
     addresses = tuple(each for each in environ.get("DIEGOD_ADDR", "").split(",") if each)
+    if VARIABLE in environ and not flag:  # even if empty: a pipeline must not use another identity
+        given = decode_credentials(environ[VARIABLE])
+        domain = environ.get("DIEGOD_DOMAIN", "") or given.domain
+        return ClusterTarget(addresses or given.addresses, given.tls, "", domain, context="")
     name = flag or environ.get("DIEGOD_CONTEXT", "")
     contexts = read_contexts(contexts_file(environ))
     if not name and not addresses:

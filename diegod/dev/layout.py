@@ -147,3 +147,10 @@ def is_of_dev(directory: Path) -> bool:
     """Whether a cluster was made in it, as a whole or in part, and not just something beside it."""
     whole = (directory / _LAYOUT_FILE).exists()
     return whole or len(made_here(directory)) == len(list(directory.iterdir()))
+
+
+def ca_dir_of_client(tls_dir: Path) -> Path | None:
+    """Return the CA's directory if `tls_dir` has the client certificate of a dev cluster."""
+    directory = tls_dir.parent
+    is_dev = tls_dir.name == "client" and (directory / _LAYOUT_FILE).exists()
+    return directory / "ca" if is_dev else None

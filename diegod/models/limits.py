@@ -147,6 +147,10 @@ LATE_MS_MAX = 7 * DAY_MS  # `late_ms` of a schedule
 #: `ttl_s` of a domain: ten years. Use 0 for no expiry.
 DOMAIN_TTL_S_MAX = 10 * 366 * DAY_MS // 1000
 USER_DOMAINS_MAX = 100  # `domains` of a user
+USER_CREDENTIALS_MAX = 1000  # unexpired credentials of a user, including revoked ones
+CREDENTIAL_TTL_S_MIN = 60  # `--ttl` of `diegod user credentials`
+CREDENTIAL_TTL_S_MAX = 365 * DAY_MS // 1000  # `--ttl` of `diegod user credentials`
+CREDENTIAL_DESCRIPTION_CHARS_MAX = 200  # `--description` of `diegod user credentials`
 START_TIMEOUT_MS_MAX = DAY_MS  # `start_timeout_ms` of an LRP
 STOP_TIMEOUT_MS_MAX = HOUR_MS  # `stop_timeout_ms`
 DRAIN_MS_MAX = HOUR_MS  # `drain_ms` and `drain_timeout_ms`

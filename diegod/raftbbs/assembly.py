@@ -12,6 +12,7 @@ from typing import Any, Protocol
 from diegod.config.schema import BbsSettings
 from diegod.internal.v1.command_pb2 import Members
 from diegod.models.network.container_ranges import DEFAULT_CONTAINER_RANGES
+from diegod.raftbbs.api.auth.credentials import CredentialService
 from diegod.raftbbs.api.auth.permissions import Permissions
 from diegod.raftbbs.api.auth.users import UserService
 from diegod.raftbbs.api.cluster.audit import AuditService
@@ -229,6 +230,7 @@ def handlers(
         **ImportedImageService(handle, dialer, wall).handlers(),
         **SecretService(handle).handlers(),
         **UserService(handle).handlers(),
+        **CredentialService(handle, wall).handlers(),
         **SettingService(handle).handlers(),
         **AuditService(handle).handlers(),
         **AppService(handle).handlers(),

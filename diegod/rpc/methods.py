@@ -504,6 +504,18 @@ _ROWS: Iterable[Method] = (
         f"{_USERS}/Remove", user_pb2.RemoveUserRequest, user_pb2.RemoveUserReply, UserAccess.ADMIN,
         removes=True,
     ),
+    _write(
+        f"{_USERS}/CreateCredential", user_pb2.CreateCredentialRequest,
+        user_pb2.CreateCredentialReply, UserAccess.ANY_USER,
+    ),
+    Method(
+        f"{_USERS}/ListCredentials", user_pb2.ListCredentialsRequest, user_pb2.ListCredentialsReply,
+        CLIENTS, 10.0, permission=UserAccess.ANY_USER, repeatable=True,
+    ),
+    _write(
+        f"{_USERS}/RevokeCredential", user_pb2.RevokeCredentialRequest,
+        user_pb2.RevokeCredentialReply, UserAccess.ANY_USER,
+    ),
     Method(
         "diegod.v1.BrainService/Explain", brain_pb2.ExplainRequest, brain_pb2.ExplainReply,
         CLIENTS | MEMBERS, 10.0, permission=UserAccess.DOMAIN_READER, repeatable=True,
@@ -639,6 +651,20 @@ _ROWS: Iterable[Method] = (
 )  # fmt: skip
 
 METHODS: dict[str, Method] = {row.name: row for row in _ROWS}
+
+#: These change who has access to the cluster, which would outlast the revocation of a credential.
+DENIED_TO_CREDENTIALS = frozenset(
+    METHODS[name].name
+    for name in (
+        f"{_USERS}/Set",
+        f"{_USERS}/Remove",
+        f"{_USERS}/CreateCredential",
+        f"{_MACHINE}/IssueCertificate",
+        f"{_MACHINE}/CreateToken",
+        f"{_MACHINE}/KeepAuthority",
+        f"{_CLUSTER}/AddMember",
+    )
+)
 
 
 def method(name: str) -> Method:

@@ -66,7 +66,7 @@ class Served:
     clock: Clock
     endings: ExpiryTracker
     forwarding: LeaderForwarding | None
-    by_members_only: Callable[[], bool]
+    by_members_only: Callable[[], bool] | None
     caller_rules: CallerRules
 
 
@@ -82,11 +82,11 @@ class Server:
         cluster: str,
         clock: Clock,
         forwarding: LeaderForwarding | None = None,
-        by_members_only: Callable[[], bool] = lambda: False,
+        by_members_only: Callable[[], bool] | None = None,
         caller_rules: CallerRules | None = None,
         endings: ExpiryTracker | None = None,
     ) -> None:
-        """`by_members_only`: users are to ask a member of the BBS, which knows what they may do."""
+        """`by_members_only`: whether users must call a BBS member instead. None on a member."""
         self._caller_rules = caller_rules or CallerRules()
         self._credentials = credentials
         self._cluster = cluster
@@ -239,7 +239,7 @@ def _speaker(served: Served, context: _Context) -> tuple[Principal, float]:
 def _admitted(served: Served, request: Any, context: _Context, speaker: Principal) -> Principal:
     """Who asks for it, if they may."""
     method, caller = served.method, speaker
-    if caller.role is Role.USER and served.by_members_only():
+    if _must_call_a_member(served, caller):
         message = "send this request to a BBS member: only members can check user permissions"
         raise DomainError(Reason.PERMISSION_DENIED, message)
     caller = spoken_for(caller, _headers(context))
@@ -248,6 +248,13 @@ def _admitted(served: Served, request: Any, context: _Context, speaker: Principa
     if not method.request_stream:
         _refuse_large(method, request)
     return caller
+
+
+def _must_call_a_member(served: Served, caller: Principal) -> bool:
+    """Only members know the permissions of users, and whether a credential is revoked."""
+    if caller.role is not Role.USER or served.by_members_only is None:
+        return False
+    return bool(caller.credential_id) or served.by_members_only()
 
 
 async def within_limit(method: Method, requests: AsyncIterator[Any]) -> AsyncIterator[Any]:

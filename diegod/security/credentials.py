@@ -84,6 +84,18 @@ class Identity:
     not_before_s: float = -inf
 
 
+@dataclass(frozen=True)
+class MemoryIdentity:
+    """The identity in DIEGOD_CREDENTIALS. Its key must never be written to a file."""
+
+    principal: Principal
+    ca_pem: bytes = field(repr=False)
+    certificate_pem: bytes = field(repr=False)
+    key_pem: bytes = field(repr=False)
+    not_before_s: float
+    not_after_s: float
+
+
 def load_identity(
     directory: Path, role: Role, now: float, expected_cluster: str | None = None
 ) -> Identity:
@@ -113,7 +125,7 @@ def load_from(folder: TlsFolder, now: float, expected_cluster: str | None = None
     )
 
 
-def channel_credentials(identity: Identity) -> grpc.ChannelCredentials:
+def channel_credentials(identity: Identity | MemoryIdentity) -> grpc.ChannelCredentials:
     """For a client. gRPC can't exchange them in a channel: after a renewal, open a new one
     (`rpc.channel` does)."""
     return grpc.ssl_channel_credentials(identity.ca_pem, identity.key_pem, identity.certificate_pem)
@@ -140,10 +152,12 @@ def server_credentials(source: "IdentitySource") -> grpc.ServerCredentials:
     )
 
 
-def client_context(identity: Identity) -> ssl.SSLContext:
-    """What gRPC does in a client, for Python's `ssl`."""
+def client_context(identity: Identity | MemoryIdentity) -> ssl.SSLContext:
+    """What gRPC does in a client, for Python's `ssl`. A `MemoryIdentity` sends no certificate."""
     context = verifying_context(identity.ca_pem.decode("ascii"))
     context.set_alpn_protocols(["h2"])
+    if isinstance(identity, MemoryIdentity):
+        return context
     # `ssl` reads files only, and ours may have changed since, or be such as it does not read.
     with TemporaryDirectory(prefix="diegod-tls-") as place:
         file = Path(place, "identity.pem")

@@ -20,7 +20,7 @@ from diegod.security.certificate import (
     parse_certificate,
     utc_text,
 )
-from diegod.security.credentials import Identity, client_context
+from diegod.security.credentials import Identity, MemoryIdentity, client_context
 from diegod.security.errors import SecurityError
 from diegod.security.hosts import split_address
 from diegod.security.identity import Principal, Role, check_server, principal_from_certificate
@@ -59,7 +59,7 @@ _VERIFY_CODES = {
 
 async def diagnose(
     address: str,
-    identity: Identity,
+    identity: Identity | MemoryIdentity,
     timeout_s: float,
     *,
     expected_role: Role = Role.BBS,
@@ -83,7 +83,7 @@ class _Probe:
     address: str
     host: str
     port: int
-    identity: Identity
+    identity: Identity | MemoryIdentity
     expected_role: Role
     context: str
     connected: bool = False
@@ -121,6 +121,9 @@ class _Probe:
             server = check_server(certificate, self.identity.principal.cluster, self.expected_role)
         except SecurityError as error:
             return Diagnosis(Kind.OTHER_ROLE, f"{self.address}: {error.message}")
+        if isinstance(self.identity, MemoryIdentity):  # the probe cannot send its certificate
+            line = f"{self.address} has a valid certificate (it is {server}). Try again."
+            return Diagnosis(Kind.WORKS, line)
         greeting = await reader.read(1)
         return self._works(server) if greeting else self._refused()
 
@@ -199,6 +202,12 @@ class _Probe:
 
     def _why_distrusted(self, kind: Kind, certificate: bytes) -> str:
         if kind is Kind.OTHER_CA:
+            if isinstance(self.identity, MemoryIdentity):
+                return (
+                    f"{self.address} has a certificate from a different CA (not the one in "
+                    "DIEGOD_CREDENTIALS). If the cluster has a new CA, create a new value: "
+                    f"diegod user credentials {self.identity.principal.id}"
+                )
             return (
                 f"{self.address} has a certificate from a different CA (not signed by "
                 f"{self.identity.folder.ca_file}). Check that it is your cluster. If the cluster "
@@ -228,6 +237,9 @@ class _Probe:
         )
 
     def _refused(self) -> Diagnosis:
+        if isinstance(self.identity, MemoryIdentity):
+            line = f"no answer from {self.address} (it closed the connection). Try again."
+            return Diagnosis(Kind.UNREACHABLE, line)
         return Diagnosis(
             Kind.REFUSED,
             f"{self.address} rejected your certificate {self.identity.folder.certificate_file} "

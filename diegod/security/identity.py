@@ -1,5 +1,8 @@
 """Principals: the identity in a certificate, written as `spiffe://CLUSTER/ROLE/ID`.
 
+A user's revocable credential appends `/credential/ID`. Earlier releases, which cannot check its
+revocation, reject that form.
+
 A certificate identifies exactly one principal, in its only URI SAN. Common names, organizational
 units and all other fields are ignored. Does not belong here: a principal's permissions.
 """
@@ -46,7 +49,9 @@ _CLUSTER = re.compile(r"[a-z](?:[a-z0-9-]{0,61}[a-z0-9])?")
 _ID = re.compile(r"[a-z0-9](?:[a-z0-9._-]{0,126}[a-z0-9])?")
 #: Certificates whose names and dates were read, and are not read again at each call.
 _REMEMBERED = 4096
-_URI = re.compile(r"spiffe://([^/]+)/([^/]+)/([^/]+)")
+_URI = re.compile(r"spiffe://([^/]+)/([^/]+)/([^/]+)(?:/credential/([^/]+))?")
+CREDENTIAL_ID_DIGITS = 16
+CREDENTIAL_ID = re.compile(rf"[0-9a-f]{{{CREDENTIAL_ID_DIGITS}}}")
 
 
 @dataclass(frozen=True)
@@ -58,6 +63,8 @@ class Principal:
     id: str
     #: When what proves it was issued, where that is known. It makes nobody somebody else.
     issued_s: float = field(default=inf, compare=False, repr=False)
+    #: Set if a user authenticates with a revocable credential.
+    credential_id: str = ""
 
     def __post_init__(self) -> None:
         check_cluster(self.cluster)
@@ -72,10 +79,18 @@ class Principal:
                 "characters from a-z, 0-9, '.', '_' and '-', start and end with a letter or digit, "
                 "and not contain '..'). Choose another id."
             )
+        if self.credential_id and not (
+            self.role is Role.USER and CREDENTIAL_ID.fullmatch(self.credential_id)
+        ):
+            raise SecurityError(
+                f"{_shown(self.credential_id)} is not a valid credential ID for {self} (only users "
+                "have credentials, with hexadecimal IDs). Create one: diegod user credentials NAME"
+            )
 
     @property
     def uri(self) -> str:
-        return f"spiffe://{self.cluster}/{self.role}/{self.id}"
+        credential = f"/credential/{self.credential_id}" if self.credential_id else ""
+        return f"spiffe://{self.cluster}/{self.role}/{self.id}{credential}"
 
     def __str__(self) -> str:
         return f"{self.role}/{self.id}"
@@ -107,8 +122,8 @@ def parse_uri(uri: str) -> Principal:
             f"{_shown(uri)} is not a valid identity (expected spiffe://CLUSTER/ROLE/ID). "
             "Use a certificate from this cluster's CA."
         )
-    cluster, role, principal_id = match.groups()
-    return Principal(cluster, parse_role(role), principal_id)
+    cluster, role, principal_id, credential_id = match.groups("")
+    return Principal(cluster, parse_role(role), principal_id, credential_id=credential_id)
 
 
 def principal_from_certificate(certificate: bytes | x509.Certificate) -> Principal:

@@ -5,7 +5,7 @@ request from another tool may contain the full URI. Its cluster must then match 
 """
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from cryptography import x509
@@ -34,6 +34,9 @@ class Request:
     principal: Principal
     hosts: tuple[x509.GeneralName, ...]
     public_key: PublicKey
+
+    def for_credential(self, credential_id: str) -> "Request":
+        return replace(self, principal=replace(self.principal, credential_id=credential_id))
 
 
 def request_certificate(
@@ -110,6 +113,11 @@ def _wanted_principal(uri: str, cluster: str) -> Principal:
         raise SecurityError(
             f'this CA belongs to cluster "{cluster}" (the request is for {principal.uri}). '
             f'Use the CA of "{principal.cluster}".'
+        )
+    if principal.credential_id:
+        raise SecurityError(
+            f"a request cannot name a credential (it is for {principal.uri}). "
+            "Create a new credential: diegod user credentials NAME"
         )
     return principal
 

@@ -7,13 +7,9 @@ The cluster never has that key. It stores a digest, an expiry time and a use cou
     DGJ1-ROLES-DATA        ROLES: cell, or bbs.brain …; DATA: base64url, compressed, with a checksum
 """
 
-import base64
-import binascii
 import hashlib
 import re
-import struct
-import zlib
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -39,11 +35,10 @@ from diegod.security.credentials import Identity, TlsFolder
 from diegod.security.errors import SecurityError
 from diegod.security.identity import Role, parse_role, principal_from_certificate
 from diegod.security.request import PublicKey, private_pem
+from diegod.world.packed_words import pack_word, unpack_word
 
 _WORD = re.compile(r"DGJ1-(?P<roles>[a-z.]+)-(?P<data>[A-Za-z0-9_-]+)")
-_SIZE = struct.Struct(">H")
 _KEY_BYTES = 32
-_PLAIN_BYTES_MAX = 16_384
 _AGAIN = "Copy the complete token again, or create a new one: diegod token create"
 
 
@@ -91,9 +86,7 @@ def encode(token: Token) -> str:
     key = token.key.private_numbers().private_value.to_bytes(_KEY_BYTES, "big")
     certificates = (token.certificate, *token.authorities)
     parts = [key, *(each.public_bytes(Encoding.DER) for each in certificates)]
-    plain = b"".join(_SIZE.pack(len(part)) + part for part in parts)
-    data = base64.urlsafe_b64encode(zlib.compress(plain, 9)).decode().rstrip("=")
-    return f"DGJ1-{'.'.join(token.roles)}-{data}"
+    return f"DGJ1-{'.'.join(token.roles)}-{pack_word(parts)}"
 
 
 def decode(text: str) -> Token:
@@ -102,35 +95,16 @@ def decode(text: str) -> Token:
     if match is None:
         raise SecurityError(f"this is not a join token (expected DGJ1-…). {_AGAIN}")
     try:
-        value, *ders = _parts(_plain(match["data"]))
+        value, *ders = unpack_word(match["data"])
         certificate, *authorities = map(x509.load_der_x509_certificate, ders)
         key = ec.derive_private_key(int.from_bytes(value, "big"), ec.SECP256R1())
         fits = key.public_key() == certificate.public_key()
-    except (ValueError, struct.error, zlib.error, binascii.Error, UnsupportedAlgorithm):
+    except (ValueError, UnsupportedAlgorithm):
         raise SecurityError(f"this token is damaged. {_AGAIN}") from None
     if not fits or not any(is_issued_by(certificate, each) for each in authorities):
         raise SecurityError(f"this token is damaged. {_AGAIN}")
     roles = tuple(map(parse_role, match["roles"].split(".")))
     return Token(roles, tuple(authorities), certificate, key)
-
-
-def _parts(plain: bytes) -> Iterator[bytes]:
-    """Each stands behind its size."""
-    while plain:
-        (size,) = _SIZE.unpack_from(plain)
-        yield plain[_SIZE.size : _SIZE.size + size]
-        plain = plain[_SIZE.size + size :]
-
-
-def _plain(data: str) -> bytes:
-    """Bounded: what a stranger has compressed may be large."""
-    unpacking = zlib.decompressobj()
-    plain = unpacking.decompress(
-        base64.urlsafe_b64decode(data + "=" * (-len(data) % 4)), _PLAIN_BYTES_MAX
-    )
-    if not unpacking.eof:
-        raise ValueError("the token is truncated or too large")
-    return plain
 
 
 def key_sha256(public_key: PublicKey) -> bytes:

@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from google.protobuf import timestamp_pb2 as google_dot_protobuf_dot_timestamp__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x14\x64iegod/v1/user.proto\x12\tdiegod.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xad\x01\n\x04User\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\"\n\x04role\x18\x02 \x01(\x0e\x32\x14.diegod.v1.User.Role\x12\x0f\n\x07\x64omains\x18\x03 \x03(\t\x12)\n\x05since\x18\x04 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\n\n\x02\x62y\x18\x05 \x01(\t\"+\n\x04Role\x12\n\n\x06READER\x10\x00\x12\x0c\n\x08OPERATOR\x10\x01\x12\t\n\x05\x41\x44MIN\x10\x02\"v\n\x0eSetUserRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\"\n\x04role\x18\x03 \x01(\x0e\x32\x14.diegod.v1.User.Role\x12\x0f\n\x07\x64omains\x18\x04 \x03(\t\x12\r\n\x05\x63\x61use\x18\x05 \x01(\t\"J\n\x0cSetUserReply\x12\x1d\n\x04user\x18\x01 \x01(\x0b\x32\x0f.diegod.v1.User\x12\x1b\n\x13\x63\x61ller_became_admin\x18\x02 \x01(\x08\"!\n\x10ListUsersRequest\x12\r\n\x05stale\x18\x01 \x01(\x08\"B\n\x0eListUsersReply\x12\x1e\n\x05users\x18\x01 \x03(\x0b\x32\x0f.diegod.v1.User\x12\x10\n\x08revision\x18\x02 \x01(\x04\"D\n\x11RemoveUserRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05\x63\x61use\x18\x03 \x01(\t\"#\n\x0fRemoveUserReply\x12\x10\n\x08revision\x18\x01 \x01(\x04\x32\xcc\x01\n\x0bUserService\x12\x39\n\x03Set\x12\x19.diegod.v1.SetUserRequest\x1a\x17.diegod.v1.SetUserReply\x12>\n\x04List\x12\x1b.diegod.v1.ListUsersRequest\x1a\x19.diegod.v1.ListUsersReply\x12\x42\n\x06Remove\x12\x1c.diegod.v1.RemoveUserRequest\x1a\x1a.diegod.v1.RemoveUserReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x14\x64iegod/v1/user.proto\x12\tdiegod.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xad\x01\n\x04User\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\"\n\x04role\x18\x02 \x01(\x0e\x32\x14.diegod.v1.User.Role\x12\x0f\n\x07\x64omains\x18\x03 \x03(\t\x12)\n\x05since\x18\x04 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\n\n\x02\x62y\x18\x05 \x01(\t\"+\n\x04Role\x12\n\n\x06READER\x10\x00\x12\x0c\n\x08OPERATOR\x10\x01\x12\t\n\x05\x41\x44MIN\x10\x02\"v\n\x0eSetUserRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\"\n\x04role\x18\x03 \x01(\x0e\x32\x14.diegod.v1.User.Role\x12\x0f\n\x07\x64omains\x18\x04 \x03(\t\x12\r\n\x05\x63\x61use\x18\x05 \x01(\t\"J\n\x0cSetUserReply\x12\x1d\n\x04user\x18\x01 \x01(\x0b\x32\x0f.diegod.v1.User\x12\x1b\n\x13\x63\x61ller_became_admin\x18\x02 \x01(\x08\"!\n\x10ListUsersRequest\x12\r\n\x05stale\x18\x01 \x01(\x08\"B\n\x0eListUsersReply\x12\x1e\n\x05users\x18\x01 \x03(\x0b\x32\x0f.diegod.v1.User\x12\x10\n\x08revision\x18\x02 \x01(\x04\"D\n\x11RemoveUserRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05\x63\x61use\x18\x03 \x01(\t\"#\n\x0fRemoveUserReply\x12\x10\n\x08revision\x18\x01 \x01(\x04\"\x82\x03\n\nCredential\x12\x15\n\rcredential_id\x18\x01 \x01(\t\x12\x0c\n\x04user\x18\x02 \x01(\t\x12\x13\n\x0b\x64\x65scription\x18\x03 \x01(\t\x12)\n\x05since\x18\x04 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\n\n\x02\x62y\x18\x05 \x01(\t\x12.\n\nexpires_at\x18\x06 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12.\n\nrevoked_at\x18\x07 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x12\n\nrevoked_by\x18\x08 \x01(\t\x12\r\n\x05\x65poch\x18\t \x01(\x04\x12*\n\x05state\x18\n \x01(\x0e\x32\x1b.diegod.v1.Credential.State\"T\n\x05State\x12\x15\n\x11STATE_UNSPECIFIED\x10\x00\x12\t\n\x05VALID\x10\x01\x12\x0b\n\x07\x45XPIRED\x10\x02\x12\x0b\n\x07REVOKED\x10\x03\x12\x0f\n\x0bINVALIDATED\x10\x04\"\x92\x01\n\x17\x43reateCredentialRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x15\n\rcredential_id\x18\x02 \x01(\t\x12\x0c\n\x04user\x18\x03 \x01(\t\x12\r\n\x05ttl_s\x18\x04 \x01(\x04\x12\x13\n\x0b\x64\x65scription\x18\x05 \x01(\t\x12\x0b\n\x03\x63sr\x18\x06 \x01(\x0c\x12\r\n\x05\x63\x61use\x18\x07 \x01(\t\"j\n\x15\x43reateCredentialReply\x12)\n\ncredential\x18\x01 \x01(\x0b\x32\x15.diegod.v1.Credential\x12\x13\n\x0b\x63\x65rtificate\x18\x02 \x01(\x0c\x12\x11\n\tauthority\x18\x03 \x01(\x0c\"&\n\x16ListCredentialsRequest\x12\x0c\n\x04user\x18\x01 \x01(\t\"T\n\x14ListCredentialsReply\x12*\n\x0b\x63redentials\x18\x01 \x03(\x0b\x32\x15.diegod.v1.Credential\x12\x10\n\x08revision\x18\x02 \x01(\x04\"S\n\x17RevokeCredentialRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x15\n\rcredential_id\x18\x02 \x01(\t\x12\r\n\x05\x63\x61use\x18\x03 \x01(\t\"B\n\x15RevokeCredentialReply\x12)\n\ncredential\x18\x01 \x01(\x0b\x32\x15.diegod.v1.Credential2\xd7\x03\n\x0bUserService\x12\x39\n\x03Set\x12\x19.diegod.v1.SetUserRequest\x1a\x17.diegod.v1.SetUserReply\x12>\n\x04List\x12\x1b.diegod.v1.ListUsersRequest\x1a\x19.diegod.v1.ListUsersReply\x12\x42\n\x06Remove\x12\x1c.diegod.v1.RemoveUserRequest\x1a\x1a.diegod.v1.RemoveUserReply\x12X\n\x10\x43reateCredential\x12\".diegod.v1.CreateCredentialRequest\x1a .diegod.v1.CreateCredentialReply\x12U\n\x0fListCredentials\x12!.diegod.v1.ListCredentialsRequest\x1a\x1f.diegod.v1.ListCredentialsReply\x12X\n\x10RevokeCredential\x12\".diegod.v1.RevokeCredentialRequest\x1a .diegod.v1.RevokeCredentialReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -49,6 +49,22 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_REMOVEUSERREQUEST']._serialized_end=611
   _globals['_REMOVEUSERREPLY']._serialized_start=613
   _globals['_REMOVEUSERREPLY']._serialized_end=648
-  _globals['_USERSERVICE']._serialized_start=651
-  _globals['_USERSERVICE']._serialized_end=855
+  _globals['_CREDENTIAL']._serialized_start=651
+  _globals['_CREDENTIAL']._serialized_end=1037
+  _globals['_CREDENTIAL_STATE']._serialized_start=953
+  _globals['_CREDENTIAL_STATE']._serialized_end=1037
+  _globals['_CREATECREDENTIALREQUEST']._serialized_start=1040
+  _globals['_CREATECREDENTIALREQUEST']._serialized_end=1186
+  _globals['_CREATECREDENTIALREPLY']._serialized_start=1188
+  _globals['_CREATECREDENTIALREPLY']._serialized_end=1294
+  _globals['_LISTCREDENTIALSREQUEST']._serialized_start=1296
+  _globals['_LISTCREDENTIALSREQUEST']._serialized_end=1334
+  _globals['_LISTCREDENTIALSREPLY']._serialized_start=1336
+  _globals['_LISTCREDENTIALSREPLY']._serialized_end=1420
+  _globals['_REVOKECREDENTIALREQUEST']._serialized_start=1422
+  _globals['_REVOKECREDENTIALREQUEST']._serialized_end=1505
+  _globals['_REVOKECREDENTIALREPLY']._serialized_start=1507
+  _globals['_REVOKECREDENTIALREPLY']._serialized_end=1573
+  _globals['_USERSERVICE']._serialized_start=1576
+  _globals['_USERSERVICE']._serialized_end=2047
 # @@protoc_insertion_point(module_scope)

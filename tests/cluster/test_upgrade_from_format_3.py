@@ -209,6 +209,13 @@ async def _check_isolation_is_rejected(client, obstacle):
     assert rejected.value.reason is Reason.INVALID_STATE_TRANSITION
 
 
+async def _check_credentials_are_rejected(client):
+    with pytest.raises(DomainError, match="credentials need cluster format 4"):
+        await client.credentials.create("shop", ttl_s=3600)
+    await client.users.set("former", "reader")
+    await client.users.remove("former")  # from format 4 on, this also revokes credentials
+
+
 async def _check_maintenance_is_rejected(client):
     with pytest.raises(DomainError, match="upgrade every BBS member") as rejected:
         await client.domains.set_maintenance("shop", "shop.example.com", enabled=True)
@@ -268,6 +275,7 @@ async def test_an_upgrade_from_format_3(mixed):
         with pytest.raises(DomainError) as too_new:
             await admin.domains.set_quota("blog", DomainQuota(max_priority=60))
         await _check_isolation_is_rejected(admin, "upgrade every BBS member")
+        await _check_credentials_are_rejected(admin)
         await _check_maintenance_is_rejected(admin)
         await _check_standbys_are_rejected(admin, "upgrade every BBS member")
         await _check_names_are_rejected(admin, "upgrade every BBS member")

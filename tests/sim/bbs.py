@@ -20,6 +20,7 @@ from diegod.rpc.dialer import Dialer
 from diegod.security.identity import Principal, Role
 from diegod.v1.event_pb2 import WatchRequest
 from tests.sim import (
+    bbs_credentials,
     bbs_isolation,
     bbs_maintenance,
     bbs_port_forwards,
@@ -220,6 +221,7 @@ class Bbs(SimulatedSystem):
         await self.clients["admin"].spawn(bbs_isolation.isolate_teams(admin))
         self.clients["admin"].spawn(bbs_isolation.administer(self, admin))
         self.clients["admin"].spawn(bbs_route_moves.move_routes(self, admin))
+        self.clients["admin"].spawn(bbs_credentials.create_and_revoke(self, admin))
         relay = self._client("relay", Role.BBS)
         self.clients["relay"].spawn(bbs_port_forwards.audit(self, relay, self.audited_forwards))
         for team in bbs_teams.TEAMS:

@@ -182,6 +182,11 @@ def print_reborn(session: Session, reborn: Any, data_dir: str) -> None:
     """Print the start of a new epoch, after `bbs snapshot restore` or `bbs recover`."""
     birth = reborn.identity
     session.say(f"{birth.member_id} is now the only member. Its store is in {data_dir}")
+    if reborn.invalidated_credentials:
+        session.say(
+            f"all credentials of pipelines are now invalid ({reborn.invalidated_credentials} in "
+            "this store). Create new ones: diegod user credentials NAME"
+        )
     if reborn.failed_tasks:
         session.say(
             f"{reborn.failed_tasks} unfinished tasks were marked as failed, with an unknown outcome"

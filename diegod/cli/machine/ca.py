@@ -255,7 +255,7 @@ async def rotate(session: Session) -> None:
     """
     from diegod.client.connect import identity_of
 
-    cluster = identity_of(session.target.tls, session.clock.wall()).principal.cluster
+    cluster = identity_of(session.require_tls_files(), session.clock.wall()).principal.cluster
     with TemporaryDirectory(prefix="diegod-ca-") as place:
         authority = create_authority(cluster, Path(place), session.clock.wall())
         key = read_file(Path(place, CA_KEY), "the key of the CA", "")

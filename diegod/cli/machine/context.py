@@ -21,6 +21,7 @@ from diegod.config.contexts import (
     read_contexts,
     write_contexts,
 )
+from diegod.config.credentials_variable import VARIABLE, InlineTls
 from diegod.config.errors import ContextError
 
 app = command_group("""Manage contexts: saved cluster addresses and credentials.
@@ -83,6 +84,8 @@ def use(session: Session, name: NameArgument) -> None:
     """Set the current context."""
     write_contexts(_read().using(name), os.environ)
     session.say(f'context "{name}" is current')
+    if VARIABLE in session.environ:
+        session.say(f"warning: {VARIABLE} is set, and overrides the current context")
 
 
 @verb(app, "show")
@@ -92,16 +95,42 @@ def show(
         str, typer.Argument(metavar="[NAME]", help="Context name (default: the current context).")
     ] = "",
 ) -> None:
-    """Show the details of a context."""
-    known = _read()
-    wanted = name or session.context or os.environ.get("DIEGOD_CONTEXT", "") or known.current
-    if not wanted:
-        raise ContextError(NO_CLUSTER)
-    form = _form(wanted, known.named(wanted), wanted == known.current)
+    """Show the details of a context.
+
+    If DIEGOD_CREDENTIALS is set, the default is to show its contents, without the key.
+    """
+    is_credential = session.uses_credentials and not name
+    form = _credential_form(session) if is_credential else _context_form(session, name)
     if session.output in (Output.TABLE, Output.WIDE):
         print_fields((key, _joined(v) or str(v)) for key, v in form.items())
     else:
         print_row(session, _VIEW, form)
+
+
+def _context_form(session: Session, name: str) -> dict[str, object]:
+    known = _read()
+    wanted = name or session.context or os.environ.get("DIEGOD_CONTEXT", "") or known.current
+    if not wanted:
+        raise ContextError(NO_CLUSTER)
+    return _form(wanted, known.named(wanted), wanted == known.current)
+
+
+def _credential_form(session: Session) -> dict[str, object]:
+    from diegod.security.certificate import utc_text
+    from diegod.security.credential_identity import load_credential
+
+    target = session.target
+    assert isinstance(target.tls, InlineTls)
+    identity = load_credential(target.tls.parts, session.clock.wall())
+    return {
+        "name": VARIABLE,
+        "addresses": list(target.addresses),
+        "cluster": identity.principal.cluster,
+        "domain": target.domain,
+        "user": identity.principal.id,
+        "credential_id": identity.principal.credential_id,
+        "expires": utc_text(identity.not_after_s),
+    }
 
 
 @verb(app, "add")
@@ -193,6 +222,7 @@ def _tls(
 @verb(app, "refresh")
 async def refresh(session: Session) -> None:
     """Update the context with the current BBS member addresses."""
+    session.require_tls_files()
     name = session.target.context
     if not name:
         raise CliError(
@@ -217,11 +247,11 @@ async def renew(session: Session) -> None:
     from diegod.security.certificate import utc_text
     from diegod.security.credentials import replace_identity
 
-    own = identity_of(session.target.tls, session.clock.wall())
+    own = identity_of(session.require_tls_files(), session.clock.wall())
     async with session.client() as client:
         key, certificate, authority = await client.machines.issue_certificate(own.principal.id)
     replace_identity(own.folder, certificate, key, authority)
-    latest = identity_of(session.target.tls, session.clock.wall())
+    latest = identity_of(session.require_tls_files(), session.clock.wall())
     session.say(f"renewed your certificate. It is valid until {utc_text(latest.not_after_s)}")
 
 

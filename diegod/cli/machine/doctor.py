@@ -72,7 +72,7 @@ def _network(session: Session) -> list[Row]:
     try:
         _ = session.target
     except ContextError:
-        if session.context is not None:
+        if session.context is not None or session.uses_credentials:
             raise
         return []
     import asyncio  # it is slow to import

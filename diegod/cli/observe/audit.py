@@ -74,6 +74,11 @@ def _print(session: Session, entry: AuditEntry) -> None:
         print_row(session, _VIEW, entry)
 
 
+def _user(entry: AuditEntry) -> str:
+    name = entry.by.partition("/")[2]
+    return f"{name} ({entry.credential_id})" if entry.credential_id else name
+
+
 def _what(entry: AuditEntry) -> str:
     more = entry.count - len(entry.names)
     names = ", ".join(entry.names)
@@ -84,7 +89,7 @@ _VIEW: RecordView[AuditEntry] = RecordView(
     columns=[
         Column("TIME", lambda entry: entry.at.ToDatetime().strftime("%Y-%m-%d %H:%M:%S")),
         Column("REVISION", lambda entry: str(entry.revision)),
-        Column("USER", lambda entry: entry.by.partition("/")[2]),
+        Column("USER", _user),
         Column("CHANGE", lambda entry: entry.command.replace("_", " ")),
         Column("TARGET", _what),
         Column("CAUSE", lambda entry: entry.cause),

@@ -8,14 +8,14 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.errors import NO_ANSWER, CliError
+from diegod.cli.terminal.errors import NO_ANSWER, REFUSED, CliError
 from diegod.models.errors import DomainError, Reason
 from diegod.security.errors import SecurityError
 from diegod.world import Clock, SystemClock
 
 if TYPE_CHECKING:  # each takes a moment to import, and `diegod --help` needs none of it
     from diegod.client import Client
-    from diegod.config.contexts import ClusterTarget
+    from diegod.config.contexts import ClusterTarget, TlsFiles
 
 #: A person at a terminal waits this long for an answer unless --timeout-s says otherwise.
 TIMEOUT_S = 5.0
@@ -44,6 +44,7 @@ class Invocation:
 
     debug: bool = False
     passes_status: bool = False  # a program's status is passed on: our own failures are 125
+    expiry_checked: bool = False  # a command may open several clients, but warns only once
 
 
 @dataclass(frozen=True)
@@ -67,6 +68,21 @@ class Session:
         target = resolve(self.environ, self.context)
         domain = self.selected_domain
         return target if domain is None else replace(target, domain=FlaggedDomain(domain))
+
+    @property
+    def uses_credentials(self) -> bool:
+        """Whether DIEGOD_CREDENTIALS selects the cluster."""
+        return "DIEGOD_CREDENTIALS" in self.environ and not self.context
+
+    def require_tls_files(self) -> "TlsFiles":
+        """Return the user's certificate files, for a command that cannot use a credential."""
+        from diegod.config.contexts import TlsFiles
+
+        tls = self.target.tls
+        if not isinstance(tls, TlsFiles):
+            message = "this command cannot use DIEGOD_CREDENTIALS. Unset it, or specify --context"
+            raise CliError(message, REFUSED)
+        return tls
 
     @property
     def colored(self) -> bool:
@@ -103,6 +119,10 @@ class Session:
     @asynccontextmanager
     async def _client_of(self, target: "ClusterTarget") -> AsyncIterator["Client"]:
         client = open_client(target, self.timeout_s)
+        if self.uses_credentials and not self.invocation.expiry_checked:
+            self.invocation.expiry_checked = True
+            for line in client.connection.endings():
+                self.say(f"warning: {line}")
         try:
             yield client
         except DomainError as error:

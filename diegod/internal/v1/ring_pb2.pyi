@@ -626,20 +626,23 @@ class AuditPortForwardRequest(_message.Message):
     USER_FIELD_NUMBER: _builtins.int
     CONTAINER_FIELD_NUMBER: _builtins.int
     PORT_FIELD_NUMBER: _builtins.int
+    CREDENTIAL_ID_FIELD_NUMBER: _builtins.int
     user: _builtins.str
     container: _builtins.str
     """Such as db/0, or a task's guid"""
     port: _builtins.int
+    credential_id: _builtins.str
     def __init__(
         self,
         *,
         user: _builtins.str = ...,
         container: _builtins.str = ...,
         port: _builtins.int = ...,
+        credential_id: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["container", b"container", "port", b"port", "user", b"user"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["container", b"container", "credential_id", b"credential_id", "port", b"port", "user", b"user"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

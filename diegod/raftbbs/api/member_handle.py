@@ -279,6 +279,7 @@ def envelope(caller: Principal, request: Any, command: Command) -> Command:
     """The command with who asks and why, as it is replicated. Raises what is wrong with them."""
     refuse_long_words(request)
     command.by = str(caller)
+    command.credential_id = caller.credential_id
     command.request_id = request.request_id
     command.cause = request.cause
     command.app_lock_token = getattr(request, "app_lock_token", 0)

@@ -14,6 +14,7 @@ from diegod.models.timestamps import stamp
 from diegod.raftbbs.core.decision import Row
 from diegod.raftbbs.core.epochs import carried_over
 from diegod.raftbbs.core.kinds import WATCHED_KINDS, key_of
+from diegod.raftbbs.core.resources.credentials import state_of
 from diegod.raftbbs.core.view import Opening
 from diegod.raftbbs.raft.journal import (
     LOG_TABLE,
@@ -37,6 +38,7 @@ from diegod.v1.record_pb2 import (
     Change,
     Task,
 )
+from diegod.v1.user_pb2 import Credential
 
 _ROWS_A_TIME = 1000
 
@@ -51,6 +53,7 @@ class NewEpoch:
     revision: int
     failed_tasks: int
     entries_applied: int  # of the log, beyond what the member had applied
+    invalidated_credentials: int = 0
 
 
 def sole_voter(
@@ -85,6 +88,7 @@ def begin_epoch(
         if state is not None and finish_log:
             applied = _finish(transaction, log, state, Replica(tables))
             state = replace(state, applied_index=state.applied_index + applied)
+        credentials = _count_valid_credentials(StateView(tables, transaction), now_ns)
         carrying = _Carrying(tables, transaction, identity, cause, now_ns)
         revision = carrying.run()
         _forget_members(transaction, meta, identity)
@@ -92,7 +96,13 @@ def begin_epoch(
             keep_only(transaction, log, state.applied_index)
             end = state.applied_index
             write_hard_state(transaction, meta, HardState(state.term + 1, None, end, end))
-    return NewEpoch(identity, revision, carrying.failed_tasks, applied)
+    return NewEpoch(identity, revision, carrying.failed_tasks, applied, credentials)
+
+
+def _count_valid_credentials(state: StateView, now_ns: int) -> int:
+    revision = state.counters().revision
+    states = (state_of(each, revision, now_ns) for each in state.scan(Credential))
+    return sum(each == Credential.VALID for each in states)
 
 
 def _forget_members(transaction: WriteTransaction, meta: Table, identity: StoreIdentity) -> None:

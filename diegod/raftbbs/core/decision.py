@@ -30,7 +30,7 @@ from diegod.v1.record_pb2 import (
     TaskSchedule,
     Volume,
 )
-from diegod.v1.user_pb2 import User
+from diegod.v1.user_pb2 import Credential, User
 
 #: The records of watched kinds.
 Row: TypeAlias = (
@@ -78,6 +78,7 @@ Record: TypeAlias = (
     | StoredToken
     | StoredAuthority
     | User
+    | Credential
     | RemovedMachine
     | StoredRouter
     | Release

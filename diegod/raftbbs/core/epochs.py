@@ -13,6 +13,7 @@ current. Each record kind declares what happens to its rows (`RecordKind.on_new_
   names, isolation or jobs.
 * Desired LRPs with their waiting versions, instances, volumes and settings are retained.
 * An app is unlocked, because its holder may have seen releases that are now lost.
+* A credential is valid only in the epoch of its creation, because it may have been revoked since.
 * A rollout or a drain that is in progress gets its full time again.
 
 Every row gets a revision of the new epoch, so a client that compares revisions sees it as changed.

@@ -11,6 +11,7 @@ from diegod.raftbbs.core.cluster import isolation_default, locks, machines, memb
 from diegod.raftbbs.core.lrps import kinds as lrps
 from diegod.raftbbs.core.record_kind import BBS, CommandRule, RecordKind
 from diegod.raftbbs.core.resources import (
+    credentials,
     domains,
     imported_images,
     logins,
@@ -45,6 +46,7 @@ KINDS: tuple[RecordKind[Any], ...] = (
     settings.KIND,
     apps.APP_KIND,
     apps.RELEASE_KIND,
+    credentials.KIND,
 )
 
 WATCHED_KINDS = tuple(kind for kind in KINDS if kind.watched)

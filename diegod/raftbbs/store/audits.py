@@ -27,12 +27,14 @@ class AuditTrail:
         if not RULES[kind].audited:
             return
         last = self._entries[-1] if self._entries else None
-        if last is None or (last.by, last.command, last.cause) != (command.by, kind, command.cause):
+        key = (command.by, command.credential_id, kind, command.cause)
+        if last is None or (last.by, last.credential_id, last.command, last.cause) != key:
             last = AuditEntry(by=command.by, command=kind, cause=command.cause, at=stamp(at_ns))
+            last.credential_id = command.credential_id
             self._entries.append(last)
         last.revision = revision
         last.count += 1
-        name = command.port_forward.container or _name(decision)
+        name = command.port_forward.container or command.remove_user.name or _name(decision)
         if name and len(last.names) < _NAMES_MAX:
             last.names.append(name)
 

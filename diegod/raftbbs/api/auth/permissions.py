@@ -16,6 +16,7 @@ from google.protobuf.message import Message
 
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.api.auth import other_domains
+from diegod.raftbbs.api.auth.credential_check import check_credential
 from diegod.raftbbs.api.auth.redaction import without_secrets
 from diegod.raftbbs.api.auth.request_domains import domains_of, goes_on, subject_of
 from diegod.raftbbs.api.member_handle import MemberHandle
@@ -67,6 +68,7 @@ class Permissions:
             return self._stream(called, handler)
 
         async def call(request: Any, caller: Principal) -> Any:
+            await self._await_revocations(caller)
             await self._catch_up(caller, called, request)
             user = self._check(caller, called, request)
             return self._shown(await handler(request, caller), user)
@@ -79,6 +81,7 @@ class Permissions:
                 async for reply in handler(request, caller):
                     yield reply
                 return
+            await self._await_revocations(caller)
             domains: set[str] = set()
             if called.request_stream:
                 user = self._check(caller, called)
@@ -134,6 +137,11 @@ class Permissions:
             return set(domains_of(state, called, request))
         return set()
 
+    async def _await_revocations(self, caller: Principal) -> None:
+        """A lagging member must not accept a revoked credential, or reject a new one."""
+        if caller.credential_id:
+            await self._handle.read(stale=False)
+
     async def _catch_up(self, caller: Principal, called: Method, request: Any) -> None:
         """A member that is behind does not know yet whose work it is that is asked for."""
         if called.leader_only or caller.role is not Role.USER or not needs_of(called)[1]:
@@ -153,6 +161,8 @@ class Permissions:
         if caller.role is not Role.USER:
             return None
         with self._handle.state() as state:
+            if caller.credential_id:
+                check_credential(state, caller, called)
             user = state.user(caller.id)
             if user is None:
                 if state.has_users():

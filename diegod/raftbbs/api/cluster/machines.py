@@ -5,26 +5,25 @@ because a certificate for another node's host could be used to impersonate that 
 """
 
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import DomainError, Problem, Reason
+from diegod.raftbbs.api.auth.issuer import Issuer, load_issuer
 from diegod.raftbbs.api.auth.permissions import require_admin
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid
 from diegod.raftbbs.core.cluster import membership
-from diegod.raftbbs.core.cluster.machines import LIFE_OF_PEOPLE_S, authorities, is_forgotten
+from diegod.raftbbs.core.cluster.machines import LIFE_OF_PEOPLE_S, is_forgotten
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
-from diegod.rpc.revocation import refuse_removed, since_s
-from diegod.security.authority import Authority, parse_authority, sign_request
+from diegod.rpc.revocation import refuse_removed
+from diegod.security.authority import parse_authority
 from diegod.security.certificate import hosts_of
 from diegod.security.errors import SecurityError
 from diegod.security.hosts import is_loopback, split_address
 from diegod.security.identity import SERVER_ROLES, Principal, Role
-from diegod.security.request import Request, parse_request
+from diegod.security.request import Request
 from diegod.security.tokens import key_sha256
 from diegod.v1 import machine_pb2 as api
-from diegod.v1.machine_pb2 import RemovedMachine
 from diegod.v1.record_pb2 import Cell
 
 _SERVICE = "diegod.v1.MachineService"
@@ -38,23 +37,6 @@ _NO_AUTHORITY = (
     "key outside the cluster, issue certificates by hand: run diegod ca csr on each machine, then "
     "diegod ca sign on the machine that has the key"
 )
-
-
-@dataclass(frozen=True)
-class _Issuer:
-    """The CA that signs now, and what everybody is to trust."""
-
-    authority: Authority
-    trusted: bytes
-    life_s: int  # of certificates of machines
-    now: float
-
-    def sign(
-        self, asked: Request, life_s: float | None = None, removed: RemovedMachine | None = None
-    ) -> bytes:
-        """Newer than what the machine had when it was removed, whatever this clock says."""
-        now = max(self.now, since_s(removed) + 1) if removed else self.now
-        return sign_request(self.authority, asked, now, life_s or self.life_s)
 
 
 class MachineService:
@@ -88,7 +70,7 @@ class MachineService:
         if problems := list(_problems(request)):
             raise invalid(problems)
         issuer = await self._issuer()
-        asked = _request(request.csr, issuer.authority)
+        asked = issuer.parse(request.csr)
         if asked.principal != Principal(issuer.authority.cluster, Role.JOIN, request.token_id):
             raise _refusal(f"the request is for {asked.principal}, not join/{request.token_id}")
         save = c.SaveToken(
@@ -159,7 +141,7 @@ class MachineService:
     async def join(self, request: api.JoinRequest, caller: Principal) -> api.JoinReply:
         """A use of the token is counted when nothing else is in the way."""
         issuer = await self._issuer()
-        asked = [_request(each, issuer.authority) for each in request.csrs]
+        asked = [issuer.parse(each) for each in request.csrs]
         with self._handle.state() as state:
             stored = state.token(caller.id)
             wanted = sorted(stored.token.roles) if stored else []
@@ -204,7 +186,7 @@ class MachineService:
         self, request: api.RenewCertificateRequest, caller: Principal
     ) -> api.RenewCertificateReply:
         issuer = await self._issuer()
-        asked = _request(request.csr, issuer.authority)
+        asked = issuer.parse(request.csr)
         if asked.principal != caller:
             raise _refusal(f"the request is for {asked.principal}, not for {caller}")
         with self._handle.state() as state:
@@ -222,7 +204,7 @@ class MachineService:
         """For people, by people; and by a member, whose machine's owner may have locked himself
         out, and could read the key of the CA anyway."""
         issuer = await self._issuer()
-        asked = _request(request.csr, issuer.authority)
+        asked = issuer.parse(request.csr)
         if asked.principal.role is not Role.USER:
             raise _refusal(f"{asked.principal} is not a user: machines must join with a token")
         if caller.role is Role.USER and asked.principal.id != caller.id:
@@ -260,18 +242,11 @@ class MachineService:
     def _endpoints(self) -> list[str]:
         return [each.address for each in self._handle.member.members.members]
 
-    async def _issuer(self) -> "_Issuer":
-        """Raises where the cluster has no key of its CA."""
-        await self._handle.read(stale=False)
-        with self._handle.state() as state:
-            stored = state.authority()
-        if stored is None:
+    async def _issuer(self) -> Issuer:
+        issuer = await load_issuer(self._handle, self._wall)
+        if issuer is None:
             raise DomainError(Reason.INVALID_STATE_TRANSITION, _NO_AUTHORITY)
-        now = self._wall()
-        now_authorities = authorities(stored, int(now * 1e9))
-        authority = parse_authority(now_authorities.certificate, now_authorities.key)
-        trusted = b"".join(now_authorities.trusted)
-        return _Issuer(authority, trusted, stored.certificate_life_s, now)
+        return issuer
 
     def _refuse_hosts_of_others(self, asked: Sequence[Request]) -> None:
         with self._handle.state() as state:
@@ -293,13 +268,6 @@ class MachineService:
             yield split_address(cell.address)[0], cell.cell_id
         for member in self._handle.member.members.members:
             yield split_address(member.address)[0], member.member_id
-
-
-def _request(csr: bytes, authority: Authority) -> Request:
-    try:
-        return parse_request(csr, authority.cluster)
-    except SecurityError as error:
-        raise _refusal(error.message) from None
 
 
 def _refusal(message: str) -> DomainError:

@@ -1,6 +1,7 @@
 """ContainerService on a member: finds the cell that has the container, and relays the stream."""
 
 from collections.abc import AsyncIterator, Callable
+from dataclasses import replace
 
 from diegod.models.definitions import features
 from diegod.models.errors import DomainError, Reason
@@ -49,9 +50,8 @@ class ContainerRelay:
             async for request in requests:
                 yield request
 
-        async for reply in self._dialer.duplex(
-            cell.address, method(EXEC), heard(), None, caller.uri
-        ):
+        user = replace(caller, credential_id="")  # cells of earlier releases reject a credential
+        async for reply in self._dialer.duplex(cell.address, method(EXEC), heard(), None, user.uri):
             yield reply
 
 

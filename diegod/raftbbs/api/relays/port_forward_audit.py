@@ -36,7 +36,7 @@ class PortForwardAudit:
             message = "port forwarding needs cluster format 4: upgrade every BBS member first"
             raise DomainError(Reason.UNIMPLEMENTED, message)
         forward, now_s = begin.forward, self._wall()
-        key = (caller.id, begin.task_guid, begin.instance_guid, forward.port, forward.forward_id)
+        key = (caller.uri, begin.task_guid, begin.instance_guid, forward.port, forward.forward_id)
         if key in self._recorded_at_s and now_s < self._recorded_at_s[key] + _REPEAT_S:
             return
         with self._handle.state() as state:
@@ -45,7 +45,12 @@ class PortForwardAudit:
             raise DomainError(Reason.RESOURCE_NOT_FOUND, "the instance is not running")
         container = begin.task_guid if row is None else f"{row.process_guid}/{row.index}"
         await self._send(
-            AuditPortForwardRequest(user=caller.id, container=container, port=forward.port)
+            AuditPortForwardRequest(
+                user=caller.id,
+                credential_id=caller.credential_id,
+                container=container,
+                port=forward.port,
+            )
         )
         self._recorded_at_s.pop(key, None)
         self._recorded_at_s[key] = now_s
@@ -77,6 +82,7 @@ class PortForwardAudit:
         command = Command(
             port_forward=PortForward(container=request.container),
             by=f"user/{request.user}",
+            credential_id=request.credential_id,
             cause=f"port {request.port}",
         )
         [outcome] = await self._handle.member.submit([command])

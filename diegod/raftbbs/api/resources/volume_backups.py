@@ -28,7 +28,16 @@ async def stop_backups(
             if _is_backup_of(volume, index, schedule.task)
         ]
     for pause in pauses:
-        await handle.member.submit([c.Command(by=str(caller), cause=cause, control_schedule=pause)])
+        await handle.member.submit(
+            [
+                c.Command(
+                    by=str(caller),
+                    credential_id=caller.credential_id,
+                    cause=cause,
+                    control_schedule=pause,
+                )
+            ]
+        )
     async with handle.snapshot() as state:
         cancels = [
             c.CancelTask(task_guid=task.task_guid)
@@ -36,7 +45,16 @@ async def stop_backups(
             if task.state == Task.PENDING and _is_backup_of(volume, index, task)
         ]
     for cancel in cancels:
-        await handle.member.submit([c.Command(by=str(caller), cause=cause, cancel_task=cancel)])
+        await handle.member.submit(
+            [
+                c.Command(
+                    by=str(caller),
+                    credential_id=caller.credential_id,
+                    cause=cause,
+                    cancel_task=cancel,
+                )
+            ]
+        )
 
 
 def _is_backup_of(volume: Volume, index: int | None, task: Task) -> bool:

@@ -16,6 +16,7 @@ from diegod.raftbbs.core.record_kind import (
     CommandRule,
     RecordKind,
 )
+from diegod.raftbbs.core.resources import credentials
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.user_pb2 import User
 
@@ -38,6 +39,8 @@ def remove(view: View, command: c.RemoveUser, context: CommandContext) -> Decisi
         return not_found("user", command.name)
     if not _has_admin(known.values()):
         return _nobody_left(command.name)
+    if revoked := credentials.revoke_all(view, user.name, context):
+        return RecordsKept(revoked, context.revision, forgotten=(user,))
     return RecordRemoved(user, context.revision)
 
 

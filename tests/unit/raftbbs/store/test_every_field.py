@@ -45,7 +45,7 @@ from diegod.v1.record_pb2 import (
     TaskSchedule,
     Transition,
 )
-from diegod.v1.user_pb2 import User
+from diegod.v1.user_pb2 import Credential, User
 from tests.unit.raftbbs.bbs import Parts, parts
 from tests.unit.raftbbs.store.keyrings import ring
 
@@ -62,6 +62,7 @@ ROOTS: tuple[type[Message], ...] = (
     *(Change, LrpVersion, Transition, StoredLogin, StoredSecret, StoredToken, StoredAuthority),
     User,
     Release,
+    Credential,
     RemovedMachine,
     StoredIsolationDefault,
     StoredRouter,
@@ -93,6 +94,7 @@ KEYS = {
     "diegod.v1.Secret.name",
     "diegod.v1.MachineToken.token_id",
     "diegod.v1.User.name",
+    "diegod.v1.Credential.credential_id",
     "diegod.v1.RemovedMachine.node_id",
 }
 #: Messages of these files that are stored nowhere by themselves: an answer, what no command carries
@@ -227,6 +229,10 @@ def write_state(made: Parts) -> None:
                 release = planted.message
                 release.number = revision
                 writer.keep_records([release], revision)
+            elif planted.root is Credential:
+                credential = planted.message
+                credential.credential_id = credential.credential_id or f"key-{revision}"
+                writer.keep_records([credential], revision)
             elif planted.root is User:
                 user = planted.message
                 user.name = user.name or f"key-{revision}"

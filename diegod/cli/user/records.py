@@ -1,4 +1,4 @@
-"""`diegod user …`: manages users and their roles (access control)."""
+"""`diegod user add, ls, rm`: manages users and their roles (access control)."""
 
 from enum import StrEnum
 from typing import Annotated
@@ -8,16 +8,10 @@ import typer
 from diegod.cli.record.views import since
 from diegod.cli.terminal.render import Column, RecordView, print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
-from diegod.cli.terminal.verbs import command_group, verb
+from diegod.cli.terminal.verbs import verb
+from diegod.cli.user.group import app
 from diegod.specs.json_form import json_form
 from diegod.v1.user_pb2 import User
-
-app = command_group(
-    """Manage users and access control (RBAC).
-
-    Until the first user is added, every user certificate has full access.
-    """
-)
 
 NameArgument = Annotated[
     str, typer.Argument(metavar="NAME", help="User name, as it appears in the user's certificate.")
@@ -99,7 +93,8 @@ async def ls(session: Session) -> None:
 async def rm(session: Session, name: NameArgument) -> None:
     """Remove a user and revoke their access.
 
-    The user is denied even with a valid certificate. Their tasks and LRPs keep running.
+    The user is denied even with a valid certificate, and their credentials are revoked
+    permanently. Their tasks and LRPs keep running.
     """
     async with session.client() as client:
         await client.users.remove(name, "diegod user rm")

@@ -1,0 +1,1 @@
+"""`diegod user …`: manages users, their roles, and credentials for pipelines."""

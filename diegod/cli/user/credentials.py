@@ -1,0 +1,202 @@
+"""`diegod user credentials, revoke`: manages the credentials that pipelines connect with."""
+
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from diegod.cli.record.views import since
+from diegod.cli.terminal.errors import USAGE, CliError
+from diegod.cli.terminal.render import Column, RecordView, print_row, print_rows
+from diegod.cli.terminal.session import Output, Session
+from diegod.cli.terminal.verbs import verb
+from diegod.cli.user.group import app
+from diegod.config.contexts import TlsFiles
+from diegod.models import limits
+from diegod.models.hints.units import number_for
+from diegod.specs.json_form import json_form
+from diegod.v1.user_pb2 import Credential, User
+
+if TYPE_CHECKING:
+    from diegod.client.credentials import NewCredential
+
+_DEFAULT_TTL = "90d"
+_TTL_RANGE = f"from 1m to {limits.CREDENTIAL_TTL_S_MAX // 86_400}d"
+
+
+@verb(app, "credentials")
+async def credentials(
+    session: Session,
+    name: Annotated[
+        str, typer.Argument(metavar="[NAME]", help="User name. Optional only with --list.")
+    ] = "",
+    ttl: Annotated[
+        str | None,
+        typer.Option(
+            "--ttl",
+            metavar="TIME",
+            help=f"Time until the credential expires, {_TTL_RANGE} (default: {_DEFAULT_TTL}).",
+        ),
+    ] = None,
+    description: Annotated[
+        str,
+        typer.Option(
+            "--description", metavar="TEXT", help="Where the credential is used. --list shows it."
+        ),
+    ] = "",
+    domain: Annotated[
+        str | None,
+        typer.Option(
+            "-d",
+            "--domain",
+            metavar="DOMAIN",
+            help="Default domain of the pipeline's commands. It does not restrict access "
+            "(default: the user's domain, if there is exactly one).",
+        ),
+    ] = None,
+    addresses: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--address",
+            metavar="HOST:PORT",
+            help="Address at which the pipeline reaches a BBS member (repeatable; default: the "
+            "addresses of your context and of all members).",
+        ),
+    ] = None,
+    ca_dir: Annotated[
+        Path | None,
+        typer.Option(
+            "--ca-dir",
+            metavar="DIR",
+            help="Directory of an offline CA to sign with (default: the cluster signs).",
+        ),
+    ] = None,
+    list_them: Annotated[
+        bool, typer.Option("--list", help="List credentials instead of creating one.")
+    ] = False,
+) -> None:
+    """Create or list credentials for CI pipelines.
+
+    Prints one value for the environment variable DIEGOD_CREDENTIALS, which is all that a client
+    needs to connect. It has the user's current role and domains. The value is shown only once.
+    Protect it like a password.
+
+    Examples:
+        diegod user add ci --role operator --domain shop
+        diegod user credentials ci --ttl 90d --description "GitHub Actions"
+        diegod user credentials --list
+    """
+    if list_them:
+        if ttl or description or domain or addresses or ca_dir:
+            raise CliError("--list cannot be combined with the options of a new credential", USAGE)
+        async with session.client() as client:
+            print_rows(session, _view(session), await client.credentials.list(name))
+        return
+    if not name:
+        raise CliError("specify a user name to create a credential, or use --list", USAGE)
+    ttl_s = _parse_ttl(_DEFAULT_TTL if ttl is None else ttl)
+    async with session.client() as client:
+        created = await client.credentials.create(
+            name,
+            ttl_s=ttl_s,
+            domain=domain,
+            addresses=addresses or (),
+            description=description,
+            ca_dir=ca_dir or _dev_ca_dir(session),
+            cause=f"diegod user credentials {name}",
+        )
+    _print_value(session, created)
+    _print_notes(session, created)
+
+
+@verb(app, "revoke")
+async def revoke(
+    session: Session,
+    credential_id: Annotated[
+        str,
+        typer.Argument(
+            metavar="ID", help="Credential ID, as shown by diegod user credentials --list."
+        ),
+    ],
+) -> None:
+    """Revoke a credential permanently.
+
+    The user's certificates and other credentials remain valid.
+    """
+    from diegod.security.identity import CREDENTIAL_ID
+
+    if not CREDENTIAL_ID.fullmatch(credential_id):  # it may be the secret: do not print or send it
+        message = "this is not a credential ID. List the IDs with: diegod user credentials --list"
+        raise CliError(message, USAGE)
+    async with session.client() as client:
+        record = await client.credentials.revoke(credential_id, "diegod user revoke")
+    session.say(
+        f"credential {credential_id} of user {record.user} revoked. Its open streams will be "
+        "closed within 15 seconds"
+    )
+    if session.output not in (Output.TABLE, Output.WIDE):
+        print_row(session, _view(session), record)
+
+
+def _parse_ttl(text: str) -> int:
+    ttl_s = number_for("ttl_s", text) or 0
+    if not limits.CREDENTIAL_TTL_S_MIN <= ttl_s <= limits.CREDENTIAL_TTL_S_MAX:
+        raise CliError(f'--ttl: "{text}" is not a duration {_TTL_RANGE}, such as 12h or 90d', USAGE)
+    return ttl_s
+
+
+def _dev_ca_dir(session: Session) -> Path | None:
+    """A dev cluster has its CA in its directory, not in the BBS."""
+    from diegod.dev import layout
+
+    tls = session.target.tls
+    return layout.ca_dir_of_client(tls.ca_cert.parent) if isinstance(tls, TlsFiles) else None
+
+
+def _print_value(session: Session, created: "NewCredential") -> None:
+    if session.output in (Output.JSON, Output.YAML):
+        view: RecordView[dict[str, object]] = RecordView([], lambda row: "", lambda row: row)
+        print_row(session, view, {**json_form(created.record), "value": created.value})
+    else:
+        print(created.value, flush=True)
+
+
+def _print_notes(session: Session, created: "NewCredential") -> None:
+    from diegod.security.hosts import is_loopback, split_address
+
+    record, user = created.record, created.user
+    role, domains = User.Role.Name(user.role).lower(), ", ".join(user.domains) or "all domains"
+    session.say(
+        f"created credential {record.credential_id} for {user.name} ({role} in {domains}), valid "
+        f"until {_expiry(record)}"
+    )
+    session.say("store the value as the secret variable DIEGOD_CREDENTIALS. It is not shown again")
+    if user.role == User.ADMIN:
+        session.say("warning: an admin has root access to every cell. Prefer an operator for CI")
+    if user.domains and not created.domain:
+        session.say("the value has no default domain, so the pipeline must use -d or DIEGOD_DOMAIN")
+    if all(is_loopback(split_address(each)[0]) for each in created.addresses):
+        session.say("the value has only loopback addresses, so it works only on this machine")
+
+
+def _expiry(credential: Credential) -> str:
+    return credential.expires_at.ToJsonString()[:16] + "Z"
+
+
+def _view(session: Session) -> RecordView[Credential]:
+    now = session.clock.wall()
+    return RecordView(
+        columns=[
+            Column("CREDENTIAL", lambda row: row.credential_id),
+            Column("USER", lambda row: row.user),
+            Column("STATE", lambda row: Credential.State.Name(row.state).lower()),
+            Column("EXPIRES", _expiry),
+            Column("DESCRIPTION", lambda row: row.description),
+            Column("SINCE", lambda row: since(row.since, now), wide=True),
+            Column("BY", lambda row: row.by, wide=True),
+            Column("REVOKED BY", lambda row: row.revoked_by, wide=True),
+        ],
+        name=lambda row: row.credential_id,
+        form=json_form,
+        nothing="no credentials. Create one with: diegod user credentials NAME",
+    )

@@ -1,0 +1,146 @@
+"""The methods of UserService that create, list and revoke credentials."""
+
+from collections.abc import Callable, Iterator
+
+from diegod.internal.v1 import command_pb2 as c
+from diegod.models import limits
+from diegod.models.errors import DomainError, Problem, Reason
+from diegod.models.timestamps import NS_PER_S
+from diegod.raftbbs.api.auth.issuer import load_issuer
+from diegod.raftbbs.api.auth.permissions import require_admin
+from diegod.raftbbs.api.member_handle import MemberHandle, invalid
+from diegod.raftbbs.core.formats import FORMAT_4
+from diegod.raftbbs.core.resources.credentials import state_of
+from diegod.rpc.handlers import Handlers
+from diegod.security.certificate import not_after_s
+from diegod.security.errors import SecurityError
+from diegod.security.identity import CREDENTIAL_ID, CREDENTIAL_ID_DIGITS, Principal, Role
+from diegod.v1 import user_pb2 as api
+
+_SERVICE = "diegod.v1.UserService"
+_NO_CA = (
+    "the cluster does not store its CA key. Specify the CA's directory with --ca-dir, or import "
+    "the key with diegod ca import"
+)
+
+
+class CredentialService:
+    def __init__(self, handle: MemberHandle, wall: Callable[[], float]) -> None:
+        self._handle = handle
+        self._wall = wall
+
+    def handlers(self) -> Handlers:
+        return {
+            f"{_SERVICE}/CreateCredential": self.create,
+            f"{_SERVICE}/ListCredentials": self.list,
+            f"{_SERVICE}/RevokeCredential": self.revoke,
+        }
+
+    async def create(
+        self, request: api.CreateCredentialRequest, caller: Principal
+    ) -> api.CreateCredentialReply:
+        if problems := [*_id_problems(request.credential_id), *_problems(request, caller)]:
+            raise invalid(problems)
+        self._require_owner(caller, request.user, "create")
+        if not self._handle.has_format(FORMAT_4):
+            message = "credentials need cluster format 4: upgrade every BBS member first"
+            raise DomainError(Reason.INVALID_STATE_TRANSITION, message)
+        if request.csr:
+            return await self._create_signed(request, caller)
+        credential = await self._register(request, caller, self._wall() + request.ttl_s)
+        return api.CreateCredentialReply(credential=credential)
+
+    async def list(
+        self, request: api.ListCredentialsRequest, caller: Principal
+    ) -> api.ListCredentialsReply:
+        await self._handle.read(stale=False)
+        self._require_owner(caller, request.user or caller.id, "list")
+        with self._handle.state() as state:
+            own, revision = state.user(caller.id), state.counters().revision
+            user = request.user if own and own.role == api.User.ADMIN else caller.id
+            found = [each for each in state.scan(api.Credential) if user in ("", each.user)]
+        found.sort(key=lambda each: (each.user, each.since.ToNanoseconds()))
+        credentials = [self._with_state(each, revision) for each in found]
+        return api.ListCredentialsReply(credentials=credentials, revision=revision)
+
+    async def revoke(
+        self, request: api.RevokeCredentialRequest, caller: Principal
+    ) -> api.RevokeCredentialReply:
+        if problems := [*_id_problems(request.credential_id)]:
+            raise invalid(problems)
+        if caller.credential_id not in ("", request.credential_id):
+            message = "a credential can revoke only itself. Use a context with a user certificate"
+            raise DomainError(Reason.PERMISSION_DENIED, message)
+        await self._handle.read(stale=False)
+        self._require_owner(caller, self._get(request.credential_id).user, "revoke")
+        revoke = c.RevokeCredential(credential_id=request.credential_id)
+        await self._handle.write(caller, request, c.Command(revoke_credential=revoke))
+        return api.RevokeCredentialReply(credential=self._get(request.credential_id))
+
+    async def _create_signed(
+        self, request: api.CreateCredentialRequest, caller: Principal
+    ) -> api.CreateCredentialReply:
+        issuer = await load_issuer(self._handle, self._wall)
+        if issuer is None:
+            raise DomainError(Reason.INVALID_STATE_TRANSITION, _NO_CA)
+        csr = issuer.parse(request.csr)
+        if csr.principal != Principal(caller.cluster, Role.USER, request.user):
+            raise invalid([Problem("csr", f"is for {csr.principal}, not user/{request.user}")])
+        expiry_s = min(issuer.now + request.ttl_s, not_after_s(issuer.authority.certificate))
+        credential = await self._register(request, caller, expiry_s)
+        life_s = max(1, credential.expires_at.seconds - issuer.now)  # a retry cannot extend it
+        return api.CreateCredentialReply(
+            credential=credential,
+            certificate=issuer.sign(csr.for_credential(request.credential_id), life_s),
+            authority=issuer.trusted,
+        )
+
+    async def _register(
+        self, request: api.CreateCredentialRequest, caller: Principal, expiry_s: float
+    ) -> api.Credential:
+        create = c.CreateCredential(
+            credential_id=request.credential_id,
+            user=request.user,
+            description=request.description,
+            expires_at_ns=int(expiry_s) * NS_PER_S,
+        )
+        await self._handle.write(caller, request, c.Command(create_credential=create))
+        return self._get(request.credential_id)
+
+    def _require_owner(self, caller: Principal, user: str, action: str) -> None:
+        if user != caller.id:
+            with self._handle.state() as state:
+                require_admin(state, caller, f"{action} credentials of another user")
+
+    def _get(self, credential_id: str) -> api.Credential:
+        with self._handle.state() as state:
+            if (found := state.get(api.Credential, credential_id)) is not None:
+                return self._with_state(found, state.counters().revision)
+        raise DomainError(
+            Reason.RESOURCE_NOT_FOUND,
+            f"credential {credential_id} does not exist. List the credentials with: "
+            "diegod user credentials --list",
+        )
+
+    def _with_state(self, credential: api.Credential, revision: int) -> api.Credential:
+        credential.state = state_of(credential, revision, int(self._wall() * NS_PER_S))
+        return credential
+
+
+def _id_problems(credential_id: str) -> Iterator[Problem]:
+    """The message omits the ID, because a user may have passed the secret value by mistake."""
+    if not CREDENTIAL_ID.fullmatch(credential_id):
+        yield Problem("credential_id", f"must be {CREDENTIAL_ID_DIGITS} hexadecimal digits")
+
+
+def _problems(request: api.CreateCredentialRequest, caller: Principal) -> Iterator[Problem]:
+    try:
+        Principal(caller.cluster, Role.USER, request.user)
+    except SecurityError as error:
+        yield Problem("user", error.message)
+    if not limits.CREDENTIAL_TTL_S_MIN <= request.ttl_s <= limits.CREDENTIAL_TTL_S_MAX:
+        days = limits.CREDENTIAL_TTL_S_MAX // 86_400
+        yield Problem("ttl_s", f"must be between 1 minute and {days} days")
+    chars_max = limits.CREDENTIAL_DESCRIPTION_CHARS_MAX
+    if len(request.description) > chars_max or not request.description.isprintable():
+        yield Problem("description", f"must be one line of at most {chars_max} characters")

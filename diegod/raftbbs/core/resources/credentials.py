@@ -1,0 +1,102 @@
+"""Rules for credentials: user certificates for pipelines, which can be revoked one by one.
+
+A credential is accepted only while it has a valid record. A revoked record is retained until its
+certificate has expired, so that its ID cannot be registered again.
+"""
+
+from diegod.internal.v1 import command_pb2 as c
+from diegod.models import limits
+from diegod.models.cluster.epochs import epoch_of
+from diegod.models.errors import Reason
+from diegod.models.timestamps import NS_PER_S, nanoseconds, stamp
+from diegod.raftbbs.core.decision import Decision, RecordsKept, Refused
+from diegod.raftbbs.core.formats import FORMAT_4
+from diegod.raftbbs.core.guards import not_found
+from diegod.raftbbs.core.record_kind import USER, CommandRule, RecordKind
+from diegod.raftbbs.core.view import CommandContext, View
+from diegod.v1.user_pb2 import Credential, User
+
+_RETAINED_AFTER_EXPIRY_NS = 30 * 86_400 * NS_PER_S
+
+
+def state_of(credential: Credential, revision: int, now_ns: int) -> Credential.State.ValueType:
+    if credential.revoked_by:
+        return Credential.REVOKED
+    if now_ns >= nanoseconds(credential.expires_at):
+        return Credential.EXPIRED
+    return Credential.VALID if credential.epoch == epoch_of(revision) else Credential.INVALIDATED
+
+
+def create(view: View, command: c.CreateCredential, context: CommandContext) -> Decision:
+    if view.get(User, command.user) is None:
+        return not_found("user", command.user)
+    if (known := view.get(Credential, command.credential_id)) is not None:
+        return _repeat_creation(known, command, context)
+    others = list(view.scan(Credential))
+    deleted = _expired_before(others, context.at_ns - _RETAINED_AFTER_EXPIRY_NS)
+    own = [each for each in others if each.user == command.user]
+    if len(own) >= limits.USER_CREDENTIALS_MAX:
+        deleted = _expired_before(own, context.at_ns)
+        if not deleted:
+            message = (
+                f"user {command.user} has {len(own)} unexpired credentials, which is the limit. "
+                "Wait until one expires, or add another user"
+            )
+            return Refused(Reason.RESOURCE_CONFLICT, message)
+    credential = Credential(
+        credential_id=command.credential_id,
+        user=command.user,
+        description=command.description,
+        since=stamp(context.at_ns),
+        by=context.by,
+        expires_at=stamp(command.expires_at_ns),
+        epoch=epoch_of(context.revision),
+    )
+    return RecordsKept((credential,), context.revision, forgotten=deleted)
+
+
+def revoke(view: View, command: c.RevokeCredential, context: CommandContext) -> Decision:
+    credential = view.get(Credential, command.credential_id)
+    if credential is None:
+        return not_found("credential", command.credential_id)
+    return RecordsKept((_mark_revoked(credential, context),), context.revision)
+
+
+def revoke_all(view: View, user: str, context: CommandContext) -> tuple[Credential, ...]:
+    """Return the records to store when a user is removed."""
+    active = [each for each in view.scan(Credential) if each.user == user and not each.revoked_by]
+    return tuple(_mark_revoked(each, context) for each in active)
+
+
+def _repeat_creation(
+    known: Credential, command: c.CreateCredential, context: CommandContext
+) -> Decision:
+    """A retry succeeds without changing the record."""
+    is_valid = state_of(known, context.revision, context.at_ns) == Credential.VALID
+    if is_valid and (known.user, known.by) == (command.user, context.by):
+        return RecordsKept((), context.revision)
+    return Refused(Reason.RESOURCE_CONFLICT, f'credential "{known.credential_id}" already exists')
+
+
+def _expired_before(credentials: list[Credential], at_ns: int) -> tuple[Credential, ...]:
+    return tuple(each for each in credentials if nanoseconds(each.expires_at) < at_ns)
+
+
+def _mark_revoked(credential: Credential, context: CommandContext) -> Credential:
+    if not credential.revoked_by:
+        credential.revoked_by = context.by
+        credential.revoked_at.CopyFrom(stamp(context.at_ns))
+    return credential
+
+
+KIND = RecordKind(
+    name="credential",
+    message=Credential,
+    key=lambda credential: credential.credential_id,
+    key_fields=("credential_id", "user"),
+    from_format=FORMAT_4,
+    commands={
+        "create_credential": CommandRule(USER, create),
+        "revoke_credential": CommandRule(USER, revoke),
+    },
+)
