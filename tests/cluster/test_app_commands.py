@@ -92,7 +92,7 @@ def test_an_exported_lrp_can_be_applied_again(user):
     spec = user.run("lrp", "show", "home-worker", "-o", "yaml").succeeded().stdout
     assert b"app: home" in spec
     user.run("apply", "-", given=spec).succeeded()
-    assert user.run("lrp", "show", "home-worker", "-o", "json").record["version"] == 1
+    assert user.run("lrp", "history", "home-worker", "-o", "json").record["version"] == 1
 
 
 def test_logs_are_merged_by_time(user):

@@ -2,10 +2,7 @@
 
 # The order is that of the help.
 # isort: off
-from diegod.cli.apps import rollback
-from diegod.cli.apps import scale
-from diegod.cli.apps import env
+from diegod.cli.apps import ls, show, logs, releases, rollback, scale, env, run, rm
 from diegod.cli.apps.group import app
-from diegod.cli.apps import ls, show, logs, releases, run, rm  # noqa: F401
 
-__all__ = ["app", "env", "rollback", "scale"]
+__all__ = ["app", "env", "logs", "ls", "releases", "rm", "rollback", "run", "scale", "show"]

@@ -44,7 +44,7 @@ class _Run(Command):
 
 
 @dataclass(frozen=True)
-class RunFlags:
+class AppRunFlags:
     process: Annotated[
         str,
         typer.Option(
@@ -76,7 +76,7 @@ class RunFlags:
 @verb(app, "run", cls=_Run, finds_names=True)
 async def run(
     session: Session,
-    flags: RunFlags,
+    flags: AppRunFlags,
     overrides: ExecFlags,
     name: AppArgument = "",
     command: Annotated[

@@ -234,7 +234,7 @@ class TestWork:
                 take_up_s=10,
                 full_pass_s=30,
                 starting_weight=0.25,
-                features=["waiting-versions", "standbys"],
+                features=["waiting-versions", "standbys", "autoscaling", "app-expiry"],
             )
 
         play(scenario)

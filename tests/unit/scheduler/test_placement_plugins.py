@@ -9,7 +9,7 @@ import pytest
 
 from diegod.contracts.strategy import CellColumns, PlacementFilter, Work
 from diegod.plugins import FilterPlugin, Plugins, StrategyPlugin, load_plugins
-from diegod.plugins.registry import PluginEntry, PluginState, Source, registry
+from diegod.plugins.registry import PluginEntry, PluginSource, PluginState, registry
 from diegod.scheduler import builtin, placement_plugins
 from diegod.scheduler.core.auction.placement_plan import PlacementPlan
 from diegod.scheduler.core.auction.run import PlacementRules, run_auction
@@ -34,7 +34,7 @@ def with_plugin(record: FilterPlugin | StrategyPlugin) -> Plugins:
     """The built-in ones, and this from elsewhere."""
     kind = "filter" if isinstance(record, FilterPlugin) else "strategy"
     stranger = PluginEntry(
-        kind, record.name, Source("acme", "1", ""), PluginState.READY, "", record
+        kind, record.name, PluginSource("acme", "1", ""), PluginState.READY, "", record
     )
     return registry([*load_plugins([builtin], load_entry_points=False).entries, stranger])
 

@@ -120,7 +120,7 @@ def test_a_guid_that_nobody_has(
         (
             ["events", "--kind", "tasks"],
             '--kind: "tasks" is not one of task, desired_lrp, actual_lrp, cell, domain, lock, '
-            "task_schedule, volume, network_node, setting",
+            "task_schedule, volume, network_node, setting, app",
         ),
         (
             ["--role=cell", "task", "ls"],

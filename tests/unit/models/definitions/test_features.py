@@ -15,6 +15,7 @@ RELEASES = Path(__file__).parents[3] / "releases"
 OF_THE_CONTROL_PLANE = {
     *("DomainQuota.max_priority", "UpdatePolicy.max_crashes"),
     *("UpdatePolicy.allow_standbys", "Dependency.optional"),
+    *("LrpDefinition.app", "TaskDefinition.app"),
     "LrpDefinition.autoscale",
     *(f"AutoscalePolicy.{each.name}" for each in definition_pb2.AutoscalePolicy.DESCRIPTOR.fields),
     # Cells enforce these, but a cell that cannot do that gets no workloads at all.
