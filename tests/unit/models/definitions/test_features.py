@@ -45,6 +45,7 @@ WITH_A_FEATURE |= dict.fromkeys(
 WITH_A_FEATURE |= dict.fromkeys(
     ("ContainerOptions.network_mode", "ContainerOptions.network_of"), features.NETWORK_MODES
 )
+WITH_A_FEATURE["VolumeMount.image"] = features.IMAGE_MOUNTS
 WITH_A_FEATURE["UpdatePolicy.canary_percent"] = features.CANARY_SHARE
 WITH_A_FEATURE["ContainerOptions.internal"] = features.NETWORK_MODES
 WITH_A_FEATURE |= dict.fromkeys(

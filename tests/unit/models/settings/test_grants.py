@@ -91,6 +91,11 @@ def test_a_wrong_scope_is_rejected(key, domain, cells, path):
         (options(devices=[{"host_path": "/dev/sda"}]), "path=/dev", "device=/dev/sda"),
         (options(add_capabilities=["BPF"], devices=[{"host_path": "/dev/sda"}]), "privileged", ""),
         (options(privileged=True), "capability=ALL device=/dev of-a-later-release", "privileged"),
+        (options(add_capabilities=["SYS_ADMIN"], user_namespace=True), "", "builder"),
+        (options(add_capabilities=["SYS_ADMIN"], user_namespace=True), "builder", ""),
+        (options(add_capabilities=["SYS_ADMIN"], user_namespace=True), "capability=SYS_ADMIN", ""),
+        (options(add_capabilities=["SYS_ADMIN"]), "builder", "capability=SYS_ADMIN"),
+        (options(add_capabilities=["ALL"], user_namespace=True), "builder", "capability=ALL"),
         (options(network_mode="HOST"), "privileged", "host-network"),
     ],
 )
