@@ -74,7 +74,7 @@ add_secrets() {
             unset "$variable"
         fi
         files+=("$file")
-        options+=("--secret=id=${secrets[number]},src=$file")
+        options+=("--secret=type=file,id=${secrets[number]},src=$file")
     done
     bash "$scripts/secret_patterns.sh" "$work/mask" "$work/search" "${files[@]}" ||
         fail "cannot read the build secrets"

@@ -117,7 +117,8 @@ def _extra_options(extras: BuildExtras, scratch: Path, builder: str) -> Iterator
         yield f"--file={scratch / 'Dockerfile'}"
     for number, (name, value) in enumerate(extras.secrets):
         (file := scratch / f"secret-{number}").write_bytes(value)
-        yield f"--secret=id={name},src={file}"
+        # Without the type, buildah passes an empty secret if a variable is named like the ID.
+        yield f"--secret=type=file,id={name},src={file}"
 
 
 def _run(command: Sequence[str]) -> None:
