@@ -46,7 +46,7 @@ def _view(now: float) -> RecordView[Release]:
 
 
 def _name(release: Release) -> str:
-    return f"v{release.number}"
+    return str(release.number)
 
 
 def _description(release: Release) -> str:

@@ -27,7 +27,7 @@ class AppSummary:
 
     @property
     def release(self) -> str:
-        return f"v{self.app.current_release}" if self.app.current_release else ""
+        return str(self.app.current_release or "")
 
     @property
     def expiry(self) -> str:
@@ -44,9 +44,9 @@ class AppSummary:
         if is_locked(app, self.now):
             return f"{app.lock.purpose or 'deployment'} in progress, by {app.lock.by}"
         if app.pending_release:
-            return f"the deployment of v{app.pending_release} was interrupted"
+            return f"the deployment of release {app.pending_release} was interrupted"
         if app.last_release > app.current_release:
-            return f"v{app.last_release} failed"
+            return f"release {app.last_release} failed"
         return "" if app.current_release else "not deployed yet"
 
     def form(self) -> dict[str, Any]:

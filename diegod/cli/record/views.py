@@ -338,7 +338,8 @@ def _change_subject(change: record_pb2.Change) -> str:
         words = [volume.name, ", ".join(cells), "being removed" if volume.removing else ""]
     elif kind == "app":
         app = change.app
-        words = [app.name, app.domain, f"v{app.current_release}" if app.current_release else ""]
+        words = [app.name, app.domain]
+        words.append(f"release {app.current_release}" if app.current_release else "")
         words.append(f"locked by {app.lock.by}" if app.HasField("lock") else "")
         words.append("being removed" if app.removing else "")
     elif kind == "setting":

@@ -58,12 +58,12 @@ def finish_release(view: View, command: c.FinishRelease, context: CommandContext
         return app
     release = release_of(view, app, command.number)
     if release is None:
-        return not_found("release", f"v{command.number}")
+        return not_found("release", str(command.number))
     state = Release.FAILED if command.failure_reason else Release.CURRENT
     if release.state == state:
         return Unchanged(app)
     if release.state != Release.PENDING:
-        why = f"release v{release.number} is {Release.State.Name(release.state)}, not PENDING"
+        why = f"release {release.number} is {Release.State.Name(release.state)}, not PENDING"
         return Refused(Reason.INVALID_STATE_TRANSITION, why)
     release.state, release.failure_reason = state, command.failure_reason
     app.pending_release = 0
