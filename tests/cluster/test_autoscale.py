@@ -50,7 +50,7 @@ def requests_to(dev, host, per_second):
 @pytest.mark.root
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("dev", [BEST_BACKEND], indirect=True)
-def test_lrps_follow_their_cpu_usage_and_their_requests(dev, request):
+def test_lrps_follow_their_cpu_usage_and_their_requests(dev, request, tmp_path):
     for name in ("worker", "site"):
         request.addfinalizer(lambda name=name: dev.run("lrp", "rm", name))
     worker = ("worker", "--max-instances", "2", "--target-cpu", "8", *WINDOWS)
@@ -59,7 +59,7 @@ def test_lrps_follow_their_cpu_usage_and_their_requests(dev, request):
     first = dev.run("lrp", "ps", "site", "-o", "json").succeeded().records[0]["instance_guid"]
     policy = ("--max-instances", "3", "--target-rps", "2", *WINDOWS)
     assert "site is autoscaled: 1-3" in dev.run("lrp", "scale", "site", *policy).succeeded().err
-    spec = dev.directory / "site.yaml"
+    spec = tmp_path / "site.yaml"
     spec.write_text(dev.run("lrp", "show", "site", "-o", "yaml").succeeded().out)
 
     dev.run("exec", "worker/0", "--", "touch", "/tmp/busy").succeeded()

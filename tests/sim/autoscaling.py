@@ -126,7 +126,7 @@ async def follows_the_load(ring, metric):
     story = AutoscaleStory(ring, metric)
     await story.start()
     await story.must_reach(20.0, MAX)
-    await story.must_reach(4.5, 5)
+    await story.must_reach(4.2, 5)
     await story.apply()
     chance = ring.chance("load")
     await story.must_stay("noise", [chance.uniform(4.1, 5.4) for _ in range(8)], 4.0)
