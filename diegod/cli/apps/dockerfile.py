@@ -131,7 +131,8 @@ def _obstacle(cell: Cell) -> str:
         return "is missing"
     if cell.cordoned or cell.HasField("drain") or cell.unhealthy_reason or cell.short_of_disk:
         return "accepts no new workloads"
-    if "docker" not in cell.rootfs_providers or cell.backend == "docker":
+    backend = next((each for each in cell.backend.split(", ") if each != "exec"), "")
+    if "docker" not in cell.rootfs_providers or backend != "runc":
         return "cannot run images in a user namespace: use the runc backend"
     return features.lacking(features.of_cell(cell), [features.IMAGE_MOUNTS])
 
