@@ -100,7 +100,7 @@ def test_every_example_parses(path: str) -> None:
 
 
 @pytest.mark.parametrize(
-    "line", ["lrp run web --nope", "lrp scale web", "lrp scale web many", "lrp nope", "nope"]
+    "line", ["lrp run web --nope", "lrp scale", "lrp scale web many", "lrp nope", "nope"]
 )
 def test_a_wrong_example_does_not_parse(line: str) -> None:
     with pytest.raises(typer.TyperException):
@@ -108,7 +108,7 @@ def test_a_wrong_example_does_not_parse(line: str) -> None:
 
 
 def test_the_reference_and_the_man_page_show_examples_as_code() -> None:
-    comment, line = EXAMPLES["diegod lrp scale"]
+    comment, line = EXAMPLES["diegod ca issue"]
     assert f"Examples:\n\n```sh\n{comment}\n{line}\n```\n" in reference.commands()
     assert f"Examples:\n.RS\n.nf\n{comment}\n{line}\n.fi\n.RE\n" in manual.page()
 

@@ -11,8 +11,12 @@ from diegod.internal.v1.ring_pb2 import CpuCounter, ReadLoadReply, ReadLoadReque
 from diegod.models.cluster.mass_loss import MassLossLimits, mass_loss
 from diegod.models.cluster.quotas import NOTHING, LrpUse, holding
 from diegod.scheduler.core.autoscaling.history import LoadHistory
-from diegod.scheduler.core.autoscaling.recommendation import Recommendation, Situation, recommend
-from diegod.scheduler.core.autoscaling.samples import Sample, cpu_percents, is_ready, sample_of
+from diegod.scheduler.core.autoscaling.recommendation import (
+    Recommendation,
+    ScalingSituation,
+    recommend,
+)
+from diegod.scheduler.core.autoscaling.samples import LoadSample, cpu_percents, is_ready, sample_of
 from diegod.scheduler.core.decision import Decision, process_key
 from diegod.scheduler.core.snapshot import ClusterSnapshot
 from diegod.scheduler.core.steps import Steps
@@ -51,7 +55,9 @@ class Autoscaler:
             history.add(desired, sample, elapsed_s)
             allowed = self._quota_instances(snapshot, desired, added.get(domain, NOTHING))
             found = recommend(
-                Situation(desired, rows, sample, history, elapsed_s, allowed, lost is not None)
+                ScalingSituation(
+                    desired, rows, sample, history, elapsed_s, allowed, lost is not None
+                )
             )
             statuses[guid] = _status(sample, found)
             if found.instances != desired.instances:
@@ -122,7 +128,7 @@ def _decision(desired: DesiredLrp, found: Recommendation) -> Decision:
     return Decision(action, found.reason, process_key(desired.process_guid))
 
 
-def _status(sample: Sample, found: Recommendation) -> AutoscaleStatus:
+def _status(sample: LoadSample, found: Recommendation) -> AutoscaleStatus:
     status = AutoscaleStatus(state=found.state, reason=found.reason)
     for each in sample.readings:
         status.metrics.append(

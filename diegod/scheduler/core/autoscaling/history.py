@@ -8,7 +8,7 @@ from collections import deque
 from statistics import median_low
 from typing import NamedTuple
 
-from diegod.scheduler.core.autoscaling.samples import Sample
+from diegod.scheduler.core.autoscaling.samples import LoadSample
 from diegod.v1.record_pb2 import DesiredLrp
 
 SAMPLE_EVERY_S = 5.0
@@ -28,7 +28,7 @@ class LoadHistory:
         self._basis: object = None
         self._loads: deque[_Load] = deque()
 
-    def add(self, desired: DesiredLrp, sample: Sample, now: float) -> None:
+    def add(self, desired: DesiredLrp, sample: LoadSample, now: float) -> None:
         policy = desired.autoscale
         basis = (desired.instances, desired.scaled_revision, policy)
         if basis != self._basis or now - self._loads[-1].at > _GAP_S_MAX:

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from diegod.models.lifecycle.autoscaling import reading_text
 from diegod.models.lifecycle.canaries import canary_revision
 from diegod.scheduler.core.autoscaling.history import LoadHistory
-from diegod.scheduler.core.autoscaling.samples import Sample, is_ready
+from diegod.scheduler.core.autoscaling.samples import LoadSample, is_ready
 from diegod.v1.brain_pb2 import AutoscaleStatus
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, Rollout
 
@@ -29,19 +29,19 @@ class Recommendation(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Situation:
+class ScalingSituation:
     """Everything that the decision about one LRP depends on."""
 
     desired: DesiredLrp
     rows: Sequence[ActualLrp]
-    sample: Sample
+    sample: LoadSample
     history: LoadHistory  # it ends with `sample`
     now: float
     quota_instances: int  # the highest number of instances that its domain's quota allows
     is_mass_loss: bool = False
 
 
-def recommend(situation: Situation) -> Recommendation:
+def recommend(situation: ScalingSituation) -> Recommendation:
     sample, current = situation.sample, situation.desired.instances
     if _is_above(sample.low, current):
         return _scale_up(situation)
@@ -60,7 +60,7 @@ def _is_above(load: float, instances: int) -> bool:
     return load > instances * (1 + TOLERANCE)
 
 
-def _scale_up(situation: Situation) -> Recommendation:
+def _scale_up(situation: ScalingSituation) -> Recommendation:
     desired, history = situation.desired, situation.history
     current, policy = desired.instances, desired.autoscale
     needs = f"the load needs {ceil(situation.sample.low)} instances"
@@ -78,7 +78,7 @@ def _scale_up(situation: Situation) -> Recommendation:
     return _step(situation, min(ceil(load), step_limit, policy.max, situation.quota_instances))
 
 
-def _obstacle_to_growth(situation: Situation) -> str:
+def _obstacle_to_growth(situation: ScalingSituation) -> str:
     desired = situation.desired
     if situation.quota_instances <= desired.instances:
         return f"the quota of domain {desired.domain} allows no more"
@@ -92,7 +92,7 @@ def _obstacle_to_growth(situation: Situation) -> str:
     return ""
 
 
-def _scale_down(situation: Situation) -> Recommendation:
+def _scale_down(situation: ScalingSituation) -> Recommendation:
     desired, history = situation.desired, situation.history
     current, policy = desired.instances, desired.autoscale
     if current <= policy.min:
@@ -111,7 +111,7 @@ def _scale_down(situation: Situation) -> Recommendation:
     return step._replace(reason=f"{step.reason}, and {peak}")
 
 
-def _obstacle_to_shrinking(situation: Situation) -> str:
+def _obstacle_to_shrinking(situation: ScalingSituation) -> str:
     if situation.is_mass_loss:
         return "repairs are paused because many cells are missing"
     if situation.desired.rollout.state != Rollout.DONE:
@@ -119,7 +119,7 @@ def _obstacle_to_shrinking(situation: Situation) -> str:
     return ""
 
 
-def _instances_for(situation: Situation, load: float) -> int:
+def _instances_for(situation: ScalingSituation, load: float) -> int:
     """Return the number to scale down to for this load, or the current number.
 
     Scaling down stops the highest indexes, so the remaining ones must include enough ready ones.
@@ -137,7 +137,7 @@ def _instances_for(situation: Situation, load: float) -> int:
     return min(current, ready[-1] + 1 + needed - len(ready))
 
 
-def _step(situation: Situation, instances: int) -> Recommendation:
+def _step(situation: ScalingSituation, instances: int) -> Recommendation:
     readings = situation.sample.readings
     measured = "; ".join(reading_text(each.metric, each.value, each.target) for each in readings)
     noun = "instance" if instances == 1 else "instances"

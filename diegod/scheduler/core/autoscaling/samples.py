@@ -16,7 +16,7 @@ from diegod.v1.record_pb2 import ActualLrp, DesiredLrp
 CPU_PERCENT, REQUESTS_PER_SECOND = "cpu_percent", "requests_per_second"
 
 
-class Reading(NamedTuple):
+class LoadReading(NamedTuple):
     """The load according to one target."""
 
     metric: str
@@ -28,10 +28,10 @@ class Reading(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Sample:
+class LoadSample:
     """The readings of all targets. The target that needs more instances applies."""
 
-    readings: tuple[Reading, ...]
+    readings: tuple[LoadReading, ...]
 
     @property
     def low(self) -> float:
@@ -67,16 +67,18 @@ def sample_of(
     rows: Sequence[ActualLrp],
     percents: Mapping[str, float],
     load: ReadLoadReply,
-) -> Sample:
+) -> LoadSample:
     readings = []
     if desired.autoscale.cpu_percent:
         readings.append(_cpu(desired, rows, percents))
     if desired.autoscale.requests_per_second:
         readings.append(_requests(desired, rows, load))
-    return Sample(tuple(readings))
+    return LoadSample(tuple(readings))
 
 
-def _cpu(desired: DesiredLrp, rows: Sequence[ActualLrp], percents: Mapping[str, float]) -> Reading:
+def _cpu(
+    desired: DesiredLrp, rows: Sequence[ActualLrp], percents: Mapping[str, float]
+) -> LoadReading:
     target = desired.autoscale.cpu_percent
     measured = [
         percents[row.instance_guid]
@@ -86,11 +88,11 @@ def _cpu(desired: DesiredLrp, rows: Sequence[ActualLrp], percents: Mapping[str, 
     gaps = [*filter(None, (_cpu_gap(desired, row, percents) for row in rows))]
     if not measured:
         why = gaps[0] if gaps else "no instance is running"
-        return Reading(CPU_PERCENT, target, None, 0.0, desired.instances, why)
+        return LoadReading(CPU_PERCENT, target, None, 0.0, desired.instances, why)
     average = sum(measured) / len(measured)
     # The additional instances of a rolling update or a drain are no additional load.
     low = average * min(len(measured), desired.instances) / target
-    return Reading(CPU_PERCENT, target, average, low, low + len(gaps), gaps[0] if gaps else "")
+    return LoadReading(CPU_PERCENT, target, average, low, low + len(gaps), gaps[0] if gaps else "")
 
 
 def _cpu_gap(desired: DesiredLrp, row: ActualLrp, percents: Mapping[str, float]) -> str:
@@ -105,7 +107,7 @@ def _cpu_gap(desired: DesiredLrp, row: ActualLrp, percents: Mapping[str, float])
     return ""
 
 
-def _requests(desired: DesiredLrp, rows: Sequence[ActualLrp], load: ReadLoadReply) -> Reading:
+def _requests(desired: DesiredLrp, rows: Sequence[ActualLrp], load: ReadLoadReply) -> LoadReading:
     target = desired.autoscale.requests_per_second
     rate = load.requests_per_second.get(desired.process_guid, 0.0)
     missing = load.missing_requests
@@ -115,4 +117,4 @@ def _requests(desired: DesiredLrp, rows: Sequence[ActualLrp], load: ReadLoadRepl
     value = None if missing and not rate else rate / max(1, ready)
     low = rate / target
     high = max(low, desired.instances) if missing else low
-    return Reading(REQUESTS_PER_SECOND, target, value, low, high, missing)
+    return LoadReading(REQUESTS_PER_SECOND, target, value, low, high, missing)

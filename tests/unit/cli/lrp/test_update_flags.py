@@ -241,6 +241,8 @@ def test_task_run_has_every_container_flag_of_lrp_run() -> None:
         *("--check", "--check-interval-ms", "--check-timeout-ms", "--check-failures"),
         *("--max-in-flight", "--max-unavailable", "--canaries", "--min-healthy-ms"),
         "--canary-percent",
+        *("--min-instances", "--max-instances", "--target-cpu", "--target-rps"),
+        *("--scale-up-window", "--scale-down-window", "--no-autoscale"),
         *("--order", "--on-failure", "--allow-standbys", "--restart", "--no-healthcheck"),
         *("--health-cmd", "--health-interval", "--health-timeout", "--health-retries"),
         *("--health-start-period", "--health-start-interval"),
