@@ -75,6 +75,7 @@ _LONG_TESTS_S = {
     "tests/cluster/test_upgrade_from_format_3.py": 100,
     "tests/cluster/test_volume_backups.py": 110,
     "tests/cluster/test_volume_drivers.py": 50,
+    "tests/fuzz/test_ignore_rules.py": 10,
     "tests/cluster/test_volumes.py": 50,
     "tests/cluster/test_wheels.py": 140,
     "tests/repo/test_docs.py": 210,

@@ -67,6 +67,7 @@ STORM = LogLimits(
 COUNTS = (
     "leader changes",
     "ticks lost",
+    "credentials revoked",
     "conflicts truncated",
     "snapshots",
     "transfers resumed",

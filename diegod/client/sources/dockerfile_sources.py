@@ -14,15 +14,16 @@ _CONTINUATION = re.compile(r"\\[ \t]*\n")
 
 def copied_paths(dockerfile: str) -> Iterator[Pattern]:
     """Yield the sources of COPY and ADD, except those that select everything, such as `.`."""
-    for flags, arguments in _COPY.findall(_CONTINUATION.sub("", _COMMENT.sub("", dockerfile))):
+    text = dockerfile.replace("\r\n", "\n")
+    for flags, arguments in _COPY.findall(_CONTINUATION.sub("", _COMMENT.sub("", text))):
         for source in [] if "--from=" in flags else _words(arguments)[:-1]:
             if source.strip("./*"):
                 with suppress(PatternError):  # the build engine reports it
-                    yield docker_pattern(source)
+                    yield from docker_pattern(source)
 
 
 def _words(arguments: str) -> list[str]:
     with suppress(ValueError, RecursionError):
         if isinstance(words := json.loads(arguments), list):
             return [str(word) for word in words]
-    return arguments.split()
+    return [word.strip("\"'") for word in arguments.split()]

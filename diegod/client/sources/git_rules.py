@@ -12,7 +12,7 @@ from pathlib import Path
 
 from diegod.client.sources.git_index import tracked_modes
 from diegod.client.sources.ignore_files import read_ignore_file
-from diegod.client.sources.patterns import Pattern, git_patterns
+from diegod.client.sources.patterns import PatternList, git_patterns
 
 GITIGNORE = ".gitignore"
 _IGNORES_CASE = re.compile(rb"(?im)^[ \t]*ignorecase[ \t]*=[ \t]*true")
@@ -33,7 +33,7 @@ class GitRules:
     repository: _Repository = field(default_factory=_Repository)
     prefix: str = ""  # the directory's path in the repository, with a final /
     #: For each ignore file, outermost first: the length of its prefix, and its patterns.
-    files: Sequence[tuple[int, Sequence[Pattern]]] = ()
+    files: Sequence[tuple[int, PatternList]] = ()
     is_ignored: bool = False  # the directory is ignored, except for its tracked files
 
     def ignores(self, name: str, is_directory: bool) -> bool:
@@ -41,15 +41,16 @@ class GitRules:
         is_tracked = path in self.repository.modes or path in self.repository.directories
         return not is_tracked and self._matches(name, is_directory)
 
-    def is_executable(self, name: str) -> bool:
-        return bool(self.repository.modes.get(self.prefix + name, 0) & 0o100)
+    def tracked_mode(self, name: str) -> int:
+        """Return the entry's mode in git's index, or 0."""
+        return self.repository.modes.get(self.prefix + name, 0)
 
     def enter(self, name: str, directory: Path) -> "GitRules":
         """Return the rules inside a subdirectory. Raises SourceError."""
-        if os.path.lexists(directory / ".git"):  # a submodule, to which outer rules do not apply
-            return _of_repository(directory)
+        if os.path.lexists(directory / ".git") and not self.ignores(name, True):
+            return _of_repository(directory)  # a submodule, to which outer rules do not apply
         inner = replace(self, prefix=f"{self.prefix}{name}/", is_ignored=self._matches(name, True))
-        return inner.with_file(directory / GITIGNORE)
+        return inner if inner.is_ignored else inner.with_file(directory / GITIGNORE)
 
     def with_file(self, path: Path) -> "GitRules":
         text = read_ignore_file(path)
@@ -61,11 +62,9 @@ class GitRules:
     def _matches(self, name: str, is_directory: bool) -> bool:
         if self.is_ignored:
             return True
-        for start, patterns in reversed(self.files):
-            path = self.prefix[start:] + name
-            for pattern in reversed(patterns):
-                if pattern.matches(path, is_directory):
-                    return not pattern.is_negated
+        for start, listed in reversed(self.files):
+            if (number := listed.last_match(self.prefix[start:] + name, is_directory)) >= 0:
+                return not listed.patterns[number].is_negated
         return False
 
 

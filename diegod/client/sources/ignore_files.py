@@ -6,7 +6,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from diegod.client.sources.patterns import Pattern, PatternError, docker_patterns, git_patterns
+from diegod.client.sources.patterns import (
+    Pattern,
+    PatternError,
+    PatternList,
+    docker_patterns,
+    git_patterns,
+)
 from diegod.client.sources.tree import SourceError
 from diegod.models import limits
 from diegod.world.text_files import TextError, plain_text, read_bytes
@@ -45,15 +51,17 @@ class TopLevelRules:
     """
 
     name: str
-    patterns: Sequence[Pattern]
+    listed: PatternList
     last_match: int = -1
 
     def at(self, path: str, is_directory: bool) -> "TopLevelRules":
         """Return the rules for an entry of the directory that these rules are for."""
-        for number in range(len(self.patterns) - 1, self.last_match, -1):
-            if self.patterns[number].matches(path, is_directory):
-                return replace(self, last_match=number)
-        return self
+        number = self.listed.last_match(path, is_directory)
+        return replace(self, last_match=number) if number > self.last_match else self
+
+    @property
+    def patterns(self) -> Sequence[Pattern]:
+        return self.listed.patterns
 
     @property
     def ignores(self) -> bool:
@@ -76,7 +84,10 @@ class TopLevelRules:
 def read_cf_rules(directory: Path) -> TopLevelRules | None:
     """Raises SourceError."""
     text = read_ignore_file(directory / CFIGNORE)
-    return None if text is None else TopLevelRules(CFIGNORE, git_patterns(text))
+    if text is None:
+        return None
+    lines = (line.lstrip(" \t") for line in text.split("\n"))  # unlike git, cf allows indentation
+    return TopLevelRules(CFIGNORE, git_patterns("\n".join(lines)))
 
 
 def read_docker_rules(directory: Path, names: Sequence[str]) -> TopLevelRules | None:

@@ -12,14 +12,15 @@ class Topic(Enum):
         "`diegod app env`."
     )
     DEPENDENCIES = "Not uploaded, because the build installs the dependencies: {}."
-    VERSION_CONTROL = "Not uploaded, because it is version control data: {}."
     GIT_IGNORED = (
         "Not uploaded, because git ignores it: {}. To upload a path, add !PATH to .cfignore."
     )
-    BUILD_OUTPUT = "Uploaded as with `cf push`, although git ignores it: {}."
-    DOCKER_CONTEXT = (
-        "Uploaded as with `docker build`, although git ignores it: {}. To exclude a path, add it "
-        "to .dockerignore."
+    GIT_OVERRIDDEN = (
+        "Uploaded although git ignores it, because .cfignore or the Dockerfile selects it: {}."
+    )
+    CRLF_SCRIPT = (
+        "Linux cannot execute a script with Windows line endings (CRLF): {}. If the app runs it "
+        "directly, convert it to LF, and add `* text=auto eol=lf` to .gitattributes."
     )
     OUTSIDE_LINK = (
         "Uploaded as a symbolic link without its target, which is outside the directory: {}."

@@ -1,11 +1,12 @@
 """Walks a source directory, and lists the entries to upload.
 
 Entries belong to root and have git's modes (644 or 755), so a checkout gives the same layer for
-every user, umask and operating system.
+every user and umask.
 """
 
 import os
 import posixpath
+import re
 import stat
 from collections.abc import Iterator
 from dataclasses import replace
@@ -24,6 +25,8 @@ from diegod.models.definitions.file_layers import ROOT
 DOCKERFILE = "Dockerfile"
 _HAS_MODES = os.name != "nt"
 _DIRECTORY_MODE = stat.S_IFDIR | 0o755
+_START_BYTES = 1024
+_LINK_TARGET = re.compile(rb"[^\0\n]{1,1023}")
 _JUNCTION_TAG = 0xA0000003  # a Windows link to a directory
 
 
@@ -91,18 +94,41 @@ class _Scan:
         if is_directory:
             if not scope.is_excluded:
                 self._add_directory(path)
+            elif not os.access(local_path, os.R_OK | os.X_OK):  # such as a database's files
+                return []
             git = scope.git and scope.git.enter(posixpath.basename(path), Path(local_path))
             return list(self._children(f"{path}/", local_path, replace(scope, git=git)))
         if is_link:
             entry = LayerEntry(path, stat.S_IFLNK | 0o777, source=self._target(path, local_path))
         elif stat.S_ISREG(found.st_mode):
-            entry = _file_entry(path, local_path, found, outer)
+            entry = self._file_entry(path, local_path, found, outer)
         else:
             self._notes.add(Topic.SPECIAL_FILE, path)
             return []
         self._add_directory(posixpath.dirname(path))
         self._entries.append(entry)
         return []
+
+    def _file_entry(
+        self, path: str, local_path: str, found: os.stat_result, outer: Scope
+    ) -> LayerEntry:
+        """Open the file, so that an unreadable one is reported before the upload starts."""
+        is_executable = bool(found.st_mode & stat.S_IXUSR)
+        with open(local_path, "rb", buffering=0) as file:
+            is_inspected = is_executable or not _HAS_MODES or path.endswith(".sh")
+            start = file.read(_START_BYTES) if is_inspected else b""
+        is_script = start.startswith((b"#!/", b"#! /"))
+        if not _HAS_MODES:
+            tracked = outer.git.tracked_mode(posixpath.basename(path)) if outer.git else 0
+            if stat.S_ISLNK(tracked) and _LINK_TARGET.fullmatch(start):
+                # Git for Windows checks out a link as a file that contains the target.
+                target = start.decode("utf-8", "surrogateescape")
+                return LayerEntry(path, stat.S_IFLNK | 0o777, source=target)
+            is_executable = bool(tracked & stat.S_IXUSR) or is_script or start[:4] == b"\x7fELF"
+        if is_script and start.partition(b"\n")[0].endswith(b"\r"):
+            self._notes.add(Topic.CRLF_SCRIPT, path)
+        mode = stat.S_IFREG | (0o755 if is_executable else 0o644)
+        return LayerEntry(path, mode, size=found.st_size, source=local_path)
 
     def _add_directory(self, path: str) -> None:
         """Add a directory and its parents, which are missing if they are ignored."""
@@ -139,15 +165,3 @@ class _Scan:
 
 def _leaves(parent: str, target: str) -> bool:
     return os.path.normpath(os.path.join(parent, target)).split(os.sep)[0] == os.pardir
-
-
-def _file_entry(path: str, local_path: str, found: os.stat_result, outer: Scope) -> LayerEntry:
-    """Opens the file, so that an unreadable one is reported before the upload starts."""
-    with open(local_path, "rb", buffering=0) as file:
-        if _HAS_MODES:
-            is_executable = bool(found.st_mode & stat.S_IXUSR)
-        else:
-            is_marked = outer.git is not None and outer.git.is_executable(posixpath.basename(path))
-            is_executable = is_marked or file.read(4).startswith((b"#!", b"\x7fELF"))
-    mode = stat.S_IFREG | (0o755 if is_executable else 0o644)
-    return LayerEntry(path, mode, size=found.st_size, source=local_path)

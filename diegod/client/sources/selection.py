@@ -1,6 +1,6 @@
 """Combines the ignore files and the defaults into one decision for each directory entry.
 
-docs/howto/push.md states these rules for users.
+docs/reference/app-files.md states these rules for users.
 """
 
 from collections.abc import Collection, Sequence
@@ -20,18 +20,15 @@ from diegod.client.sources.ignore_files import (
 )
 from diegod.client.sources.local_files import LocalKind, can_be_included, local_kind
 from diegod.client.sources.notes import Notes, Topic
-from diegod.client.sources.patterns import Pattern
+from diegod.client.sources.patterns import PatternList
 
 #: A Docker image does not need these files, so .dockerignore often lists them. Builders read them.
 _BUILD_SETTINGS = frozenset(
     {"Procfile", "Aptfile", "runtime.txt", ".python-version", ".nvmrc", ".node-version"}
 )
-#: Users of `cf push` build these locally, and that command does not read .gitignore.
-_BUILD_OUTPUTS = frozenset({"dist", "build", "out", "public", "static", "target", "vendor"})
 #: They can contain passwords, and a static site would serve them. `cf push` omits them too.
 _MANIFESTS = frozenset({"manifest.yml", "manifest.yaml"})
 _TOPICS = {
-    LocalKind.VERSION_CONTROL: Topic.VERSION_CONTROL,
     LocalKind.VARIABLES: Topic.VARIABLES,
     LocalKind.DEPENDENCIES: Topic.DEPENDENCIES,
 }
@@ -52,15 +49,19 @@ class Selection:
         names = docker_ignore_names(dockerfile) if dockerfile else [DOCKERIGNORE]
         cf, docker = read_cf_rules(directory), read_docker_rules(directory, names)
         self._notes = notes
-        self._has_cfignore = cf is not None
         self._is_for_dockerfile = bool(dockerfile)
-        #: Docker does not read .gitignore, and the project has stated what its context is.
-        self._is_docker_context = bool(dockerfile and docker)
+        #: Users of `cf push` and `docker build` may not expect .gitignore to apply.
+        self._reports_git_ignored = bool(cf or dockerfile)
         self._required: Collection[str] = _BUILD_SETTINGS
-        self._copied: Sequence[Pattern] = ()
+        self._copied = PatternList()
         if dockerfile:
             self._required = {dockerfile, "Procfile", *([docker.name] if docker else [])}
-            self._copied = list(copied_paths(read_ignore_file(directory / dockerfile) or ""))
+            self._copied = PatternList(copied_paths(read_ignore_file(directory / dockerfile) or ""))
+        #: Patterns that override .gitignore.
+        self._overrides = [self._copied]
+        if cf:
+            exceptions = (each for each in cf.patterns if each.is_negated)
+            self._overrides.append(PatternList(exceptions, is_git=True))
         self.top = Scope(git_rules(directory), [each for each in (cf, docker) if each])
 
     def select(self, outer: Scope, path: str, local_path: str, is_directory: bool) -> Scope | None:
@@ -73,7 +74,7 @@ class Selection:
             return scope
         if ignoring := [rules for rules in top_level if rules.ignores]:
             is_needed = all(rules.may_include_below(path) for rules in ignoring)
-            is_needed = is_needed or any(each.startswith(f"{path}/") for each in self._required)
+            is_needed = is_needed or self._has_required_below(path)
             return replace(scope, is_excluded=True) if is_directory and is_needed else None
         return self._apply_gitignore(scope, path, is_directory)
 
@@ -90,7 +91,8 @@ class Selection:
         if kind is None and not is_manifest:
             return False
         is_named = any(rules.includes_by_name(name) for rules in scope.top_level) or (
-            kind is LocalKind.DEPENDENCIES and any(name in c.glob.split("/") for c in self._copied)
+            kind is LocalKind.DEPENDENCIES
+            and any(name in c.glob.split("/") for c in self._copied.patterns)
         )
         if is_named and can_be_included(name):
             return False
@@ -99,25 +101,21 @@ class Selection:
         return True
 
     def _apply_gitignore(self, scope: Scope, path: str, is_directory: bool) -> Scope | None:
-        if scope.git is None:
+        if scope.git is None or not scope.git.ignores(path.rpartition("/")[2], is_directory):
             return scope
-        cf = scope.top_level[0] if self._has_cfignore else None
-        if (cf and cf.includes) or any(each.matches(path, is_directory) for each in self._copied):
+        if any(each.last_match(path, is_directory) >= 0 for each in self._overrides):
+            self._notes.add(Topic.GIT_OVERRIDDEN, path, is_directory)
             return replace(scope, git=None)
-        is_ignored = scope.git.ignores(path.rpartition("/")[2], is_directory)
-        if self._is_docker_context or (cf and is_directory and path in _BUILD_OUTPUTS):
-            if is_ignored:
-                topic = Topic.DOCKER_CONTEXT if self._is_docker_context else Topic.BUILD_OUTPUT
-                self._notes.add(topic, path, is_directory)
-            return scope if self._is_docker_context and not is_ignored else replace(scope, git=None)
-        if not is_ignored:
-            return scope
-        if is_directory and self._may_include_below(cf, path):
+        if is_directory and (self._has_override_below(path) or self._has_required_below(path)):
             return replace(scope, is_excluded=True)
-        if cf or self._is_for_dockerfile:
+        if self._reports_git_ignored:
             self._notes.add(Topic.GIT_IGNORED, path, is_directory)
         return None
 
-    def _may_include_below(self, cf: TopLevelRules | None, directory: str) -> bool:
-        is_copied = any(each.may_match_below(directory) for each in self._copied)
-        return is_copied or bool(cf and cf.may_include_below(directory))
+    def _has_override_below(self, directory: str) -> bool:
+        """A pattern such as `!.gitkeep` is no reason to search every ignored directory."""
+        patterns = (each for listed in self._overrides for each in listed.patterns)
+        return any(not each.is_for_names and each.may_match_below(directory) for each in patterns)
+
+    def _has_required_below(self, directory: str) -> bool:
+        return any(each.startswith(f"{directory}/") for each in self._required)

@@ -40,6 +40,7 @@ _IGNORED = {
     "metadata": "apps have no labels or annotations: remove the key",
     "lifecycle": "the builder is detected from the source: remove the key",
     "features": "`diegod exec` needs no SSH, and secrets replace service bindings",
+    "declared-services": "there is no service broker: remove the key",
     "cnb-credentials": "store registry passwords with `diegod registry login`",
 }
 _SERVICES = (
@@ -147,10 +148,10 @@ def _application(keys: ManifestKeys) -> ManifestApp:
     if keys.read("no-route", values.truth):
         config.no_route = True
         keys.note("routes", Conversion.LEFT_OUT, "no-route is set")
+    elif routes is None:
+        config.no_route = True
     elif routes.ByteSize():
         config.routes.CopyFrom(routes)
-    elif keys.given.get("routes") and not keys.report.refuses(f"{keys.path}.routes"):
-        config.no_route = True  # all of its routes are internal
     keys.read("default-route", values.truth)
     if builder := _builder(keys):
         config.build.builder = builder
@@ -161,6 +162,9 @@ def _application(keys: ManifestKeys) -> ManifestApp:
         image=_image(keys),
         random_route=bool(keys.read("random-route", values.truth)),
     )
+    if app.random_route:
+        why = "an app without routes gets its default host name, not a random one"
+        keys.note("random-route", Conversion.CHANGED, why)
     if not app.image and app.path.lower().endswith((".jar", ".war", ".zip")):
         why = "an archive cannot be pushed: specify a source directory, or one with a Dockerfile"
         keys.note("path", Conversion.REFUSED, why)

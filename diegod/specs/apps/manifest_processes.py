@@ -85,7 +85,7 @@ def _check(keys: ManifestKeys, prefix: str) -> tuple[AppProcess.HealthCheck.Valu
 
 def _add_sidecar(keys: ManifestKeys, processes: dict[str, AppProcess]) -> None:
     name, command = keys.read("name", values.text), keys.read("command", _command)
-    types = keys.read("process_types", lambda part: [_process_type(t) for t in listed(part)])
+    types = keys.read("process_types", _process_types)
     keys.note("memory", Conversion.LEFT_OUT, "a sidecar shares the memory of its process")
     _require(keys, "name", "command", "process_types")
     keys.finish()
@@ -93,6 +93,12 @@ def _add_sidecar(keys: ManifestKeys, processes: dict[str, AppProcess]) -> None:
         for each in dict.fromkeys(types or ()):
             sidecars = processes.setdefault(each, AppProcess()).sidecars
             sidecars.add(name=re.sub(r"[^a-z0-9_-]", "-", name.lower()), command=command)
+
+
+def _process_types(part: ComposePart) -> list[str]:
+    if not 0 < len(entries := listed(part)) <= limits.APP_PROCESS_TYPES_MAX:
+        raise ComposeError(f"must have 1 to {limits.APP_PROCESS_TYPES_MAX} entries", part.place)
+    return [_process_type(each) for each in entries]
 
 
 def _process_type(part: ComposePart) -> str:

@@ -36,7 +36,9 @@ def part_of(node: Node, file_name: str) -> ComposePart:
         for merged in value.items if isinstance(value, ComposeList) else (value,):
             if not isinstance(merged, ComposeMap):
                 raise ComposeError("only mappings can be merged", merged.place)
-            members, keys = {**merged.members, **members}, {**merged.keys, **keys}
+            for key, member in merged.members.items():
+                members.setdefault(key, member)
+                keys.setdefault(key, merged.keys[key])
     return ComposeMap(members, place, keys)
 
 

@@ -15,7 +15,8 @@ _TCP = re.compile(r"(?:tcp://)?[^/:]+:([0-9]{1,9})")
 _LEGACY = ("host", "hosts", "domain", "domains", "no-hostname")
 
 
-def read_routes(app: ManifestKeys, name: str) -> Routes:
+def read_routes(app: ManifestKeys, name: str) -> Routes | None:
+    """Return None if all routes are internal, so that the app must not get a public one."""
     routes = Routes()
     for number, entry in enumerate(app.read("routes", _entries) or ()):
         _add(routes, _entry(app.inner(entry, f"routes[{number}]")))
@@ -24,7 +25,18 @@ def read_routes(app: ManifestKeys, name: str) -> Routes:
     else:
         for key in _LEGACY:
             app.note(key, Conversion.LEFT_OUT, "`routes` replaces this key")
-    return routes
+    public = Routes(http=[each for each in routes.http if not _is_internal(each)], tcp=routes.tcp)
+    return None if routes.ByteSize() and not public.ByteSize() else public
+
+
+def _is_internal(route: HttpRoute) -> bool:
+    return route.hostname.endswith(".apps.internal")
+
+
+def _report_internal(keys: ManifestKeys, key: str, routes: Routes) -> None:
+    if any(map(_is_internal, routes.http)):
+        why = "an internal route is not needed: workloads of the domain reach the app by its name"
+        keys.note(key, Conversion.LEFT_OUT, why, breaking=True)
 
 
 def _entries(part: ComposePart) -> list[ComposeMap]:
@@ -57,10 +69,7 @@ def _entry(keys: ManifestKeys) -> Routes:
     if one.tcp:
         why = f"the routers listen on port {one.tcp[0].external_port} for every host name"
         keys.note("route", Conversion.CHANGED, why)
-    if one.http and one.http[0].hostname.endswith(".apps.internal"):
-        why = "an internal route is not needed: workloads of the domain reach the app by its name"
-        keys.note("route", Conversion.LEFT_OUT, why, breaking=True)
-        one = Routes()
+    _report_internal(keys, "route", one)
     keys.note("options", Conversion.LEFT_OUT, "set route options with `diegod route set`")
     keys.finish()
     return one
@@ -86,13 +95,16 @@ def _add_legacy(app: ManifestKeys, name: str, routes: Routes) -> None:
 
     def add(part: ComposePart) -> None:
         domains = values.texts(part)
+        if not prefixes:
+            raise ComposeError("the route has no host: add `name` or `host`", part.place)
         if len(domains) * len(prefixes) > limits.ROUTES_MAX:
             raise ComposeError(f"at most {limits.ROUTES_MAX} routes are allowed", part.place)
         for hostname in (prefix + domain for domain in domains for prefix in prefixes):
             _add(routes, _route(hostname, part))
 
-    app.read("domain", add)
-    app.read("domains", add)
+    for key in ("domain", "domains"):
+        app.read(key, add)
+        _report_internal(app, key, routes)
     if app.given.get("domain") is None and app.given.get("domains") is None:
         for key in ("host", "hosts", "no-hostname"):
             why = "without `domain`, the app gets its default route: use `routes` for another"

@@ -43,7 +43,7 @@ def parse_procfile(text: str, file_name: str = PROCFILE) -> Procfile:
     notes: dict[str, str] = {}
     for number, raw in enumerate(text.split("\n"), 1):
         line = raw.strip(_BLANKS + "\r")
-        if not line or line.startswith(_COMMENTS):
+        if not line.strip() or line.startswith(_COMMENTS):
             continue
         try:
             name, command = _entry(line)
@@ -72,6 +72,8 @@ def _entry(line: str) -> tuple[str, str]:
         )
     if not command:
         raise ValueError(f"{name} has no command: write it on the same line, after the colon")
+    if hidden := first_invisible(command[0]):  # such as a no-break space from a web page
+        raise ValueError(f"the command starts with {hidden}: remove it")
     if (len(command) - len(command.rstrip("\\"))) % 2:
         raise ValueError("a command cannot continue on the next line: join the lines")
     # Heroku routes requests only to `web` in lower case, which is a frequent mistake.

@@ -10,12 +10,22 @@ from diegod.v1.definition_pb2 import RunAction
 
 SHELL = "/bin/sh"
 
-#: Runs "$1". On TERM, it signals its process group and waits until the container has no other
-#: process, because a parent such as npm exits before its children have finished.
+#: Runs its arguments. On a stop signal, it sends TERM to its process group and waits until the
+#: group is empty, because a parent such as npm exits before its children have finished.
 _SUPERVISOR = (
-    'trap \'trap "" TERM; kill -TERM 0; '
-    "while kill -0 -1 2>/dev/null; do sleep 0.1; done; exit 143' TERM; "
-    f'{SHELL} -c "$1" & wait $!'
+    'inspect() { read -r line <"$1/stat" && set -- ${line##*) } && state=$1 group=$3; }; '
+    "busy() { for process in /proc/[0-9]*; do "
+    "case ${process#/proc/} in 1|$$|$PPID) continue; esac; "
+    'inspect "$process" && [ "$group" = "$own" ] && [ "$state" != Z ] && return; done; false; }; '
+    'stop() { trap "" TERM INT QUIT; inspect /proc/$$; own=$group; kill -TERM 0; '
+    "while busy 2>/dev/null; do sleep 0.1; done; exit 143; }; "
+    'trap stop TERM INT QUIT; "$@" & wait $!'
+)
+#: Heroku and Cloud Foundry run commands with bash. A command with its syntax gets it if possible.
+_PREFER_BASH = f'exec "$(command -v bash || echo {SHELL})" -c "$1"'
+_BASH_SYNTAX = re.compile(
+    r"(?<![^\s;&|(])(?:source|pushd|shopt|declare|pipefail|wait -n|==|\[\[)(?![^\s;])"
+    r"|&>|\|&|[<>]\(|<<<|\$'|\$RANDOM|\$\{\w++(?:[/^,\[]|:[0-9])|\{[\w-]++(?:,|\.\.)"
 )
 _PLAIN = re.compile(r"[A-Za-z0-9_./:,@+-]+(?: +[A-Za-z0-9_./:,@+=-]+)*")
 _PARAMETER = r"\$\{[^{}'\"`\\()]*+\}"
@@ -34,8 +44,11 @@ _COMPOUND = frozenset(
 #: Commands that exist only in the shell, so that `exec` cannot run them.
 _BUILT_IN = frozenset(
     {".", ":", "alias", "cd", "command", "eval", "exit", "export", "read", "set", "source"}
-    | {"type", "ulimit", "umask", "unset", "wait"}
+    | {"type", "ulimit", "umask", "unset", "wait", "hash", "readonly", "shift", "return"}
+    | {"declare", "popd", "pushd", "shopt"}
 )
+#: Built-in commands whose executable file may be missing, or behaves differently.
+_DIFFERENT_AS_FILE = frozenset({"echo", "kill", "printf", "pwd"})
 #: These start the app through another shell, which does not forward the signal.
 _SCRIPT_RUNNERS = frozenset({"npm", "npx", "pnpm", "yarn", "sh", "bash"})
 
@@ -53,11 +66,11 @@ def run_action(
         return RunAction()
     if may_lack_shell and (words := _plain_words(command)):
         return RunAction(path=words[0], args=words[1:])
-    if replacing := _with_exec(command):
-        return RunAction(path=SHELL, args=["-c", replacing])
-    if is_attached:
-        return RunAction(path=SHELL, args=["-c", command])
-    return RunAction(path=SHELL, args=["-c", _SUPERVISOR, "sh", command])
+    replacing = _with_exec(command)
+    shell = ["-c", _PREFER_BASH, "sh"] if _BASH_SYNTAX.search(command) else ["-c"]
+    if replacing or is_attached:
+        return RunAction(path=SHELL, args=[*shell, replacing or command])
+    return RunAction(path=SHELL, args=["-c", _SUPERVISOR, "sh", SHELL, *shell, command])
 
 
 def _plain_words(command: str) -> list[str]:
@@ -77,11 +90,16 @@ def _with_exec(command: str) -> str:
     last = names[-1]
     if last[0] == "exec":
         return command
-    if last[0] in _BUILT_IN | _SCRIPT_RUNNERS or last[0].endswith(".sh"):
+    if last[0] in _BUILT_IN | _DIFFERENT_AS_FILE or any(sign in last[0] for sign in "<>$'\"\\"):
         return ""
-    if any(sign in last[0] for sign in "<>$"):
+    if any(_starts_a_shell(word) for word in command[last.start() :].split()):
         return ""
     return f"{command[: last.start()]}exec {command[last.start() :]}"
+
+
+def _starts_a_shell(word: str) -> bool:
+    """Any word of a command can, because wrappers such as `env` run their arguments."""
+    return word.rpartition("/")[2] in _SCRIPT_RUNNERS or word.endswith(".sh")
 
 
 def _command_names(command: str) -> list[re.Match[str]]:
