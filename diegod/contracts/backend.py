@@ -258,6 +258,9 @@ class ContainerSpec:
     #: Additional lines for /etc/hosts, as (name, address). The address is an IP address,
     #: `contracts.network.OWN_ADDRESS` or `contracts.network.HOST_GATEWAY`.
     extra_hosts: Sequence[tuple[str, str]] = ()
+    #: A directory that the root file system was cloned from with hard links. A backend that copies
+    #: root file systems can copy that one once, and then only the differences. Others ignore it.
+    rootfs_base: Path | None = None
 
 
 class ContainerState(Enum):

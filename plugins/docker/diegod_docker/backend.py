@@ -232,7 +232,7 @@ class DockerBackend:
             raise BackendError(f"container {spec.handle} belongs to another cell")
         if self._records.load(spec.handle) is not None:
             return
-        image = await self._images.provide(spec.rootfs)
+        image = await self._images.provide(spec.rootfs, spec.rootfs_base)
         if spec.options.devices:  # the engine would notice a missing one only at the start
             await asyncio.to_thread(device_nodes, spec.options.devices)
         if spec.options.mounts:  # after `prepare`, the cell records that a new volume exists
@@ -269,7 +269,7 @@ class DockerBackend:
         bypassing = [PublishedRange(*each) for each in record.long_ranges]
         ports = [each for each in spec.options.published_ports if each not in bypassing]
         told = replace(told, options=replace(told.options, mounts=mounts, published_ports=ports))
-        image = await self._images.provide(spec.rootfs)
+        image = await self._images.provide(spec.rootfs, spec.rootfs_base)
         dns = resolver.engine_settings(name_server) if name_server else self._services.resolver()
         place = description.ContainerParts(
             image, record.address, "init" in self._capabilities.options, dns, self._network.gateway

@@ -11,16 +11,18 @@ import json
 import os
 import re
 import shutil
+import tempfile
 from collections import defaultdict
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 from diegod.contracts.backend import BackendError, RootfsNotFound
 
+from diegod_docker.added_files import added_paths
 from diegod_docker.engine import DockerEngine
-from diegod_docker.names import IMAGE_OF, SOURCE, DockerNames
+from diegod_docker.names import HANDLE, IMAGE_OF, SOURCE, DockerNames
 from diegod_docker.refusals import Refusal
 
 _PIECE_BYTES = 1024 * 1024
@@ -57,8 +59,8 @@ class DockerImages:
             raise RootfsNotFound(f"rootfs {rootfs}: {folder} is not a directory on this cell")
         return folder
 
-    async def provide(self, rootfs: str) -> str:
-        """The name of its image, which the engine has from now on."""
+    async def provide(self, rootfs: str, base: Path | None = None) -> str:
+        """The name of its image, which the engine has from now on. `base`: `rootfs_base`."""
         folder = self.folder_of(rootfs)
         async with self._giving[folder]:
             now = asyncio.get_running_loop().time()
@@ -66,26 +68,57 @@ class DockerImages:
             if not image or now - found_at > _BELIEVED_S:
                 image = f"{self._names.images}:{await asyncio.to_thread(fingerprint, folder)}"
                 if await self._engine.find(f"/images/{image}/json") is None:
-                    await self._give(folder, image)
+                    if base is None or not await self._extend(base, folder, image):
+                        await self._give(folder, image)
                     await self._remove_outdated(image)
                 self._known[folder] = image, now
             return image
 
     async def sweep(self) -> None:
         self._known.clear()
-        for image in await self._list():
+        # The engine does not delete an image before those that extend it.
+        for image in sorted(await self._list(), key=lambda each: not each.get("ParentId")):
             await self._engine.delete(f"/images/{image['Id']}", {"force": "1"})
 
-    async def _give(self, folder: Path, image: str) -> None:
+    async def _extend(self, base: Path, folder: Path, image: str) -> bool:
+        """Creates the image as one layer on the base's image. False: that is not possible."""
+        paths = await asyncio.to_thread(added_paths, folder, base) if base.is_dir() else None
+        if paths is None:
+            return False
+        # This container never starts. If the agent dies, the next one removes it by its labels.
+        handle = f"layer-{image.partition(':')[2]}"
+        name, labels = self._names.container(handle), {**self._names.labels, HANDLE: handle}
+        body = {"Image": await self.provide(f"dir:{base}"), "Cmd": ["true"], "Labels": labels}
+        commit = {"container": name, **self._naming(folder, image, without_labels=[*labels])}
+        try:
+            await self._engine.post("/containers/create", {"name": name}, body)
+            await self._send(
+                "PUT", f"/containers/{name}/archive", {"path": "/"}, _archive(folder, paths)
+            )
+            await self._send("POST", "/commit", commit, {})
+        except Refusal:
+            return False
+        finally:
+            await self._engine.delete(f"/containers/{name}", {"force": "1"})
+        return True
+
+    async def _send(self, method: str, path: str, params: Mapping[str, str], body: object) -> bytes:
+        async with self._engine.answer(method, path, params, body, answer_s=None) as response:
+            return await response.read()
+
+    def _naming(
+        self, folder: Path, image: str, without_labels: Sequence[str] = ()
+    ) -> dict[str, str]:
+        """The parameters that give a new image its name and its labels."""
         repository, _, tag = image.partition(":")
         labels = {IMAGE_OF: self._names.short, SOURCE: str(folder)}
+        labels |= dict.fromkeys(without_labels, "")
         changes = "\n".join(f"LABEL {_quoted(name)}={_quoted(labels[name])}" for name in labels)
-        params = {"fromSrc": "-", "repo": repository, "tag": tag, "changes": changes}
-        content = _archive(folder)
-        async with self._engine.answer(
-            "POST", "/images/create", params, content, answer_s=None
-        ) as response:
-            said = await response.read()
+        return {"repo": repository, "tag": tag, "changes": changes}
+
+    async def _give(self, folder: Path, image: str) -> None:
+        params = {"fromSrc": "-", **self._naming(folder, image)}
+        said = await self._send("POST", "/images/create", params, _archive(folder))
         if b'"errorDetail"' in said or await self._engine.find(f"/images/{image}/json") is None:
             raise BackendError(f"cannot import {folder} into Docker: {said[-300:].decode()!r}")
 
@@ -105,10 +138,14 @@ class DockerImages:
         return found
 
 
+def _is_cached_image(folder: Path) -> bool:
+    return any(_DIGEST.fullmatch(part) for part in folder.parts)
+
+
 def fingerprint(folder: Path) -> str:
     """Another one whenever anything in a folder has changed, as far as the disk tells. Blocking."""
     told = hashlib.sha256(os.fsencode(folder))
-    if any(_DIGEST.fullmatch(part) for part in folder.parts):
+    if _is_cached_image(folder):
         return told.hexdigest()[:_LENGTH]  # an image of the cell, named by what it has
     for at, folders, files in os.walk(folder):
         folders.sort()
@@ -119,7 +156,7 @@ def fingerprint(folder: Path) -> str:
     return told.hexdigest()[:_LENGTH]
 
 
-async def _archive(folder: Path) -> AsyncIterator[bytes]:
+async def _archive(folder: Path, only: Sequence[str] | None = None) -> AsyncIterator[bytes]:
     """With owners, links and capabilities of files. Raises BackendError when it is not whole."""
     tar = shutil.which("tar")
     if tar is None:
@@ -127,18 +164,24 @@ async def _archive(folder: Path) -> AsyncIterator[bytes]:
             "tar not found in PATH: it is required to import root file systems into Docker"
         )
     options = ("--numeric-owner", "--xattrs", "--xattrs-include=*", "--sort=name")
-    making = await asyncio.create_subprocess_exec(
-        *(tar, "--create", *options, "--directory", str(folder), "."),
-        stdout=asyncio.subprocess.PIPE,
-        stderr=asyncio.subprocess.PIPE,
-    )
+    selection = ["."] if only is None else ["--no-recursion", "--null", "--files-from=-"]
+    with tempfile.TemporaryFile() as names:
+        names.writelines(os.fsencode(path) + b"\0" for path in only or ())
+        names.seek(0)
+        making = await asyncio.create_subprocess_exec(
+            *(tar, "--create", *options, "--directory", str(folder), *selection),
+            stdin=names,
+            stdout=asyncio.subprocess.PIPE,
+            stderr=asyncio.subprocess.PIPE,
+        )
     assert making.stdout is not None
     assert making.stderr is not None
     complaints = asyncio.ensure_future(making.stderr.read())
     try:
         while piece := await making.stdout.read(_PIECE_BYTES):
             yield piece
-        if await making.wait() != 0:
+        # Status 1 means that a file changed. In an image, only its link count can, by a clone.
+        if await making.wait() not in ((0, 1) if _is_cached_image(folder) else (0,)):
             said = (await complaints).decode(errors="replace").strip().rpartition("\n")[2]
             raise BackendError(f"cannot archive {folder} for Docker: {said}")
     finally:

@@ -1,5 +1,6 @@
 """`diegod dev --backend docker`, as somebody uses it on a host with Docker."""
 
+import asyncio
 import json
 import re
 import subprocess
@@ -13,6 +14,8 @@ from tests.cluster import same_definitions
 from tests.cluster.terminal import PROGRAM, Terminal
 from tests.cluster.waiting import until
 from tests.images.packing import pack
+
+from diegod_docker.engine import DockerEngine
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster]
 
@@ -146,3 +149,39 @@ def test_the_definitions_of_other_backends_have_the_same_answers(
         return done.returncode, done.stdout
 
     assert same_definitions.answers(command, tmp_path) == same_definitions.EXPECTED
+
+
+def test_a_built_image_is_one_layer_on_its_base(
+    diegod: Diegod, dockerd: Dockerd, busybox: Path, tmp_path: Path
+) -> None:
+    """The second build replaces a directory of the base, so its image is imported completely."""
+    subprocess.run(["tar", "-cf", f"{tmp_path}/base.tar", "-C", str(busybox), "."], check=True)
+    imported = diegod("image", "import", f"{tmp_path}/base.tar", "--name", "localhost/base")
+    assert imported.returncode == 0, imported.stderr
+    for number, path in enumerate(("bin/-new", "www"), 1):
+        script = f"echo >>/cache/n; mkdir /out/bin; cp /cache/n /out/{path}; chown 7:8 /out/{path}"
+        spec = {
+            "kind": "task",
+            "task_guid": f"build-{number}",
+            "rootfs": "docker://localhost/base",
+            "action": {"run": {"path": "sh", "args": ["-ec", script]}},
+            "volume_mounts": [{"path": "/cache", "cache": "build"}],
+            "output_image": {"directory": "/out", "command": ["stat", "-c%s %u:%g", f"/{path}"]},
+        }
+        (tmp_path / "task.json").write_text(json.dumps(spec))
+        assert diegod("apply", f"{tmp_path}/task.json").returncode == 0
+        assert diegod("task", "wait", f"build-{number}").returncode == 0
+        task = json.loads(diegod("task", "show", f"build-{number}", "-o", "json").stdout)
+        done = diegod("task", "run", "--image", task["built_image"])
+        assert (done.returncode, done.stdout) == (0, f"{number} 7:8\n"), done.stderr
+        assert asyncio.run(_layer_counts(dockerd)).count(2) == 1
+
+
+async def _layer_counts(dockerd: Dockerd) -> list[int]:
+    engine = DockerEngine(dockerd.socket)
+    await engine.open()
+    try:
+        ids = [image["Id"] for image in await engine.get("/images/json")]
+        return [len((await engine.get(f"/images/{each}/json"))["RootFS"]["Layers"]) for each in ids]
+    finally:
+        await engine.close()
