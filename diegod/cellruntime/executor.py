@@ -7,7 +7,7 @@ commands for the BBS (`bbs_link/outbox.py`) and writing records (`records/writer
 
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, Iterator, Mapping, Sequence
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager, nullcontext, suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, TypeVar
@@ -129,6 +129,7 @@ class Executor:
         self._waiting: dict[str, asyncio.Task[Any]] = {}
         #: The tasks that store the image of a container.
         self._storing: dict[str, asyncio.Task[Any]] = {}
+        self._exited: set[str] = set()
         self._performers: dict[type[Any], Callable[[Any], Awaitable[e.Event | None]]] = {
             i.Prepare: self._prepare,
             i.AbandonImage: self._abandon,
@@ -306,6 +307,8 @@ class Executor:
         self._waiting[instruction.handle] = task
         try:
             status = await self._backends.of(instruction.handle).wait(instruction.handle)
+            if status.exit is not None:
+                self._exited.add(instruction.handle)
             self._emit(e.Exited(instruction.handle))
             failed = status.exit is not None and status.exit.status != 0
             said = await self._directories.last_lines(instruction.handle) if failed else ""
@@ -345,6 +348,9 @@ class Executor:
         if storing := self._storing.get(handle):
             storing.cancel()
             await asyncio.wait([storing])
+        if self._builds is not None and handle in self._exited:
+            with suppress(OSError):  # a full disk must not prevent the removal of the container
+                self._builds.release_caches(handle)  # early, because the removal can be slow
         self._created_directories.pop(handle, None)
         await self._directories.keep_log(handle)
         async with self._destroying:
@@ -357,6 +363,7 @@ class Executor:
         if self._layers is not None:
             self._layers.release(handle)
         self._given.pop(handle, None)
+        self._exited.discard(handle)
         if self._host_paths is not None:
             self._host_paths.release(handle)
         self._backends.forget(handle)
@@ -400,7 +407,7 @@ class Executor:
             raise ProgramNotFound(
                 f"{work.definition.rootfs} has no default command: specify one (-- COMMAND)"
             )
-        return replace(spec, rootfs=f"dir:{image.root}")
+        return replace(spec, rootfs=f"dir:{image.root}", rootfs_base=image.base_root)
 
     async def _open_host_paths(self, work: ContainerWork) -> Mapping[str, Mount | None]:
         mounts = work.definition.volume_mounts

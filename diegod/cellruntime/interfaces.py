@@ -139,6 +139,9 @@ class Builds(Protocol):
     async def written_mb(self, handle: str) -> int:
         """Return how much of the container's directories counts against its disk limit."""
 
+    def release_caches(self, handle: str) -> None:
+        """Retain the caches of a container that has exited, for the next task."""
+
     async def release(self, handle: str) -> None:
         """Delete the output of a destroyed container, and retain its caches."""
 

@@ -21,6 +21,8 @@ def plan_task(current: Task | None, new: TaskDefinition) -> Plan:
     stored = as_completed_now(current.definition, new)
     if is_same_image(stored.rootfs, new.rootfs):  # it has the digest that the name then meant
         stored.rootfs = new.rootfs
+    if new.output_image.base and is_same_image(stored.output_image.base, new.output_image.base):
+        stored.output_image.base = new.output_image.base
     if changes := tuple(differences(stored, new)):
         why = (
             f"task {guid} already exists with a different definition ({state}); a task "

@@ -11,7 +11,11 @@ from diegod.cellruntime.images import image_config, manifest
 from diegod.cellruntime.images.image_blobs import ImageBlobs
 from diegod.cellruntime.images.kept_images import ImportedImageStore, read_manifest
 from diegod.cellruntime.images.manifest import ImageManifest, InvalidImageError
-from diegod.models.definitions.built_images import BASE_LAYERS_ANNOTATION, DOMAIN_ANNOTATION
+from diegod.models.definitions.built_images import (
+    BASE_LAYERS_ANNOTATION,
+    DOMAIN_ANNOTATION,
+    PACKED_ANNOTATION,
+)
 from diegod.models.limits import IMPORTED_IMAGE_GIB_MAX
 from diegod.v1.definition_pb2 import ImageOutput
 
@@ -38,22 +42,27 @@ class ImageAssembly:
         packed = pack_layer(self.output, path, self.budget)
         config = output_config(base.config, settings, packed.blob.digest)
         image = ImageBlobs(config, [*base.layers, (packed.blob, path)])
-        return AssembledImage(self._store(image, len(base.layers)), config, packed.is_exact)
+        annotations = {BASE_LAYERS_ANNOTATION: str(len(base.layers)), PACKED_ANNOTATION: "true"}
+        return AssembledImage(self._store(image, annotations), config, packed.is_exact)
 
     def from_layout(
         self, found: ImageManifest, config: bytes, base: ImageBlobs | None
     ) -> AssembledImage:
         """`base`: an image with the same first layers, which are then not read from the layout."""
         layers = list(base.layers) if base else []
-        shared = len(layers)
-        for number, layer in enumerate(found.layers[shared:]):
+        annotations = {BASE_LAYERS_ANNOTATION: str(len(layers))}
+        diff_ids = image_config.diff_ids(config)
+        for number in range(len(layers), len(found.layers)):
             path = self.scratch / f"layer-{number}"
-            layers.append((oci_layouts.copy_layer(self.output, layer, path, self.budget), path))
-        return AssembledImage(self._store(ImageBlobs(config, layers), shared), config)
+            layer = oci_layouts.copy_layer(self.output, found.layers[number], path, self.budget)
+            if layer.media_type == manifest.OCI_LAYER and layer.digest != diff_ids[number]:
+                raise InvalidImageError(f"layer {layer.digest} does not match the image's config")
+            layers.append((layer, path))
+        return AssembledImage(self._store(ImageBlobs(config, layers), annotations), config)
 
-    def _store(self, image: ImageBlobs, base_layers: int) -> ImageManifest:
+    def _store(self, image: ImageBlobs, annotations: dict[str, str]) -> ImageManifest:
         image_config.read(image.config)
-        annotations = {DOMAIN_ANNOTATION: self.domain, BASE_LAYERS_ANNOTATION: str(base_layers)}
+        annotations = {DOMAIN_ANNOTATION: self.domain, **annotations}
         document = manifest.write(image.config, [blob for blob, _ in image.layers], annotations)
         found = read_manifest(document)
         if found.size > IMPORTED_IMAGE_GIB_MAX << 30:

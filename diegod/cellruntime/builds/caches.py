@@ -87,7 +87,7 @@ class TaskCaches:
             path.chmod(0o777)  # the task can run as any user
 
     def release(self, handle: str) -> None:
-        """Retain the caches of a destroyed container. They replace those with the same keys."""
+        """Retain the caches of a container that has exited. They replace any with equal keys."""
         own, now = self._in_use / handle, self._clock.wall()
         if not own.exists():
             return

@@ -13,11 +13,11 @@ from typing import BinaryIO
 
 from diegod.cellruntime.builds.untrusted_files import (
     WriteBudget,
-    open_directory,
     open_file,
     read_exactly,
 )
 from diegod.cellruntime.images.kept_images import PIECE_BYTES
+from diegod.cellruntime.images.layer_merging import open_directory
 from diegod.cellruntime.images.manifest import OCI_LAYER, Blob, InvalidImageError
 from diegod.models import limits
 from diegod.models.timestamps import NS_PER_S

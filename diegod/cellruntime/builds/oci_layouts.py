@@ -9,12 +9,12 @@ from pathlib import Path
 
 from diegod.cellruntime.builds.untrusted_files import (
     WriteBudget,
-    open_directory,
     open_file,
     read_exactly,
 )
 from diegod.cellruntime.images import image_config, manifest
 from diegod.cellruntime.images.kept_images import BlobWriter
+from diegod.cellruntime.images.layer_merging import open_directory
 from diegod.cellruntime.images.manifest import Blob, ImageIndex, ImageManifest, InvalidImageError
 from diegod.cellruntime.images.sources import LAYER_TYPES, layer_type
 

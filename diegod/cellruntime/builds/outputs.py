@@ -22,7 +22,6 @@ import structlog
 
 from diegod.cellruntime.builds import oci_layouts
 from diegod.cellruntime.builds.assembly import AssembledImage, ImageAssembly
-from diegod.cellruntime.builds.layer_merging import move_into
 from diegod.cellruntime.builds.trash import Trash
 from diegod.cellruntime.builds.untrusted_files import WriteBudget
 from diegod.cellruntime.core.container_record import BuiltImage
@@ -32,6 +31,7 @@ from diegod.cellruntime.images.cache import built_record
 from diegod.cellruntime.images.image import Image, require_domain
 from diegod.cellruntime.images.image_blobs import ImageBlobs
 from diegod.cellruntime.images.kept_images import ImportedImageStore
+from diegod.cellruntime.images.layer_merging import move_into
 from diegod.cellruntime.images.manifest import InvalidImageError
 from diegod.cellruntime.images.refusals import ImageAttemptError
 from diegod.cellruntime.images.store import ImageStore

@@ -62,6 +62,9 @@ class CellBuilds:
         except VolumeError as error:
             raise BackendError(str(error)) from None
 
+    def release_caches(self, handle: str) -> None:
+        self._caches.release(handle)
+
     async def release(self, handle: str) -> None:
         self._mounts.release(handle)
         self._caches.release(handle)

@@ -43,15 +43,6 @@ class WriteBudget:
 
 
 @contextmanager
-def open_directory(name: str | Path, parent: int | None = None) -> Iterator[int]:
-    descriptor = os.open(name, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=parent)
-    try:
-        yield descriptor
-    finally:
-        os.close(descriptor)
-
-
-@contextmanager
 def open_file(name: str, parent: int) -> Iterator[int]:
     """The caller has seen a regular file there. If that was replaced, this still cannot block."""
     descriptor = os.open(name, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK, dir_fd=parent)

@@ -357,8 +357,15 @@ class ImageCache:
         config = image_config.read((folder / "config.json").read_bytes())
         name = fields.get("name", "")
         sharing = Sharing(**fields["sharing"]) if fields.get("sharing") else None
+        base_root = folder.with_name(fields["base"]) / "rootfs" if fields.get("base") else None
         return _CacheEntry(
-            Image(f"sha256:{hex_digest}", folder / "rootfs", config, fields.get("domain", "")),
+            Image(
+                f"sha256:{hex_digest}",
+                folder / "rootfs",
+                config,
+                fields.get("domain", ""),
+                base_root,
+            ),
             ImageRecord(
                 fields["size"],
                 frozenset(fields["blobs"]),

@@ -46,6 +46,7 @@ class Image:
     root: Path  # its root file system: shared by all that run it, and never written to
     config: ImageConfig
     domain: str = ""  # of a built image: the only domain that may use it
+    base_root: Path | None = None  # the root file system whose files it shares
 
 
 def require_domain(image: Image, rootfs: str, domain: str) -> None:

@@ -5,7 +5,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from diegod.cellruntime.images import manifest
+from diegod.cellruntime.images import image_config, manifest
 from diegod.cellruntime.images.image import Image
 from diegod.cellruntime.images.manifest import Blob, ImageManifest, InvalidImageError
 from diegod.cellruntime.images.sources import layer_type
@@ -25,11 +25,13 @@ def find_blobs(image: Image, names: Collection[str], stores: Sequence[Path]) -> 
         for name in sorted(names)
         if (path := store / "sha256" / name).exists()
     }
+    config = image.root.with_name("config.json").read_bytes()
+    count = len(image_config.diff_ids(config))
     for found in filter(None, map(_as_manifest, paths.values())):
-        if all(layer.digest in paths for layer in found.layers):
+        if len(found.layers) == count and all(layer.digest in paths for layer in found.layers):
             files = [(layer, paths[layer.digest]) for layer in found.layers]
             return ImageBlobs(
-                image.root.with_name("config.json").read_bytes(),
+                config,
                 [(replace(layer, media_type=layer_type(path)), path) for layer, path in files],
             )
     raise InvalidImageError(

@@ -122,6 +122,8 @@ class ImportService:
 
 def _read_checked_manifest(document: bytes) -> ImageManifest:
     found = read_manifest(document)
+    if found.base_layers or found.is_packed_by_cell:
+        raise InvalidImageError("its manifest has annotations that only a cell may set")
     if found.size > IMPORTED_IMAGE_GIB_MAX << 30:
         raise InvalidImageError(f"it is larger than {IMPORTED_IMAGE_GIB_MAX} GiB")
     return found

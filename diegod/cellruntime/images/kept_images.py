@@ -159,7 +159,7 @@ class ImportedImageStore:
 
     def remove_corrupt(self, found: ImageManifest) -> bool:
         """Remove the parts that no longer match their digests, and all images that have them."""
-        spoiled = [path for blob in found.blobs if _is_corrupt(path := self.path(blob.digest))]
+        spoiled = [path for blob in found.blobs if is_corrupt(path := self.path(blob.digest))]
         for digest in self.digests() if spoiled else ():
             with suppress(FileNotFoundError, InvalidImageError):
                 parts = read_manifest(self.document(digest)).blobs
@@ -233,7 +233,7 @@ def read_manifest(document: bytes) -> ImageManifest:
     return found
 
 
-def _is_corrupt(path: Path) -> bool:
+def is_corrupt(path: Path) -> bool:
     with suppress(FileNotFoundError), path.open("rb") as file:
         return hashlib.file_digest(file, "sha256").hexdigest() != path.name
     return True

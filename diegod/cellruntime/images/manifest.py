@@ -12,7 +12,11 @@ from hashlib import sha256
 from typing import Any
 
 from diegod.cellruntime.images.platform import Platform, made_for
-from diegod.models.definitions.built_images import BASE_LAYERS_ANNOTATION, DOMAIN_ANNOTATION
+from diegod.models.definitions.built_images import (
+    BASE_LAYERS_ANNOTATION,
+    DOMAIN_ANNOTATION,
+    PACKED_ANNOTATION,
+)
 
 #: What registries and their clients agree on, for manifests and configs alike.
 DOCUMENT_BYTES_MAX = 4 << 20
@@ -46,6 +50,7 @@ class ImageManifest:
     layers: Sequence[Blob]
     domain: str = ""  # of a built image
     base_layers: int = 0  # of a built image: how many of its layers are those of its base
+    is_packed_by_cell: bool = False
 
     @property
     def blobs(self) -> Sequence[Blob]:
@@ -97,6 +102,7 @@ def read(document: bytes) -> ImageManifest | ImageIndex:
         tuple(_blob(layer) for layer in layers),
         _annotation(fields, DOMAIN_ANNOTATION),
         min(int(shared), len(layers)) if re.fullmatch("[0-9]{1,3}", shared) else 0,
+        bool(_annotation(fields, PACKED_ANNOTATION)),
     )
 
 

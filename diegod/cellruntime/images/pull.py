@@ -9,7 +9,6 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from diegod.cellruntime.images import (
-    base_sharing,
     image_config,
     manifest,
     platform,
@@ -17,7 +16,8 @@ from diegod.cellruntime.images import (
     tools,
     umoci,
 )
-from diegod.cellruntime.images.cache import ImageCache, ImageRecord, Sharing, built_record
+from diegod.cellruntime.images.built_unpacking import BuiltImageUnpacking
+from diegod.cellruntime.images.cache import ImageCache, ImageRecord, Sharing
 from diegod.cellruntime.images.direct import NeedsSkopeoError, RegistryAccess, RemoteRepository
 from diegod.cellruntime.images.image import Image, ImageFault
 from diegod.cellruntime.images.image_copies import FoundImage, ImageCopies
@@ -224,47 +224,22 @@ class ActivePull:
                 raise
 
     async def _unpack_built(self, found: ImageManifest, blobs: Path, config: bytes) -> Image:
-        cache, holder = self._context.cache, f"pull-base-{self._folder.name}"
-        made, diff_ids = self._folder / "made", image_config.diff_ids(config)
-        made.mkdir()
-        (made / "config.json").write_bytes(config)
-        try:
-            base = await self._base_of(found, blobs, diff_ids) if found.base_layers else None
-            if base is not None:
-                cache.hold(holder, base)
-                if not await base_sharing.clone(base.root, made / "rootfs"):
-                    base = None
-                    await self._context.run_blocking(lambda: shutil.rmtree(made / "rootfs"))
-            first, layout = found.base_layers if base else 0, self._folder / "top-layout"
-            base_sharing.write_partial_layout(layout, blobs, found.layers[first:], diff_ids[first:])
-            size = await self._extract(layout, made, base)
-            return cache.add(made, found.digest, built_record(found, self._rootfs, size, base))
-        finally:
-            cache.release(holder)
+        context, limits = self._context, self._context.limits
+        bounds = tools.Bounds(self._folder, limits.unpacked(found.size), limits.free_bytes_min)
+        unpacking = BuiltImageUnpacking(
+            found, config, blobs, context.cache, bounds, context.run_blocking, self._extract
+        )
+        return await unpacking.run(self._rootfs)
 
-    async def _base_of(self, found: ImageManifest, blobs: Path, diff_ids: tuple[str, ...]) -> Image:
-        """Finds the base of a built image in the cache, or unpacks it from the image's layers."""
-        layers, diff_ids = found.layers[: found.base_layers], diff_ids[: found.base_layers]
-        names = frozenset(layer.digest.removeprefix("sha256:") for layer in layers)
-        if base := self._context.cache.find_base(names, diff_ids):
-            return base
-        made, layout = self._folder / "base", self._folder / "base-layout"
-        digest, config = base_sharing.write_partial_layout(layout, blobs, layers, diff_ids)
-        made.mkdir()
-        (made / "config.json").write_bytes(config)
-        size = await self._extract(layout, made)
-        record = ImageRecord(size, names, f"{built_images.PREFIX}base", is_imported=True)
-        return self._context.cache.add(made, digest, record)
-
-    async def _extract(self, layout: Path, made: Path, base: Image | None = None) -> int:
-        """Unpacks a layout into `made`/rootfs, and returns the size of the new files."""
+    async def _extract(self, layout: Path, rootfs: Path, base: Path | None = None) -> int:
+        """Unpacks a layout, and returns the size of the files that are not shared with `base`."""
         found, limits = _read_layout_manifest(layout, layout / "blobs"), self._context.limits
         bytes_max = limits.unpacked(found.size)
         if found.has_zstd:  # umoci 0.4.7 can't read them
             source, layout = layout, layout.with_suffix(".gzip")
             await self._context.skopeo.recompress(source, source / "blobs", layout, bytes_max)
         bounds = tools.Bounds(self._folder, bytes_max, limits.free_bytes_min)
-        return await umoci.unpack(layout, made / "rootfs", bounds, base.root if base else None)
+        return await umoci.unpack(layout, rootfs, bounds, base)
 
     def _check_platform(self, config: bytes) -> None:
         made_for = image_config.platform(config)
@@ -323,7 +298,7 @@ class ActivePull:
         made = self._folder / "made"
         made.mkdir()
         (made / "config.json").write_bytes(config)
-        size = await self._extract(layout, made)
+        size = await self._extract(layout, made / "rootfs")
         used = {copied.digest, *(blob.digest for blob in copied.blobs)}
         used.update(sharing.documents if sharing else ())
         record = ImageRecord(

@@ -66,6 +66,10 @@ def missing() -> list[str]:
     return [program for program in PACKAGES if _find(program) is None]
 
 
+def is_installed(program: str) -> bool:
+    return _find(program) is not None
+
+
 def install_command(*programs: str) -> str:
     packages = " ".join(PACKAGES[program] for program in programs)
     return f"apt-get install --no-install-recommends --no-remove {packages}"

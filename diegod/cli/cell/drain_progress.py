@@ -37,13 +37,16 @@ class Look:
     def last_copies(self) -> list[str]:
         """The imported images that this cell has, and none of those."""
         cell_id, takers = self.status.cell.cell_id, self.takers
-        return [
+        names = [
             f"uploaded files of domain {image.layer_domain}"
             if image.layer_domain
+            else f"an image of app {image.built_domain}/{image.app}"
+            if image.app
             else f"image {image.names[0] if image.names else image.digest}"
             for image in self.imported.images
             if cell_id in image.cell_ids and takers.isdisjoint(image.cell_ids)
         ]
+        return list(dict.fromkeys(names))
 
     @property
     def left(self) -> list[str]:

@@ -12,6 +12,7 @@ from diegod.cli.terminal.errors import NOT_FOUND, CliError, one_line
 from diegod.cli.terminal.render import Column, RecordView, print_fields, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
+from diegod.models.definitions.built_images import PREFIX
 from diegod.models.definitions.image_reference import from_flag, is_same_image, without_digest
 from diegod.specs.json_form import json_form
 from diegod.v1.image_pb2 import CachedImage, ImageUser, UnheardCell
@@ -30,6 +31,9 @@ CellOption = Annotated[
     typer.Option(
         "--cell", metavar="CELL", help="Use only this cell (default: all cells that pull images)."
     ),
+]
+AllOption = Annotated[
+    bool, typer.Option("--all", "-a", help="Also list the earlier builds of apps.")
 ]
 ImageArgument = Annotated[
     str, typer.Argument(metavar="IMAGE", help="Image name, such as nginx:1.27, or a digest prefix.")
@@ -53,12 +57,28 @@ def image_view(now: float) -> RecordView[CachedImage]:
 
 
 @verb(app, "ls", aliases=["list"])
-async def ls(session: Session, cell: CellOption = "") -> None:
+async def ls(session: Session, cell: CellOption = "", show_all: AllOption = False) -> None:
     """List the images cached on cells and their containers."""
     async with session.client() as client:
         reply = await client.images.cached(cell)
     say_unheard(session, reply.unheard)
-    print_rows(session, image_view(session.clock.wall()), in_order(reply.images))
+    shown = in_order(reply.images)
+    if not show_all and session.output is Output.TABLE:
+        oldest_first = sorted(shown, key=lambda each: each.used_at.ToNanoseconds())
+        last = {(without_digest(each.image), each.cell_id): each for each in oldest_first}.values()
+        shown = [
+            each
+            for each in shown
+            if not each.image.startswith(PREFIX) or each.used_by or each in last
+        ]
+    print_rows(session, image_view(session.clock.wall()), shown)
+    report_hidden_builds(session, len(reply.images) - len(shown))
+
+
+def report_hidden_builds(session: Session, count: int) -> None:
+    if count:
+        builds = "1 earlier build is" if count == 1 else f"{count} earlier builds are"
+        session.say(f"{builds} not shown. To list all images, add --all")
 
 
 @verb(app, "show")

@@ -4,10 +4,11 @@ from typing import Annotated
 
 import typer
 
+from diegod.cli.image.cached import AllOption, report_hidden_builds
 from diegod.cli.image.group import app
 from diegod.cli.record.views import since
 from diegod.cli.terminal.render import Column, RecordView, print_rows
-from diegod.cli.terminal.session import Session
+from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
 from diegod.models.definitions.image_owners import owners_of
 from diegod.specs.json_form import json_form
@@ -20,7 +21,7 @@ _DOCKERS = "docker.io/library/"
 def imported_view(now: float) -> RecordView[ImportedImage]:
     return RecordView(
         columns=[
-            Column("NAME", lambda image: _names(image) or "(untagged, in use)"),
+            Column("NAME", _label),
             Column("SIZE", lambda image: f"{image.size / _MB:.1f} MB"),
             Column("CELLS", lambda image: ", ".join(image.cell_ids)),
             Column("SINCE", lambda image: since(image.since, now)),
@@ -35,12 +36,19 @@ def imported_view(now: float) -> RecordView[ImportedImage]:
 
 
 @verb(app, "imported")
-async def imported(session: Session) -> None:
+async def imported(session: Session, show_all: AllOption = False) -> None:
     """List imported images and the cells that store them."""
     async with session.client() as client:
         images = await client.imported_images.list()
-    listed = sorted(images, key=lambda image: (_names(image), image.digest))
+    listed = sorted(images, key=lambda image: (_label(image), image.digest))
+    if not show_all and session.output is Output.TABLE:
+        oldest_first = sorted(images, key=lambda image: image.since.ToNanoseconds())
+        last = {_label(image): image.digest for image in oldest_first}
+        listed = [
+            each for each in listed if not each.built_domain or last[_label(each)] == each.digest
+        ]
     print_rows(session, imported_view(session.clock.wall()), listed)
+    report_hidden_builds(session, len(images) - len(listed))
 
 
 @verb(app, "forget")
@@ -57,6 +65,14 @@ async def forget(
     session.say(f"removed the imported image name {name}")
 
 
+def _label(image: ImportedImage) -> str:
+    if image.app:
+        return f"(build of app {image.built_domain}/{image.app})"
+    if image.built_domain:
+        return f"(built in domain {image.built_domain})"
+    return _names(image) or "(untagged, in use)"
+
+
 def _names(image: ImportedImage) -> str:
     return ", ".join(map(short_name, image.names))
 
@@ -64,7 +80,9 @@ def _names(image: ImportedImage) -> str:
 def _domains(image: ImportedImage) -> str:
     """For whose work its names mean it."""
     owners = [owners_of(image, name) or ["all"] for name in image.names]
-    return ", ".join(dict.fromkeys(domain for each in owners for domain in each))
+    return image.built_domain or ", ".join(
+        dict.fromkeys(domain for each in owners for domain in each)
+    )
 
 
 def short_name(name: str) -> str:

@@ -53,6 +53,9 @@ async def prune(session: Session, cell: CellOption = "") -> int:
 
     This includes the images of earlier versions that a rollback would use. Cells also remove unused
     images automatically, oldest first, when their cache is full.
+
+    Imported images and the images of app releases remain stored in the cluster, and cells unpack
+    them again when they are needed.
     """
     async with session.client() as client:
         listed = await client.images.cached(cell)

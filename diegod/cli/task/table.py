@@ -17,6 +17,7 @@ def task_fields(task: Task) -> Iterator[tuple[str, str]]:
     yield "app", task.app
     yield "state", Task.State.Name(task.state)
     yield "result", task_result(task)
+    yield "built image", task.built_image
     yield "cell", task.cell_id or task.placed_cell_id
     yield "attempt", str(task.attempt or "")
     yield "created", task.created_at.ToJsonString() if task.HasField("created_at") else ""

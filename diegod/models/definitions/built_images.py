@@ -17,6 +17,8 @@ PREFIX = f"docker://{HOST}/"
 DOMAIN_ANNOTATION = "diegod.domain"
 #: How many of the first layers are those of a base image, which cells unpack only once.
 BASE_LAYERS_ANNOTATION = "diegod.base-layers"
+#: Set if a cell wrote the only other layer. Cells reject uploads that claim this.
+PACKED_ANNOTATION = "diegod.packed-by-cell"
 
 _COMPONENT_CHARS_MAX = 100
 #: Architecture of an image -> the values of `Cell.arch` for it, where they differ.

@@ -1,7 +1,6 @@
 """Validates the `output_image` of a task."""
 
 from collections.abc import Iterator
-from pathlib import PurePosixPath
 
 from diegod.models.definitions.image_reference import registry_image
 from diegod.models.errors import Problem
@@ -33,6 +32,6 @@ def _overlaps(path: str, task: TaskDefinition) -> Iterator[Problem]:
     directory = place_of(task.output_image.directory)
     for field in ("volume_mounts", "volume_mounted_files", "secrets"):
         for number, mount in enumerate(getattr(task, field)):
-            if PurePosixPath(place_of(mount.path)).is_relative_to(directory):
+            if f"{place_of(mount.path)}/".startswith(f"{directory}/"):
                 why = f"must be outside {path}.directory: mounts do not become part of the image"
                 yield Problem(f"{field}[{number}].path", why)

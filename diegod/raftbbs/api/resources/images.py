@@ -94,7 +94,10 @@ class ImageNames:
                     each.rootfs, [each.domain or domain or DEFAULT_DOMAIN]
                 )
             if builds_image(each) and needs_resolving(base := each.output_image.base):
-                each.output_image.base = await self._known(base, [each.domain or DEFAULT_DOMAIN])
+                same = (known for known in stored if is_same_image(known, base))
+                each.output_image.base = next(same, None) or await self._known(
+                    base, [each.domain or DEFAULT_DOMAIN]
+                )
 
     async def ask_for(self, definitions: Iterable[TaskDefinition]) -> None:
         """Ask for all of them at a time, so that `pin` need not wait for one after the other."""

@@ -158,8 +158,8 @@ class TaskService:
     async def _desired(self, definition: TaskDefinition, caller: Principal) -> c.Command:
         """The command that stores the definition, encoded, beside the row made of it."""
         await self._handle.admit(definition)
-        if needs_resolving(definition.rootfs):
-            await self._images.pin([definition], [self._rootfs_of(definition.task_guid)])
+        if needs_resolving(definition.rootfs) or definition.HasField("output_image"):
+            await self._images.pin([definition], self._images_of(definition.task_guid))
         admission.fill_defaults(definition)
         command = c.Command()  # in place: a message that is given by keyword is copied by its bytes
         desire = command.desire_task
@@ -171,10 +171,11 @@ class TaskService:
             restrict(state, caller, definition, desire.task.needs)
         return command
 
-    def _rootfs_of(self, task_guid: str) -> str:
+    def _images_of(self, task_guid: str) -> tuple[str, str]:
         """Of a task that is there: a request that is sent again means the same image."""
         with self._handle.state() as state:
-            return TaskDefinition.FromString(state.task_definition(task_guid) or b"").rootfs
+            stored = TaskDefinition.FromString(state.task_definition(task_guid) or b"")
+        return stored.rootfs, stored.output_image.base
 
 
 def _answer(reply: api.DesireTaskReply, answer: Answer) -> api.DesireTaskReply:

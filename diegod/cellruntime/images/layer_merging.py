@@ -1,4 +1,4 @@
-"""Moves a task's output into a clone of its base image, which is faster than unpacking. Blocking.
+"""Moves the files of a layer without whiteouts into a clone of its base image. Blocking.
 
 The result equals the unpacked layer: directories are merged, and any other entry replaces that of
 the base image. No link is followed, and no file of the base image is changed.
@@ -7,9 +7,18 @@ the base image. No link is followed, and no file of the base image is changed.
 import os
 import shutil
 import stat
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
-from diegod.cellruntime.builds.untrusted_files import open_directory
+
+@contextmanager
+def open_directory(name: str | Path, parent: int | None = None) -> Iterator[int]:
+    descriptor = os.open(name, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=parent)
+    try:
+        yield descriptor
+    finally:
+        os.close(descriptor)
 
 
 def move_into(output: Path, rootfs: Path) -> None:
