@@ -39,6 +39,7 @@ from diegod.scheduler.strategies.spread import Spread
 from diegod.security.identity import Principal, Role
 from diegod.v1.record_pb2 import Cell, Resources
 from diegod.world.ids import SeededIds
+from tests.sim.builds import SimBuilds
 from tests.sim.containers import CellHost, SimBackend
 from tests.sim.dialer import SimDialer
 from tests.sim.disk import CellDisk, DiskDirectories, DiskRecords
@@ -382,6 +383,7 @@ class SimCell(SimRole):
         self.os = Process(f"{self.name}-os", self.machine, self.ring.loop, self.ring.process_ended)
         self.ring.processes.append(self.os)
         self.disk = CellDisk()
+        self.builds = SimBuilds()
         self.hosts.append(
             CellHost(
                 f"{self.ring.seed} {self.name} {number}",
@@ -429,6 +431,7 @@ class SimCell(SimRole):
             volumes=self._volumes(client, bbs),
             host_paths=SimHostPaths(),
             sockets=self.ring.sockets,
+            builds=self.builds,
         )
         process.main(self.agent.run())
         self.ring.cluster_network.start(self, process, bbs)

@@ -46,6 +46,12 @@ WITH_A_FEATURE |= dict.fromkeys(
     ("ContainerOptions.network_mode", "ContainerOptions.network_of"), features.NETWORK_MODES
 )
 WITH_A_FEATURE["VolumeMount.image"] = features.IMAGE_MOUNTS
+WITH_A_FEATURE["VolumeMount.cache"] = features.CACHE_MOUNTS
+WITH_A_FEATURE["TaskDefinition.output_image"] = features.OUTPUT_IMAGES
+WITH_A_FEATURE |= dict.fromkeys(
+    (f"ImageOutput.{each.name}" for each in definition_pb2.ImageOutput.DESCRIPTOR.fields),
+    features.OUTPUT_IMAGES,
+)
 WITH_A_FEATURE["UpdatePolicy.canary_percent"] = features.CANARY_SHARE
 WITH_A_FEATURE["ContainerOptions.internal"] = features.NETWORK_MODES
 WITH_A_FEATURE |= dict.fromkeys(

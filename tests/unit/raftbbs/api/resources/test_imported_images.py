@@ -89,3 +89,13 @@ async def test_an_image_goes_where_its_layers_may_be(tmp_path):
         sent = stream_of([api.SendImageRequest(manifest=b"m")])
         (reply,) = await collected(images.send(sent, ANN))
         assert (reply.cell_id, list(reply.missing)) == ("c1:1801", ["m"])
+
+
+async def test_an_upload_goes_to_the_preferred_cell_if_it_is_available(tmp_path):
+    async with running(tmp_path / "m1") as bbs:
+        images = await service(bbs)
+        await images.keep(keep(OLD), ANN)
+        for cell_id in ("c2", "removed"):
+            request = api.SendImageRequest(manifest=b"m", preferred_cell_id=cell_id)
+            await collected(images.send(stream_of([request]), ANN))
+        assert bbs.dialer.sent_to == ["c2:1801", "c1:1801"]

@@ -1,0 +1,10 @@
+"""The story of image builds keeps its invariants."""
+
+from tests.sim.builds import builds_survive_faults
+from tests.sim.ring import simulate
+
+
+def test_builds_survive_faults():
+    report = simulate(1, tell=builds_survive_faults)
+    assert report.violations == []
+    assert report.counts["builds"] == 7
