@@ -12,6 +12,8 @@ from diegod.plugins import Plugins, load_plugins
 
 #: A match at or below this priority, such as an HTML file, is not worth a note.
 _WEAK_PRIORITY = 10
+#: Neither is the match of the second builder if the first is chosen, which runs the same build.
+_SITE = ("static", "node")
 
 
 def choose_builder(
@@ -63,7 +65,7 @@ def _detect(source: Source, plugins: Plugins, notes: list[str]) -> str:
         f"The builder {name} also matches ({detection.reason}), but does not run. "
         f"To use it instead, specify --builder {name}."
         for name, detection in found.items()
-        if name != best[0] and detection.priority > _WEAK_PRIORITY
+        if name != best[0] and detection.priority > _WEAK_PRIORITY and (best[0], name) != _SITE
     )
     return best[0]
 

@@ -52,7 +52,7 @@ install_manager() {
   [ -n "$spec" ] || return 0
   manager_directory=$cache/manager-$(echo "$spec $(node -v)" | cksum | tr -dc 0-9)
   if [ ! -d "$manager_directory" ]; then
-    echo "Installing $spec"
+    echo "-----> Installing $spec"
     rm -rf "$cache"/manager-*
     npm install --global --prefix "$cache/manager-new" --loglevel error "$spec"
     mv "$cache/manager-new" "$manager_directory"
@@ -87,7 +87,7 @@ prepare_node() {
 
 # Installs all dependencies, or with the argument `production`, all except the dev dependencies.
 install_dependencies() {
-  echo "Installing dependencies with $manager"
+  echo "-----> Installing dependencies with $manager"
   if [ "$1" = production ]; then only=true npm_flag=--omit=dev; else only=false npm_flag=--include=dev; fi
   case $flavor in
     npm)
@@ -103,7 +103,7 @@ install_dependencies() {
 }
 
 run_install_hooks() {
-  echo "Reusing the dependencies of the previous build"
+  echo "-----> Reusing the dependencies of the previous build"
   for hook in $hooks; do
     case $flavor:$hook in
       berry:prepare) ;;
@@ -115,6 +115,6 @@ run_install_hooks() {
 
 run_build_script() {
   [ -n "$build_script" ] || return 0
-  echo "Running $manager run $build_script"
+  echo "-----> Running $manager run $build_script"
   "$manager" run "$build_script"
 }

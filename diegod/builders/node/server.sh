@@ -2,7 +2,7 @@
 # Builds a Node.js server in the working directory. It follows dependencies.sh.
 
 prune_dev_dependencies() {
-  echo "Removing dev dependencies"
+  echo "-----> Removing dev dependencies"
   case $flavor in
     npm) npm prune --omit=dev --ignore-scripts --prefer-offline ;;
     pnpm) CI=true pnpm install --prod --frozen-lockfile --ignore-scripts --prefer-offline ;;
@@ -62,7 +62,10 @@ if [ -z "$build_script$hooks$retain_dev" ] && [ -n "$reusable" ] && [ "$flavor" 
   scope=production
 fi
 if [ -n "$reusable" ] && [ -f "$cache/modules-$key.tar" ]; then
-  tar -xf "$cache/modules-$key.tar"
+  # If no script needs the dependencies, they go directly into the image.
+  if [ "$scope" = production ]; then target=$DIEGOD_IMAGE_ROOT$PWD; else target=.; fi
+  mkdir -p "$target"
+  tar -C "$target" -xf "$cache/modules-$key.tar"
   run_install_hooks
 else
   install_dependencies "$scope"

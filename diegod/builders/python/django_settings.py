@@ -24,7 +24,7 @@ def django_advice(settings: str, has_release_command: bool) -> Iterator[str]:
             "ALLOWED_HOSTS is empty, so Django rejects requests for the app's host name, except "
             "*.localhost with DEBUG. Add the host name to ALLOWED_HOSTS."
         )
-    if re.search(r"(?m)^DEBUG = True", settings):
+    if set(re.findall(r"(?m)^DEBUG = (\S+)", settings)) == {"True"}:
         yield "DEBUG is True, so error pages show code and settings. Disable it in production."
     if not has_release_command:
         yield (

@@ -102,6 +102,19 @@ compile() {
     "$python" -m compileall -qq --invalidation-mode "$@" || [ $? = 1 ]
 }
 
+# The official images have no bytecode for the standard library, and the app's user cannot write
+# any. Each process would compile what it imports, so the image gets the bytecode of common modules.
+save_standard_bytecode() {
+    library=$("$python" -I -c 'import argparse, asyncio, compileall, concurrent.futures.thread, decimal
+import http.server, logging.config, multiprocessing, os, secrets, uuid
+print(os.path.dirname(os.path.realpath(os.__file__)))')
+    (
+        cd /
+        echo "${library#/}"
+        find "${library#/}" -name '*-packages' -prune -o -name '*.pyc' -newer "$started" -print
+    ) | tar -C / --no-recursion -cf "$cache/bytecode.tar" -T -
+}
+
 install() {
     echo "-----> Installing dependencies${origin:+ from $origin}"
     "$python" -m venv --without-pip "$venv" || fail $? "the base image's Python has no venv module"
@@ -118,10 +131,12 @@ install() {
         rm -rf "$downloads"
     fi
     rm -f "$cache"/*.tar
+    save_standard_bytecode
     tar -C /opt -cf "$cache/incomplete" venv
     mv "$cache/incomplete" "$archive"
 }
 
+started=$(mktemp)
 python=$(command -v python3 || command -v python) ||
     fail 1 "the base image has no python3. Use an official python image"
 python_id=$("$python" -VV)
@@ -142,6 +157,7 @@ else
 fi
 tar -C "$DIEGOD_IMAGE_ROOT/opt" -xpf "$archive" &
 extraction=$!
+for root in / "$DIEGOD_IMAGE_ROOT"; do tar -C "$root" -xpf "$cache/bytecode.tar"; done
 compile checked-hash -f -x '/(node_modules|\.[^/]+)/' /app
 wait "$extraction" || {
     rm -f "$archive"

@@ -16,16 +16,20 @@ apt_get() {
         -o APT::Cmd::Pattern-Only=true -o Dpkg::Use-Pty=0 -o Dpkg::Options::=--force-confold "$@"
 }
 
-# Prints the paths that changed after the file $1, each after its parent directories.
-changed_paths() {
-    set -- "$1" -path ./diegod
+# The change time is omitted, because it also changes when the cell links to a file of the image.
+list_files() {
+    set -- -path ./diegod
     for skipped in proc sys dev run tmp root var/tmp var/cache/apt var/lib/apt/lists var/log/apt \
         etc/hosts etc/hostname etc/resolv.conf; do
         set -- "$@" -o -path "./$skipped"
     done
-    marker=$1
-    shift
-    find . -xdev \( "$@" \) -prune -o -cnewer "$marker" ! -type s ! -name '*-old' -print |
+    find . -xdev \( "$@" \) -prune -o ! -type s ! -name '*-old' -printf '%y %i %s %T@ %m %U:%G %p\n' |
+        LC_ALL=C sort
+}
+
+# Prints the paths that differ from the list in the file $1, each after its parent directories.
+changed_paths() {
+    list_files | LC_ALL=C comm -13 "$1" - | cut -d' ' -f7- |
         awk '{ path = $0; while (path != "." && !seen[path]++) { print path; sub("/[^/]*$", "", path) } }' |
         LC_ALL=C sort
 }
@@ -34,7 +38,7 @@ install() {
     mkdir -p "$cache/archives/partial"
     # The slim images lack these directories, which the scripts of some packages need.
     mkdir -p /usr/share/man/man1 /usr/share/man/man7
-    : >/tmp/diegod-before-apt
+    list_files >/tmp/diegod-before-apt
     apt_get update || fail "apt-get update failed. Check that the cell can reach the package mirror"
     # shellcheck disable=SC2086  # one argument for each package
     apt_get install --no-install-recommends $packages ||
@@ -42,7 +46,7 @@ install() {
     apt_get autoclean >/dev/null
     find "$cache" -maxdepth 1 -name '*.tar' -delete
     changed_paths /tmp/diegod-before-apt >/tmp/diegod-changed
-    tar --no-recursion --numeric-owner -cf "$cache/incomplete" -T /tmp/diegod-changed
+    tar --no-unquote --no-recursion --numeric-owner -cf "$cache/incomplete" -T /tmp/diegod-changed
     mv "$cache/incomplete" "$changes"
 }
 

@@ -5,7 +5,7 @@ if [ ! -d "$root" ]; then
   echo "Staticfile: the root directory '$root' does not exist after the build. Correct its name." >&2
   exit 1
 fi
-echo "Publishing ${root#./}"
+echo "-----> Publishing ${root#./}"
 lists=$(mktemp -d)
 rm -rf "$site"
 mkdir -p "$site/public" "$site/hashed"
@@ -23,15 +23,15 @@ mkdir -p "$site/public" "$site/hashed"
   } | while IFS= read -r file; do
     # Users can edit a file of the source without renaming it.
     if [ -z "${source_directory:-}" ]; then
-      case $file in *.js | *.css) echo "$file" ;; esac
+      case $file in *.js | *.css) printf '%s\n' "$file" ;; esac
     elif [ ! -e "$source_directory/$file" ] && [ ! -e "$source_directory/public/$file" ]; then
-      echo "$file"
+      printf '%s\n' "$file"
     fi
   done | sort -u >"$lists/hashed"
   comm -23 "$lists/all" "$lists/hashed" >"$lists/public"
   for part in public hashed; do
     [ -s "$lists/$part" ] || continue
-    tar -chf "$lists/$part.tar" -T "$lists/$part"
+    TAR_OPTIONS=--no-unquote tar -chf "$lists/$part.tar" -T "$lists/$part"
     # nginx derives ETags from the modification time, so each build needs a new one.
     tar -xmof "$lists/$part.tar" -C "$site/$part"
   done

@@ -96,3 +96,5 @@ def test_django_development_settings_are_reported() -> None:
     notes = " ".join(plan_build({**MANAGE, "shop/settings.py": "DEBUG = True"}, "python").notes)
     assert "DEBUG" in notes
     assert "release: python manage.py migrate" in notes
+    settings = {"shop/settings/dev.py": "DEBUG = True", "shop/settings/prod.py": "DEBUG = False"}
+    assert "DEBUG" not in " ".join(plan_build({**MANAGE, **settings}, "python").notes)

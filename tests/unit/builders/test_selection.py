@@ -50,6 +50,7 @@ def test_an_undetected_source_gets_the_list_of_expected_files() -> None:
 
 def test_a_second_match_is_reported() -> None:
     assert any("--builder node" in note for note in plan_build({"app.py": FLASK, **EXPRESS}).notes)
+    assert not plan_build({**VITE, "package-lock.json": ""}).notes
 
 
 def test_an_unknown_builder_is_rejected() -> None:
