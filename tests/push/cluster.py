@@ -54,7 +54,15 @@ class PushCluster:
     def push(self, app: str, *flags: str) -> str:
         """Push an app's source directory, and return all output."""
         done = self.try_push(app, *flags).succeeded()
+        print(done.err)
         return done.err + done.out
+
+    def push_from_cache(self, app: str) -> str:
+        """Push, and check that the build sends no request to the package index."""
+        before = self.count_index_requests()
+        output = self.push(app)
+        assert self.count_index_requests() == before, output
+        return output
 
     def request(self, app: str, path: str = "/", **headers: str) -> Response:
         with closing(HTTPConnection("127.0.0.1", self.http_port, timeout=60)) as connection:
@@ -87,14 +95,19 @@ def push_cluster(directory: Path, cells: int = 2, **environ: str) -> Iterator[Pu
             port = int(re.findall(r"NAME\.localhost:(\d+)", dev.output)[0])
             cluster = PushCluster(dev, mirror, port, sources)
             _start_index(cluster)
-            yield cluster
+            try:
+                yield cluster
+            finally:  # deleting many images takes longer than `dev_cluster` waits
+                dev.run("dev", "stop", timeout_s=_COMMAND_S)
+                dev.run("dev", "rm", timeout_s=_COMMAND_S)
 
 
 def _start_index(cluster: PushCluster) -> None:
+    """The token is encoded, because tests search the cells' files for it."""
     cluster.run(
         *("lrp", "run", "index", "-d", "packages", "--image", "python:3.13", "-m", "512"),
         *("--port", "8080", "--check", "tcp:8080", "--min-healthy-ms", "200"),
-        *("--route", "packages.localhost", "-e", f"TOKEN={INDEX_TOKEN}"),
+        *("--route", "packages.localhost", "-e", f"TOKEN_HEX={INDEX_TOKEN.encode().hex()}"),
         *("--file", f"{Path(__file__).with_name('index_server.py')}:/index_server.py"),
         *("-v", f"{PACKAGES}:/packages:ro", "-w", "/packages", "--", "python", "/index_server.py"),
     )

@@ -27,4 +27,4 @@ def cluster(shared_cluster: PushCluster) -> Iterator[PushCluster]:
     before = set(shared_cluster.sources.iterdir())
     yield shared_cluster
     for directory in set(shared_cluster.sources.iterdir()) - before:
-        shared_cluster.dev.run("app", "rm", directory.name)
+        shared_cluster.dev.run("app", "rm", "--yes", "--detach", directory.name)

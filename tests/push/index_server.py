@@ -1,7 +1,7 @@
 """Serves the working directory as a PyPI, npm and apt index. It runs in a container.
 
-The same packages are available below /private, to clients that send $TOKEN as their password or
-bearer token. /requests returns the number of other requests so far.
+The same packages are available below /private, to clients that send the token in $TOKEN_HEX as
+their password or bearer token. /requests returns the number of other requests so far.
 """
 
 import base64
@@ -46,7 +46,7 @@ class Handler(SimpleHTTPRequestHandler):
             return self._send(str(len(_REQUESTS)), "text/plain")
         _REQUESTS.append(self.path)
         prefix = "/private" if self.path.startswith("/private/") else ""
-        if prefix and self._token() != os.environ["TOKEN"]:
+        if prefix and self._token().encode().hex() != os.environ["TOKEN_HEX"]:
             return self.send_error(401)
         self.path = self.path.removeprefix(prefix)
         kind, _, name = unquote(self.path).strip("/").partition("/")

@@ -1,0 +1,103 @@
+"""Django, Express and Vite apps are changed, pushed and rolled back without a failed request."""
+
+import re
+import ssl
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+import pytest
+
+from tests.cluster.waiting import until
+from tests.push import generated_apps
+from tests.push.cluster import PushCluster
+from tests.steady.web_clients import Behaviour, Destination, web_clients
+
+pytestmark = [pytest.mark.root, pytest.mark.cluster]
+
+_POSTGRES = (
+    "echo db-password >/tmp/password; initdb --pwfile /tmp/password;"
+    "echo host all all all scram-sha-256 >>$PGDATA/pg_hba.conf; exec postgres"
+)
+
+
+@contextmanager
+def no_failed_request(cluster: PushCluster, app: str, *paths: str) -> Iterator[None]:
+    """Requests each path continuously, with and without keep-alive, and never retries."""
+    to = Destination(f"{app}.localhost", cluster.http_port, 0, ssl.create_default_context())
+    clients = [
+        Behaviour(path, path=path, tls=False, keep_alive=keep_alive, pause_s=0.05)
+        for path in paths
+        for keep_alive in (True, False)
+    ]
+    with web_clients(to, clients) as results:
+        yield
+        until("the old instance has stopped", lambda: _count_instances(cluster, app) == 1, 90)
+    print(f"{app}: {sum(each.answered for each in results)} requests")
+    assert [failure for each in results for failure in each.lost] == []
+    assert all(each.answered for each in results)
+
+
+def _count_instances(cluster: PushCluster, app: str) -> int:
+    return cluster.run("ps", "-o", "name").out.count(f"{app}/")
+
+
+@pytest.fixture
+def database(cluster: PushCluster) -> Iterator[None]:
+    cluster.run(
+        *("lrp", "run", "db", "--image", "postgres:15", "-m", "256", "-u", "postgres"),
+        *("--port", "5432", "--check", "tcp:5432", "--", "sh", "-ec", _POSTGRES),
+    )
+    cluster.run(
+        "secret", "set", "db", "url=-", given=b"postgres://postgres:db-password@db/postgres"
+    )
+    yield
+    cluster.run("lrp", "rm", "db")
+
+
+@pytest.mark.usefixtures("database")
+def test_django_with_postgres_and_migrations(cluster: PushCluster) -> None:
+    app = generated_apps.generate_django(cluster)
+    procfile = "web: gunicorn shop.wsgi\nrelease: python manage.py migrate\n"
+    cluster.write("django", {"Procfile": procfile})
+    assert "Applying notes.0001" in cluster.push("django", "--secret", "db/url=DATABASE_URL")
+    assert cluster.request("django", "/note").json == {"id": 1, "title": None}
+    generated_apps.add_django_field(cluster, "author")
+    app.set_version(2)
+    with no_failed_request(cluster, "django", "/note", "/static/admin/css/base.css"):
+        assert "Applying notes.0002" in cluster.push_from_cache("django")
+        cluster.await_text("django", "version-2")
+        cluster.await_text("django", "author", "/note")
+        cluster.run("app", "rollback", "django")
+    assert cluster.request("django").body == b"version-1"
+    assert cluster.request("django", "/note").json.keys() == {"id", "title"}
+
+
+def test_express(cluster: PushCluster) -> None:
+    app = generated_apps.generate_express(cluster)
+    assert "npm start" in cluster.push("express")
+    with no_failed_request(cluster, "express", "/", "/stylesheets/style.css"):
+        app.set_version(2)
+        cluster.push_from_cache("express")
+        cluster.await_text("express", "version-2")
+        cluster.run("app", "rollback", "express")
+    assert b"Welcome to version-1" in cluster.request("express").body
+
+
+def test_vite(cluster: PushCluster) -> None:
+    def script_path() -> str:
+        return re.findall(r'src="(/assets/.*?\.js)"', cluster.request("vite").body.decode())[0]
+
+    app = generated_apps.generate_vite(cluster)
+    cluster.push("vite")
+    first_script = script_path()
+    with no_failed_request(cluster, "vite", "/", first_script):
+        app.set_version(2)
+        generated_apps.replace_text(cluster.sources / "vite/src/App.jsx", "<h1>", "<h1>Changed ")
+        cluster.push_from_cache("vite")
+        cluster.await_text("vite", "version-2")
+        until("the new script", lambda: b"Changed " in cluster.request("vite", script_path()).body)
+        cluster.run("app", "rollback", "vite")
+    assert script_path() == first_script
+    assert b"version-1" in cluster.request("vite", "/a/client/route").body
+    assert cluster.request("vite", "/src/App.jsx").status == 404
+    assert cluster.request("vite", "/assets/missing.js").status == 404

@@ -1,0 +1,69 @@
+"""Real builds with npm, pnpm and Yarn."""
+
+import json
+
+import pytest
+
+from tests.push.cluster import PushCluster
+
+pytestmark = [pytest.mark.root, pytest.mark.cluster]
+
+SERVER = """
+const described = {
+  version: "first", node: process.version, minute: require("ms")("1m"),
+  modules: require("fs").readdirSync("node_modules"),
+  owner: require("fs").statSync(require.resolve("ms")).uid,
+};
+require("http").createServer((_, res) => res.end(JSON.stringify(described))).listen(process.env.PORT);
+"""  # noqa: E501
+PACKAGE = {"dependencies": {"ms": "^2.1"}, "devDependencies": {"typescript": "5"}}
+INSTALL = {
+    "npm": "npm install --no-audit",
+    "pnpm": "npx --yes pnpm@10 install --store-dir /tmp/store",
+    "yarn": "YARN_REGISTRY=$NPM_CONFIG_REGISTRY npx --yes yarn@1 install",
+    "berry": "npm install --global @yarnpkg/cli-dist@4;"
+    "npm pkg set packageManager=yarn@$(yarn --version);"
+    "YARN_NPM_REGISTRY_SERVER=$NPM_CONFIG_REGISTRY YARN_ENABLE_TELEMETRY=0 yarn install",
+}
+
+
+@pytest.mark.parametrize("app", INSTALL)
+def test_a_build_script_runs_with_dev_dependencies(cluster: PushCluster, app: str) -> None:
+    scripts = {"build": "tsc --noCheck --outDir dist main.ts", "start": "node dist/main.js"}
+    package = json.dumps({**PACKAGE, "scripts": scripts})
+    cluster.write(app, {"package.json": package, "main.ts": SERVER, ".gitignore": "node_modules"})
+    cluster.develop(app, "node:24", INSTALL[app])
+    cluster.push(app)
+    first = cluster.request(app).json
+    assert (first["minute"], first["node"][:4], first["owner"]) == (60_000, "v24.", 1000)
+    assert "typescript" not in first["modules"]
+    cluster.write(app, {"main.ts": SERVER.replace("first", "later")})
+    cluster.push_from_cache(app)
+    cluster.await_text(app, "later")
+    assert cluster.request(app).json["modules"] == first["modules"]
+
+
+def test_engines_selects_the_version_and_changes_are_installed(cluster: PushCluster) -> None:
+    package = {**PACKAGE, "engines": {"node": "22.x"}}
+    cluster.write("engines", {"package.json": json.dumps(package), "server.js": SERVER})
+    assert "node server.js" in cluster.push("engines")
+    first = cluster.request("engines").json
+    assert (first["node"][:4], first["owner"]) == ("v22.", 1000)
+    assert "typescript" not in first["modules"]
+    package["dependencies"] = {"ms": "^2.1", "express": "5"}
+    cluster.write("engines", {"package.json": json.dumps(package)})
+    cluster.push("engines")
+    cluster.await_text("engines", '"express"')
+
+
+def test_workspaces_and_install_scripts_use_the_current_source(cluster: PushCluster) -> None:
+    scripts = {"postinstall": "cp template.js web/main.js", "start": "npm start -w web"}
+    server = "require('http').createServer((_, res) => res.end('%s')).listen(process.env.PORT)"
+    files = {
+        "package.json": json.dumps({"workspaces": ["web"], "scripts": scripts}),
+        "web/package.json": json.dumps({"name": "web", "scripts": {"start": "node main.js"}}),
+    }
+    for version in ("first", "later"):
+        cluster.write("workspaces", {**files, "template.js": server % version})
+        cluster.push("workspaces")
+        cluster.await_text("workspaces", version)

@@ -1,0 +1,124 @@
+"""What all builders share: system packages, build secrets and base images."""
+
+import json
+import subprocess
+from urllib.parse import quote
+
+import pytest
+
+from tests.push.base_images import INDEX_URL, image_source
+from tests.push.cluster import INDEX_TOKEN, PushCluster
+
+pytestmark = [pytest.mark.root, pytest.mark.cluster]
+
+_PRIVATE = f"{INDEX_URL}/private"
+_WITH_LOGIN = _PRIVATE.replace("://", f"://ann:{quote(INDEX_TOKEN)}@")
+#: This part of the token is the same in a URL.
+_TOKEN_PART = INDEX_TOKEN.partition("+")[2]
+_NODE_SERVER = "require('http').createServer((_, res) => res.end('ok')).listen(process.env.PORT)"
+
+
+def serving_output(command: str) -> dict[str, str]:
+    """Return a Python app whose page is the output of a shell command."""
+    web = f"web: ({command}) >index.html && python -m http.server $PORT"
+    return {"requirements.txt": "", "Procfile": web}
+
+
+def node_app(build: str) -> dict[str, str]:
+    package = {"dependencies": {"ms": "2"}, "scripts": {"build": build}}
+    return {"package.json": json.dumps(package), "server.js": _NODE_SERVER}
+
+
+def files_on_cells(cluster: PushCluster, text: str) -> list[str]:
+    """Search the cells' data, which includes the unpacked images, the caches and the logs."""
+    directories = map(str, cluster.dev.directory.glob("parts/cell-*/data"))
+    command = [
+        "find",
+        *directories,
+        "-xdev",
+        "-type",
+        "f",
+        "-exec",
+        "grep",
+        "-lsF",
+        text,
+        "{}",
+        "+",
+    ]
+    return subprocess.run(command, capture_output=True, text=True, check=False).stdout.splitlines()
+
+
+def test_system_packages_are_in_the_image(cluster: PushCluster) -> None:
+    cluster.write("apt", {**serving_output("jq -n 6*7"), "Aptfile": "jq\n"})
+    cluster.push("apt")
+    assert cluster.request("apt").body == b"42\n"
+    cluster.write("apt", serving_output("jq -n 7*7"))
+    cluster.push_from_cache("apt")
+    cluster.await_text("apt", "49")
+    cluster.write("apt", {"Aptfile": "no-such-package\n"})
+    done = cluster.try_push("apt")
+    assert done.status == 1
+    assert "apt cannot install the packages in Aptfile" in done.err
+
+
+def test_the_layer_has_only_the_files_that_apt_changed(cluster: PushCluster) -> None:
+    build = "echo commands: $(ls $DIEGOD_IMAGE_ROOT/usr/bin) $(jq -n 42)"
+    cluster.write("apt-layer", {**node_app(build), "Aptfile": "jq\n"})
+    assert "commands: jq 42" in cluster.push("apt-layer")
+
+
+@pytest.mark.parametrize(
+    ("app", "target", "value"),
+    [
+        ("pip-url", "PIP_INDEX_URL", f"{_WITH_LOGIN}/pypi"),
+        ("npm-token", "NPM_TOKEN", INDEX_TOKEN),
+        ("npm-file", "/app/.npmrc", f"{_PRIVATE[5:]}/npm/:_authToken={INDEX_TOKEN}\n"),
+    ],
+    ids=["pip-url", "npm-token", "npm-file"],
+)
+def test_the_credentials_of_an_index_are_not_stored(
+    cluster: PushCluster, app: str, target: str, value: str
+) -> None:
+    cluster.run("secret", "set", app, "value=-", given=value.encode())
+    python_app = {**serving_output("python -c 'import six' && echo ok"), "requirements.txt": "six"}
+    cluster.write(app, python_app if app == "pip-url" else node_app("env; cat .npmrc || true"))
+    output = cluster.push(
+        *(app, "--build-secret", f"{app}/value={target}"),
+        *("--build-env", f"NPM_CONFIG_REGISTRY={_PRIVATE}/npm/"),
+    )
+    assert cluster.request(app).body.strip() == b"ok"
+    assert "***" in output
+    cluster.write(app, {"changed": f"a file of {app}"})
+    output += cluster.push_from_cache(app)
+    assert _TOKEN_PART not in output + cluster.run("app", "run", app, "--", "env").out
+    assert files_on_cells(cluster, f"a file of {app}")
+    assert files_on_cells(cluster, _TOKEN_PART) == []
+
+
+def test_a_secret_that_the_build_stores_is_discarded(cluster: PushCluster) -> None:
+    cluster.run("secret", "set", "stored", "value=-", given=b"stored-by-mistake")
+    flags = ("--build-secret", "stored/value=KEY")
+    cluster.write("stored", node_app("echo $KEY >bundle.js"))
+    done = cluster.try_push("stored", *flags)
+    assert done.status == 1
+    assert "/app/bundle.js" in done.err
+    cluster.write("stored", node_app("echo $KEY >$DIEGOD_CACHE/key"))
+    assert "/diegod/cache/builder/key" in cluster.push("stored", *flags)
+    assert files_on_cells(cluster, "stored-by-mistake") == []
+
+
+def test_the_base_image_of_an_app_overrides_that_of_the_cluster(cluster: PushCluster) -> None:
+    cluster.mirror.push(image_source("python:3.12"), "our/python:3.13-old")
+    ours = f"{cluster.mirror.address}/our/python:{{version}}-old"
+    cluster.write("base", serving_output("python -V"))
+    cluster.run("config", "set", "base-image.python", ours)
+    try:
+        cluster.push("base")
+        cluster.await_text("base", "Python 3.12")
+        cluster.push("base", "--base-image", "python:{version}")
+        cluster.await_text("base", "Python 3.13")
+    finally:
+        cluster.run("config", "unset", "base-image.python")
+    done = cluster.try_push("base", "--base-image", "nginx:stable")
+    assert done.status == 1
+    assert "has no python3" in done.err
