@@ -80,7 +80,7 @@ if [ -d .next/cache ]; then
 fi
 if [ "$scope" = all ] && [ -z "$retain_dev" ]; then prune_dev_dependencies; fi
 rm -rf node_modules/.cache
-# Registry credentials must not reach the image.
+# Registry credentials must not reach the image. A read-only file is a mounted secret, which is not copied.
 find . -name node_modules -prune -o -type f \( -name .npmrc -o -name .yarnrc -o -name .yarnrc.yml \) \
-  -exec sed -i -E '/_auth|_password|npmAuth|[$][{]|:\/\/[^/]*@/d' {} +
+  -exec test -w {} \; -exec sed -i -E '/_auth|_password|npmAuth|[$][{]|:\/\/[^/]*@/d' {} +
 install_wrappers
