@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapp
 from pathlib import Path
 from typing import Protocol, TypeVar
 
-from diegod.cellruntime.core.container_record import BuiltImage, ContainerRecord
+from diegod.cellruntime.core.container_record import ContainerRecord, StoredOutputImage
 from diegod.cellruntime.core.sockets import SocketTable
 from diegod.cellruntime.core.work import ContainerWork
 from diegod.cellruntime.images.image import Image, Pull
@@ -133,7 +133,7 @@ class Builds(Protocol):
     def directories(self, work: ContainerWork) -> Mapping[str, VolumeDirectory]:
         """Return the directories of a prepared container by mount point."""
 
-    async def store_image(self, handle: str) -> BuiltImage:
+    async def store_image(self, handle: str) -> StoredOutputImage:
         """Store the output of a container that has exited. Idempotent, also for a new agent."""
 
     async def written_mb(self, handle: str) -> int:

@@ -11,7 +11,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from diegod.cellruntime.core.container_record import BuiltImage
+from diegod.cellruntime.core.container_record import StoredOutputImage
 from diegod.cellruntime.core.work import ContainerWork
 from diegod.cellruntime.volumes.folders import VolumeDirectory
 from diegod.contracts.backend import BackendError
@@ -59,7 +59,7 @@ class SimBuilds:
     def directories(self, work: ContainerWork) -> Mapping[str, VolumeDirectory]:
         return {"/out": VolumeDirectory(Path("/outputs", work.handle), False, "")}
 
-    async def store_image(self, handle: str) -> BuiltImage:
+    async def store_image(self, handle: str) -> StoredOutputImage:
         packing = self.packing
         packing.add(handle)
         try:
@@ -70,7 +70,7 @@ class SimBuilds:
             raise BackendError("the output is invalid")
         digest = f"sha256:{sha256(handle.encode()).hexdigest()}"
         self.images.add(digest)
-        return BuiltImage(built_rootfs("default", "", "amd64", digest), 1)
+        return StoredOutputImage(built_rootfs("default", "", "amd64", digest), 1)
 
     async def written_mb(self, handle: str) -> int:
         return 0

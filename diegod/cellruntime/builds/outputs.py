@@ -24,7 +24,7 @@ from diegod.cellruntime.builds import oci_layouts
 from diegod.cellruntime.builds.assembly import AssembledImage, ImageAssembly
 from diegod.cellruntime.builds.trash import Trash
 from diegod.cellruntime.builds.untrusted_files import WriteBudget
-from diegod.cellruntime.core.container_record import BuiltImage
+from diegod.cellruntime.core.container_record import StoredOutputImage
 from diegod.cellruntime.disk.directory_size import used_mb
 from diegod.cellruntime.images import base_sharing, image_config, tools, umoci
 from diegod.cellruntime.images.cache import built_record
@@ -95,11 +95,11 @@ class TaskOutputs:
                 self._clones[handle] = asyncio.create_task(self._clone(handle, base))
         (self._directory / handle / "task").write_bytes(task.SerializeToString())
 
-    async def store(self, handle: str) -> BuiltImage:
+    async def store(self, handle: str) -> StoredOutputImage:
         """Store the output of a task that has exited. Idempotent. Raises BackendError, OSError."""
         result = self._directory / handle / "result.json"
         with suppress(FileNotFoundError):
-            return BuiltImage(*json.loads(result.read_bytes()))
+            return StoredOutputImage(*json.loads(result.read_bytes()))
         task = TaskDefinition.FromString(result.with_name("task").read_bytes())
         try:
             async with self._turns:
@@ -118,7 +118,7 @@ class TaskOutputs:
                 await self._add_to_cache(handle, task, image, rootfs)
             except OSError as error:  # the image is unpacked when a container needs it
                 _log.info("image.caching_failed", rootfs=rootfs, reason=str(error))
-        return BuiltImage(rootfs, image.manifest.size)
+        return StoredOutputImage(rootfs, image.manifest.size)
 
     async def written_mb(self, handle: str) -> int:
         output = self.output_directory(handle)

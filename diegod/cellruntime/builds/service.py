@@ -8,7 +8,7 @@ from diegod.cellruntime.builds.caches import CacheLimits, TaskCaches
 from diegod.cellruntime.builds.image_mounts import ImageMounts
 from diegod.cellruntime.builds.outputs import TaskOutputs
 from diegod.cellruntime.builds.trash import Trash
-from diegod.cellruntime.core.container_record import BuiltImage
+from diegod.cellruntime.core.container_record import StoredOutputImage
 from diegod.cellruntime.core.work import ContainerWork
 from diegod.cellruntime.images.kept_images import ImportedImageStore
 from diegod.cellruntime.images.store import ImageStore
@@ -53,7 +53,7 @@ class CellBuilds:
             found[work.definition.output_image.directory] = VolumeDirectory(output, False, "")
         return found
 
-    async def store_image(self, handle: str) -> BuiltImage:
+    async def store_image(self, handle: str) -> StoredOutputImage:
         return await self._outputs.store(handle)
 
     async def written_mb(self, handle: str) -> int:

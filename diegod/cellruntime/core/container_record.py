@@ -40,7 +40,7 @@ class OutcomeKind(StrEnum):
 
 
 @value
-class BuiltImage:
+class StoredOutputImage:
     """The image that the cell has stored for a task's `output_image`."""
 
     rootfs: str
@@ -61,7 +61,7 @@ class ContainerOutcome:
     result: str = ""
     no_room: bool = False  # of a rejection: the cell was full, which is no fault of the work
     host_shut_down: bool = False  # of a crash: nor is that
-    built_image: BuiltImage | None = None  # not recorded: a new agent requests it again
+    built_image: StoredOutputImage | None = None  # not recorded: a new agent requests it again
 
 
 @value

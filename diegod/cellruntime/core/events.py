@@ -6,7 +6,7 @@ about a container that has since changed state.
 
 from enum import StrEnum
 
-from diegod.cellruntime.core.container_record import BuiltImage, ContainerRecord, Phase
+from diegod.cellruntime.core.container_record import ContainerRecord, Phase, StoredOutputImage
 from diegod.cellruntime.core.image_config import NO_IMAGE, ImageConfig
 from diegod.cellruntime.core.sockets import SocketTable
 from diegod.contracts.backend import ContainerStatus, Exit
@@ -176,7 +176,7 @@ class ResultRead:
 @value
 class ImageStored:
     handle: str
-    image: BuiltImage
+    image: StoredOutputImage
 
 
 @value

@@ -14,10 +14,10 @@ from codecs import getincrementaldecoder
 from diegod.cellruntime.core import commands, ending, steps
 from diegod.cellruntime.core.container import Container, RowView, note_away, note_row
 from diegod.cellruntime.core.container_record import (
-    BuiltImage,
     ContainerOutcome,
     OutcomeKind,
     Phase,
+    StoredOutputImage,
 )
 from diegod.cellruntime.core.keys import TaskKey
 from diegod.cellruntime.core.lifecycle import State
@@ -173,7 +173,7 @@ def _report(s: CellState, container: Container, *, result: str = "", problem: st
         ending.report_first(s, container, verdict, "checked for the result file")
 
 
-def on_image_stored(s: CellState, container: Container, image: BuiltImage) -> None:
+def on_image_stored(s: CellState, container: Container, image: StoredOutputImage) -> None:
     verdict = ContainerOutcome(
         OutcomeKind.COMPLETE, exit_status=0, result=container.result, built_image=image
     )

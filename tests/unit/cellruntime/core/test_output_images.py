@@ -5,14 +5,14 @@ from dataclasses import replace
 import pytest
 
 from diegod.cellruntime.core import events as e
-from diegod.cellruntime.core.container_record import BuiltImage, Phase
+from diegod.cellruntime.core.container_record import Phase, StoredOutputImage
 from diegod.cellruntime.records.record_json import decode, encode
 from diegod.contracts.backend import ContainerState, ContainerStatus, Exit
 from diegod.v1.record_pb2 import Task
 from tests.unit.cellruntime.core.play import Play, T
 from tests.unit.cellruntime.core.test_results import FILE, job, report, running
 
-STORED = e.ImageStored(T, BuiltImage("docker://image", 7))
+STORED = e.ImageStored(T, StoredOutputImage("docker://image", 7))
 
 
 def recovered(result_file: str = "") -> Play:

@@ -40,6 +40,7 @@ cell:
   short_of_disk: false
   features:
   - action-trees
+  - cache-mounts
   - container-options
   - drain-timeout
   - egress-rules
@@ -52,10 +53,12 @@ cell:
   - host-options
   - http-check-options
   - idle-input
+  - image-mounts
   - mount-options
   - mounts
   - network-modes
   - new-privileges
+  - output-images
   - port-forward
   - port-options
   - published-ports

@@ -173,6 +173,8 @@ task:
     hostname: ""
     extra_hosts: []
     networks: []
+    app: ""
+    output_image:
   cell_incarnation: 0
   result: ""
   failure: NONE
@@ -207,6 +209,8 @@ task:
   container_address: ""
   domain_memory_mb: 0
   grants: []
+  app: ""
+  built_image: ""
 desired_lrp:
 actual_lrp:
 cell:
@@ -216,6 +220,7 @@ task_schedule:
 volume:
 network_node:
 setting:
+app:
 by: cell/cell-1
 cause: ended
 left_cell_id: ""

@@ -124,4 +124,6 @@ definition:
   resolve_to_self: false
   published_ports: []
   drain_timeout_ms:
+  app: ""
+  autoscale:
 scheduling:

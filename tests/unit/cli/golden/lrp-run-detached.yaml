@@ -164,6 +164,8 @@ definition:
   resolve_to_self: false
   published_ports: []
   drain_timeout_ms:
+  app: ""
+  autoscale:
 counts:
   unclaimed: 0
   claimed: 0
@@ -228,3 +230,6 @@ networks: []
 waiting:
 routes_moved_in: []
 routes_moved_out: []
+app: ""
+autoscale:
+last_autoscale:

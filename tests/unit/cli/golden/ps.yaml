@@ -248,6 +248,8 @@ networks: []
 container_address: ""
 domain_memory_mb: 0
 grants: []
+app: ""
+built_image: ""
 ---
 kind: task
 name: nightly-report
@@ -348,6 +350,8 @@ networks: []
 container_address: ""
 domain_memory_mb: 0
 grants: []
+app: ""
+built_image: ""
 ---
 kind: task
 name: waiting-one
@@ -448,3 +452,5 @@ networks: []
 container_address: ""
 domain_memory_mb: 0
 grants: []
+app: ""
+built_image: ""

@@ -97,3 +97,5 @@ networks: []
 container_address: ""
 domain_memory_mb: 0
 grants: []
+app: ""
+built_image: ""

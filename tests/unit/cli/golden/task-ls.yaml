@@ -97,6 +97,8 @@ networks: []
 container_address: ""
 domain_memory_mb: 0
 grants: []
+app: ""
+built_image: ""
 ---
 task_guid: failed-one
 domain: shop
@@ -196,6 +198,8 @@ networks: []
 container_address: ""
 domain_memory_mb: 0
 grants: []
+app: ""
+built_image: ""
 ---
 task_guid: waiting-one
 domain: shop
@@ -295,3 +299,5 @@ networks: []
 container_address: ""
 domain_memory_mb: 0
 grants: []
+app: ""
+built_image: ""

@@ -142,6 +142,8 @@ definition:
     hostname: ""
     extra_hosts: []
     networks: []
+    app: ""
+    output_image:
   steps: []
   max_running: 0
   retries: 3

@@ -169,6 +169,8 @@ definition:
   hostname: ""
   extra_hosts: []
   networks: []
+  app: ""
+  output_image:
 cell_incarnation: 0
 result: ""
 failure: NONE
@@ -203,3 +205,5 @@ networks: []
 container_address: ""
 domain_memory_mb: 0
 grants: []
+app: ""
+built_image: ""
