@@ -44,7 +44,7 @@ make_python() {
     rm -f "$PYTHON"/api-ms-win-*.dll # Wine has these
 }
 
-# What a cell and its tests import. The lock has the files for every system.
+# What a cell, the client and their tests import. The lock has the files for every system.
 make_packages() {
     awk -v names="$(wanted)" '
         BEGIN { split(names, listed, " "); for (i in listed) is_wanted[listed[i]] = 1 }
@@ -59,7 +59,7 @@ wanted() {
     echo cffi click colorama cronsim cryptography execnet googleapis-common-protos grpcio \
         grpcio-health-checking grpcio-reflection iniconfig lmdb markdown-it-py mdurl numpy packaging \
         pluggy prometheus-client protobuf pycparser pygments pytest pytest-asyncio pytest-timeout \
-        pytest-xdist rich ruamel-yaml shellingham structlog typer typing-extensions tzdata annotated-doc
+        pytest-xdist rich ruamel-yaml shellingham structlog typer typing-extensions tzdata annotated-doc idna
 }
 
 # Our own are used where they lie, as in .venv, whose metadata has their entry points.

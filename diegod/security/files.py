@@ -87,7 +87,7 @@ def write_over(path: Path, content: bytes, mode: int, owned_as: Path | None = No
             file.write(content)
             file.flush()
             os.fsync(file.fileno())
-        if os.geteuid() == 0:
+        if hasattr(os, "geteuid") and os.geteuid() == 0:
             like = owned_as or path
             owner = like.stat() if like.exists() else path.parent.stat()
             os.chown(aside, owner.st_uid, owner.st_gid)

@@ -40,7 +40,7 @@ DOCKERIGNORES = ignore_files(COMMON, ("", "", "/", "./", " ", "b/../")).filter(
 )
 #: Unlike Docker, buildah does not search an ignored directory for an exception with a wildcard.
 EXCEPTIONS = st.lists(
-    st.sampled_from(("!a", "!a/b", "! a/x", "!/x", "!a/b/a/x", "a/b")), max_size=3
+    st.sampled_from(("!a", "!a/b", "!a/x", "!/x", "!a/b/a/x", "a/b")), max_size=3
 )
 
 

@@ -18,12 +18,13 @@ from diegod.cli.terminal.keyboard import (
     resizes,
     terminal_size,
 )
+from diegod.cli.terminal.signals import handle_signals
 from diegod.client import Client, RemoteProgram
 from diegod.models.definitions import features
 from diegod.v1.record_pb2 import ActualLrp, Task
 
 #: Passed on to the program. With a terminal of its own, it gets keys instead.
-_SIGNALS = ("HUP", "INT", "QUIT", "TERM", "USR1", "USR2")
+_SIGNALS = ("SIGHUP", "SIGINT", "SIGQUIT", "SIGTERM", "SIGUSR1", "SIGUSR2")
 #: Who presses Ctrl-C so often within this time wants to get out.
 _IMPATIENT, _IMPATIENT_S = 3, 2.0
 
@@ -94,7 +95,8 @@ def _signals(program: RemoteProgram, tty: bool) -> Iterator[None]:
     telling: set[asyncio.Task[None]] = set()
     interrupts: list[float] = []
 
-    def tell(name: str) -> None:
+    def forward(number: signal.Signals) -> None:
+        name = number.name.removeprefix("SIG")
         interrupts.append(loop.time())
         recent = [at for at in interrupts if at > loop.time() - _IMPATIENT_S]
         is_impatient = name == "INT" and len(recent) >= _IMPATIENT
@@ -102,12 +104,5 @@ def _signals(program: RemoteProgram, tty: bool) -> Iterator[None]:
         telling.add(saying)
         saying.add_done_callback(telling.discard)
 
-    handlers = {getattr(signal, f"SIG{name}"): (tell, name) for name in _SIGNALS}
-    for number, (handler, name) in handlers.items():
-        loop.add_signal_handler(number, handler, name)
-    try:
-        with resizes(program, tty):
-            yield
-    finally:
-        for number in handlers:
-            loop.remove_signal_handler(number)
+    with handle_signals(_SIGNALS, forward), resizes(program, tty):
+        yield

@@ -7,7 +7,6 @@ or SIGTERM cancels the task and waits for it to stop. The second one detaches wi
 import asyncio
 import signal
 import sys
-from contextlib import suppress
 
 from diegod.cli.definition.grant_check import require_grants
 from diegod.cli.definition.name_support import check_format
@@ -24,6 +23,7 @@ from diegod.cli.terminal.keyboard import (
 )
 from diegod.cli.terminal.output import write_stream
 from diegod.cli.terminal.session import Session
+from diegod.cli.terminal.signals import handle_signals
 from diegod.client import Client
 from diegod.models.errors import DomainError
 from diegod.models.network.workload_names import set_identity
@@ -33,7 +33,7 @@ from diegod.v1.record_pb2 import Task
 #: A short program can exit before its input is attached, which is no failure.
 _ATTACH_FAILURE_S = 3.0
 #: What people, `timeout` and service managers end a program with.
-_ENDING = (signal.SIGINT, signal.SIGTERM)
+_ENDING = ("SIGINT", "SIGTERM")
 #: Signals so close together are one: timeout(1) sends its own to the program, and to its group.
 _SAME_SIGNAL_S = 0.3
 
@@ -82,24 +82,18 @@ class _Attachment:
 
     async def outcome(self) -> int:
         """The status to exit with, once the task has ended or the user has left it alone."""
-        loop = asyncio.get_running_loop()
-        with suppress(NotImplementedError, RuntimeError, ValueError):  # not on the main thread
-            for number in _ENDING:
-                loop.add_signal_handler(number, self._interrupt, number)
         follower = TaskFollower(self._session, self._client, self._guid, write_stream)
         ended = asyncio.create_task(follower.follow(self._start_input))
         left = asyncio.create_task(self.detached.wait())
         try:
-            await asyncio.wait((ended, left), return_when=asyncio.FIRST_COMPLETED)
+            with handle_signals(_ENDING, self._interrupt):
+                await asyncio.wait((ended, left), return_when=asyncio.FIRST_COMPLETED)
             if not ended.done():
                 guid = self._guid
                 self._session.say(f"detached from task {guid}. See diegod task show {guid}")
                 return 128 + self._signal
             return self._status(ended.result())
         finally:
-            with suppress(NotImplementedError, RuntimeError, ValueError):
-                for number in _ENDING:
-                    loop.remove_signal_handler(number)
             await cancel_all(ended, left, self._cancelling, self._input)
 
     def _status(self, task: Task) -> int:

@@ -1,11 +1,10 @@
 """Detects data on standard input, so that a command can warn that it will not read it."""
 
-import fcntl
 import os
 import select
 import stat
 import struct
-import termios
+import sys
 
 
 def is_given(descriptor: int = 0) -> bool:
@@ -14,7 +13,7 @@ def is_given(descriptor: int = 0) -> bool:
         status = os.fstat(descriptor)
         if stat.S_ISREG(status.st_mode):
             return status.st_size > os.lseek(descriptor, 0, os.SEEK_CUR)
-        if not stat.S_ISFIFO(status.st_mode):
+        if sys.platform == "win32" or not stat.S_ISFIFO(status.st_mode):
             return False
         readable, _, _ = select.select([descriptor], [], [], 0)
         return bool(readable) and _bytes_waiting(descriptor) > 0
@@ -23,5 +22,8 @@ def is_given(descriptor: int = 0) -> bool:
 
 
 def _bytes_waiting(pipe: int) -> int:
+    import fcntl  # not on Windows
+    import termios
+
     (waiting,) = struct.unpack("i", fcntl.ioctl(pipe, termios.FIONREAD, b"\0" * 4))
     return int(waiting)

@@ -2,13 +2,13 @@
 
 import asyncio
 import os
-import signal
-import termios
+import shutil
+import sys
 import threading
-import tty as terminal_modes
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
+from diegod.cli.terminal.signals import handle_signals
 from diegod.client import RemoteProgram
 
 _READ_BYTES = 64 * 1024
@@ -34,7 +34,8 @@ def _pass_on(loop: asyncio.AbstractEventLoop, program: RemoteProgram) -> None:
 
 
 def terminal_size() -> tuple[int, int]:
-    size = os.get_terminal_size(0)
+    # On Windows, only the output of a console has a size.
+    size = shutil.get_terminal_size() if sys.platform == "win32" else os.get_terminal_size(0)
     return size.columns, size.lines
 
 
@@ -44,9 +45,18 @@ def raw_keys(wanted: bool) -> Iterator[None]:
     if not wanted:
         yield
         return
+    if sys.platform == "win32":
+        from diegod.cli.terminal.windows_console import raw_console
+
+        with raw_console():
+            yield
+        return
+    import termios
+    import tty
+
     before = termios.tcgetattr(0)
     try:
-        terminal_modes.setraw(0)
+        tty.setraw(0)
         yield
     finally:
         termios.tcsetattr(0, termios.TCSADRAIN, before)
@@ -66,8 +76,5 @@ def resizes(program: RemoteProgram, wanted: bool) -> Iterator[None]:
         telling.add(saying)
         saying.add_done_callback(telling.discard)
 
-    loop.add_signal_handler(signal.SIGWINCH, resize)
-    try:
+    with handle_signals(["SIGWINCH"], lambda _: resize()):
         yield
-    finally:
-        loop.remove_signal_handler(signal.SIGWINCH)

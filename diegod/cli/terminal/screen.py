@@ -33,7 +33,7 @@ def own_screen(quit_: Callable[[], None]) -> Iterator[None]:
 @contextmanager
 def _keys(quit_: Callable[[], None]) -> Iterator[None]:
     """Keys are read as they are pressed, and Ctrl-C stays a signal."""
-    if not sys.stdin.isatty():
+    if sys.platform == "win32" or not sys.stdin.isatty():
         yield
         return
     import termios

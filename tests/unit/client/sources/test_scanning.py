@@ -38,7 +38,7 @@ def test_only_selected_paths_override_gitignore(tmp_path, selecting):
 
 @pytest.mark.parametrize(
     ("text", "expected"),
-    [("**.c", {"a/x"}), ("a\n!**/x", {"a/x", "b.c"}), ("*\n!a/*.c", {"a/b.c"})],
+    [("**.c", {"a/x"}), ("a\n! **/x", {"a/x", "b.c"}), ("*\n!a/*.c", {"a/b.c"})],
 )
 def test_docker_decides_where_buildah_differs(tmp_path, text, expected):
     write_files(tmp_path, {".dockerignore": text, "a/x": "", "a/b.c": "", "b.c": ""})
