@@ -9,6 +9,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from diegod.cli.terminal.errors import NO_ANSWER, REFUSED, USAGE
+from tests.cluster import ready_program
 from tests.cluster.terminal import PROGRAM, Done
 from tests.push.cluster import push_cluster
 
@@ -28,6 +29,7 @@ def checkout():
     """Other users cannot enter pytest's directories."""
     with tempfile.TemporaryDirectory() as directory:
         yield Path(directory)
+    ready_program.close()
 
 
 def test_a_preview_from_a_pipeline(tmp_path, checkout):
@@ -54,7 +56,9 @@ def test_a_preview_from_a_pipeline(tmp_path, checkout):
 
         push = "push --name pr-42 --expires 3d -o json"
         unreadable = run(push)
-        assert (unreadable.status, "data: permission denied" in unreadable.err) == (USAGE, True)
+        assert (unreadable.status, "data: permission denied" in unreadable.err) == (USAGE, True), (
+            unreadable.err
+        )
         (checkout / ".cfignore").write_text("data\n!.gitkeep\n")
         done = run(push).succeeded()
         assert ("migrated" in done.err, done.record["domain"]) == (True, "previews")

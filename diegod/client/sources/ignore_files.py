@@ -24,7 +24,7 @@ DOCKERIGNORE = ".dockerignore"
 def read_ignore_file(path: Path) -> str | None:
     """Return None if there is no such file. Raises SourceError."""
     try:
-        if not path.is_file():
+        if not os.path.isfile(path):  # the scan reports an unreadable directory, with the fix
             return None
         content = read_bytes(path, limits.IGNORE_FILE_BYTES_MAX)
         if b"\0" in content:  # UTF-16, as PowerShell writes it

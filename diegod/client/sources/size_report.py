@@ -44,7 +44,7 @@ def _largest(
         totals[entry.name] += measure(entry)
         totals[parent] += totals[entry.name]
         children.setdefault(parent, []).append(entry.name)
-    found = []
+    found: list[tuple[str, int]] = []
     for top in sorted(children[""], key=totals.__getitem__, reverse=True)[:_SHOWN]:
         path = top
         while path in children:
