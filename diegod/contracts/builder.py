@@ -54,6 +54,7 @@ class BuildPlan:
     #: A script for `sh -e`. It runs as root in APP_DIRECTORY, which has a writable copy of the
     #: source. The directory in $DIEGOD_CACHE has what the app's last build left there, or is empty.
     #: $DIEGOD_BASE_ID changes when the image or its system packages change: use it in cache keys.
+    #: $DIEGOD_SECRET_PATHS lists the mounted build secrets, one per line: do not copy them.
     script: str
     run_image: BaseImage | None = None  # None: the same as `build_image`
     #: The directory, relative to APP_DIRECTORY, that becomes APP_DIRECTORY of the image. The script

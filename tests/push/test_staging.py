@@ -2,6 +2,7 @@
 
 import json
 import subprocess
+from pathlib import Path
 from urllib.parse import quote
 
 import pytest
@@ -24,27 +25,16 @@ def serving_output(command: str) -> dict[str, str]:
     return {"requirements.txt": "", "Procfile": web}
 
 
-def node_app(build: str) -> dict[str, str]:
-    package = {"dependencies": {"ms": "2"}, "scripts": {"build": build}}
+def node_app(build: str, **fields: str) -> dict[str, str]:
+    package = {"dependencies": {"ms": "2"}, "scripts": {"build": build}, **fields}
     return {"package.json": json.dumps(package), "server.js": _NODE_SERVER}
 
 
-def files_on_cells(cluster: PushCluster, text: str) -> list[str]:
-    """Search the cells' data, which includes the unpacked images, the caches and the logs."""
+def files_on_cells(cluster: PushCluster, text: str, since: Path) -> list[str]:
+    """Search the cells' images, caches and logs. Files that are older than `since` are skipped."""
     directories = map(str, cluster.dev.directory.glob("parts/cell-*/data"))
-    command = [
-        "find",
-        *directories,
-        "-xdev",
-        "-type",
-        "f",
-        "-exec",
-        "grep",
-        "-lsF",
-        text,
-        "{}",
-        "+",
-    ]
+    find = ["find", *directories, "-xdev", "-type", "f", "-newer", str(since)]
+    command = [*find, "-exec", "grep", "-lsF", text, "{}", "+"]
     return subprocess.run(command, capture_output=True, text=True, check=False).stdout.splitlines()
 
 
@@ -67,21 +57,33 @@ def test_the_layer_has_only_the_files_that_apt_changed(cluster: PushCluster) -> 
     assert "commands: jq 42" in cluster.push("apt-layer")
 
 
-@pytest.mark.parametrize(
-    ("app", "target", "value"),
-    [
-        ("pip-url", "PIP_INDEX_URL", f"{_WITH_LOGIN}/pypi"),
-        ("npm-token", "NPM_TOKEN", INDEX_TOKEN),
-        ("npm-file", "/app/.npmrc", f"{_PRIVATE[5:]}/npm/:_authToken={INDEX_TOKEN}\n"),
-    ],
-    ids=["pip-url", "npm-token", "npm-file"],
-)
+_NPMRC = f"{_PRIVATE.removeprefix('http:')}/npm/:_authToken={INDEX_TOKEN}\n"
+#: For each app: the variable or path of its secret, the secret's value, and the source.
+_PRIVATE_BUILDS = {
+    "pip-url": (
+        "PIP_INDEX_URL",
+        f"{_WITH_LOGIN}/pypi",
+        {**serving_output("python -c 'import six' && echo ok"), "requirements.txt": "six"},
+    ),
+    "npm-token": ("NPM_TOKEN", INDEX_TOKEN, node_app("env")),
+    "yarn-token": ("NPM_TOKEN", INDEX_TOKEN, node_app("env", packageManager="yarn@1")),
+    "berry-token": ("NPM_TOKEN", INDEX_TOKEN, node_app("env", packageManager="yarn@4")),
+    "npm-file": ("/app/.npmrc", _NPMRC, node_app("cat .npmrc")),
+    "site-file": (
+        "/app/.npmrc",
+        _NPMRC,
+        {**node_app("cat .npmrc"), "Staticfile": "", "index.html": "ok"},
+    ),
+}
+
+
+@pytest.mark.parametrize("app", _PRIVATE_BUILDS)
 def test_the_credentials_of_an_index_are_not_stored(
-    cluster: PushCluster, app: str, target: str, value: str
+    cluster: PushCluster, tmp_path: Path, app: str
 ) -> None:
+    target, value, source = _PRIVATE_BUILDS[app]
     cluster.run("secret", "set", app, "value=-", given=value.encode())
-    python_app = {**serving_output("python -c 'import six' && echo ok"), "requirements.txt": "six"}
-    cluster.write(app, python_app if app == "pip-url" else node_app("env; cat .npmrc || true"))
+    cluster.write(app, source)
     output = cluster.push(
         *(app, "--build-secret", f"{app}/value={target}"),
         *("--build-env", f"NPM_CONFIG_REGISTRY={_PRIVATE}/npm/"),
@@ -91,11 +93,11 @@ def test_the_credentials_of_an_index_are_not_stored(
     cluster.write(app, {"changed": f"a file of {app}"})
     output += cluster.push_from_cache(app)
     assert _TOKEN_PART not in output + cluster.run("app", "run", app, "--", "env").out
-    assert files_on_cells(cluster, f"a file of {app}")
-    assert files_on_cells(cluster, _TOKEN_PART) == []
+    assert files_on_cells(cluster, f"a file of {app}", tmp_path)
+    assert files_on_cells(cluster, _TOKEN_PART, tmp_path) == []
 
 
-def test_a_secret_that_the_build_stores_is_discarded(cluster: PushCluster) -> None:
+def test_a_secret_that_the_build_stores_is_discarded(cluster: PushCluster, tmp_path: Path) -> None:
     cluster.run("secret", "set", "stored", "value=-", given=b"stored-by-mistake")
     flags = ("--build-secret", "stored/value=KEY")
     cluster.write("stored", node_app("echo $KEY >bundle.js"))
@@ -104,7 +106,7 @@ def test_a_secret_that_the_build_stores_is_discarded(cluster: PushCluster) -> No
     assert "/app/bundle.js" in done.err
     cluster.write("stored", node_app("echo $KEY >$DIEGOD_CACHE/key"))
     assert "/diegod/cache/builder/key" in cluster.push("stored", *flags)
-    assert files_on_cells(cluster, "stored-by-mistake") == []
+    assert files_on_cells(cluster, "stored-by-mistake", tmp_path) == []
 
 
 def test_the_base_image_of_an_app_overrides_that_of_the_cluster(cluster: PushCluster) -> None:

@@ -18,7 +18,9 @@ configure_registry() {
     address=${registry:-$(npm config get registry)}
     address=${address#*:}
     echo "${address%/}/:_authToken=$NPM_TOKEN" >>"$scratch/npmrc"
-    export YARN_NPM_AUTH_TOKEN="$NPM_TOKEN"
+    # Otherwise, Yarn sends the token only for scoped packages.
+    [ "$flavor" != yarn ] || echo "always-auth=true" >>"$scratch/npmrc"
+    export YARN_NPM_AUTH_TOKEN="$NPM_TOKEN" YARN_NPM_ALWAYS_AUTH=true
   fi
   export NPM_CONFIG_USERCONFIG="$scratch/npmrc" pnpm_config_userconfig="$scratch/npmrc"
 }
@@ -75,7 +77,7 @@ prepare_node() {
       export npm_config_store_dir="$cache/pnpm" pnpm_config_store_dir="$cache/pnpm" \
         pnpm_config_verify_deps_before_run=false pnpm_config_update_notifier=false ;;
     yarn)
-      export YARN_CACHE_FOLDER="$cache/yarn"
+      export YARN_CACHE_FOLDER="$cache/yarn" SKIP_YARN_COREPACK_CHECK=1
       if [ -n "$registry" ]; then
         export YARN_REGISTRY="$registry"
         # Yarn 1 downloads from the addresses in the lock file, regardless of its configuration.

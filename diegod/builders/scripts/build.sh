@@ -5,6 +5,7 @@ set -eu
 scripts=/diegod/scripts
 . "$scripts/parameters.sh"
 export DIEGOD_CACHE=/diegod/cache/builder DIEGOD_IMAGE_ROOT=/diegod/image DIEGOD_BASE_ID
+export DIEGOD_SECRET_PATHS="$secret_paths"
 
 # Prints a hash of the image's name and of the files that list its installed software.
 base_id() {

@@ -15,7 +15,12 @@ else
   rm -rf "$work"
 fi
 mkdir -p "$work"
-cp -R . "$work"
+# Secret files are linked, so that the cache does not get a copy.
+printf '%s\n' "$DIEGOD_SECRET_PATHS" | sed -n "s|^$PWD/|./|p" >"$scratch/secrets"
+tar -X "$scratch/secrets" -cf "$scratch/source.tar" .
+tar -C "$work" -xmof "$scratch/source.tar"
+rm "$scratch/source.tar"
+while IFS= read -r path; do ln -s "$PWD/$path" "$work/$path"; done <"$scratch/secrets"
 source_directory=$PWD
 cd "$work" || exit
 if [ -n "$installed" ]; then run_install_hooks; else install_dependencies all; fi
