@@ -15,6 +15,7 @@ from tests.bench import (
     lost,
     machine,
     nginx,
+    push,
     ring,
     rotation,
     scheduler,
@@ -40,6 +41,7 @@ _SECTIONS = {
     "slices": slices.run,
     "images": images.run,
     "nginx": nginx.run,
+    "push": push.run,
     "services": services.run,
     "rotation": rotation.run,
 }
