@@ -4,7 +4,8 @@ set -eu
 cd "$(dirname "$0")/.."
 
 shellcheck .ci/run tools/*.sh packaging/deb/hand-over packaging/deb/post* packaging/deb/prerm
-shellcheck --shell=sh diegod/builders/scripts/*.sh diegod/builders/python/*.sh
+shellcheck --shell=sh diegod/builders/scripts/*.sh diegod/builders/python/*.sh \
+    diegod/builders/node/*.sh diegod/builders/static/*.sh
 shellcheck --shell=bash diegod/cellruntime/actions/runner.sh diegod/builders/dockerfile/*.sh
 
 # A backup task runs volume_repository.sh followed by one other script, so they are checked
