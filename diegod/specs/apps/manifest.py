@@ -1,6 +1,7 @@
 """Reads Cloud Foundry's manifest.yml, and reports how each of its keys was converted. Pure."""
 
 import re
+import unicodedata
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -178,7 +179,8 @@ def _application(keys: ManifestKeys) -> ManifestApp:
 def _name(keys: ManifestKeys) -> str:
     """Cloud Foundry accepts any text, but here the name is a DNS label."""
     given = keys.read("name", values.text) or ""
-    name = re.sub(r"[^a-z0-9]+", "-", given.lower()).strip("-")
+    letters = (c for c in unicodedata.normalize("NFKD", given) if not unicodedata.combining(c))
+    name = re.sub(r"[^a-z0-9]+", "-", "".join(letters).lower()).strip("-")
     if given and not name:
         keys.note("name", Conversion.REFUSED, "must contain a letter or digit from a–z 0–9")
     elif name != given:

@@ -122,3 +122,8 @@ def test_invalid_applications(rest):
 def test_aliases_cannot_expand_without_limit():
     keys = [f"k{n + 1}: &k{n + 1} [*k{n}, *k{n}, *k{n}]" for n in range(30)]
     assert read("k0: &k0 a", *keys).errors
+
+
+@pytest.mark.parametrize("name", ["B\u00fccher Shop", "Bu\u0308cher_shop"])
+def test_a_name_loses_its_accents(name):
+    assert read(f"name: {name}").applications[0].name == "bucher-shop"
