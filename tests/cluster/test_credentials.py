@@ -1,5 +1,7 @@
-"""DIEGOD_CREDENTIALS with real processes and TLS, on a cluster whose CA is offline."""
+"""DIEGOD_CREDENTIALS with real processes and TLS. The CA is offline until the last test."""
 
+import base64
+import os
 import shutil
 import tempfile
 import time
@@ -11,7 +13,7 @@ from diegod.client import Client
 from diegod.models.errors import DomainError, Reason
 from diegod.security.diagnosis import Kind
 from diegod.v1.container_pb2 import GetUsageRequest
-from tests.cluster.roles import Processes, new_site
+from tests.cluster.roles import Processes, new_site, write_settings
 from tests.cluster.terminal import ended, new_terminal
 from tests.cluster.waiting import until
 from tests.unit.config.credential_values import DAY_S, credential_value
@@ -26,6 +28,14 @@ def processes(tmp_path_factory):
         site.add(role, f"{role}-1")
     site.issue("user", "alice", site.folder / "alice")
     site.furnish()
+    member, key = site.nodes["bbs-1"], site.folder / "store.key"
+    key.touch(0o600)
+    key.write_bytes(base64.b64encode(os.urandom(32)))
+    encryption = {
+        "bbs.encryption": {"active_key": "k"},
+        "bbs.encryption.keys.k": {"file": str(key)},
+    }
+    write_settings(member, site.settings(member) | encryption)  # ca import requires it
     site.init_stores()
     processes = Processes(site)
     try:
@@ -140,3 +150,13 @@ def test_a_restore_does_not_undo_a_revocation(site, processes):
     for each in (pipeline, later):
         done = each.run("lrp", "ls")
         assert (done.status, "restored" in done.err) == (NO_ANSWER, True)
+
+
+def test_the_cluster_signs_before_and_during_a_ca_rotation(site):
+    admin = site.terminal
+    admin.run("ca", "import", "--dir", str(site.ca)).succeeded()
+    before = admin.run("user", "credentials", "ci").succeeded().out
+    admin.run("ca", "rotate").succeeded()
+    during = admin.run("user", "credentials", "ci").succeeded().out
+    for value in (before, during):
+        admin.with_environ(DIEGOD_CREDENTIALS=value).run("lrp", "ls").succeeded()
