@@ -10,7 +10,7 @@ from typing import Any
 from diegod.raftbbs.core.requests import _row_of
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import ActualLrp, Cell
-from diegod.v1.user_pb2 import User
+from diegod.v1.user_pb2 import Credential, User
 from tests.mutants.mutant import RING, Mutant
 from tests.mutants.seen import Seen, cleared, having
 from tests.mutants.surgery import Install, around, rule
@@ -357,6 +357,11 @@ _BLIND_OF_WHOLE_LIVES: dict[str, tuple[tuple[str, ...], Any, str]] = {
         ("save_user", "remove_user"),
         _seeing(users=lambda users: [*users, User(name="nobody", role=User.ADMIN)]),
         "nobody is left who may change who the users are",
+    ),
+    "not_revoked": (
+        ("create_credential",),
+        _seeing(get=lambda record: None if isinstance(record, Credential) else record),
+        "a revoked credential becomes valid again",
     ),
     "taken": (
         ("create_volume",),

@@ -17,7 +17,7 @@ from diegod.client.sources import size_report
 from diegod.client.sources.git_rules import portable_name
 from diegod.client.sources.ignore_files import CFIGNORE, DOCKERIGNORE
 from diegod.client.sources.notes import Notes, Topic, printable
-from diegod.client.sources.selection import Scope, Selection
+from diegod.client.sources.selection import IgnoreScope, SourceSelection
 from diegod.client.sources.tree import SourceError, SourceTree
 from diegod.models import limits
 from diegod.models.definitions.file_layers import ROOT
@@ -47,7 +47,7 @@ class _Scan:
     def __init__(self, top: Path, dockerfile: str) -> None:
         self._top = top
         self._notes = Notes()
-        self._selection = Selection(top, dockerfile, self._notes)
+        self._selection = SourceSelection(top, dockerfile, self._notes)
         has_dockerignore = dockerfile and os.path.exists(top / DOCKERIGNORE)
         self._ignore_file = DOCKERIGNORE if has_dockerignore else CFIGNORE
         self._entries = [LayerEntry(ROOT, _DIRECTORY_MODE)]
@@ -71,8 +71,8 @@ class _Scan:
         return tree
 
     def _children(
-        self, prefix: str, local_path: str, scope: Scope
-    ) -> Iterator[tuple[str, str, Scope]]:
+        self, prefix: str, local_path: str, scope: IgnoreScope
+    ) -> Iterator[tuple[str, str, IgnoreScope]]:
         """Yield them in reverse order, for a stack."""
         try:
             names = os.listdir(local_path)
@@ -81,7 +81,9 @@ class _Scan:
         for name in sorted(names, key=os.fsencode, reverse=True):
             yield prefix + portable_name(name), os.path.join(local_path, name), scope
 
-    def _visit(self, path: str, local_path: str, outer: Scope) -> list[tuple[str, str, Scope]]:
+    def _visit(
+        self, path: str, local_path: str, outer: IgnoreScope
+    ) -> list[tuple[str, str, IgnoreScope]]:
         """Add the entry if it is selected, and return its children."""
         found = os.lstat(local_path)
         is_link = (
@@ -110,7 +112,7 @@ class _Scan:
         return []
 
     def _file_entry(
-        self, path: str, local_path: str, found: os.stat_result, outer: Scope
+        self, path: str, local_path: str, found: os.stat_result, outer: IgnoreScope
     ) -> LayerEntry:
         """Open the file, so that an unreadable one is reported before the upload starts."""
         is_executable = bool(found.st_mode & stat.S_IXUSR)

@@ -35,7 +35,7 @@ _TOPICS = {
 
 
 @dataclass(frozen=True, slots=True)
-class Scope:
+class IgnoreScope:
     """The state of the rules at one entry."""
 
     git: GitRules | None  # None: .gitignore does not apply here
@@ -43,7 +43,7 @@ class Scope:
     is_excluded: bool = False  # a directory that is scanned only for entries that are included
 
 
-class Selection:
+class SourceSelection:
     def __init__(self, directory: Path, dockerfile: str, notes: Notes) -> None:
         """`dockerfile` is its relative path, or "" if a builder is used. Raises SourceError."""
         names = docker_ignore_names(dockerfile) if dockerfile else [DOCKERIGNORE]
@@ -62,12 +62,14 @@ class Selection:
         if cf:
             exceptions = (each for each in cf.patterns if each.is_negated)
             self._overrides.append(PatternList(exceptions, is_git=True))
-        self.top = Scope(git_rules(directory), [each for each in (cf, docker) if each])
+        self.top = IgnoreScope(git_rules(directory), [each for each in (cf, docker) if each])
 
-    def select(self, outer: Scope, path: str, local_path: str, is_directory: bool) -> Scope | None:
+    def select(
+        self, outer: IgnoreScope, path: str, local_path: str, is_directory: bool
+    ) -> IgnoreScope | None:
         """Return None if neither the entry nor anything in it is uploaded."""
         top_level = [rules.at(path, is_directory) for rules in outer.top_level]
-        scope = Scope(outer.git, top_level)
+        scope = IgnoreScope(outer.git, top_level)
         if self._is_local(scope, path, local_path, is_directory):
             return None
         if self._is_required(scope, path):
@@ -78,13 +80,13 @@ class Selection:
             return replace(scope, is_excluded=True) if is_directory and is_needed else None
         return self._apply_gitignore(scope, path, is_directory)
 
-    def _is_required(self, scope: Scope, path: str) -> bool:
+    def _is_required(self, scope: IgnoreScope, path: str) -> bool:
         if path not in self._required:
             return False
         is_cf_ignored = any(each.name == CFIGNORE and each.ignores for each in scope.top_level)
         return self._is_for_dockerfile or not is_cf_ignored
 
-    def _is_local(self, scope: Scope, path: str, local_path: str, is_directory: bool) -> bool:
+    def _is_local(self, scope: IgnoreScope, path: str, local_path: str, is_directory: bool) -> bool:
         name = path.rpartition("/")[2]
         kind = local_kind(name, local_path, is_directory)
         is_manifest = path in _MANIFESTS and not self._is_for_dockerfile
@@ -100,7 +102,9 @@ class Selection:
             self._notes.add(_TOPICS[kind], path, is_directory)
         return True
 
-    def _apply_gitignore(self, scope: Scope, path: str, is_directory: bool) -> Scope | None:
+    def _apply_gitignore(
+        self, scope: IgnoreScope, path: str, is_directory: bool
+    ) -> IgnoreScope | None:
         if scope.git is None or not scope.git.ignores(path.rpartition("/")[2], is_directory):
             return scope
         if any(each.last_match(path, is_directory) >= 0 for each in self._overrides):

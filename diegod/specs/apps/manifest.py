@@ -60,7 +60,7 @@ class ManifestApp:
 
 
 @dataclass(frozen=True)
-class Manifest:
+class CloudFoundryManifest:
     applications: tuple[ManifestApp, ...] = ()
     report: ConversionReport = field(default_factory=ConversionReport)
     is_cloud_foundry: bool = True  # False: it is another tool's file, and has no errors
@@ -82,22 +82,22 @@ class Manifest:
 
 def read_manifest(
     text: str, file_name: str = MANIFEST_NAMES[0], variables: Mapping[str, str] | None = None
-) -> Manifest:
+) -> CloudFoundryManifest:
     """Read decoded text. `variables` has the values for `((name))`. Never raises."""
     if not _APPLICATIONS.search(text):
-        return Manifest(is_cloud_foundry=False)
+        return CloudFoundryManifest(is_cloud_foundry=False)
     report, start = ConversionReport(), ComposePlace(file_name, 1)
     try:
         with suppress(ExpansionError), report.refusing(start, ""):
             node = next(documents(text), None)
             root = part_of(node, file_name) if node else None
             if not isinstance(root, ComposeMap) or not _has_applications(root):
-                return Manifest(is_cloud_foundry=False)
+                return CloudFoundryManifest(is_cloud_foundry=False)
             keys = ManifestKeys(root, "", report, variables or {}, ExpansionBudget())
-            return Manifest(tuple(_applications(keys)), report)
+            return CloudFoundryManifest(tuple(_applications(keys)), report)
     except DocumentError as error:
         report.add(replace(start, line=error.line), "", Conversion.REFUSED, error.message)
-    return Manifest((), report)
+    return CloudFoundryManifest((), report)
 
 
 def _has_applications(root: ComposeMap) -> bool:

@@ -45,6 +45,7 @@ WITHOUT_GUARD = {
     "save_secret",
     "remove_secret",
     "remove_token",
+    "revoke_credential",
     "remove_machine",
     "register_router",
     "port_forward",

@@ -388,6 +388,7 @@ SCENES |= {
     "a token": _after("save_token"),
     "a user": _after("save_user"),
     "a credential": _after("save_user", "create_credential"),
+    "a revoked credential": _after("save_user", "create_credential", "revoke_credential"),
     "an image": _after("keep_image"),
     "a volume": _after("create_volume"),
     "a volume with data": _after("create_volume", "use_volume"),

@@ -165,6 +165,7 @@ CASES = [
     # Somebody stays who may change who the users are.
     Case("admin", "save_user", CONFLICT, "a user", fields=lambda s: {"name": "ann", "role": 0}),
     Case("admin", "remove_user", CONFLICT, fields=lambda s: {"name": "ann"}),
+    Case("not_revoked", "create_credential", CONFLICT, "a revoked credential"),
     # A cell names the attempt, and speaks of what is on it.
     *map(_attempt, ("start_task", "reject_task", "complete_task")),
     _cell("start_task", "WrongAttempt"),

@@ -51,7 +51,7 @@ def test_a_complete_manifest():
     [
         *("memory: 256", "memory: much", "instances: -1", "instances: ((n))", "timeout: 1m"),
         *("health-check-type: web", "env: {A: []}", "env: [A=b]", "path: a.jar", "no-route: maybe"),
-        *("routes: [a b]", "routes: [{protocol: tcp}]", "routes: ['a.test:99999']", "<<: a"),
+        *("routes: [a b]", "routes: [{protocol: tcp}]", "routes: ['a.example:99999']", "<<: a"),
         *("docker: {username: a}", "processes: [{command: a}]", "command: a: b"),
         "sidecars: [{name: a, command: b, process_types: []}]",
     ],
@@ -71,7 +71,7 @@ def test_an_invalid_key_is_rejected_with_its_line(key):
         ("host: b", Conversion.LEFT_OUT, False),
         ("random-route: true", Conversion.CHANGED, False),
         ("buildpack: go_buildpack", Conversion.LEFT_OUT, True),
-        ("buildpacks: [apt, https://a.test/nodejs-buildpack.git#v1]", Conversion.CHANGED, True),
+        ("buildpacks: [apt, https://a.example/nodejs-buildpack.git#v1]", Conversion.CHANGED, True),
     ],
 )
 def test_each_key_is_reported(key, conversion, is_breaking):
@@ -82,10 +82,10 @@ def test_each_key_is_reported(key, conversion, is_breaking):
 @pytest.mark.parametrize(
     ("keys", "hostnames", "no_route"),
     [
-        (["domain: x.test"], ["a.x.test"], False),
-        (["domain: x.test", "hosts: [b, c]"], ["b.x.test", "c.x.test"], False),
-        (["domain: x.test", "no-hostname: true"], ["x.test"], False),
-        (["routes: [https://x.test/, x.test]"], ["x.test"], False),
+        (["domain: x.example"], ["a.x.example"], False),
+        (["domain: x.example", "hosts: [b, c]"], ["b.x.example", "c.x.example"], False),
+        (["domain: x.example", "no-hostname: true"], ["x.example"], False),
+        (["routes: [https://x.example/, x.example]"], ["x.example"], False),
         (["routes: [a.apps.internal]"], [], True),
         (["domain: apps.internal"], [], True),
         (["routes: []"], [], False),
@@ -113,7 +113,7 @@ def test_files_of_other_tools_are_not_errors(text):
 
 
 @pytest.mark.parametrize(
-    "rest", ["[]", "[{name: a}, {name: A}]", "[{}]\ninherit: b", "[{domain: x.test}]"]
+    "rest", ["[]", "[{name: a}, {name: A}]", "[{}]\ninherit: b", "[{domain: x.example}]"]
 )
 def test_invalid_applications(rest):
     assert len(read_manifest(f"applications: {rest}").errors) == 1
