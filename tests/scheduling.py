@@ -64,6 +64,8 @@ _LONG_TESTS_S = {
     "tests/cluster/test_network_faults.py": 230,
     "tests/cluster/test_network_upgrade.py": 250,
     "tests/cluster/test_peers.py": 50,
+    "tests/cluster/test_push.py": 110,
+    "tests/cluster/test_push_failures.py": 200,
     "tests/cluster/test_quarantine.py": 40,
     "tests/cluster/test_releases.py": 40,
     "tests/cluster/test_renewal.py": 110,
@@ -91,6 +93,7 @@ _LONG_TESTS_S = {
 LEFT_OUT = tuple(_LONG_TESTS_S)
 #: What is left out and yet is in each part: what users were promised first.
 IN_EACH_PART = (
+    "tests/cluster/test_push.py::test_an_app_is_pushed_changed_and_rolled_back",
     "tests/cluster/test_releases.py",
     "tests/cluster/test_upgrade_from_format_3.py",
     "tests/repo/test_docs.py::test_a_page_does_what_it_shows[README.md]",

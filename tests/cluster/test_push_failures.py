@@ -1,0 +1,184 @@
+"""Each way in which a push fails has a clear message, and the previous release keeps serving."""
+
+import os
+import signal
+
+import pytest
+
+from diegod.models import limits
+from tests.cluster.pushed_app import GATE, SERVE, WAIT_S, PushedApp, push_cluster
+from tests.cluster.waiting import until
+
+pytestmark = [pytest.mark.root, pytest.mark.timeout(400)]
+
+STILL_SERVING = "of site continues to serve"
+AT_GATE = "at the 1st gate"
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    with push_cluster(tmp_path_factory.mktemp("push")) as cluster:
+        PushedApp(cluster, tmp_path_factory.mktemp("first") / "site").push().succeeded()
+        yield cluster
+
+
+@pytest.fixture
+def app(cluster, tmp_path):
+    """The source of version two. Version one must answer every request of the test."""
+    app = PushedApp(cluster, tmp_path / "site")
+    app.set_version("two")
+    with app.under_requests() as responses:
+        yield app
+    assert set(responses) == {"one"}
+    assert set(app.lrps()) == {"site"}
+
+
+@pytest.fixture
+def other(cluster, tmp_path):
+    app = PushedApp(cluster, tmp_path / "other")
+    yield app
+    app.remove()
+    until("its LRPs are removed", lambda: len(app.records("lrp", "ls")) == 1, WAIT_S)
+
+
+def assert_failed(done, status, *texts):
+    assert (done.status, done.out) == (status, ""), done.shown
+    for text in texts:
+        assert text in done.err, done.shown
+
+
+def test_a_failing_build(app):
+    app.set_version("two", before="echo no such library; exit 3")
+    assert_failed(
+        app.push(), 1, "no such library", "build failed with exit status 3", STILL_SERVING
+    )
+
+
+def test_a_build_past_its_time_limit(app):
+    app.set_version("two", before=GATE)
+    assert_failed(app.push("--build-timeout", "1s"), 1, "--build-timeout", STILL_SERVING)
+
+
+def test_a_failing_release_command(app):
+    app.write("Procfile", "release: echo table $((6 * 7)) exists; exit 2")
+    done = app.push("-e", "GREETING=!")
+    assert_failed(done, 1, "table 42", "release command failed with exit status 2", STILL_SERVING)
+    states = app.release_states()
+    assert states[-1] == "FAILED"
+    assert app.records("app", "env", "site") == []
+    assert_failed(app.run("app", "rollback", "site", "--to", str(len(states))), 4, "failed")
+
+
+def test_a_crashing_web_process_is_undone_with_the_other_processes(app):
+    app.write("Procfile", "web: echo error in line $((6 * 7)); exit 1\nworker: sleep 1000")
+    assert_failed(app.push("-n", "2"), 1, "error in line 42", "did not start", STILL_SERVING)
+    assert app.lrps()["site"]["instances"] == 1
+
+
+def test_an_instance_that_fits_on_no_cell(app):
+    assert_failed(app.push("-m", "900g"), 6, "cannot be placed", STILL_SERVING)
+
+
+def test_an_undetectable_directory_creates_no_app(app):
+    (app.directory / "build.sh").unlink()
+    assert_failed(app.push("--name", "new"), 2, "no builder detects", "requirements.txt")
+    assert [each["name"] for each in app.records("app", "ls")] == ["site"]
+
+
+def test_a_directory_past_the_size_limit(app):
+    os.truncate(app.write("dump.sql", ""), (limits.SOURCE_MIB_MAX << 20) + 1)
+    assert_failed(app.push(), 2, "dump.sql", ".cfignore")
+
+
+def test_a_missing_secret_and_a_taken_route_are_reported_before_the_build(app, other):
+    missing, taken = app.push("--secret", "db/url=URL"), other.push("--route", app.host)
+    assert_failed(missing, 2, "secret db/url does not exist")
+    assert_failed(taken, 4, "belongs to the LRP site")
+    assert "compiling" not in missing.err + taken.err
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+def test_an_interruption_cancels_the_build(app, number):
+    app.set_version("two", before=GATE)
+    with app.pushing() as push:
+        push.await_output(AT_GATE)
+        push.process.send_signal(number)
+        assert STILL_SERVING in push.await_exit(128 + number)
+    assert app.running_tasks() == []
+
+
+def test_an_interrupted_release_command_finishes_before_the_next_push(app):
+    app.write("Procfile", f"release: {GATE}")
+    with app.pushing() as push:
+        push.await_output(AT_GATE)
+        push.process.send_signal(signal.SIGINT)
+        assert "the release command continues" in push.await_exit(130)
+    app.set_version("three", before="exit 3")
+    with app.pushing() as push:
+        push.await_output("is still running")
+        app.open_gate()
+        assert "exit status 3" in push.await_exit(1)
+
+
+def test_an_interrupted_rollout_is_undone(app):
+    [before] = app.records("lrp", "ps", "site")
+    app.write("Procfile", "web: sleep 1000")
+    with app.pushing() as push:
+        until("a new instance", lambda: len(app.records("lrp", "ps", "site")) == 2, WAIT_S)
+        push.process.send_signal(signal.SIGINT)
+        assert STILL_SERVING in push.await_exit(130)
+    serving = [each for each in app.records("lrp", "ps", "site") if each["routable"]]
+    assert [each["instance_guid"] for each in serving] == [before["instance_guid"]]
+    assert app.release_states()[-1] == "FAILED"
+
+
+@pytest.mark.parametrize("step", ["build", "release command"])
+def test_a_cell_that_is_killed(app, step):
+    dev = app.cluster.dev
+    [serving] = {each["cell_id"] for each in app.records("lrp", "ps", "site") if each["routable"]}
+    [killed] = {"cell-1", "cell-2"} - {serving}
+    app.set_version("two", before=GATE if step == "build" else "true")
+    app.write("Procfile", f"release: {GATE}")
+    dev.run("cell", "cordon", serving).succeeded()
+    try:
+        with app.pushing() as push:
+            push.await_output(AT_GATE)
+            dev.run("dev", "kill", killed, "--machine").succeeded()
+            output = push.await_exit(1)
+    finally:
+        dev.run("dev", "start", killed)
+        dev.run("cell", "uncordon", serving).succeeded()
+    assert f"the {step} was running on cell {killed}, which was lost" in output
+    assert ("outcome is unknown" in output) == (step != "build")
+    assert STILL_SERVING in output
+
+
+def test_a_first_push_that_crashes_leaves_no_lrp(other):
+    other.write("Procfile", "web: echo missing setting $((6 * 7)); exit 1")
+    assert_failed(other.push(), 1, "missing setting 42", "did not start")
+    assert other.lrps() == {}
+    assert_failed(other.run("app", "env", "other", "A=1"), 4, "no push of other has succeeded")
+
+
+def test_two_pushes_run_one_after_the_other(other):
+    other.set_version("one", before=GATE)
+    with other.pushing("-e", "GREETING=!") as first:
+        first.await_output(AT_GATE)
+        other.set_version("two")
+        with other.pushing() as second:
+            second.await_output("locked by user/ann")
+            other.open_gate()
+            assert "Release 1 of other" in first.await_exit(0)
+            assert "Release 2 of other" in second.await_exit(0)
+    assert other.response() == "two!"
+
+
+def test_the_next_command_completes_the_rollout_of_a_killed_client(other):
+    other.push().succeeded()
+    other.set_version("two")
+    other.write("serve", f"#!/bin/sh\nsleep 5; {SERVE}")
+    with other.pushing():
+        until("the rollout", lambda: other.lrps()["other"]["version"] == 2, WAIT_S)
+    assert "Resuming release 2" in other.run("app", "env", "other", "GREETING=!").succeeded().err
+    assert other.response() == "two!"
+    assert other.release_states() == ["SUPERSEDED", "SUPERSEDED", "CURRENT"]
