@@ -148,6 +148,7 @@ class Client:
         else:
             request.instance_guid = of.instance_guid
             request.cell_id = of.cell_id or of.last_cell_id
+            request.former_process_guid, request.former_index = of.process_guid, of.index
         return Logs(self.connection.cluster, request, self.timeout_s)
 
     def exec(

@@ -32,6 +32,8 @@ class ReadLogsRequest(_message.Message):
     CELL_ID_FIELD_NUMBER: _builtins.int
     RESUME_FROM_FIELD_NUMBER: _builtins.int
     ATTEMPT_FIELD_NUMBER: _builtins.int
+    FORMER_PROCESS_GUID_FIELD_NUMBER: _builtins.int
+    FORMER_INDEX_FIELD_NUMBER: _builtins.int
     task_guid: _builtins.str
     instance_guid: _builtins.str
     follow: _builtins.bool
@@ -44,6 +46,9 @@ class ReadLogsRequest(_message.Message):
     """The `place` of an earlier reply, to resume after it. tail_lines is then ignored"""
     attempt: _builtins.int
     """The task's attempt, set by the member. 0: its latest attempt on the cell"""
+    former_process_guid: _builtins.str
+    """The LRP and index that the instance had. If its row no longer exists, their story determines its domain."""
+    former_index: _builtins.int
     @_builtins.property
     def streams(self) -> _containers.RepeatedScalarFieldContainer[Global___LogChunk.Stream.ValueType]:
         """Empty: STDOUT and STDERR"""
@@ -59,10 +64,12 @@ class ReadLogsRequest(_message.Message):
         cell_id: _builtins.str = ...,
         resume_from: _builtins.str = ...,
         attempt: _builtins.int = ...,
+        former_process_guid: _builtins.str = ...,
+        former_index: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["instance_guid", b"instance_guid", "of", b"of", "task_guid", b"task_guid"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempt", b"attempt", "cell_id", b"cell_id", "follow", b"follow", "instance_guid", b"instance_guid", "of", b"of", "resume_from", b"resume_from", "streams", b"streams", "tail_lines", b"tail_lines", "task_guid", b"task_guid"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempt", b"attempt", "cell_id", b"cell_id", "follow", b"follow", "former_index", b"former_index", "former_process_guid", b"former_process_guid", "instance_guid", b"instance_guid", "of", b"of", "resume_from", b"resume_from", "streams", b"streams", "tail_lines", b"tail_lines", "task_guid", b"task_guid"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType_of: _TypeAlias = _typing.Literal["task_guid", "instance_guid"]  # noqa: Y015
     _WhichOneofArgType_of: _TypeAlias = _typing.Literal["of", b"of"]  # noqa: Y015

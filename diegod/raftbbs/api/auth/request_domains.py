@@ -13,6 +13,8 @@ from diegod.raftbbs.core.resources.scoped_names import lrp_in, task_in
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.methods import Method, method
 from diegod.v1.lrp_pb2 import DesireLrpRequest, GetLrpRequest
+from diegod.v1.record_pb2 import ActualLrp, DesiredLrp
+from diegod.v1.stream_pb2 import ReadLogsRequest
 from diegod.v1.task_pb2 import DesireTaskRequest, GetTaskRequest
 
 
@@ -32,6 +34,9 @@ def domains_of(state: StateView, called: Method, request: Any) -> Iterator[str]:
         return
     if isinstance(request, GetTaskRequest) and request.in_domain:
         yield from _domain_of(task_in(state, request.in_domain, request.task_guid))
+        return
+    if isinstance(request, ReadLogsRequest) and (lrp := _former_lrp(state, request)):
+        yield from _domain_of(lrp)
         return
     leaves = called.outlives_record and not goes_on(request)
     described = getattr(request, "definition", None) or getattr(request, "release", None)
@@ -64,6 +69,17 @@ def subject_of(request: Any) -> Any:
 def goes_on(about: Any) -> bool:
     """Whoever began a conversation knows its id, and may hear the end of it."""
     return bool(getattr(about, "goes_on", False))
+
+
+def _former_lrp(state: StateView, request: ReadLogsRequest) -> DesiredLrp | None:
+    """Return the LRP of a replaced instance, such as a crashed one, if its story proves that."""
+    guid = request.instance_guid
+    if not guid or not request.former_process_guid or state.actual_lrp(guid) is not None:
+        return None
+    if (lrp := state.desired_lrp(request.former_process_guid)) is None:
+        return None
+    story = state.story(ActualLrp(process_guid=lrp.process_guid, index=request.former_index))
+    return lrp if any(each.instance_guid == guid for each in story) else None
 
 
 def _lrp(state: StateView, process_guid: str) -> Any:
