@@ -43,7 +43,7 @@ def test_an_app_is_pushed_changed_and_rolled_back_without_a_failed_request(app):
         assert (second["release"], app.response()) == (2, "two!")
         changed = app.run("app", "env", "site", "GREETING=?", "-o", "json").succeeded()
         assert (changed.record["image"], app.response()) == (second["image"], "two?")
-        restored = app.run("app", "rollback", "site", "--to", "1").succeeded()
+        restored = app.run("app", "rollback", "site", "--to", "v1").succeeded()
         assert app.response() == "one"
     assert set(responses) == {"one", "two!", "two?"}
     assert "compiling" not in changed.err + restored.err

@@ -71,7 +71,7 @@ def test_a_failing_release_command(app):
 
 def test_a_crashing_web_process_is_undone_with_the_other_processes(app):
     app.write("Procfile", "web: echo error in line $((6 * 7)); exit 1\nworker: sleep 1000")
-    assert_failed(app.push("-n", "2"), 1, "error in line 42", "did not start", STILL_SERVING)
+    assert_failed(app.push("-n", "2"), 1, "| error in line 42", "did not start", STILL_SERVING)
     assert app.lrps()["site"]["instances"] == 1
 
 
@@ -155,7 +155,7 @@ def test_a_cell_that_is_killed(app, step):
 
 def test_a_first_push_that_crashes_leaves_no_lrp(other):
     other.write("Procfile", "web: echo missing setting $((6 * 7)); exit 1")
-    assert_failed(other.push(), 1, "missing setting 42", "did not start")
+    assert_failed(other.push(), 1, "other/0 | missing setting 42", "did not start")
     assert other.lrps() == {}
     assert_failed(other.run("app", "env", "other", "A=1"), 4, "no push of other has succeeded")
 

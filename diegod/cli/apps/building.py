@@ -20,6 +20,8 @@ from diegod.v1.app_pb2 import AppConfig
 from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.v1.record_pb2 import Task
 
+_COPY_TIMEOUT_S = 120.0
+_COPY_NOTE_S = 2.0
 _HINTS = {
     Task.OUT_OF_MEMORY: ". Raise the limit with --build-memory",
     Task.TIMED_OUT: ". Raise the limit with --build-timeout",
@@ -52,6 +54,19 @@ async def build_app(
         raise CliError(str(error), USAGE) from None
     except PackingError as error:
         raise CliError(str(error)) from None
+
+
+async def wait_for_second_copy(app: LockedApp, image: str) -> None:
+    """The cells copy an image during its rollout. The release serves, so a failure is a warning."""
+    loop = asyncio.get_running_loop()
+    note = loop.call_later(_COPY_NOTE_S, app.step, "Copying the image to a second cell")
+    try:
+        async with asyncio.timeout(_COPY_TIMEOUT_S):
+            await app.client.imported_images.wait_for_copies(image)
+    except (TimeoutError, DomainError):
+        app.detail("warning: only one cell stores the image so far. The copy continues")
+    finally:
+        note.cancel()
 
 
 async def _build_dockerfile(
@@ -95,7 +110,8 @@ async def _upload(app: LockedApp, source: SourceTree) -> str:
             sent_bytes = sent
             meter.show(f"       {amount(sent)} of {amount(total)}")
 
-        await app.client.imported_images.add_layer(layer, app.cause, show)
+        previous = app.lock.app.source_layer
+        await app.client.imported_images.add_layer(layer, app.cause, show, previous=previous)
     if not sent_bytes:
         app.detail("The cluster already has them")
     elif sent_bytes < source.size:

@@ -13,10 +13,10 @@ from diegod.cli.apps.deployment.locking import locked_app
 from diegod.cli.apps.deployment.releasing import Deployment, copy_of
 from diegod.cli.apps.deployment.result import print_result
 from diegod.cli.apps.group import app
+from diegod.cli.apps.lookup import find_app
 from diegod.cli.apps.naming import app_name
 from diegod.cli.definition.flags import environment
 from diegod.cli.definition.secret_flags import secret_reference
-from diegod.cli.record.workloads import caller_domain
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.render import Column, RecordView, print_rows
 from diegod.cli.terminal.session import Session
@@ -92,7 +92,7 @@ async def env(
             async with locked_app(session, client, name, "app env") as locked:
                 await _change(locked, given, unset or (), not no_release_command)
             return
-        config = (await client.apps.get(name, domain=caller_domain(client))).current_release.config
+        config = (await find_app(client, name)).current_release.config
     print_rows(session, _VIEW, [*_variables(config, "app"), *_variables(config.build, "build")])
 
 

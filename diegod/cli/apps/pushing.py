@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from diegod.cli.apps.building import build_app
+from diegod.cli.apps.building import build_app, wait_for_second_copy
 from diegod.cli.apps.deployment.locked_app import LockedApp
 from diegod.cli.apps.deployment.locking import locked_app
 from diegod.cli.apps.deployment.releasing import Deployment
@@ -48,6 +48,8 @@ async def push_app(
         _describe(app, target, prepared)
         await _build_and_deploy(app, target, prepared, options)
         await _set_expiry(app, options)
+        if prepared.source is not None:
+            await wait_for_second_copy(app, app.require_release().image)
         await print_result(app)
 
 

@@ -1,5 +1,6 @@
 """`diegod app rollback`: restores the image and the configuration of an earlier release."""
 
+import re
 from collections.abc import Sequence
 from typing import Annotated
 
@@ -11,7 +12,7 @@ from diegod.cli.apps.deployment.releasing import Deployment, copy_of
 from diegod.cli.apps.deployment.result import print_result
 from diegod.cli.apps.group import AppArgument, app
 from diegod.cli.apps.naming import app_name
-from diegod.cli.terminal.errors import NOT_FOUND, REFUSED, CliError
+from diegod.cli.terminal.errors import NOT_FOUND, REFUSED, USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.specs.apps.config import changed_variables, retain_instances
@@ -23,14 +24,13 @@ async def rollback(
     session: Session,
     name: AppArgument = "",
     to: Annotated[
-        int | None,
+        str,
         typer.Option(
             "--to",
             metavar="RELEASE",
-            min=1,
-            help="Number of the release to restore (default: the one that served last).",
+            help="Release to restore, such as 12 or v12 (default: the one that served last).",
         ),
-    ] = None,
+    ] = "",
 ) -> None:
     """Restore an earlier release, without a build.
 
@@ -45,13 +45,15 @@ async def rollback(
         diegod app releases shop
         diegod app rollback shop --to 12
     """
-    name = app_name(name)
+    if to and not re.fullmatch("v?[0-9]{1,9}", to):
+        raise CliError(f'--to: "{to}" is not the number of a release, such as 12', USAGE)
+    name, number = app_name(name), int(to.lstrip("v")) if to else None
     async with (
         session.client() as client,
         locked_app(session, client, name, "app rollback") as locked,
     ):
         current = locked.require_release()
-        target = _target(locked, await client.apps.releases(name, domain=locked.domain), to)
+        target = _target(locked, await client.apps.releases(name, domain=locked.domain), number)
         release = copy_of(target, f"rollback to {target.number}")
         release.rollback_of = target.number
         retain_instances(release.config, current.config)

@@ -12,16 +12,16 @@ from diegod.cli.apps.deployment.locking import locked_app
 from diegod.cli.apps.deployment.releasing import Deployment, copy_of
 from diegod.cli.apps.deployment.rollout import store_lrp
 from diegod.cli.apps.group import app
+from diegod.cli.apps.lookup import find_app, find_process
 from diegod.cli.apps.naming import app_name
 from diegod.cli.definition.autoscale_flags import AutoscaleFlags
 from diegod.cli.definition.flags import admitted, memory_of
 from diegod.cli.lrp.store import watched
-from diegod.cli.terminal.errors import NOT_FOUND, USAGE, CliError
+from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.models.lifecycle.autoscaling import policy_text
 from diegod.models.network.workload_names import name_of
-from diegod.specs.apps.definitions import lrp_name
 from diegod.specs.apps.procfile import WEB
 from diegod.v1.app_pb2 import AppConfig
 from diegod.v1.record_pb2 import DesiredLrp
@@ -100,15 +100,10 @@ def _split(words: list[str], process: str) -> tuple[str, dict[str, int]]:
 
 
 async def _lrps(locked: LockedApp, types: Collection[str]) -> dict[str, DesiredLrp]:
-    """Return the app's LRPs by process type. Raises CliError if one of `types` has none."""
-    lrps, processes = await locked.lrps(), locked.require_release().config.processes
-    names = {each.type: lrp_name(locked.name, each.type) for each in processes}
-    found = {each: lrps[name] for each, name in names.items() if name in lrps}
-    for each in types:
-        if each not in found:
-            known = ", ".join(found) or "none"
-            raise CliError(f"{locked.name} has no process type {each}. It has: {known}", NOT_FOUND)
-    return found
+    """Return the LRPs of these process types, with their definitions. Raises CliError."""
+    found = await find_app(locked.client, locked.name)
+    guids = {each: find_process(found, each).process_guid for each in types}
+    return {each: (await locked.client.lrps.get(guids[each])).desired_lrp for each in types}
 
 
 async def _set_memory(locked: LockedApp, types: Collection[str], memory_mb: int) -> None:

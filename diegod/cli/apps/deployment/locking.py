@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from diegod.cli.apps.deployment.locked_app import LockedApp
 from diegod.cli.apps.deployment.releasing import settle_abandoned
+from diegod.cli.apps.lookup import find_app
 from diegod.cli.record.workloads import caller_domain
 from diegod.cli.terminal.errors import USAGE, CliError, one_line
 from diegod.cli.terminal.session import Session
@@ -21,6 +22,8 @@ async def locked_app(
     session: Session, client: "Client", name: str, purpose: str, *, create: bool = False
 ) -> AsyncIterator[LockedApp]:
     """Wait for the lock, and hold it. `purpose` is the command, such as "push"."""
+    if not create:
+        await find_app(client, name)  # for the hints of its error
     cause = f"diegod {purpose}"
     holders: list[str] = []
 
@@ -55,7 +58,8 @@ def _serving_release_reported(app: LockedApp) -> Iterator[None]:
     except CliError as error:
         if error.status == USAGE or not (app.current or app.is_changing):
             raise
-        raise CliError(f"{error.message}. {_serving(app)}", error.status, error.details) from error
+        message = f"{error.message.removesuffix('.')}. {_serving(app)}"
+        raise CliError(message, error.status, error.details) from error
 
 
 def _serving(app: LockedApp) -> str:

@@ -8,7 +8,10 @@ from diegod.cli.terminal.errors import FAILED, NOT_PLACED
 from diegod.cli.terminal.verdict import WaitResult
 from diegod.models.lifecycle.instance_health import has_crashed
 from diegod.models.network.workload_names import name_of
+from diegod.models.validation.field_rules import shortened
 from diegod.v1.record_pb2 import ActualLrp, Change, Rollout
+
+_REASON_CHARS_MAX = 100
 
 
 @dataclass
@@ -30,7 +33,10 @@ class ReleaseProgress(RolloutProgress):
 
     def verdict(self, now: float) -> WaitResult | None:
         rollout = self.desired.rollout
-        if self._is_rolled_back() or (rollout.state == Rollout.PAUSED and rollout.reason):
+        if self._is_rolled_back():  # a progress line has the complete reason
+            why = shortened(self._reason(), _REASON_CHARS_MAX)
+            return WaitResult(FAILED, f"{name_of(self.desired)} did not start: {why}")
+        if rollout.state == Rollout.PAUSED and rollout.reason:
             return WaitResult(FAILED, f"{name_of(self.desired)} did not start: {self._reason()}")
         result = super().verdict(now)
         if result is None or result.status != NOT_PLACED:

@@ -139,6 +139,8 @@ async def _run_release_command(app: LockedApp, release: Release, like: LrpDefini
     guid = new_task_guid(app, f"release-{release.number}")
     if (definition := release_task(release, guid=guid, like=like)) is None:
         return
+    if cell_id := app.lock.app.staging_cell_id:  # it has already unpacked the image
+        definition.placement.preferences.add(constraint=f"cell = {cell_id}")
     app.step(f"Running the release command: {release.config.release_command}")
     try:
         task = await run_task(app, definition)
