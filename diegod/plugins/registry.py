@@ -224,3 +224,6 @@ def _by_name(entries: Iterable[PluginEntry], kind: type[Record]) -> Mapping[str,
     return MappingProxyType(
         {entry.name: entry.record for entry in entries if isinstance(entry.record, kind)}
     )
+
+
+Source = PluginSource  # the former name

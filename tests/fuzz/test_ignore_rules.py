@@ -39,9 +39,7 @@ DOCKERIGNORES = ignore_files(COMMON, ("", "", "/", "./", " ", "b/../")).filter(
     lambda text: not re.search(r"(?m)(^[ /]?|\./)\*\*[^/*\s]", text)
 )
 #: Unlike Docker, buildah does not search an ignored directory for an exception with a wildcard.
-EXCEPTIONS = st.lists(
-    st.sampled_from(("!a", "!a/b", "!a/x", "!/x", "!a/b/a/x", "a/b")), max_size=3
-)
+EXCEPTIONS = st.lists(st.sampled_from(("!a", "!a/b", "!a/x", "!/x", "!a/b/a/x", "a/b")), max_size=3)
 
 
 @pytest.fixture(scope="module")

@@ -11,7 +11,7 @@ from diegod.models import limits
 from diegod.world.text_files import TextError, read_text
 
 if TYPE_CHECKING:
-    from diegod.specs.apps.manifest import Manifest
+    from diegod.specs.apps.manifest import CloudFoundryManifest
 
 _NAMES = ("manifest.yml", "manifest.yaml")
 
@@ -51,7 +51,7 @@ class ManifestFlags:
         found = (directory / name for name in _NAMES if (directory / name).is_file())
         return None if self.no_manifest else self.manifest or next(found, None)
 
-    def read(self, path: Path) -> "Manifest":
+    def read(self, path: Path) -> "CloudFoundryManifest":
         from diegod.specs.apps.manifest import read_manifest  # slow to import
 
         return read_manifest(read_app_file(path), str(path), self._variables())

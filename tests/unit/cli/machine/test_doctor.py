@@ -11,7 +11,7 @@ from diegod.contracts.backend import Finding
 from diegod.contracts.programs import OutsideProgram
 from diegod.node import plugins
 from diegod.plugins import BackendPlugin
-from diegod.plugins.registry import Source, judged, registry
+from diegod.plugins.registry import PluginSource, judged, registry
 from diegod.testing.fake_backend import FakeBackend, FakeHost
 from diegod.world import background
 from tests.unit.cli.conftest import Run
@@ -36,7 +36,7 @@ def test_doctor_names_what_is_missing_and_its_cure(
         replace(records[0], problems=lambda: [lacks, note]),
         replace(records[1], problems=lambda: [note]),
     ]
-    source = Source("acme", "1.0", "acme.py")
+    source = PluginSource("acme", "1.0", "acme.py")
     found = registry(judged(record, source, "linux") for record in records)
     monkeypatch.setattr(plugins, "load_all_plugins", lambda: found)
     monkeypatch.setattr(tools, "missing", lambda: ["umoci"])
@@ -84,7 +84,7 @@ def doctor_with(
     backend = BackendPlugin(
         "b0", 1, lambda owner, folder, settings: FakeBackend(owner, FakeHost()), programs=[acme]
     )
-    found = registry([judged(backend, Source("acme", "1.0", "acme.py"), "linux")])
+    found = registry([judged(backend, PluginSource("acme", "1.0", "acme.py"), "linux")])
     monkeypatch.setattr(plugins, "load_all_plugins", lambda: found)
     monkeypatch.setattr(background, "find_program", {name: str(directory / name)}.get)
     result = run("doctor", "-o", "json")

@@ -3,7 +3,7 @@
 from diegod.cli.machine import upgrade_findings as findings
 from diegod.cli.machine.upgrade_findings import NEXT, NOTE, OK, REFUSES, Known, Own, UpgradeFinding
 from diegod.models.errors import Problem
-from diegod.plugins.registry import PluginEntry, PluginState, Source
+from diegod.plugins.registry import PluginEntry, PluginSource, PluginState
 from diegod.v1.cluster_pb2 import BbsMember, GetBbsStatusReply, GetVersionReply
 
 OWN = Own("0.3.0", store_formats=range(2, 4), cluster_format=4)
@@ -50,7 +50,7 @@ def test_the_leader_is_the_last_member_and_cells_come_after() -> None:
 
 def test_a_plugin_hinders_where_it_is_used() -> None:
     refused = PluginEntry(
-        "backend", "jail", Source("diegod-jail", "1", ""), PluginState.REFUSED, "made for 0"
+        "backend", "jail", PluginSource("diegod-jail", "1", ""), PluginState.REFUSED, "made for 0"
     )
     for used, state in ((["jail"], REFUSES), (["runc"], NOTE)):
         [found] = findings.of_plugins([refused], used)

@@ -38,7 +38,7 @@ def test_only_web_gets_a_port_a_check_and_a_route():
     assert web.check_definition.checks[0].tcp_check.port == 8080
     assert hosts(web) == [INGRESS.default_hostname]
     assert worker.process_guid == "shop-worker"
-    assert not (worker.ports or worker.environment_variables or hosts(worker))
+    assert not any((worker.ports, worker.environment_variables, hosts(worker)))
 
 
 @pytest.mark.parametrize(
