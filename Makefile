@@ -168,6 +168,7 @@ test-windows: machine
 	@$(call tests,-n 0 tests/windows)
 
 test-windows: export DIEGOD_TEST_WINDOWS = 1
+test-windows: export DIEGOD_TEST_PUSH = 1
 
 test-packages: machine
 	@$(call tests,-n 0 tests/packages)

@@ -14,6 +14,8 @@ from tests.windows.wine import STANDIN, python, windows, windows_path
 
 if "DIEGOD_TEST_WINDOWS" not in os.environ:
     collect_ignore_glob = ["test_*.py"]
+elif "DIEGOD_TEST_PUSH" not in os.environ:  # its base images take too long to build in `.ci/run`
+    collect_ignore = ["test_client.py"]
 
 _READY_S = 60.0
 
