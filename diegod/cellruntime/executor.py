@@ -404,8 +404,9 @@ class Executor:
         if image is None:
             return spec
         if not spec.argv:
+            how = "CMD or a Procfile" if work.definition.app else "-- COMMAND"
             raise ProgramNotFound(
-                f"{work.definition.rootfs} has no default command: specify one (-- COMMAND)"
+                f"{work.definition.rootfs} has no default command: specify one ({how})"
             )
         return replace(spec, rootfs=f"dir:{image.root}", rootfs_base=image.base_root)
 
