@@ -11,7 +11,7 @@ INGRESS = GetIngressReply(
     routers=[{"domain": "example.com", "http_port": 8880, "https_port": 443}],
     certificates=[
         {"hostnames": ["*.example.com"], "state": "VALID"},
-        {"hostnames": ["old.test"], "state": "EXPIRED"},
+        {"hostnames": ["example.com"], "state": "EXPIRED"},
     ],
 )
 
@@ -30,8 +30,10 @@ def test_the_default_host_name(app, domain, is_taken, hostname):
 
 
 def test_a_url_uses_https_only_with_a_valid_certificate():
-    routes = Routes(http=[{"hostname": "a.example.com", "path": "/v1"}, {"hostname": "old.test"}])
-    assert route_urls(routes, INGRESS) == ["https://a.example.com/v1", "http://old.test:8880"]
+    routes = Routes(
+        http=[{"hostname": "a.example.com", "path": "/v1"}, {"hostname": "example.com"}]
+    )
+    assert route_urls(routes, INGRESS) == ["https://a.example.com/v1", "http://example.com:8880"]
 
 
 def test_without_a_router_the_url_is_that_of_a_ready_instance():
