@@ -44,7 +44,7 @@ _OURS: dict[str, dict[str, str]] = {
     },
     "LrpDefinition": {
         **_WORK,
-        **dict.fromkeys(["id", "guid", "app"], "process_guid"),
+        **dict.fromkeys(["id", "guid"], "process_guid"),
         **dict.fromkeys(["replicas", "count", "scale"], "instances"),
         "port": "ports: [{container_port: PORT}]",
         "expose": "ports: [{container_port: PORT}]",

@@ -9,7 +9,7 @@ from diegod.v1 import definition_pb2
 
 OF_COMPOSE = """\
 kind: lrp
-app: web
+id: web
 image: busybox
 replicas: 3
 command: [httpd, -f]
@@ -24,7 +24,7 @@ def problems(text: str) -> list[str]:
 
 def test_each_name_has_ours_beside_it_and_is_not_missing_too() -> None:
     assert problems(OF_COMPOSE) == [
-        "web.yaml:2 app: unknown field; did you mean process_guid?",
+        "web.yaml:2 id: unknown field; did you mean process_guid?",
         "web.yaml:3 image: unknown field; did you mean rootfs: docker://IMAGE?",
         "web.yaml:4 replicas: unknown field; did you mean instances?",
         "web.yaml:5 command: unknown field; "
