@@ -101,7 +101,6 @@ def test_a_first_push_waits_for_its_certificate_and_redirects_to_https(app, tmp_
         until("the router is ready", edge.is_ready)
         done = app.push("--route", "secure.example.com").succeeded()
         assert done.out == f"https://secure.example.com:{https_port}\n", done.shown
-        assert served_certificate(https_port, "secure.example.com", ca.client_context())
 
         def redirects():
             with closing(HTTPConnection("127.0.0.1", http_port, timeout=30)) as connection:
@@ -109,3 +108,4 @@ def test_a_first_push_waits_for_its_certificate_and_redirects_to_https(app, tmp_
                 return connection.getresponse().status == 301
 
         until("HTTP is redirected", redirects)
+        assert served_certificate(https_port, "secure.example.com", ca.client_context())

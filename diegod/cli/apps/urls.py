@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from diegod.cli.record.workloads import or_none
-from diegod.models.network.certificate_states import is_covered
+from diegod.models.network.certificate_states import is_covered, is_public
 from diegod.models.network.services import names
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.specs.apps.web_routes import AppIngress
@@ -48,6 +48,14 @@ def certificates_of(ingress: GetIngressReply, hostname: str) -> list[IngressCert
 
 def has_certificate(ingress: GetIngressReply, hostname: str) -> bool:
     return any(each.state in _SERVED for each in certificates_of(ingress, hostname))
+
+
+def expects_certificate(ingress: GetIngressReply, hostname: str) -> bool:
+    """Whether its first certificate is being ordered. Routers report an order after a delay."""
+    if states := {each.state for each in certificates_of(ingress, hostname)}:
+        return IngressCertificate.PENDING in states and states.isdisjoint(_SERVED)
+    has_acme = any(each.acme_server and each.is_reporting for each in ingress.routers)
+    return has_acme and is_public(hostname) and not hostname.startswith("*")
 
 
 def route_urls(routes: Routes, ingress: GetIngressReply) -> list[str]:

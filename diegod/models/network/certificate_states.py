@@ -1,10 +1,12 @@
 """Decides the state of an HTTPS certificate, and which certificates serve a host name. Pure."""
 
 from collections.abc import Collection, Iterable
+from ipaddress import ip_address
 
 from diegod.models.timestamps import seconds
 from diegod.v1.ingress_pb2 import IngressCertificate
 
+_PRIVATE_SUFFIXES = ("localhost", "internal", "local")
 _ALARM_BEFORE_S_MAX = 30 * 86_400.0
 #: The states in which clients reject a served certificate, or soon will.
 ALARMING = (
@@ -37,6 +39,16 @@ def certificate_state(
 def wildcard_for(hostname: str) -> str:
     """Return the wildcard name that covers a host name. A wildcard covers only one label."""
     return f"*.{hostname.partition('.')[2]}"
+
+
+def is_public(hostname: str) -> bool:
+    """Whether a CA may issue a certificate for this name or wildcard."""
+    try:
+        ip_address(hostname)
+    except ValueError:
+        _, dot, last = hostname.removeprefix("*.").rpartition(".")
+        return bool(dot) and last not in _PRIVATE_SUFFIXES
+    return False
 
 
 def is_covered(hostname: str, names: Collection[str]) -> bool:

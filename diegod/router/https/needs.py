@@ -2,15 +2,13 @@
 
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace
-from ipaddress import ip_address
 
 from diegod.internal.v1.ring_pb2 import Service
-from diegod.models.network.certificate_states import is_covered
+from diegod.models.network.certificate_states import is_covered, is_public
 from diegod.models.network.services import automatic_names
 from diegod.security.https_certificates import CertificateFacts
 from diegod.v1.definition_pb2 import HttpRoute
 
-_PRIVATE_SUFFIXES = ("localhost", "internal", "local")
 #: ACME takes over from a file that is about to expire, early enough for a few attempts.
 _TAKEOVER_S_MAX = 86_400.0
 
@@ -51,13 +49,3 @@ def for_acme(names: HostNames, files: Iterable[CertificateFacts], now: float) ->
         return frozenset(n for n in hostnames if is_public(n) and not is_covered(n, covered))
 
     return replace(names, routed=remaining(names.routed), automatic=remaining(names.automatic))
-
-
-def is_public(hostname: str) -> bool:
-    """Whether a CA may issue a certificate for this name or wildcard."""
-    try:
-        ip_address(hostname)
-    except ValueError:
-        _, dot, last = hostname.removeprefix("*.").rpartition(".")
-        return bool(dot) and last not in _PRIVATE_SUFFIXES
-    return False

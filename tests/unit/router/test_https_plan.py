@@ -6,8 +6,9 @@ from math import inf
 import pytest
 
 from diegod.internal.v1.ring_pb2 import Service, SharedCertificate
+from diegod.models.network.certificate_states import is_public
 from diegod.models.validation.secret_rules import secret_name
-from diegod.router.https.needs import HostNames, for_acme, host_names, is_public
+from diegod.router.https.needs import HostNames, for_acme, host_names
 from diegod.router.https.plan import WEEK_S, AcmePolicy, plan_orders, retry_delay_s
 from diegod.router.https.stored import order_for, stored_order
 from diegod.security.https_certificates import facts_of

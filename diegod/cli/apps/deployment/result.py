@@ -5,13 +5,20 @@ from copy import deepcopy
 
 from diegod.cli.apps.deployment.locked_app import LockedApp
 from diegod.cli.apps.deployment.rollout import store_lrp
-from diegod.cli.apps.urls import certificates_of, has_certificate, instance_urls, route_urls
+from diegod.cli.apps.urls import (
+    certificates_of,
+    expects_certificate,
+    has_certificate,
+    instance_urls,
+    route_urls,
+)
 from diegod.cli.terminal.render import print_json, print_yaml
 from diegod.cli.terminal.session import Output
 from diegod.specs.apps.definitions import lrp_name
 from diegod.specs.apps.procfile import WEB
 from diegod.specs.apps.web_routes import redirect_to_https
 from diegod.specs.json_form import json_form
+from diegod.v1.definition_pb2 import HttpRoute
 from diegod.v1.ingress_pb2 import GetIngressReply, IngressCertificate
 from diegod.v1.record_pb2 import DesiredLrp
 
@@ -46,7 +53,8 @@ async def print_result(app: LockedApp) -> None:
 
 
 async def _urls(app: LockedApp, web: DesiredLrp) -> list[str]:
-    ingress = await _after_certificate_orders(app, [each.hostname for each in web.routes.http])
+    hostnames = [each.hostname for each in web.routes.http if each.protocol != HttpRoute.TLS]
+    ingress = await _after_certificate_orders(app, hostnames)
     has_router = bool(ingress.routers or ingress.earlier_router_ids or ingress.is_partial)
     if has_router and (web.routes.http or web.routes.tcp):
         await _redirect(app, web.process_guid, ingress)
@@ -88,7 +96,7 @@ def _unusable(ingress: GetIngressReply, hostnames: list[str]) -> list[IngressCer
 
 
 def _is_ordering(ingress: GetIngressReply, hostnames: list[str]) -> bool:
-    return any(each.state == IngressCertificate.PENDING for each in _unusable(ingress, hostnames))
+    return any(expects_certificate(ingress, each) for each in hostnames)
 
 
 async def _redirect(app: LockedApp, guid: str, ingress: GetIngressReply) -> None:

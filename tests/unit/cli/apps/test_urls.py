@@ -2,7 +2,7 @@
 
 import pytest
 
-from diegod.cli.apps.urls import default_hostname, instance_urls, route_urls
+from diegod.cli.apps.urls import default_hostname, expects_certificate, instance_urls, route_urls
 from diegod.v1.definition_pb2 import Routes
 from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.record_pb2 import ActualLrp
@@ -34,6 +34,19 @@ def test_a_url_uses_https_only_with_a_valid_certificate():
         http=[{"hostname": "a.example.com", "path": "/v1"}, {"hostname": "example.com"}]
     )
     assert route_urls(routes, INGRESS) == ["https://a.example.com/v1", "http://example.com:8880"]
+
+
+@pytest.mark.parametrize(
+    ("state", "is_expected"), [(None, True), ("PENDING", True), ("FAILED", False), ("VALID", False)]
+)
+def test_a_certificate_is_expected_before_the_router_reports_its_order(state, is_expected):
+    ingress = GetIngressReply(
+        routers=[{"acme_server": "ca.example.com", "is_reporting": True}],
+        certificates=[{"hostnames": ["example.com"], "state": state}] if state else [],
+    )
+    assert expects_certificate(ingress, "example.com") == is_expected
+    assert not expects_certificate(ingress, "shop.localhost")
+    assert not expects_certificate(GetIngressReply(), "example.com")
 
 
 def test_without_a_router_the_url_is_that_of_a_ready_instance():
