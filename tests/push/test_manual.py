@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.images import packing
 from tests.push import base_images
 from tests.repo.console import blocks, matches
 
@@ -33,6 +34,15 @@ def upload():
 """
 
 
+def postgres_with_initdb(directory: Path) -> str:
+    """Return an image that creates its database when it starts, as the official one does."""
+    image = f"{directory}/postgres:17"
+    packing.run("skopeo", "copy", "-q", base_images.image_source("postgres:15"), f"oci:{image}")
+    command = packing.flags("cmd", ["gosu", "postgres", "sh", "-ec", "initdb; exec postgres"])
+    packing.run("umoci", "config", "--image", image, *command)
+    return f"oci:{image}"
+
+
 def shell_example(page: str, heading: str) -> str:
     section = (ROOT / "docs/howto" / page).read_text().partition(f"## {heading}\n")[2]
     return re.search(r"```sh\n(.*?)```", section, re.DOTALL)[1]
@@ -48,10 +58,10 @@ def test_the_first_push(cluster, page, tmp_path, request):
     assert cluster.request("hello").body.strip() in (b"Hello", b"<h1>Hello</h1>")
 
 
-def test_an_app_with_a_database_and_a_volume(cluster, request):
+def test_an_app_with_a_database_and_a_volume(cluster, request, tmp_path):
     request.addfinalizer(lambda: cluster.dev.run("lrp", "rm", "db", "-d", "shop"))
     request.addfinalizer(lambda: cluster.dev.run("app", "rm", "shop", "-d", "shop"))
-    cluster.mirror.push(base_images.image_source("postgres:15"), "library/postgres:17")
+    cluster.mirror.push(postgres_with_initdb(tmp_path), "library/postgres:17")
     files = {"app.py": SHOP, "requirements.txt": "flask\ngunicorn\n", "production.env": "A=1\n"}
     directory = cluster.write("shop", files)
 
