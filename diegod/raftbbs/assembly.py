@@ -23,6 +23,7 @@ from diegod.raftbbs.api.cluster.ingress import IngressService
 from diegod.raftbbs.api.cluster.machines import MachineService
 from diegod.raftbbs.api.cluster.members import MemberService
 from diegod.raftbbs.api.cluster.network_status import NetworkStatusService
+from diegod.raftbbs.api.cluster.node_alarms import NodeAlarmService
 from diegod.raftbbs.api.cluster.service import ClusterService
 from diegod.raftbbs.api.cluster.settings import SettingService
 from diegod.raftbbs.api.internal.certificates import CertificateService
@@ -202,6 +203,7 @@ def assemble(
             **handlers(member, dialer, links.up, leases.ttl_s, clock.wall, earlier_routers),
             **MachineService(MemberHandle(member), clock.wall, links.up).handlers(),
             **NetworkNodeService(MemberHandle(member), container_ranges).handlers(),
+            **NodeAlarmService(MemberHandle(member), clock.monotonic).handlers(),
             **traffic.handlers(),
             **ingress.handlers(),
             **LoadService(MemberHandle(member), dialer, traffic, ingress).handlers(),

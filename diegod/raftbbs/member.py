@@ -83,6 +83,8 @@ class Member:
         self._limits = limits or LoadLimits()
         self._queued_bytes = 0
         self.noted_alarms: dict[str, str] = {}
+        #: Each returns its current alarms, with their fixes. They must not block.
+        self.alarm_sources: list[Callable[[], Sequence[Alarm]]] = []
         """What else an operator should know, one sentence each, by its kind: "backup", or
         "certificate of cell/c1"."""
         self.write_durations = Durations()
@@ -145,7 +147,7 @@ class Member:
     @property
     def alarms(self) -> list[str]:
         """What an operator should know of this member: one sentence each."""
-        return [each.what for each in self.own_alarms]
+        return [each.what for each in self.own_alarms if not each.is_host_fault]
 
     @property
     def own_alarms(self) -> list[Alarm]:
@@ -164,7 +166,7 @@ class Member:
                 f"workloads until {needed_mb} MB are free"
             )
             noted.insert(0, Alarm(kind="disk", what=what))
-        return noted
+        return [*noted, *(alarm for source in self.alarm_sources for alarm in source())]
 
     def counters(self) -> Counters:
         with self.environment.begin_read() as transaction:

@@ -628,6 +628,10 @@ _ROWS: Iterable[Method] = (
         ROUTERS | {"cell"}, 5.0, repeatable=True, leader_only=True,
     ),
     Method(
+        f"{_RING}/ReportAlarms", ring_pb2.ReportAlarmsRequest, ring_pb2.ReportAlarmsReply,
+        ROUTERS | {"cell"}, 5.0, repeatable=True, leader_only=True,
+    ),
+    Method(
         f"{_RING}/ReportPeers", ring_pb2.ReportPeersRequest, ring_pb2.ReportPeersReply,
         frozenset({"cell"}), 5.0, repeatable=True, leader_only=True,
     ),

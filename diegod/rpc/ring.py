@@ -27,6 +27,7 @@ from diegod.internal.v1.ring_pb2 import (
     ReadSecretsRequest,
     RenewReply,
     RenewRequest,
+    ReportAlarmsRequest,
     ReportPeersRequest,
     ReportRouterReply,
     ReportRouterRequest,
@@ -40,6 +41,7 @@ from diegod.internal.v1.ring_pb2 import (
 from diegod.models.definitions.features import CLUSTER_NETWORK, ROUTER_FEATURES
 from diegod.models.errors import DomainError, Reason
 from diegod.rpc.client import ClusterClient
+from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.event_pb2 import WatchReply, WatchRequest
 from diegod.v1.record_pb2 import NetworkNode, PeerProblem
 
@@ -55,6 +57,7 @@ _READ_ROUTE_USERS = "diegod.internal.v1.RingService/ReadRouteUsers"
 _JOIN_NETWORK = "diegod.internal.v1.RingService/JoinNetwork"
 _READ_MESH = "diegod.internal.v1.RingService/ReadMesh"
 _KEEP_MESH_NODE = "diegod.internal.v1.RingService/KeepMeshNode"
+_REPORT_ALARMS = "diegod.internal.v1.RingService/ReportAlarms"
 _REPORT_PEERS = "diegod.internal.v1.RingService/ReportPeers"
 _REPORT_TRAFFIC = "diegod.internal.v1.RingService/ReportTraffic"
 _REPORT_TRAFFIC_0_2 = "diegod.internal.v1.RingService/TellTraffic"
@@ -175,6 +178,14 @@ class RingClient:
         """
         try:
             await self._client.call(_REPORT_PEERS, ReportPeersRequest(problems=problems))
+        except DomainError as error:
+            if error.reason is not Reason.UNIMPLEMENTED:
+                raise
+
+    async def report_alarms(self, alarms: Sequence[Alarm]) -> None:
+        """Send all of this node's current alarms. Does nothing under a leader of release 0.2."""
+        try:
+            await self._client.call(_REPORT_ALARMS, ReportAlarmsRequest(alarms=alarms))
         except DomainError as error:
             if error.reason is not Reason.UNIMPLEMENTED:
                 raise

@@ -209,22 +209,42 @@ class Alarm(_message.Message):
     KIND_FIELD_NUMBER: _builtins.int
     ABOUT_FIELD_NUMBER: _builtins.int
     WHAT_FIELD_NUMBER: _builtins.int
+    FIX_FIELD_NUMBER: _builtins.int
+    COMMAND_FIELD_NUMBER: _builtins.int
+    NODE_ID_FIELD_NUMBER: _builtins.int
+    IS_WARNING_FIELD_NUMBER: _builtins.int
+    IS_HOST_FAULT_FIELD_NUMBER: _builtins.int
     kind: _builtins.str
-    """backup, certificate, clock, disk, isolation, log, store"""
+    """Such as backup, certificate, clock, disk, firewall, isolation, log or store"""
     about: _builtins.str
     """The subject of the alarm. Empty: this member"""
     what: _builtins.str
     """The description for users"""
+    fix: _builtins.str
+    """What the operator must do, in words"""
+    command: _builtins.str
+    """A shell command that fixes it"""
+    node_id: _builtins.str
+    """The machine on which to run `command` as root. Empty: any client"""
+    is_warning: _builtins.bool
+    """Everything still works, so the cluster counts as healthy"""
+    is_host_fault: _builtins.bool
+    """It is about a cell or a router, and not about the BBS"""
     def __init__(
         self,
         *,
         kind: _builtins.str = ...,
         about: _builtins.str = ...,
         what: _builtins.str = ...,
+        fix: _builtins.str = ...,
+        command: _builtins.str = ...,
+        node_id: _builtins.str = ...,
+        is_warning: _builtins.bool = ...,
+        is_host_fault: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["about", b"about", "kind", b"kind", "what", b"what"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["about", b"about", "command", b"command", "fix", b"fix", "is_host_fault", b"is_host_fault", "is_warning", b"is_warning", "kind", b"kind", "node_id", b"node_id", "what", b"what"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -6,6 +6,7 @@ The requests that brains and cells send to the BBS. Not for clients: they may ch
 from collections import abc as _abc
 from diegod.internal.v1 import command_pb2 as _command_pb2
 from diegod.v1 import access_log_pb2 as _access_log_pb2
+from diegod.v1 import cluster_pb2 as _cluster_pb2
 from diegod.v1 import definition_pb2 as _definition_pb2
 from diegod.v1 import ingress_pb2 as _ingress_pb2
 from diegod.v1 import record_pb2 as _record_pb2
@@ -205,6 +206,41 @@ class ReportPeersReply(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___ReportPeersReply: _TypeAlias = ReportPeersReply  # noqa: Y015
+
+@_typing.final
+class ReportAlarmsRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ALARMS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def alarms(self) -> _containers.RepeatedCompositeFieldContainer[_cluster_pb2.Alarm]: ...
+    def __init__(
+        self,
+        *,
+        alarms: _abc.Iterable[_cluster_pb2.Alarm] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["alarms", b"alarms"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ReportAlarmsRequest: _TypeAlias = ReportAlarmsRequest  # noqa: Y015
+
+@_typing.final
+class ReportAlarmsReply(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    def __init__(
+        self,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ReportAlarmsReply: _TypeAlias = ReportAlarmsReply  # noqa: Y015
 
 @_typing.final
 class SetIsolationDefaultReply(_message.Message):

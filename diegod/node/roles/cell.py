@@ -58,6 +58,7 @@ from diegod.process.statuses import NOT_CURABLE, StartError
 from diegod.router.service import Router
 from diegod.rpc.client import ClusterClient
 from diegod.rpc.methods import served_by
+from diegod.rpc.node_alarms import NodeAlarms
 from diegod.rpc.revocation import CallerRules
 from diegod.rpc.ring import RingClient
 from diegod.rpc.server import PortInUse, Server
@@ -119,6 +120,7 @@ async def _serve(
     endpoints = known_endpoints(settings.cluster.endpoints, data)
     client = ClusterClient(dialer, endpoints, clock, ids)
     bbs = RingClient(client)
+    alarms = NodeAlarms(bbs)
     host_ports = range(settings.cell.host_ports.first, settings.cell.host_ports.last + 1)
     cell_id, kept = settings.node.id, open_kept_images(data)
     kept_by_bbs = KeptByBbs(client, bbs, lambda: agent.status().incarnation)
@@ -206,12 +208,13 @@ async def _serve(
         uploads = make_uploads(settings, data, agent, bbs)
         kept_on = (copies.keep, volume_copies.keep, uploads.keep, room.keep_watching, traffic.keep)
         keeping = asyncio.create_task(_keep_services(agent, (*kept_on, builds.keep_cleaning)))
+        reporting = asyncio.create_task(alarms.keep_reporting())
         encrypting = asyncio.create_task(mesh.keep()) if mesh is not None else None
         in_touch = keep_in_touch(who.source, client, clock, ids, data, caller_rules)
         try:
             async with (
                 kept_in_touch(in_touch),
-                router_beside(settings, bbs, clock, ids, mesh) as router,
+                router_beside(settings, bbs, clock, ids, mesh, alarms) as router,
             ):
                 await run_until_cancelled(agent, is_shutting_down)
         finally:
@@ -219,6 +222,7 @@ async def _serve(
                 encrypting.cancel()
             announcing.cancel()
             keeping.cancel()
+            reporting.cancel()
     finally:
         await inside.close()
         await asyncio.gather(server.stop(0.5), bbs.close())

@@ -31,6 +31,7 @@ from diegod.router.registration import keep_registered
 from diegod.router.reporting import keep_reporting
 from diegod.router.service import Router
 from diegod.rpc.client import ClusterClient
+from diegod.rpc.node_alarms import NodeAlarms
 from diegod.rpc.ring import RingClient
 from diegod.rpc.service_feed import ServiceFeed
 from diegod.rpc.traffic import TrafficReports
@@ -52,6 +53,7 @@ async def run(settings: Settings, clock: Clock, ids: Ids, ready: Ready) -> None:
     endpoints = known_endpoints(settings.cluster.endpoints, data)
     cluster = ClusterClient(dialer, endpoints, clock, ids)
     bbs = RingClient(cluster)
+    alarms = NodeAlarms(bbs)
     mesh = make_mesh(settings, bbs)
     router = make_router(settings, feed_of(bbs, mesh), bbs, clock)
     traffic = TrafficReports(bbs, router.requests, from_outside=True)
@@ -64,7 +66,9 @@ async def run(settings: Settings, clock: Clock, ids: Ids, ready: Ready) -> None:
 
     keeping = keep_in_touch(who.source, cluster, clock, ids, data)
     registering = asyncio.gather(
-        keep_registered(bbs, router.registration), _keep_reporting(bbs, router, mesh)
+        keep_registered(bbs, router.registration),
+        _keep_reporting(bbs, router, mesh),
+        alarms.keep_reporting(),
     )
     serving = serve_access_log(bbs, router.access_log)
     telling = asyncio.gather(
@@ -95,7 +99,12 @@ async def _announce(router: Router, ready: Callable[[], None]) -> None:
 
 @asynccontextmanager
 async def router_beside(
-    settings: Settings, bbs: RingClient, clock: Clock, ids: Ids, mesh: Mesh | None
+    settings: Settings,
+    bbs: RingClient,
+    clock: Clock,
+    ids: Ids,
+    mesh: Mesh | None,
+    alarms: NodeAlarms,
 ) -> AsyncIterator[Router | None]:
     """Runs with a cell, where its settings say so. Private keys are for routers alone, so a cell
     that shares certificates needs one for that role as well. Raises StartError."""

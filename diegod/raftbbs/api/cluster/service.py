@@ -4,6 +4,7 @@ from collections.abc import Callable, Sequence
 
 import diegod
 from diegod.contracts import INTERFACE_VERSION
+from diegod.models.cluster.alarms import alarm_text
 from diegod.models.errors import DomainError
 from diegod.models.timestamps import stamp
 from diegod.raftbbs.api.cluster.overview import overview
@@ -75,7 +76,7 @@ class ClusterService:
             watches=len(member.feed),
             clock_offset_s=member.clock_offset_s,
             cluster_format=counters.cluster_format,
-            alarms=[each.what for each in alarms],
+            alarms=map(alarm_text, alarms),
             known_alarms=alarms,
             free_disk_bytes=member.free_disk_bytes,
             queued_writes=member.load.queued_writes,
@@ -106,7 +107,7 @@ class ClusterService:
         if not request.stale:
             known, of_leader = set(reply.bbs.alarms), await self._of_leader()
             reply.bbs.alarms.extend(each for each in of_leader.alarms if each not in known)
-            new = (each for each in of_leader.known_alarms if each.what not in known)
+            new = (each for each in of_leader.known_alarms if alarm_text(each) not in known)
             reply.bbs.known_alarms.extend(new)
         return reply
 

@@ -1,0 +1,16 @@
+"""Formats an alarm and its fix as text."""
+
+from diegod.v1.cluster_pb2 import Alarm
+
+
+def fix_text(fix: str, command: str, node_id: str) -> str:
+    """The command comes last, so that users can copy the rest of the line."""
+    if not command:
+        return f"To fix: {fix}" if fix else ""
+    run = f"run on {node_id}: {command}" if node_id else f"run: {command}"
+    return f"To fix: {fix}. {run[0].upper()}{run[1:]}" if fix else f"To fix, {run}"
+
+
+def alarm_text(alarm: Alarm) -> str:
+    fix = fix_text(alarm.fix, alarm.command, alarm.node_id)
+    return f"{alarm.what}. {fix}" if fix else alarm.what
