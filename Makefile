@@ -71,7 +71,7 @@ Before a release
   make test-ingress   run Django, Express and a gRPC server behind a router (needs npm)
   make test-push      build and push real Python, Node.js and static apps (needs npm, micromamba)
   make test-windows   test a Windows cell on a Windows Python under Wine
-  make test-packages  build the Debian package and install it in a copy of this machine
+  make test-packages  build the Debian package, and follow the manual on machines with systemd
   make test-vm        test a reboot, a power cut and cgroup v2 in an emulated Debian (30 min)
   make packages       build a .deb in dist/ for this machine's Debian release
 
@@ -171,7 +171,8 @@ test-windows: export DIEGOD_TEST_WINDOWS = 1
 test-windows: export DIEGOD_TEST_PUSH = 1
 
 test-packages: machine
-	@$(call tests,-n 0 tests/packages)
+	@sh tools/machines.sh
+	@$(call tests,-n 0 --timeout=1200 $(if $(ARGS),,tests/packages))
 
 test-packages: export DIEGOD_TEST_PACKAGES = 1
 

@@ -1,15 +1,19 @@
-"""The package, built once for all that is tried with it.
+"""The package, and machines that have it installed. Only `make test-packages` runs these tests.
 
-Only `make test-packages` builds it; elsewhere these tests are not collected.
+`DIEGOD_TEST_PACKAGE=FILE` uses a package that is already built. With `DIEGOD_TEST_WORK_TREE=1`, the
+machines run the work tree's code and units instead of that package's.
 """
 
 import os
 import subprocess
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
+from tests.packages.installed import layers_with, use_work_tree
+from tests.packages.site import SystemdSite, new_site
 from tests.repo import tree
 
 if "DIEGOD_TEST_PACKAGES" not in os.environ:
@@ -18,7 +22,6 @@ if "DIEGOD_TEST_PACKAGES" not in os.environ:
 
 @pytest.fixture(scope="session")
 def package() -> Path:
-    """`DIEGOD_TEST_PACKAGE`: one that was built already."""
     if built := os.environ.get("DIEGOD_TEST_PACKAGE"):
         return Path(built).absolute()
     done = subprocess.run(
@@ -26,3 +29,35 @@ def package() -> Path:
     )
     assert done.returncode == 0, done.stdout + done.stderr
     return tree.ROOT / done.stdout.split()[-3]
+
+
+@pytest.fixture(scope="session")
+def layers(package, tmp_path_factory) -> list[Path]:
+    installed = layers_with(package, tmp_path_factory.mktemp("installed"))
+    if os.environ.get("DIEGOD_TEST_WORK_TREE"):
+        use_work_tree(installed[0])
+    return installed
+
+
+@pytest.fixture
+def site(layers, tmp_path) -> Iterator[SystemdSite]:
+    with new_site(tmp_path / "site", layers) as created:
+        yield created
+
+
+@pytest.fixture(scope="module")
+def module_site(layers, tmp_path_factory) -> Iterator[SystemdSite]:
+    """A site that the tests of one file share."""
+    with new_site(tmp_path_factory.mktemp("site"), layers) as created:
+        yield created
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item):
+    """Add the journals of the machines to the report of a failed test."""
+    report = yield
+    sites = {each for each in (item.funcargs or {}).values() if isinstance(each, SystemdSite)}
+    if report.failed:
+        for host in (host for each in sites for host in each.hosts.values() if host.is_on):
+            report.sections.append((f"journal of {host.name}", host.journal()))
+    return report

@@ -1,0 +1,52 @@
+"""Creates and removes the cgroups of a test machine, below the cgroups of the test run."""
+
+import contextlib
+import os
+from collections.abc import Iterator
+from pathlib import Path
+
+from tests.cluster.waiting import until
+
+_ROOT = Path("/sys/fs/cgroup")
+
+
+def create_cgroups(name: str) -> list[Path]:
+    cgroups = [parent / name for parent in _parents()]
+    for cgroup in cgroups:
+        cgroup.mkdir()
+        if (cgroup / "cpuset.cpu_exclusive").exists():  # a new cpuset of cgroup v1 has no CPUs
+            for file in ("cpuset.cpus", "cpuset.mems"):
+                (cgroup / file).write_text((cgroup.parent / file).read_text())
+            (cgroup / "cgroup.clone_children").write_text("1")
+    return cgroups
+
+
+def thaw(cgroups: list[Path]) -> None:
+    """A process that cgroup v1 has frozen does not exit on SIGKILL."""
+    for cgroup in cgroups:
+        for directory, _, files in os.walk(cgroup):
+            if "freezer.state" in files:
+                with contextlib.suppress(OSError):  # the cgroup was just removed
+                    Path(directory, "freezer.state").write_text("THAWED")
+
+
+def remove_cgroups(cgroups: list[Path]) -> None:
+    until(f"{cgroups[0].name} is removed", lambda: all(map(_try_remove, cgroups)), 60)
+
+
+def _try_remove(cgroup: Path) -> bool:
+    for directory, _, _ in os.walk(cgroup, topdown=False):
+        with contextlib.suppress(OSError):  # its last process is still exiting
+            os.rmdir(directory)
+    return not cgroup.exists()
+
+
+def _parents() -> Iterator[Path]:
+    if (_ROOT / "cgroup.controllers").exists():
+        yield _ROOT  # in cgroup v2, a cgroup with processes cannot delegate its controllers
+        return
+    for line in Path("/proc/self/cgroup").read_text().splitlines():
+        _, controllers, path = line.split(":", 2)
+        hierarchy = _ROOT / (controllers.removeprefix("name=") or "unified")
+        if hierarchy.exists():
+            yield hierarchy / path.lstrip("/")
