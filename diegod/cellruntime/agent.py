@@ -62,6 +62,7 @@ from diegod.cellruntime.volumes.upkeep import Loop, VolumeUpkeep
 from diegod.contracts.adapters import as_host_repair
 from diegod.contracts.backend import BackendError, ContainerBackend, Owner, ReopensLog
 from diegod.models.definitions.features import CACHE_MOUNTS, OUTPUT_IMAGES
+from diegod.models.network.host_port import host_of
 from diegod.models.network.network_modes import uses_host_network
 from diegod.plugins.types import CheckFactory
 from diegod.v1.record_pb2 import Cell, Resources
@@ -147,7 +148,7 @@ class Agent:
         }
         facts = CellFacts(
             cell_id=cell.cell_id,
-            address=_host_of(cell.address),
+            address=host_of(cell.address),
             network_namespace=next(iter(own_networks.values())),
             boot_id=boot_id,
             network_namespaces=own_networks,
@@ -537,8 +538,3 @@ class Agent:
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
-
-
-def _host_of(address: str) -> str:
-    """The host of `host:port`."""
-    return address.rpartition(":")[0].strip("[]") or address

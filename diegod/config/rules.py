@@ -15,6 +15,7 @@ from diegod.models import limits
 from diegod.models.definitions.image_reference import registry_image
 from diegod.models.hints.did_you_mean import closest, unknown
 from diegod.models.network.container_ranges import container_network_problem
+from diegod.models.network.host_port import host_of, split_host_port
 
 T = TypeVar("T")
 Rule = Callable[[Any], T]
@@ -139,7 +140,7 @@ def tag(value: Any) -> str:
 def address(value: Any) -> str:
     """HOST:PORT, as a client dials it or a server listens on it."""
     found = _matching(value, _ADDRESS, "an address (HOST:PORT)")
-    port(int(found.rpartition(":")[2]))
+    port(split_host_port(found)[1])
     return found
 
 
@@ -154,11 +155,6 @@ def optional_loopback(value: Any) -> str:
     if found and not is_loopback(host_of(found)):
         raise ValueError(f"{shown(value)} is not a loopback address, such as 127.0.0.1:8893")
     return found
-
-
-def host_of(address: str) -> str:
-    """`::1` of `[::1]:8893`."""
-    return address.rpartition(":")[0].strip("[]")
 
 
 def is_loopback(host: str) -> bool:

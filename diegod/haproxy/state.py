@@ -7,7 +7,9 @@ takes over the old one's sockets. Does not belong here: which servers a backend 
 
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field, replace
-from ipaddress import IPv6Address, ip_address
+from ipaddress import ip_address
+
+from diegod.models.network.host_port import join_host_port
 
 #: On a reload, an idle client connection stays open until it has received one more response.
 IDLE_CLOSE_ON_RESPONSE = "option idle-close-on-response"
@@ -181,6 +183,6 @@ def _map_changes(file: str, before: Mapping[str, str], after: Mapping[str, str])
 
 
 def place(address: str, port: int) -> str:
-    """As HAProxy takes it, for both kinds of addresses."""
-    is_long = isinstance(ip_address(address), IPv6Address)
-    return f"[{address}]:{port}" if is_long else f"{address}:{port}"
+    """Raises ValueError unless `address` is an IP address: it becomes part of a config file."""
+    ip_address(address)
+    return join_host_port(address, port)

@@ -3,6 +3,8 @@
 from dataclasses import dataclass
 from urllib.parse import SplitResult, quote, urljoin, urlsplit
 
+from diegod.models.network.host_port import join_host_port
+
 _PORTS = {"http": 80, "https": 443}
 #: Characters that stay unescaped in a path and a query.
 _SAFE = "/?&=%:@!$'()*+,;~-._[]"
@@ -46,8 +48,7 @@ class HttpUrl:
 
     @property
     def host_header(self) -> str:
-        host = f"[{self.host}]" if ":" in self.host else self.host
-        return host if self.port == _PORTS[self.scheme] else f"{host}:{self.port}"
+        return join_host_port(self.host, self.port).removesuffix(f":{_PORTS[self.scheme]}")
 
     def redirected(self, location: str) -> "HttpUrl":
         """Return the target of a redirect. Raises BadUrlError if it must not be followed."""

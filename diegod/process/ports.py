@@ -8,6 +8,7 @@ import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+from diegod.models.network.host_port import join_host_port
 from diegod.process.listeners import listening_ports
 from diegod.process.statuses import StartError
 
@@ -23,17 +24,17 @@ _TABLES = (Path("/proc/net/tcp"), Path("/proc/net/tcp6"))
 
 def unusable(host: str, port: int) -> StartError:
     """Why nobody can listen there: gRPC, which was refused, does not tell."""
-    error = _bind_error(host, port)
+    error, address = _bind_error(host, port), join_host_port(host, port)
     if error is None:
         return StartError(
-            f"gRPC cannot listen on {host}:{port}, although the port is free. Try again. If it "
+            f"gRPC cannot listen on {address}, although the port is free. Try again. If it "
             "still fails, gRPC rejects the certificate or key: request new ones (diegod ca csr)."
         )
     if error.errno == errno.EADDRINUSE:
         return _busy(port)
     if error.errno == errno.EADDRNOTAVAIL:
         return StartError(f"this machine has no address {host}. Correct [node] bind.")
-    return StartError(f"cannot listen on {host}:{port} ({error.strerror}). Choose another port.")
+    return StartError(f"cannot listen on {address} ({error.strerror}). Choose another port.")
 
 
 def _bind_error(host: str, port: int) -> OSError | None:
@@ -49,6 +50,10 @@ def _bind_error(host: str, port: int) -> OSError | None:
     return None
 
 
+def _family(host: str) -> socket.AddressFamily:
+    return socket.AF_INET6 if ":" in host else socket.AF_INET
+
+
 def _busy(port: int) -> StartError:
     """Somebody else has the port; who it is, where that shows."""
     holder = _holder(port)
@@ -59,7 +64,7 @@ def _busy(port: int) -> StartError:
 def is_free(host: str, port: int) -> bool:
     """Whether a server could listen there now; connections that have ended are no hindrance."""
     try:
-        with socket.socket() as probe:
+        with socket.socket(_family(host)) as probe:
             probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             probe.bind((host, port))
     except OSError:
@@ -139,7 +144,7 @@ def _is_unused(host: str, port: int) -> bool:
     """Also by connections that have ended: not each server sets SO_REUSEADDR."""
     try:
         for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
-            with socket.socket(socket.AF_INET, kind) as probe:
+            with socket.socket(_family(host), kind) as probe:
                 probe.bind((host, port))
     except OSError:
         return False

@@ -17,6 +17,7 @@ from grpc_health.v1._async import HealthServicer
 from grpc_reflection.v1alpha import reflection
 
 from diegod.models.errors import DomainError, Reason
+from diegod.models.network.host_port import join_host_port
 from diegod.rpc.errors import code_of, details_of, text_of
 from diegod.rpc.forwarding import Headers, LeaderForwarding, spoken_for
 from diegod.rpc.handlers import Handler, Handlers
@@ -129,7 +130,7 @@ class Server:
             self._server,
         )
         try:
-            bound = self._server.add_secure_port(f"{host}:{port}", self._credentials)
+            bound = self._server.add_secure_port(join_host_port(host, port), self._credentials)
         except RuntimeError as error:
             raise PortInUse(f"port {port} is in use") from error
         await self._server.start()

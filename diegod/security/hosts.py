@@ -2,9 +2,11 @@
 
 import ipaddress
 import re
+from contextlib import suppress
 
 from cryptography import x509
 
+from diegod.models.network.host_port import split_host_port
 from diegod.security.errors import SecurityError
 
 _LABEL = re.compile(r"[a-zA-Z0-9_](?:[a-zA-Z0-9_-]{0,61}[a-zA-Z0-9])?")
@@ -29,14 +31,15 @@ def is_host(text: str) -> bool:
 
 
 def split_address(address: str) -> tuple[str, int]:
-    """`host:port` or `[IPv6 address]:port`, taken apart."""
-    host, colon, port = address.rpartition(":")
-    host = host.removeprefix("[").removesuffix("]")
-    if colon and is_host(host) and re.fullmatch(r"[0-9]{1,5}", port) and 0 < int(port) < 65536:
-        return host, int(port)
+    """Like `split_host_port`, but also validates the host and the port. Raises SecurityError."""
+    with suppress(ValueError):
+        host, port = split_host_port(address)
+        if is_host(host) and 0 < port < 65536:
+            return host, port
+    example = "[fd00::1]:8889" if address.count(":") > 1 else "bbs-1.example.com:8889"
     raise SecurityError(
         f"{address!a} is not a valid address (expected HOST:PORT). "
-        "Use an address such as bbs-1.example.com:8889."
+        f"Use an address such as {example}."
     )
 
 

@@ -9,6 +9,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from ipaddress import IPv4Network
 
+from diegod.models.network.host_port import join_host_port
+
 NETWORK = IPv4Network("248.0.0.0/6")
 #: What encryption takes of each packet, with IPv6 below it.
 OVERHEAD_BYTES = 80
@@ -44,12 +46,11 @@ def settings(private_key: str, port: int, peers: Iterable[Peer]) -> str:
     """As `wg syncconf` reads them."""
     lines = ["[Interface]", f"PrivateKey = {private_key}", f"ListenPort = {port}"]
     for peer in peers:
-        ip = f"[{peer.ip}]" if ":" in peer.ip else peer.ip
         lines += [
             "",
             "[Peer]",
             f"PublicKey = {peer.public_key}",
-            f"Endpoint = {ip}:{peer.port}",
+            f"Endpoint = {join_host_port(peer.ip, peer.port)}",
             f"AllowedIPs = {', '.join([f'{peer.address}/32', *peer.subnets])}",
         ]
     return "\n".join(lines) + "\n"

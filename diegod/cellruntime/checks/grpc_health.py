@@ -4,6 +4,7 @@ import asyncio
 
 from diegod.cellruntime.checks.dial import PortUnreachableError, connect
 from diegod.contracts.check import Target, Unhealthy
+from diegod.models.network.host_port import join_host_port
 from diegod.rpc.health_client import ServerHealth, ask_health
 from diegod.v1.definition_pb2 import Check
 
@@ -18,7 +19,7 @@ class GrpcCheck:
             async with asyncio.timeout(timeout_s):
                 async with connect(target, self._port):
                     pass  # gRPC's own words for a refused connection are many
-                address = f"{target.address}:{target.ports[self._port]}"
+                address = join_host_port(target.address, target.ports[self._port])
                 health = await ask_health(address, self._service)
         except PortUnreachableError as error:
             return Unhealthy(str(error))

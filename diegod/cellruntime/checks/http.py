@@ -13,6 +13,7 @@ from diegod.contracts.check import Target, Unhealthy
 from diegod.http.async_client import send
 from diegod.http.url import HttpUrl
 from diegod.models.definitions.http_statuses import status_range
+from diegod.models.network.host_port import join_host_port
 from diegod.v1.definition_pb2 import Check
 
 #: Characters that stay unescaped in a path and its query. Line breaks are escaped.
@@ -52,7 +53,7 @@ class HttpCheck:
 
     async def probe(self, target: Target, timeout_s: float) -> Unhealthy | None:
         port = target.ports.get(self._port, self._port)
-        address = f"{target.address}:{port}"
+        address = join_host_port(target.address, port)
         url = HttpUrl("http", target.address, port, self._path, f"http://{address}{self._path}")
         deadline = asyncio.get_running_loop().time() + timeout_s
         try:

@@ -28,6 +28,7 @@ from diegod.contracts.backend import (
 )
 from diegod.models.definitions.actions import disk_mb, memory_mb
 from diegod.models.limits import UNRESERVED_PIDS_MAX
+from diegod.models.network.host_port import join_host_port
 from diegod.models.validation.mounted_files import DEFAULT_FILE_MODE
 from diegod.v1.definition_pb2 import MountedFile
 
@@ -110,7 +111,7 @@ def _addresses(work: ContainerWork, facts: CellFacts) -> dict[str, str]:
         "CF_INSTANCE_IP": facts.address,
         "CF_INSTANCE_INTERNAL_IP": internal,
         "CF_INSTANCE_PORT": str(first) if first else "",
-        "CF_INSTANCE_ADDR": f"{facts.address}:{first}" if first else "",
+        "CF_INSTANCE_ADDR": join_host_port(facts.address, first) if first else "",
         "CF_INSTANCE_PORTS": json.dumps(pairs, separators=(",", ":")) if pairs else "[]",
         **{f"DIEGOD_PORT_{p.name.upper()}": str(bind_port(p, facts)) for p in work.ports},
     }

@@ -11,6 +11,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from diegod.models.network.host_port import host_of
+
 
 @dataclass(frozen=True)
 class HostConfig:
@@ -61,5 +63,5 @@ def _prefixes_in(conf: dict[str, Any]) -> Iterator[str]:
 
 def _covers(scope: str, host: str) -> bool:
     """Ports and paths are ignored: a rule that might apply counts as one that does."""
-    name, wanted = (each.partition("/")[0].partition(":")[0].lower() for each in (scope, host))
+    name, wanted = (host_of(each.partition("/")[0]).lower() for each in (scope, host))
     return wanted.endswith(name[1:]) if name.startswith("*.") else name == wanted

@@ -5,6 +5,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from diegod.config import rules
+from diegod.models.network.host_port import host_of
 
 
 @dataclass(frozen=True)
@@ -45,8 +46,7 @@ def _location(place: str, settings: ImageSettings) -> Iterator[str]:
 
 def is_loopback(host: str) -> bool:
     """Whether HOST[:PORT] is a registry on this machine."""
-    name = host.rpartition(":")[0] if ":" in host and not host.endswith("]") else host
-    return rules.is_loopback(name.strip("[]"))
+    return rules.is_loopback(host_of(host))
 
 
 def _quote(text: str) -> str:

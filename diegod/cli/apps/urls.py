@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 
 from diegod.cli.record.workloads import or_none
 from diegod.models.network.certificate_states import is_covered, is_public
+from diegod.models.network.host_port import join_host_port
 from diegod.models.network.services import names
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.specs.apps.web_routes import AppIngress
@@ -76,4 +77,4 @@ def instance_urls(instances: Iterable[ActualLrp]) -> Iterator[str]:
     for each in instances:
         if each.routable and not each.stopping and each.net_info.ports:
             host, port = each.net_info.address, each.net_info.ports[0].host_port
-            yield f"http://[{host}]:{port}" if ":" in host else f"http://{host}:{port}"
+            yield f"http://{join_host_port(host, port)}"

@@ -14,6 +14,7 @@ from diegod.cli.terminal.render import Column, RecordView, print_fields, print_r
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import command_group, verb
 from diegod.config.rules import is_wildcard
+from diegod.models.network.host_port import join_host_port
 from diegod.specs.json_form import json_form
 from diegod.v1.cluster_pb2 import BbsMember, GetBbsStatusReply
 
@@ -24,7 +25,7 @@ app = command_group("""Manage the BBS, the cluster's replicated state store.
 app.registered_commands += members.app.registered_commands
 app.add_typer(snapshot.app, name="snapshot")
 
-_VOTER = re.compile(r"([^=]+)=([^:]+)(?::([0-9]{1,5}))?(?::([0-9]{1,5}))?")
+_VOTER = re.compile(r"([^=]+)=(\[[^\]]+\]|[^:\[]+)(?::([0-9]{1,5}))?(?::([0-9]{1,5}))?")
 
 
 @verb(app, "init")
@@ -97,7 +98,8 @@ def _voter(text: str, port: int, raft_port: int) -> tuple[str, str, str]:
             "connect to. Use a specific address",
             USAGE,
         )
-    return member_id, f"{host}:{match[3] or port}", f"{host}:{match[4] or raft_port}"
+    port, raft_port = int(match[3] or port), int(match[4] or raft_port)
+    return member_id, join_host_port(host, port), join_host_port(host, raft_port)
 
 
 @verb(app, "recover")

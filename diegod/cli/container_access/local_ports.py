@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from ipaddress import ip_address
 
 from diegod.cli.terminal.errors import FAILED, USAGE, CliError, one_line
+from diegod.models.network.host_port import join_host_port
 
 LOCALHOST = "localhost"
 _PAIR = re.compile(r"(?:([0-9]{0,5}):)?([0-9]{1,5})(?:/tcp)?")
@@ -59,7 +60,7 @@ def listen(addresses: Sequence[str], pair: PortPair) -> list[socket.socket]:
 
 def place_of(listener: socket.socket) -> str:
     address, port = listener.getsockname()[:2]
-    return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
+    return join_host_port(address, port)
 
 
 def _listen_on_all(addresses: Sequence[str], port: int) -> list[socket.socket]:

@@ -18,7 +18,7 @@ from diegod.cli.terminal.errors import FAILED, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import single, verb
 from diegod.config.load import DEFAULT_FILE, load_settings
-from diegod.config.rules import host_of
+from diegod.models.network.host_port import join_host_port, split_host_port
 from diegod.world import RandomIds
 
 if TYPE_CHECKING:
@@ -87,10 +87,11 @@ async def _served(server: "DashboardServer", host: str, port: int) -> AsyncItera
         runner, port = await server.start(host, port)
     except OSError as error:
         why = os.strerror(error.errno).lower() if error.errno else str(error)
-        what = f"cannot listen on {host}:{port} ({why}). Choose another port with --port N"
+        address = join_host_port(host, port)
+        what = f"cannot listen on {address} ({why}). Choose another port with --port N"
         raise CliError(what, FAILED) from None
     try:
-        yield f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+        yield join_host_port(host, port)
     finally:
         await runner.cleanup()
 
@@ -101,8 +102,7 @@ def _listen(environ: Mapping[str, str]) -> tuple[str, int]:
     if named or os.access(DEFAULT_FILE, os.R_OK):
         settings = load_settings(Path(named) if named else None, environ).settings
         if settings.dashboard.listen:
-            listen = settings.dashboard.listen
-            return host_of(listen), int(listen.rpartition(":")[2])
+            return split_host_port(settings.dashboard.listen)
     return _HOST, 0
 
 

@@ -9,6 +9,7 @@ from diegod.cli.terminal.errors import FAILED, USAGE, CliError
 from diegod.config.load import DEFAULT_FILE, load_settings
 from diegod.config.schema import ROLES, Settings
 from diegod.models.hints.did_you_mean import closest
+from diegod.models.network.host_port import join_host_port
 from diegod.security.credentials import load_identity
 from diegod.security.diagnosis import Kind, diagnose
 from diegod.security.hosts import split_address
@@ -86,7 +87,7 @@ async def _problems(roles: Sequence[str], settings: Settings) -> list[str]:
         identity = load_identity(
             Path(settings.tls.dir), role, SystemClock().wall(), settings.cluster.name
         )
-        address = f"{host}:{ports[name]}"
+        address = join_host_port(host, ports[name])
         diagnosis = await diagnose(address, identity, _PROBE_S, expected_role=role)
         if diagnosis.kind is not Kind.WORKS:
             found.append(f"{name}: {diagnosis.line}")
@@ -100,7 +101,7 @@ def _unready(address: str) -> str:
     if not address:
         return "cannot check readiness because [telemetry] metrics is not set"
     host, port = split_address(address)
-    url = f"http://[{host}]:{port}" if ":" in host else f"http://{host}:{port}"
+    url = f"http://{join_host_port(host, port)}"
     request = HttpRequest("GET", f"{url}/readyz", {})
     try:
         with send(request, any_address, timeout_s=_PROBE_S) as response:

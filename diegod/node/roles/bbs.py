@@ -9,6 +9,7 @@ from pathlib import Path
 import structlog
 
 from diegod.config.schema import Settings
+from diegod.models.network.host_port import join_host_port
 from diegod.node.metrics.health import Ready, of_member
 from diegod.node.roles.quotas import default_quota
 from diegod.process import folder, identity
@@ -146,7 +147,7 @@ async def _serve(
         ready(lambda: of_member(member, who.source, callers, settings.bbs.backup))
         _log.info("bbs.started", member_id=store_identity.member_id, port=settings.bbs.port)
         alarms = keep_alarms(member.noted_alarms, who.source, callers, clock, caller_rules)
-        own = f"{settings.node.advertise or settings.node.bind}:{settings.bbs.port}"
+        own = join_host_port(settings.node.advertise or settings.node.bind, settings.bbs.port)
         cluster = ClusterClient(dialer, [own, *settings.cluster.endpoints], clock, ids)
         renewing = keep_certificate(who.source, cluster, clock, ids)
         await until_one_fails(*assembled.loops(), alarms, renewing)

@@ -8,6 +8,7 @@ import structlog
 
 from diegod.config.schema import Settings
 from diegod.models.errors import DomainError
+from diegod.models.network.host_port import join_host_port
 from diegod.node.metrics.cluster_metrics import ClusterFigures
 from diegod.node.metrics.health import Ready, of_brain
 from diegod.node.plugins import load_all_plugins
@@ -71,7 +72,7 @@ async def run(settings: Settings, clock: Clock, ids: Ids, ready: Ready) -> None:
         starting_max=settings.brain.starting_max,
         ignored_filters=settings.brain.ignored_filters,
         quota=default_quota(settings.quota.default),
-        address=f"{settings.node.advertise or settings.node.bind}:{settings.brain.port}",
+        address=join_host_port(settings.node.advertise or settings.node.bind, settings.brain.port),
         rebalance_moves_max=settings.brain.rebalance_moves_max,
         alerts=_alerts(settings, bbs, cluster, clock, ids),
     )

@@ -36,6 +36,7 @@ from diegod.cellruntime.volumes.copies import VolumeCopies
 from diegod.cellruntime.volumes.manager import CellVolumes
 from diegod.config.schema import Settings
 from diegod.contracts.backend import BackendError, ContainerBackend, Owner
+from diegod.models.network.host_port import join_host_port
 from diegod.node.cell_parts.actions import make_actions, make_uploads
 from diegod.node.cell_parts.images import logins_of, make_images
 from diegod.node.cell_parts.imported_images import KeptByBbs, open_kept_images
@@ -309,7 +310,7 @@ def _described(settings: Settings) -> Cell:
     return Cell(
         cell_id=settings.node.id,
         zone=settings.node.zone,
-        address=f"{host}:{cell.port}",
+        address=join_host_port(host, cell.port),
         capacity=Resources(
             memory_mb=cell.memory_mb or _of_host(host_memory_mb()),
             disk_mb=cell.disk_mb or _of_host(shutil.disk_usage(data).free // _MIB),

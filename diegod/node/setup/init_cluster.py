@@ -26,6 +26,7 @@ from diegod.config.contexts import (
 from diegod.config.load import load_settings
 from diegod.config.schema import Settings
 from diegod.models.errors import DomainError, Reason
+from diegod.models.network.host_port import join_host_port
 from diegod.node.setup.machine_files import Machine, write_settings
 from diegod.process.statuses import StartError
 from diegod.raftbbs.offline.bootstrap import init_store, voter
@@ -63,7 +64,7 @@ async def found(
         hosts = machine.hosts_for(role)
         issue(authority, role, machine.node_id, hosts, machine.tls, clock.wall(), _DAYS)
     port = int(environ.get("DIEGOD_BBS__PORT", "8889"))
-    endpoint = f"[{machine.host}]:{port}" if ":" in machine.host else f"{machine.host}:{port}"
+    endpoint = join_host_port(machine.host, port)
     write_settings(machine, cluster, [endpoint], _KEY_NAME, new_key())
     settings = load_settings(machine.config, environ).settings
     init_store(settings, ids)

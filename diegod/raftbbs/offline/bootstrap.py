@@ -9,6 +9,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from diegod.config.schema import Settings
+from diegod.models.network.host_port import join_host_port
 from diegod.process import folder
 from diegod.process.statuses import StartError
 from diegod.raftbbs.store import identity as identity_record
@@ -23,7 +24,9 @@ def voter(settings: Settings) -> Voter:
     """This node as a voter: where others reach it."""
     host = settings.node.advertise or settings.node.bind
     return Voter(
-        settings.node.id, f"{host}:{settings.bbs.port}", f"{host}:{settings.bbs.raft_port}"
+        settings.node.id,
+        join_host_port(host, settings.bbs.port),
+        join_host_port(host, settings.bbs.raft_port),
     )
 
 

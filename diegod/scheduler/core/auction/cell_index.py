@@ -12,6 +12,7 @@ import numpy as np
 
 from diegod.contracts.strategy import Ints, Mask
 from diegod.models.definitions.constraints import attributes_of
+from diegod.models.network.host_port import host_of
 from diegod.v1.record_pb2 import Cell
 
 #: Answers that are kept: one a filter and kind of work.
@@ -52,7 +53,7 @@ class CellIndex:
     def neighbours(self) -> list[list[int]]:
         """By row, the rows of the cells at its address, itself too: they have the same ports."""
         rows_at: dict[str | int, list[int]] = {}
-        hosts = [cell.address.rpartition(":")[0] or row for row, cell in enumerate(self.cells)]
+        hosts = [host_of(cell.address) or row for row, cell in enumerate(self.cells)]
         for row, host in enumerate(hosts):
             rows_at.setdefault(host, []).append(row)
         return [rows_at[host] for host in hosts]

@@ -1,0 +1,31 @@
+"""Joins and splits HOST:PORT. An IPv6 address has brackets there, and nowhere else."""
+
+import re
+
+_HOST_PORT = re.compile(r"(?:\[([^\[\]]+)\]|([^\[\]:]+)):([0-9]{1,5})")
+
+
+def join_host_port(host: str, port: int) -> str:
+    """Return `10.0.0.1:80` or `[fd00::1]:80`, the form that URLs, gRPC and HAProxy accept."""
+    host = _without_brackets(host)
+    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+
+
+def split_host_port(address: str) -> tuple[str, int]:
+    """Return the host, without brackets, and the port. Raises ValueError."""
+    match = _HOST_PORT.fullmatch(address)
+    if match is None:
+        raise ValueError(f"{address!a} is not HOST:PORT or [IPV6]:PORT")
+    return match[1] or match[2], int(match[3])
+
+
+def host_of(address: str) -> str:
+    """Return the host of HOST[:PORT], without brackets."""
+    try:
+        return split_host_port(address)[0]
+    except ValueError:
+        return _without_brackets(address)
+
+
+def _without_brackets(host: str) -> str:
+    return host[1:-1] if host.startswith("[") and host.endswith("]") else host
