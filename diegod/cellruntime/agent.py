@@ -59,6 +59,7 @@ from diegod.cellruntime.services.service import CellServices
 from diegod.cellruntime.volumes.fence import VolumeFence
 from diegod.cellruntime.volumes.manager import CellVolumes
 from diegod.cellruntime.volumes.upkeep import Loop, VolumeUpkeep
+from diegod.cellruntime.volumes.users import DirectoryUsers
 from diegod.contracts.adapters import as_host_repair
 from diegod.contracts.backend import BackendError, ContainerBackend, Owner, ReopensLog
 from diegod.models.definitions.features import CACHE_MOUNTS, OUTPUT_IMAGES
@@ -188,6 +189,9 @@ class Agent:
         self._builds = builds
         self._services = services
         self._volumes = volumes
+        self.directory_users = DirectoryUsers(
+            self.machine, self._backends.of, self._executor.pauses, self._emit
+        )
         self._upkeep = (
             None
             if volumes is None

@@ -103,6 +103,7 @@ class Executor:
         self._services = services
         self._backends = backends
         self._prober = Prober(backends, checks, facts, sockets)
+        self.pauses = self._prober.pauses
         self._directories = directories
         self._lease = lease
         self._clock = clock
@@ -317,6 +318,7 @@ class Executor:
             self._waiting.pop(instruction.handle, None)
 
     async def _signal(self, instruction: i.Signal) -> None:
+        await self.pauses.wait(instruction.handle)
         await self._backends.of(instruction.handle).signal(instruction.handle, instruction.signal)
 
     async def _read_result(self, instruction: i.ReadResult) -> e.Event:
@@ -353,6 +355,7 @@ class Executor:
                 self._builds.release_caches(handle)  # early, because the removal can be slow
         self._created_directories.pop(handle, None)
         await self._directories.keep_log(handle)
+        await self.pauses.wait(handle)
         async with self._destroying:
             await self._backends.of(handle).destroy(handle)
         await self._directories.discard(handle)

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 import structlog
 
 from diegod.cellruntime.backends import Backends
+from diegod.cellruntime.containers.pauses import ContainerPauses
 from diegod.cellruntime.core import events as e
 from diegod.cellruntime.core import instructions as i
 from diegod.cellruntime.core.checks import port_of
@@ -36,11 +37,13 @@ class Prober:
         self._checks = checks
         self._facts = facts
         self._sockets = sockets
+        self.pauses = ContainerPauses()
         #: By handle and index. An HTTP check remembers the host name that the app accepts.
         self._http_checks: dict[str, dict[int, HealthCheck]] = {}
 
     def forget(self, handle: str) -> None:
         self._http_checks.pop(handle, None)
+        self.pauses.forget(handle)
 
     async def read_sockets(self, instruction: i.ReadSockets) -> e.Event:
         handle, with_connections = instruction.handle, instruction.with_connections
@@ -64,15 +67,18 @@ class Prober:
         if (name := name_of_check(instruction.check)) not in self._checks:
             problem = f'health check type "{name}" is not available on this cell'
             return e.Probed(handle, instruction.index, problem, lasts=True)
-        try:
-            problem = await self._probe_once(instruction)
-        except Exception as error:  # the contract: any exception counts as unhealthy
-            problem = one_line(error)
+        problem = await self.pauses.check(handle, lambda: self._problem_of(instruction))
         if problem and (port := port_of(instruction.check)):
             table = await self._table(handle)
             if table is not None and table.is_loopback_only(port):
                 problem = loopback_problem([port])
         return e.Probed(handle, instruction.index, problem)
+
+    async def _problem_of(self, instruction: i.Probe) -> str:
+        try:
+            return await self._probe_once(instruction)
+        except Exception as error:  # the contract: any exception counts as unhealthy
+            return one_line(error)
 
     async def _probe_once(self, instruction: i.Probe) -> str:
         handle = instruction.handle

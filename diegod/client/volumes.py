@@ -101,6 +101,25 @@ class Volumes:
         reply: volume_pb2.GiveUpVolumeFolderReply = await self._call("GiveUpFolder", request)
         return reply.volume
 
+    async def recover(
+        self,
+        name: str,
+        *,
+        index: int = 0,
+        refill: record_pb2.VolumeRefill | None = None,
+        cause: str = "",
+    ) -> record_pb2.Volume:
+        """Request a refill of a lost directory from a backup, and return the volume.
+
+        By default, the brain chooses a cell, which restores the newest off-site backup. The
+        directory has the field `refill` until that has finished.
+        """
+        request = volume_pb2.RecoverVolumeRequest(
+            request_id=self._ids.new_id(), name=name, index=index, refill=refill, cause=cause
+        )
+        reply: volume_pb2.RecoverVolumeReply = await self._call("Recover", request)
+        return reply.volume
+
     give_up_folder = abandon_directory  # the former name
 
     async def _call(self, verb: str, request: Any) -> Any:

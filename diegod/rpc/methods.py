@@ -241,6 +241,10 @@ _ROWS: Iterable[Method] = (
         UserAccess.DOMAIN_OPERATOR,
     ),
     _write(
+        f"{_VOLUME}/Recover", volume_pb2.RecoverVolumeRequest, volume_pb2.RecoverVolumeReply,
+        UserAccess.DOMAIN_OPERATOR,
+    ),
+    _write(
         f"{_VOLUME}/GiveUpFolder", volume_pb2.GiveUpVolumeFolderRequest,
         volume_pb2.GiveUpVolumeFolderReply, UserAccess.DOMAIN_OPERATOR, removes=True,
     ),

@@ -10,11 +10,12 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from importlib.resources import files
 
+from diegod.models.definitions.volume_places import RESTIC_ROOTFS
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.v1.definition_pb2 import SecretReference, TaskDefinition, VolumeMount
 from diegod.v1.record_pb2 import PlacementNeeds, Volume
 
-ROOTFS = "preloaded:restic"
+ROOTFS = RESTIC_ROOTFS
 #: The variables that the secret must set.
 PASSWORD = "RESTIC_PASSWORD"  # noqa: S105 - a variable's name
 REPOSITORY = "RESTIC_REPOSITORY"
@@ -23,6 +24,8 @@ PERIODS = ("last", "hourly", "daily", "weekly", "monthly", "yearly")
 #: Variables of the scripts: the volume's domain, and its generation, which the cell sets.
 DOMAIN = "VOLUME_DOMAIN"
 GENERATION = "DIEGOD_VOLUME_GENERATION"
+#: Set in a task that refills a volume. The cell mounts the new directory for it.
+REFILLED_VOLUME = "REFILLED_VOLUME"
 #: Where the scripts find the volume, and the host folder of `--folder`.
 VOLUME_PATH = "/volume"
 FOLDER_PATH = "/repository"
@@ -92,6 +95,14 @@ def restore(
     task.environment_variables["SNAPSHOT"] = snapshot_id
     task.environment_variables["ONLY"] = only
     _give(task, repository)
+    return task
+
+
+def refill(volume: Volume, index: int, repository: Repository, snapshot_id: str) -> TaskDefinition:
+    """It declares no mount of the volume, so it can never overwrite the original directory."""
+    task = restore(volume, repository, snapshot_id, index=index)
+    del task.volume_mounts[0]
+    task.environment_variables[REFILLED_VOLUME] = volume.name
     return task
 
 

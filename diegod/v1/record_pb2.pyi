@@ -363,6 +363,9 @@ class VolumeFolder(_message.Message):
     BEGUN_FIELD_NUMBER: _builtins.int
     USED_MB_FIELD_NUMBER: _builtins.int
     FIRST_FOLDER_ID_FIELD_NUMBER: _builtins.int
+    REFILL_FIELD_NUMBER: _builtins.int
+    BACKUP_FIELD_NUMBER: _builtins.int
+    RESTORE_PROBLEM_FIELD_NUMBER: _builtins.int
     index: _builtins.int
     """The instance's index with `per_instance`, otherwise 0"""
     cell_id: _builtins.str
@@ -373,7 +376,7 @@ class VolumeFolder(_message.Message):
     moving_to: _builtins.str
     """The cell that is copying it. No container that mounts it can start meanwhile"""
     move: _builtins.int
-    """The revision that requested the move"""
+    """The revision that requested the move or the refill"""
     copied_from: _builtins.str
     """The folder_id of the source of this copy. The source's cell deletes the source"""
     move_problem: _builtins.str
@@ -384,9 +387,19 @@ class VolumeFolder(_message.Message):
     """The size at the cell's last measurement. 0: unknown, or less than 1 MB"""
     first_folder_id: _builtins.str
     """After a move: the folder_id that its data started with"""
+    restore_problem: _builtins.str
+    """Why the last refill with `replace` failed. The data is unchanged"""
     @_builtins.property
     def since(self) -> _timestamp_pb2.Timestamp:
         """The time of its first use"""
+
+    @_builtins.property
+    def refill(self) -> Global___VolumeRefill:
+        """Set while it awaits a refill from a backup. No container that mounts it can start meanwhile"""
+
+    @_builtins.property
+    def backup(self) -> Global___VolumeBackupState:
+        """Its backups in the cluster's off-site repository"""
 
     def __init__(
         self,
@@ -403,14 +416,102 @@ class VolumeFolder(_message.Message):
         begun: _builtins.bool = ...,
         used_mb: _builtins.int = ...,
         first_folder_id: _builtins.str = ...,
+        refill: Global___VolumeRefill | None = ...,
+        backup: Global___VolumeBackupState | None = ...,
+        restore_problem: _builtins.str = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["since", b"since"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["backup", b"backup", "refill", b"refill", "since", b"since"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["begun", b"begun", "cell_id", b"cell_id", "copied_from", b"copied_from", "first_folder_id", b"first_folder_id", "folder_id", b"folder_id", "index", b"index", "lost", b"lost", "move", b"move", "move_problem", b"move_problem", "moving_to", b"moving_to", "since", b"since", "used_mb", b"used_mb"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["backup", b"backup", "begun", b"begun", "cell_id", b"cell_id", "copied_from", b"copied_from", "first_folder_id", b"first_folder_id", "folder_id", b"folder_id", "index", b"index", "lost", b"lost", "move", b"move", "move_problem", b"move_problem", "moving_to", b"moving_to", "refill", b"refill", "restore_problem", b"restore_problem", "since", b"since", "used_mb", b"used_mb"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___VolumeFolder: _TypeAlias = VolumeFolder  # noqa: Y015
+
+@_typing.final
+class VolumeRefill(_message.Message):
+    """The restore of a volume's directory from a backup into a new directory, which then takes its place."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    CELL_ID_FIELD_NUMBER: _builtins.int
+    SNAPSHOT_ID_FIELD_NUMBER: _builtins.int
+    TASK_GUID_FIELD_NUMBER: _builtins.int
+    NEW_GENERATION_FIELD_NUMBER: _builtins.int
+    REPLACE_FIELD_NUMBER: _builtins.int
+    PROBLEM_FIELD_NUMBER: _builtins.int
+    cell_id: _builtins.str
+    """The cell that restores it. Empty: the brain has not chosen one yet"""
+    snapshot_id: _builtins.str
+    """Empty: the newest backup of the directory's generation"""
+    task_guid: _builtins.str
+    """The task that restores the files. Empty: the cell reads the off-site repository"""
+    new_generation: _builtins.bool
+    """Start a new generation, so that retention removes no backup of the old one"""
+    replace: _builtins.bool
+    """The old directory is intact, and is deleted after the refill"""
+    problem: _builtins.str
+    """Why the refill has not finished"""
+    def __init__(
+        self,
+        *,
+        cell_id: _builtins.str = ...,
+        snapshot_id: _builtins.str = ...,
+        task_guid: _builtins.str = ...,
+        new_generation: _builtins.bool = ...,
+        replace: _builtins.bool = ...,
+        problem: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "new_generation", b"new_generation", "problem", b"problem", "replace", b"replace", "snapshot_id", b"snapshot_id", "task_guid", b"task_guid"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___VolumeRefill: _TypeAlias = VolumeRefill  # noqa: Y015
+
+@_typing.final
+class VolumeBackupState(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    TAKEN_AT_FIELD_NUMBER: _builtins.int
+    SNAPSHOT_ID_FIELD_NUMBER: _builtins.int
+    INCONSISTENCY_FIELD_NUMBER: _builtins.int
+    PAUSE_MS_FIELD_NUMBER: _builtins.int
+    ATTEMPTED_AT_FIELD_NUMBER: _builtins.int
+    PROBLEM_FIELD_NUMBER: _builtins.int
+    snapshot_id: _builtins.str
+    inconsistency: _builtins.str
+    """Why its files may be from different moments. Empty: it is crash-consistent"""
+    pause_ms: _builtins.int
+    """How long it paused the containers that write to the directory"""
+    problem: _builtins.str
+    """Why that attempt failed. Empty: it succeeded"""
+    @_builtins.property
+    def taken_at(self) -> _timestamp_pb2.Timestamp:
+        """The start of the newest backup. Unset: there is none"""
+
+    @_builtins.property
+    def attempted_at(self) -> _timestamp_pb2.Timestamp:
+        """The start of the last finished attempt"""
+
+    def __init__(
+        self,
+        *,
+        taken_at: _timestamp_pb2.Timestamp | None = ...,
+        snapshot_id: _builtins.str = ...,
+        inconsistency: _builtins.str = ...,
+        pause_ms: _builtins.int = ...,
+        attempted_at: _timestamp_pb2.Timestamp | None = ...,
+        problem: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["attempted_at", b"attempted_at", "taken_at", b"taken_at"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempted_at", b"attempted_at", "inconsistency", b"inconsistency", "pause_ms", b"pause_ms", "problem", b"problem", "snapshot_id", b"snapshot_id", "taken_at", b"taken_at"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___VolumeBackupState: _TypeAlias = VolumeBackupState  # noqa: Y015
 
 @_typing.final
 class VolumeDriver(_message.Message):

@@ -306,6 +306,60 @@ class GiveUpVolumeFolderReply(_message.Message):
 Global___GiveUpVolumeFolderReply: _TypeAlias = GiveUpVolumeFolderReply  # noqa: Y015
 
 @_typing.final
+class RecoverVolumeRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    INDEX_FIELD_NUMBER: _builtins.int
+    REFILL_FIELD_NUMBER: _builtins.int
+    CAUSE_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    name: _builtins.str
+    index: _builtins.int
+    cause: _builtins.str
+    @_builtins.property
+    def refill(self) -> _record_pb2.VolumeRefill:
+        """Its `problem` is ignored"""
+
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        name: _builtins.str = ...,
+        index: _builtins.int = ...,
+        refill: _record_pb2.VolumeRefill | None = ...,
+        cause: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["refill", b"refill"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "index", b"index", "name", b"name", "refill", b"refill", "request_id", b"request_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RecoverVolumeRequest: _TypeAlias = RecoverVolumeRequest  # noqa: Y015
+
+@_typing.final
+class RecoverVolumeReply(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    VOLUME_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def volume(self) -> _record_pb2.Volume: ...
+    def __init__(
+        self,
+        *,
+        volume: _record_pb2.Volume | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["volume", b"volume"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["volume", b"volume"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RecoverVolumeReply: _TypeAlias = RecoverVolumeReply  # noqa: Y015
+
+@_typing.final
 class VolumeStatus(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -335,6 +389,7 @@ class VolumeStatus(_message.Message):
     ABSENT_CELLS_FIELD_NUMBER: _builtins.int
     CELL_ADDRESSES_FIELD_NUMBER: _builtins.int
     MOVES_FIELD_NUMBER: _builtins.int
+    REFILL_TASKS_FIELD_NUMBER: _builtins.int
     @_builtins.property
     def volume(self) -> _record_pb2.Volume: ...
     @_builtins.property
@@ -357,6 +412,10 @@ class VolumeStatus(_message.Message):
     def moves(self) -> _containers.RepeatedCompositeFieldContainer[Global___VolumeMoveProgress]:
         """Copies in progress; only if `with_moves` was set"""
 
+    @_builtins.property
+    def refill_tasks(self) -> _containers.RepeatedCompositeFieldContainer[_record_pb2.Task]:
+        """For a cell: the tasks of its refills"""
+
     def __init__(
         self,
         *,
@@ -366,10 +425,11 @@ class VolumeStatus(_message.Message):
         absent_cells: _abc.Iterable[_builtins.str] | None = ...,
         cell_addresses: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
         moves: _abc.Iterable[Global___VolumeMoveProgress] | None = ...,
+        refill_tasks: _abc.Iterable[_record_pb2.Task] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["volume", b"volume"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["absent_cells", b"absent_cells", "cell_addresses", b"cell_addresses", "lrps", b"lrps", "moves", b"moves", "tasks", b"tasks", "volume", b"volume"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["absent_cells", b"absent_cells", "cell_addresses", b"cell_addresses", "lrps", b"lrps", "moves", b"moves", "refill_tasks", b"refill_tasks", "tasks", b"tasks", "volume", b"volume"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -18,6 +18,7 @@ from tests.mutants.members import MEMBERS
 from tests.mutants.messages import MESSAGES
 from tests.mutants.mutant import Mutant
 from tests.mutants.owners import OWNERS
+from tests.mutants.refills import REFILLS
 from tests.mutants.route_moves import ROUTE_MOVES
 from tests.mutants.shared_volumes import SHARED_VOLUMES
 from tests.mutants.speakers import SPEAKERS
@@ -39,6 +40,7 @@ def _by_name(*tables: tuple[Mutant, ...]) -> dict[str, Mutant]:
 MUTANTS = _by_name(
     *(DURABILITY, MESSAGES, ELECTIONS, MEMBERS, STATE, COMPARING, COPIES, AT_REST, EPOCHS),
     MAINTENANCE,
+    REFILLS,
     *(LEASES, GUARDS, ISOLATION, MACHINES, OWNERS, SHARED_VOLUMES, SPEAKERS, STANDBYS, LIVES),
     ROUTE_MOVES,
     AUTOSCALING,

@@ -217,6 +217,7 @@ class CutOff:
     """Its cell does not reach the cluster, where another one may be using its data by now."""
 
     handle: str
+    reason: str = "its cell lost contact with the cluster, and another cell may be using its volume"
 
 
 class ContainerStep(StrEnum):

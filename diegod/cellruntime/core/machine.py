@@ -200,8 +200,7 @@ def _on_cut_off(s: CellState, event: e.CutOff, now: float) -> None:
     container = s.in_state(event.handle, State.RUNNING)
     if container is None or container.is_away or container.is_stopping or container.is_task:
         return
-    reason = "its cell lost contact with the cluster, and another cell may be using its volume"
-    ending.close(s, container, lrps.crash_outcome(reason), reason, stop_first=True)
+    ending.close(s, container, lrps.crash_outcome(event.reason), event.reason, stop_first=True)
 
 
 #: The failed steps on the way up, and the one state in which each answer counts.

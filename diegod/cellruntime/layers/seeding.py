@@ -71,13 +71,13 @@ def _create(data: Path, digest: str, files: Path, index: LayerIndex) -> None:
     _mark(staging, digest)
     for name, state in reversed(list(index.items())):
         set_attributes(staging / name, state)
-    _sync_file_system(staging)
+    sync_file_system(staging)
     _write_record(data, digest, index or {ROOT: FileState(stat.S_IFDIR | 0o755, 0, 0)})
     staging.rename(data)
     sync_folder(data.parent)
 
 
-def _sync_file_system(directory: Path) -> None:
+def sync_file_system(directory: Path) -> None:
     """One call is much faster than an fsync for each file."""
     command = [shutil.which("sync", path=DEFAULT_PATH) or "sync", "--file-system", str(directory)]
     done = subprocess.run(command, capture_output=True, text=True, check=False)

@@ -15,7 +15,13 @@ from diegod.cellruntime.volumes.folders import VolumeDirectory
 from diegod.contracts.backend import ContainerSpec
 from diegod.models.definitions import host_folders
 from diegod.specs.volume_backup_upgrade import upgraded
-from diegod.specs.volume_backups import FOLDER_PATH, GENERATION, ROOTFS, VOLUME_PATH
+from diegod.specs.volume_backups import (
+    FOLDER_PATH,
+    GENERATION,
+    REFILLED_VOLUME,
+    ROOTFS,
+    VOLUME_PATH,
+)
 from diegod.v1.definition_pb2 import TaskDefinition
 
 #: By volume name, the handles of this cell's containers that mount it; None if not known yet.
@@ -35,7 +41,16 @@ def upgraded_work(work: ContainerWork, facts: CellFacts) -> ContainerWork:
         folder = host_folders.find(facts.host_folders, mount.host_folder)
         if mount.path == FOLDER_PATH and folder is not None and folder.per_domain:
             mount.path += f"/{host_folders.domain_directory(definition.domain)}"
+    if name := refilled_volume(work):
+        definition.volume_mounts.add(path=VOLUME_PATH, volume=name, no_copy=True)
     return replace(work, definition=definition)
+
+
+def refilled_volume(work: ContainerWork) -> str:
+    """Return the volume that a task claims to refill, or "". The volume's record must agree."""
+    if not isinstance(work.key, TaskKey) or work.definition.rootfs != ROOTFS:
+        return ""
+    return work.definition.environment_variables.get(REFILLED_VOLUME, "")
 
 
 def with_identity(

@@ -27,15 +27,16 @@ import structlog
 from diegod.cellruntime.core.keys import InstanceKey
 from diegod.cellruntime.core.work import ContainerWork
 from diegod.cellruntime.interfaces import RunBlocking
+from diegod.cellruntime.volumes.backup_tasks import refilled_volume
 from diegod.cellruntime.volumes.drivers import DataNotFoundError, VolumeDrivers
 from diegod.cellruntime.volumes.folders import VolumeDirectory
 from diegod.cellruntime.volumes.local import LocalDriver
 from diegod.cellruntime.volumes.markers import Marker, Markers
 from diegod.contracts.backend import BackendError
 from diegod.internal.v1.command_pb2 import TakeVolumeFolder
-from diegod.models.definitions.volume_places import generation_of
+from diegod.models.definitions.volume_places import directory_of, generation_of, recover_command
 from diegod.models.errors import DomainError
-from diegod.specs.volume_backups import RESTORE_DIRECTORY, SWAP_STEPS
+from diegod.specs.volume_backups import RESTORE_DIRECTORY, SWAP_STEPS, VOLUME_PATH
 from diegod.v1.record_pb2 import Volume, VolumeFolder
 from diegod.v1.volume_pb2 import VolumeStatus
 from diegod.world import Ids
@@ -119,8 +120,25 @@ class CellVolumes:
             except DomainError as error:
                 raise BackendError(error.message) from None
             if isinstance(work.key, InstanceKey):  # a task may inspect it, or be the next restore
-                await self._run_blocking(partial(_reject_half_restored, name, given[mount.path]))
+                await self._run_blocking(
+                    partial(reject_half_restored, name, given[mount.path].path)
+                )
+        if name := refilled_volume(work):
+            given[VOLUME_PATH] = await self._provide_for_refill(name, work)
         return given
+
+    async def _provide_for_refill(self, name: str, work: ContainerWork) -> VolumeDirectory:
+        try:
+            volumes = await self._records.list()
+        except DomainError as error:
+            raise BackendError(error.message) from None
+        for volume in (v for v in volumes if (v.name, v.domain) == (name, work.definition.domain)):
+            for old in volume.folders:
+                if (old.refill.task_guid, old.refill.cell_id) == (work.key.guid, self._cell_id):
+                    marker = Marker.of(volume, old.index, old.folder_id, old.move)
+                    folder_id, place, has_data = await self.copy_of(marker)
+                    return VolumeDirectory(place / _DATA, not has_data, folder_id)
+        raise BackendError(f"volume {name} does not await a refill by this task")
 
     async def begin(self, given: Mapping[str, VolumeDirectory]) -> None:
         """They are there now, and a container is about to start with them."""
@@ -172,7 +190,7 @@ class CellVolumes:
         volumes = {volume.name: volume for volume in await self._records.list()} if markers else {}
         for folder_id, marker in markers.items():
             volume = volumes.get(marker.volume, Volume())
-            folder = _folder_of(volume, marker.index)
+            folder = directory_of(volume, marker.index)
             is_mounted = not marker.driver or marker.volume in in_use
             if folder is None or folder.folder_id != folder_id:
                 continue
@@ -189,7 +207,7 @@ class CellVolumes:
     async def _settle(
         self, folder_id: str, marker: Marker, volume: Volume, in_use: Collection[str]
     ) -> None:
-        known = _folder_of(volume, marker.index)
+        known = directory_of(volume, marker.index)
         if _is_abandoned(folder_id, marker, volume):
             return
         if known is not None and known.folder_id != folder_id:
@@ -259,7 +277,7 @@ class CellVolumes:
         await self._run_blocking(partial(self._markers.remove, folder_id))
         self._unmounted.discard(folder_id)
 
-    # For `copies.py`.
+    # For moves, backups and refills.
 
     async def data_of(self, folder_id: str) -> Path | None:
         """None: there is no such data here."""
@@ -286,7 +304,7 @@ class CellVolumes:
 
     async def _provide(self, name: str, index: int, domain: str) -> VolumeDirectory:
         volume = await self._records.use(name, index, domain, "")
-        known, marker = _folder_of(volume, index), Marker.of(volume, index)
+        known, marker = directory_of(volume, index), Marker.of(volume, index)
         if known is None:
             is_given_up = index in volume.given_up_indexes
             folder_id = await self._run_blocking(
@@ -294,7 +312,7 @@ class CellVolumes:
             )
             await self.drivers.create(folder_id, marker)
             volume = await self._records.use(name, index, domain, folder_id)
-            known = _folder_of(volume, index)
+            known = directory_of(volume, index)
         if known is None:
             raise BackendError(f"volume {name} was removed while it was being set up")
         if volume.shared:
@@ -307,7 +325,7 @@ class CellVolumes:
             where = volume.driver or self._markers.place(known.folder_id)
             raise BackendError(
                 f"the data of volume {name} is missing ({where}). Mount the disk that holds it, or "
-                f"accept the loss: diegod volume rm {name} --accept-loss"
+                f"restore a backup: {recover_command(name, index)}"
             )
         return replace(given, generation=generation_of(known))
 
@@ -353,8 +371,8 @@ def _log_failure(volume: Volume) -> Iterator[None]:
         _log.warning("volume.cleanup_failed", volume=volume.name, why=str(error))
 
 
-def _reject_half_restored(name: str, given: VolumeDirectory) -> None:
-    if any(os.path.lexists(given.path / RESTORE_DIRECTORY / step) for step in SWAP_STEPS):
+def reject_half_restored(name: str, data: Path) -> None:
+    if any(os.path.lexists(data / RESTORE_DIRECTORY / step) for step in SWAP_STEPS):
         raise BackendError(
             f"volume {name} is only partly restored: run diegod volume restore {name} again"
         )
@@ -372,7 +390,7 @@ def take_of(folder_id: str, marker: Marker) -> TakeVolumeFolder:
 
 def _is_abandoned(folder_id: str, marker: Marker, volume: Volume) -> bool:
     """Whether `--accept-loss` has given this folder up. Its files stay, and nothing uses them."""
-    known = _folder_of(volume, marker.index)
+    known = directory_of(volume, marker.index)
     was_given_up = marker.index in volume.given_up_indexes
     if known is None:
         return marker.begun and (was_given_up or volume.removing)
@@ -382,13 +400,9 @@ def _is_abandoned(folder_id: str, marker: Marker, volume: Volume) -> bool:
 
 
 def _moves(volume: Volume) -> bool:
-    """Whether one cell reads its data for another one."""
-    return any(folder.moving_to for folder in volume.folders)
+    """Whether one cell reads its data for another one, or refills it."""
+    return any(folder.moving_to or folder.HasField("refill") for folder in volume.folders)
 
 
 def _mark_taken(marker: Marker) -> Marker:
     return replace(marker, begun=True, taken=True)
-
-
-def _folder_of(volume: Volume, index: int) -> VolumeFolder | None:
-    return next((folder for folder in volume.folders if folder.index == index), None)

@@ -2650,6 +2650,127 @@ class TakeVolumeFolder(_message.Message):
 Global___TakeVolumeFolder: _TypeAlias = TakeVolumeFolder  # noqa: Y015
 
 @_typing.final
+class RecoverVolume(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NAME_FIELD_NUMBER: _builtins.int
+    INDEX_FIELD_NUMBER: _builtins.int
+    REFILL_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    index: _builtins.int
+    @_builtins.property
+    def refill(self) -> _record_pb2.VolumeRefill: ...
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        index: _builtins.int = ...,
+        refill: _record_pb2.VolumeRefill | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["refill", b"refill"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["index", b"index", "name", b"name", "refill", b"refill"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RecoverVolume: _TypeAlias = RecoverVolume  # noqa: Y015
+
+@_typing.final
+class AssignRefill(_message.Message):
+    """By the brain: the cell that refills a directory, or why no cell can."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NAME_FIELD_NUMBER: _builtins.int
+    ROW_REVISION_FIELD_NUMBER: _builtins.int
+    INDEX_FIELD_NUMBER: _builtins.int
+    TARGET_CELL_ID_FIELD_NUMBER: _builtins.int
+    PROBLEM_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    row_revision: _builtins.int
+    index: _builtins.int
+    target_cell_id: _builtins.str
+    problem: _builtins.str
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        row_revision: _builtins.int = ...,
+        index: _builtins.int = ...,
+        target_cell_id: _builtins.str = ...,
+        problem: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["index", b"index", "name", b"name", "problem", b"problem", "row_revision", b"row_revision", "target_cell_id", b"target_cell_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___AssignRefill: _TypeAlias = AssignRefill  # noqa: Y015
+
+@_typing.final
+class ReportRefill(_message.Message):
+    """By a cell: it has refilled the directory, has found the original one, or has failed."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NAME_FIELD_NUMBER: _builtins.int
+    INDEX_FIELD_NUMBER: _builtins.int
+    MOVE_FIELD_NUMBER: _builtins.int
+    FOLDER_ID_FIELD_NUMBER: _builtins.int
+    PROBLEM_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    index: _builtins.int
+    move: _builtins.int
+    """The revision that requested the refill"""
+    folder_id: _builtins.str
+    problem: _builtins.str
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        index: _builtins.int = ...,
+        move: _builtins.int = ...,
+        folder_id: _builtins.str = ...,
+        problem: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["folder_id", b"folder_id", "index", b"index", "move", b"move", "name", b"name", "problem", b"problem"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ReportRefill: _TypeAlias = ReportRefill  # noqa: Y015
+
+@_typing.final
+class ReportVolumeBackup(_message.Message):
+    """By the cell that has the directory, after an attempt to back it up."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NAME_FIELD_NUMBER: _builtins.int
+    FOLDER_ID_FIELD_NUMBER: _builtins.int
+    BACKUP_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    folder_id: _builtins.str
+    @_builtins.property
+    def backup(self) -> _record_pb2.VolumeBackupState: ...
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        folder_id: _builtins.str = ...,
+        backup: _record_pb2.VolumeBackupState | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["backup", b"backup"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["backup", b"backup", "folder_id", b"folder_id", "name", b"name"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ReportVolumeBackup: _TypeAlias = ReportVolumeBackup  # noqa: Y015
+
+@_typing.final
 class DropVolumeFolder(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -3205,6 +3326,10 @@ class Command(_message.Message):
     DROP_VOLUME_FOLDER_FIELD_NUMBER: _builtins.int
     MOVE_VOLUME_FIELD_NUMBER: _builtins.int
     TAKE_VOLUME_FOLDER_FIELD_NUMBER: _builtins.int
+    RECOVER_VOLUME_FIELD_NUMBER: _builtins.int
+    ASSIGN_REFILL_FIELD_NUMBER: _builtins.int
+    REPORT_REFILL_FIELD_NUMBER: _builtins.int
+    REPORT_VOLUME_BACKUP_FIELD_NUMBER: _builtins.int
     ADDRESS_LRP_FIELD_NUMBER: _builtins.int
     SAVE_TOKEN_FIELD_NUMBER: _builtins.int
     REMOVE_TOKEN_FIELD_NUMBER: _builtins.int
@@ -3414,6 +3539,14 @@ class Command(_message.Message):
     @_builtins.property
     def take_volume_folder(self) -> Global___TakeVolumeFolder: ...
     @_builtins.property
+    def recover_volume(self) -> Global___RecoverVolume: ...
+    @_builtins.property
+    def assign_refill(self) -> Global___AssignRefill: ...
+    @_builtins.property
+    def report_refill(self) -> Global___ReportRefill: ...
+    @_builtins.property
+    def report_volume_backup(self) -> Global___ReportVolumeBackup: ...
+    @_builtins.property
     def address_lrp(self) -> Global___AddressLrp: ...
     @_builtins.property
     def save_token(self) -> Global___SaveToken: ...
@@ -3547,6 +3680,10 @@ class Command(_message.Message):
         drop_volume_folder: Global___DropVolumeFolder | None = ...,
         move_volume: Global___MoveVolume | None = ...,
         take_volume_folder: Global___TakeVolumeFolder | None = ...,
+        recover_volume: Global___RecoverVolume | None = ...,
+        assign_refill: Global___AssignRefill | None = ...,
+        report_refill: Global___ReportRefill | None = ...,
+        report_volume_backup: Global___ReportVolumeBackup | None = ...,
         address_lrp: Global___AddressLrp | None = ...,
         save_token: Global___SaveToken | None = ...,
         remove_token: Global___RemoveToken | None = ...,
@@ -3565,11 +3702,11 @@ class Command(_message.Message):
         report_address: Global___ReportAddress | None = ...,
         give_up_volume_folder: Global___GiveUpVolumeFolder | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["acquire_lock", b"acquire_lock", "add_release", b"add_release", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "autoscale_lrp", b"autoscale_lrp", "await_promotion", b"await_promotion", "cancel_task", b"cancel_task", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "continue_app_removal", b"continue_app_removal", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_credential", b"create_credential", "create_instance", b"create_instance", "create_volume", b"create_volume", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_app", b"expire_app", "expire_app_lock", b"expire_app_lock", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_release", b"finish_release", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "give_up_volume_folder", b"give_up_volume_folder", "hold_image", b"hold_image", "join_network", b"join_network", "keep_image", b"keep_image", "lock_app", b"lock_app", "move_routes", b"move_routes", "move_volume", b"move_volume", "place_instance", b"place_instance", "place_task", b"place_task", "port_forward", b"port_forward", "raise_format", b"raise_format", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "release_version", b"release_version", "remove_app", b"remove_app", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "renew_app_lock", b"renew_app_lock", "reopen_task", b"reopen_task", "report_address", b"report_address", "report_leaving", b"report_leaving", "report_pulls", b"report_pulls", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "review_cell_isolation", b"review_cell_isolation", "revoke_credential", b"revoke_credential", "save_authority", b"save_authority", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "set_domain_access", b"set_domain_access", "set_isolation_default", b"set_isolation_default", "set_maintenance", b"set_maintenance", "set_setting", b"set_setting", "skip_slots", b"skip_slots", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "unclaim_instance", b"unclaim_instance", "unlock_app", b"unlock_app", "unname_image", b"unname_image", "unset_setting", b"unset_setting", "unsuspect_instance", b"unsuspect_instance", "update_app", b"update_app", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["acquire_lock", b"acquire_lock", "add_release", b"add_release", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "assign_refill", b"assign_refill", "autoscale_lrp", b"autoscale_lrp", "await_promotion", b"await_promotion", "cancel_task", b"cancel_task", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "continue_app_removal", b"continue_app_removal", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_credential", b"create_credential", "create_instance", b"create_instance", "create_volume", b"create_volume", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_app", b"expire_app", "expire_app_lock", b"expire_app_lock", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_release", b"finish_release", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "give_up_volume_folder", b"give_up_volume_folder", "hold_image", b"hold_image", "join_network", b"join_network", "keep_image", b"keep_image", "lock_app", b"lock_app", "move_routes", b"move_routes", "move_volume", b"move_volume", "place_instance", b"place_instance", "place_task", b"place_task", "port_forward", b"port_forward", "raise_format", b"raise_format", "recover_volume", b"recover_volume", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "release_version", b"release_version", "remove_app", b"remove_app", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "renew_app_lock", b"renew_app_lock", "reopen_task", b"reopen_task", "report_address", b"report_address", "report_leaving", b"report_leaving", "report_pulls", b"report_pulls", "report_refill", b"report_refill", "report_volume_backup", b"report_volume_backup", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "review_cell_isolation", b"review_cell_isolation", "revoke_credential", b"revoke_credential", "save_authority", b"save_authority", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "set_domain_access", b"set_domain_access", "set_isolation_default", b"set_isolation_default", "set_maintenance", b"set_maintenance", "set_setting", b"set_setting", "skip_slots", b"skip_slots", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "unclaim_instance", b"unclaim_instance", "unlock_app", b"unlock_app", "unname_image", b"unname_image", "unset_setting", b"unset_setting", "unsuspect_instance", b"unsuspect_instance", "update_app", b"update_app", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["acquire_lock", b"acquire_lock", "add_release", b"add_release", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "app_lock_token", b"app_lock_token", "autoscale_lrp", b"autoscale_lrp", "await_promotion", b"await_promotion", "by", b"by", "cancel_task", b"cancel_task", "cause", b"cause", "cell_incarnation", b"cell_incarnation", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "continue_app_removal", b"continue_app_removal", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_credential", b"create_credential", "create_instance", b"create_instance", "create_volume", b"create_volume", "credential_id", b"credential_id", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_app", b"expire_app", "expire_app_lock", b"expire_app_lock", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_release", b"finish_release", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "give_up_volume_folder", b"give_up_volume_folder", "hold_image", b"hold_image", "join_network", b"join_network", "keep_image", b"keep_image", "lock_app", b"lock_app", "lock_name", b"lock_name", "lock_token", b"lock_token", "move_routes", b"move_routes", "move_volume", b"move_volume", "place_instance", b"place_instance", "place_task", b"place_task", "port_forward", b"port_forward", "raise_format", b"raise_format", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "release_version", b"release_version", "remove_app", b"remove_app", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "renew_app_lock", b"renew_app_lock", "reopen_task", b"reopen_task", "report_address", b"report_address", "report_leaving", b"report_leaving", "report_pulls", b"report_pulls", "request_id", b"request_id", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "review_cell_isolation", b"review_cell_isolation", "revoke_credential", b"revoke_credential", "save_authority", b"save_authority", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "set_domain_access", b"set_domain_access", "set_isolation_default", b"set_isolation_default", "set_maintenance", b"set_maintenance", "set_setting", b"set_setting", "skip_slots", b"skip_slots", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "unclaim_instance", b"unclaim_instance", "unlock_app", b"unlock_app", "unname_image", b"unname_image", "unset_setting", b"unset_setting", "unsuspect_instance", b"unsuspect_instance", "update_app", b"update_app", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["acquire_lock", b"acquire_lock", "add_release", b"add_release", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "app_lock_token", b"app_lock_token", "assign_refill", b"assign_refill", "autoscale_lrp", b"autoscale_lrp", "await_promotion", b"await_promotion", "by", b"by", "cancel_task", b"cancel_task", "cause", b"cause", "cell_incarnation", b"cell_incarnation", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "continue_app_removal", b"continue_app_removal", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_credential", b"create_credential", "create_instance", b"create_instance", "create_volume", b"create_volume", "credential_id", b"credential_id", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_app", b"expire_app", "expire_app_lock", b"expire_app_lock", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_release", b"finish_release", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "give_up_volume_folder", b"give_up_volume_folder", "hold_image", b"hold_image", "join_network", b"join_network", "keep_image", b"keep_image", "lock_app", b"lock_app", "lock_name", b"lock_name", "lock_token", b"lock_token", "move_routes", b"move_routes", "move_volume", b"move_volume", "place_instance", b"place_instance", "place_task", b"place_task", "port_forward", b"port_forward", "raise_format", b"raise_format", "recover_volume", b"recover_volume", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "release_version", b"release_version", "remove_app", b"remove_app", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "renew_app_lock", b"renew_app_lock", "reopen_task", b"reopen_task", "report_address", b"report_address", "report_leaving", b"report_leaving", "report_pulls", b"report_pulls", "report_refill", b"report_refill", "report_volume_backup", b"report_volume_backup", "request_id", b"request_id", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "review_cell_isolation", b"review_cell_isolation", "revoke_credential", b"revoke_credential", "save_authority", b"save_authority", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "set_domain_access", b"set_domain_access", "set_isolation_default", b"set_isolation_default", "set_maintenance", b"set_maintenance", "set_setting", b"set_setting", "skip_slots", b"skip_slots", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "unclaim_instance", b"unclaim_instance", "unlock_app", b"unlock_app", "unname_image", b"unname_image", "unset_setting", b"unset_setting", "unsuspect_instance", b"unsuspect_instance", "update_app", b"update_app", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    _WhichOneofReturnType_command: _TypeAlias = _typing.Literal["desire_task", "cancel_task", "delete_task", "place_task", "refuse_task", "withdraw_task", "fail_task", "expire_task", "start_task", "reject_task", "complete_task", "resolve_task", "claim_callback", "finish_callback", "reopen_task", "desire_schedule", "control_schedule", "fire_schedule", "skip_slots", "retry_slot", "desire_lrp", "scale_lrp", "remove_lrp", "create_instance", "place_instance", "refuse_instance", "withdraw_instance", "unclaim_instance", "suspect_instance", "unsuspect_instance", "retire_instance", "claim_instance", "start_instance", "crash_instance", "remove_instance", "reject_instance", "adopt_instance", "evacuate_instance", "reinstate_instance", "register_cell", "expire_cell", "acquire_lock", "expire_lock", "release_lock", "upsert_domain", "remove_domain", "set_domain_access", "set_maintenance", "set_isolation_default", "review_cell_isolation", "port_forward", "control_cell", "report_leaving", "report_pulls", "change_members", "raise_format", "save_login", "remove_login", "keep_image", "hold_image", "unname_image", "remove_image", "save_secret", "remove_secret", "control_lrp", "retire_index", "finish_rollout", "await_promotion", "fail_rollout", "forget_lrp", "release_version", "move_routes", "autoscale_lrp", "lock_app", "renew_app_lock", "unlock_app", "update_app", "add_release", "finish_release", "remove_app", "continue_app_removal", "expire_app_lock", "expire_app", "create_volume", "remove_volume", "use_volume", "drop_volume_folder", "move_volume", "take_volume_folder", "address_lrp", "save_token", "remove_token", "use_token", "save_authority", "remove_machine", "set_setting", "unset_setting", "save_user", "remove_user", "create_credential", "revoke_credential", "tell_alerts", "register_router", "join_network", "report_address", "give_up_volume_folder"]  # noqa: Y015
+    _WhichOneofReturnType_command: _TypeAlias = _typing.Literal["desire_task", "cancel_task", "delete_task", "place_task", "refuse_task", "withdraw_task", "fail_task", "expire_task", "start_task", "reject_task", "complete_task", "resolve_task", "claim_callback", "finish_callback", "reopen_task", "desire_schedule", "control_schedule", "fire_schedule", "skip_slots", "retry_slot", "desire_lrp", "scale_lrp", "remove_lrp", "create_instance", "place_instance", "refuse_instance", "withdraw_instance", "unclaim_instance", "suspect_instance", "unsuspect_instance", "retire_instance", "claim_instance", "start_instance", "crash_instance", "remove_instance", "reject_instance", "adopt_instance", "evacuate_instance", "reinstate_instance", "register_cell", "expire_cell", "acquire_lock", "expire_lock", "release_lock", "upsert_domain", "remove_domain", "set_domain_access", "set_maintenance", "set_isolation_default", "review_cell_isolation", "port_forward", "control_cell", "report_leaving", "report_pulls", "change_members", "raise_format", "save_login", "remove_login", "keep_image", "hold_image", "unname_image", "remove_image", "save_secret", "remove_secret", "control_lrp", "retire_index", "finish_rollout", "await_promotion", "fail_rollout", "forget_lrp", "release_version", "move_routes", "autoscale_lrp", "lock_app", "renew_app_lock", "unlock_app", "update_app", "add_release", "finish_release", "remove_app", "continue_app_removal", "expire_app_lock", "expire_app", "create_volume", "remove_volume", "use_volume", "drop_volume_folder", "move_volume", "take_volume_folder", "recover_volume", "assign_refill", "report_refill", "report_volume_backup", "address_lrp", "save_token", "remove_token", "use_token", "save_authority", "remove_machine", "set_setting", "unset_setting", "save_user", "remove_user", "create_credential", "revoke_credential", "tell_alerts", "register_router", "join_network", "report_address", "give_up_volume_folder"]  # noqa: Y015
     _WhichOneofArgType_command: _TypeAlias = _typing.Literal["command", b"command"]  # noqa: Y015
     def WhichOneof(self, oneof_group: _WhichOneofArgType_command) -> _WhichOneofReturnType_command | None: ...
 

@@ -39,6 +39,8 @@ SUBPATHS = "subpaths"
 MOUNT_OPTIONS = "mount-options"
 #: The cell mounts file layers, and seeds volumes from them.
 FILE_LAYERS = "file-layers"
+#: The cell backs up volumes to the off-site repository, and refills them.
+VOLUME_REFILLS = "volume-refills"
 #: The cell stores a task's `output_image`.
 OUTPUT_IMAGES = "output-images"
 #: The cell provides `cache` mounts.
@@ -185,6 +187,7 @@ _OF_ROUTE_FIELD: Mapping[str, str] = {
 CELL_FEATURES = frozenset(
     {
         *_OF_FIELD.values(),
+        VOLUME_REFILLS,
         *_OF_CONTENT,
         *(EXEC_OVERRIDES, PORT_FORWARD, HOST_ACCESS, GRANTS, ROUTE_OPTIONS),
     }

@@ -14,6 +14,8 @@ from diegod.v1.volume_pb2 import VolumeStatus
 
 #: The driver that every cell has: a folder of its own. Rows name it by an empty text.
 LOCAL = "local"
+#: The root file system of the tasks that back up and restore volumes.
+RESTIC_ROOTFS = "preloaded:restic"
 _GENERATION_DIGITS = 12
 
 
@@ -48,9 +50,29 @@ def place_of(volumes: Mapping[str, Volume], need: VolumeNeed) -> VolumePlace:
         return VolumePlace(driver=volume.driver)
     if folder is None:
         return VolumePlace(volume.cell_id, driver=volume.driver)
+    if folder.HasField("refill"):
+        return VolumePlace(problem=f"it {refill_state(folder)}")
     if folder.moving_to:
         return VolumePlace(problem=f"it is being moved to {folder.moving_to}")
     return VolumePlace(folder.cell_id, driver=volume.driver)
+
+
+def directory_of(volume: Volume, index: int) -> VolumeFolder | None:
+    return next((each for each in volume.folders if each.index == index), None)
+
+
+def refill_state(folder: VolumeFolder) -> str:
+    """Describe a directory that awaits a refill, as the predicate of a sentence."""
+    refill = folder.refill
+    if refill.problem:
+        return f"awaits a refill from a backup: {refill.problem}"
+    if refill.cell_id:
+        return f"is being refilled from a backup on {refill.cell_id}"
+    return "awaits a refill from a backup"
+
+
+def recover_command(name: str, index: int) -> str:
+    return f"diegod volume recover {name}" + (f" --index {index}" if index else "")
 
 
 def volume_needs(needs: PlacementNeeds, index: int) -> frozenset[VolumeNeed]:
@@ -63,7 +85,9 @@ def volume_needs(needs: PlacementNeeds, index: int) -> frozenset[VolumeNeed]:
 
 def directory_cell(volume: Volume, index: int) -> str:
     """Return the cell that has or will have a directory, or "" if its first use decides."""
-    folder = next((each for each in volume.folders if each.index == index), None)
+    folder = directory_of(volume, index)
+    if folder is not None and folder.HasField("refill"):
+        return folder.refill.cell_id
     return (folder.moving_to or folder.cell_id) if folder else volume.cell_id
 
 
@@ -75,7 +99,7 @@ def reserved_cells(volumes: Mapping[str, Volume], need: VolumeNeed, max_per_cell
     volume = volumes.get(need.volume)
     if not max_per_cell or volume is None or volume.shared or place_of(volumes, need).cell_id:
         return set()
-    counts = Counter(each.cell_id for each in volume.folders)
+    counts = Counter(each.refill.cell_id or each.cell_id for each in volume.folders)
     return {cell_id for cell_id, count in counts.items() if count >= max_per_cell}
 
 

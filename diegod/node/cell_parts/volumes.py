@@ -1,11 +1,15 @@
 """A cell's BBS client for volumes."""
 
+import asyncio
+import math
 from collections.abc import Callable, Sequence
 
 from diegod.internal.v1.command_pb2 import (
     Command,
     DropVolumeFolder,
     Outcome,
+    ReportRefill,
+    ReportVolumeBackup,
     TakeVolumeFolder,
     UseVolume,
 )
@@ -16,6 +20,8 @@ from diegod.v1.record_pb2 import Volume
 from diegod.v1.volume_pb2 import ListVolumesReply, ListVolumesRequest, VolumeStatus
 
 _LIST = "diegod.v1.VolumeService/List"
+#: Longer than the interval at which the cell checks for moves, so other loops add no requests.
+_RECENT_S = 3.0
 
 
 class VolumesOfBbs:
@@ -28,6 +34,8 @@ class VolumesOfBbs:
         self._client = client
         self._bbs = bbs
         self._incarnation = incarnation
+        self._recent: Sequence[VolumeStatus] = ()
+        self._listed_at = -math.inf
 
     async def use(
         self,
@@ -64,7 +72,20 @@ class VolumesOfBbs:
 
     async def statuses(self) -> Sequence[VolumeStatus]:
         reply: ListVolumesReply = await self._client.call(_LIST, ListVolumesRequest())
+        self._recent, self._listed_at = reply.volumes, asyncio.get_running_loop().time()
         return reply.volumes
+
+    async def recent_statuses(self) -> Sequence[VolumeStatus]:
+        is_recent = asyncio.get_running_loop().time() - self._listed_at < _RECENT_S
+        return self._recent if is_recent else await self.statuses()
+
+    async def report_refill(self, report: ReportRefill) -> None:
+        cause = "the refill failed" if report.problem else "this cell has the volume's data"
+        await self._submit(Command(cause=cause, report_refill=report))
+
+    async def report_backup(self, report: ReportVolumeBackup) -> None:
+        cause = "the backup failed" if report.backup.problem else "the volume was backed up"
+        await self._submit(Command(cause=cause, report_volume_backup=report))
 
     async def take(self, take: TakeVolumeFolder) -> None:
         cause = take.problem or "the volume's data was copied to this cell"

@@ -73,12 +73,20 @@ def sole_voter(
 
 
 def begin_epoch(
-    environment: Environment, identity: StoreIdentity, cause: str, now_ns: int, *, finish_log: bool
+    environment: Environment,
+    identity: StoreIdentity,
+    cause: str,
+    now_ns: int,
+    *,
+    finish_log: bool,
+    machines_lost: bool = False,
 ) -> NewEpoch:
     """Start the epoch `identity.epoch`. With `finish_log`, apply the whole log first.
 
     An entry that is not known to be committed may have been acknowledged by the lost majority. Its
     client must expect that it was either applied or not, so applying it is safe.
+
+    With `machines_lost`, every directory of a volume that is not shared awaits a refill.
     """
     tables = Tables.open(environment)
     meta, log = environment.table(META_TABLE), environment.table(LOG_TABLE)
@@ -89,7 +97,7 @@ def begin_epoch(
             applied = _finish(transaction, log, state, Replica(tables))
             state = replace(state, applied_index=state.applied_index + applied)
         credentials = _count_valid_credentials(StateView(tables, transaction), now_ns)
-        carrying = _Carrying(tables, transaction, identity, cause, now_ns)
+        carrying = _Carrying(tables, transaction, identity, cause, now_ns, machines_lost)
         revision = carrying.run()
         _forget_members(transaction, meta, identity)
         if state is not None:
@@ -130,13 +138,16 @@ class _Carrying:
         identity: StoreIdentity,
         cause: str,
         now_ns: int,
+        machines_lost: bool,
     ) -> None:
         self._tables = tables
         self._transaction = transaction
         self._before = StateView(tables, transaction).counters()
         # A backup is from the past, and replicated time would need ten times as long to catch up.
         self._at_ns = max(self._before.at_ns, now_ns)
-        self._opening = Opening(identity.epoch, f"bbs/{identity.member_id}", cause, self._at_ns)
+        self._opening = Opening(
+            identity.epoch, f"bbs/{identity.member_id}", cause, self._at_ns, machines_lost
+        )
         self._revision = first_revision(identity.epoch)
         self.failed_tasks = 0
 

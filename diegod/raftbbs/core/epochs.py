@@ -12,6 +12,7 @@ current. Each record kind declares what happens to its rows (`RecordKind.on_new_
 * A domain must be marked fresh again. Its row is dropped unless it has a quota, rules, host
   names, isolation or jobs.
 * Desired LRPs with their waiting versions, instances, volumes and settings are retained.
+* If all machines were lost, the directories of volumes await a refill from their backups.
 * An app is unlocked, because its holder may have seen releases that are now lost.
 * A credential is valid only in the epoch of its creation, because it may have been revoked since.
 * A rollout or a drain that is in progress gets its full time again.

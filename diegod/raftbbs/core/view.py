@@ -161,3 +161,4 @@ class Opening(NamedTuple):
     by: str  # bbs/ID
     cause: str  # `stored_text.RESTORED` or `stored_text.RECOVERED`
     at_ns: int
+    machines_lost: bool = False  # the cluster is being rebuilt on new machines

@@ -9,6 +9,7 @@ from functools import cached_property
 from typing import NamedTuple, TypeAlias
 
 from diegod.internal.v1.command_pb2 import (
+    AssignRefill,
     AutoscaleLrp,
     AwaitPromotion,
     ClaimCallback,
@@ -68,7 +69,7 @@ OnInstance: TypeAlias = (
 OnLrp: TypeAlias = (
     FinishRollout | AwaitPromotion | FailRollout | ForgetLrp | ReleaseVersion | AutoscaleLrp
 )
-Action: TypeAlias = OnTask | OnInstance | OnLrp | OnSchedule | OnApp | CreateInstance
+Action: TypeAlias = OnTask | OnInstance | OnLrp | OnSchedule | OnApp | AssignRefill | CreateInstance
 
 #: PlaceTask -> place_task: which field of a command carries which message.
 _FIELD_OF = {
@@ -106,6 +107,8 @@ class Decision:
             return RowVersion(name, f"schedule {action.name}", action.row_revision)
         if isinstance(action, OnApp):
             return RowVersion(name, f"app {self.key.guid}", action.row_revision)
+        if isinstance(action, AssignRefill):
+            return RowVersion(name, f"volume {action.name}", action.row_revision)
         guid = action.task_guid if isinstance(action, OnTask) else action.instance_guid
         return RowVersion(name, guid, action.row_revision)
 

@@ -56,6 +56,8 @@ class Key(NamedTuple):
 
 TASK, PROCESS, CELL, SCHEDULE, DOMAIN = "task", "process", "cell", "schedule", "domain"
 APP = "app"
+#: All volumes that await a refill share one key, because their placements depend on one another.
+REFILLS = Key("refills", "")
 
 
 @dataclass(frozen=True)
@@ -123,6 +125,8 @@ class ClusterSnapshot:
         self.of_cells: dict[str, object] = {}
         self.domains: dict[str, Domain] = {}
         self.volumes: dict[str, Volume] = {}
+        #: The names of the volumes with a directory that awaits a refill.
+        self.refilling: set[str] = set()
         self.volume_users = VolumeUsers()
         self.settings = SettingsTable()
         #: The cells that are present and not drained: what runs there may stay.
@@ -225,6 +229,8 @@ class ClusterSnapshot:
                 case "task_schedule":
                     keys[Key(SCHEDULE, change.task_schedule.name)] = None
                     self._set_schedule(change.task_schedule, removed)
+        if self.refilling and room_grew:
+            keys[REFILLS] = None
         return Touched(tuple(sorted(keys)), room_grew)
 
     def instances_of(self, process_guid: str) -> list[ActualLrp]:
@@ -477,6 +483,9 @@ class ClusterSnapshot:
             self.domains[domain.domain] = domain
 
     def _set_volume(self, volume: Volume, removed: bool) -> None:
+        self.refilling.discard(volume.name)
+        if not removed and any(each.HasField("refill") for each in volume.folders):
+            self.refilling.add(volume.name)
         if removed:
             self.volumes.pop(volume.name, None)
         else:

@@ -12,6 +12,7 @@ from diegod.raftbbs.api.member_handle import MemberHandle, invalid, unhurried
 from diegod.raftbbs.api.resources.volume_backups import stop_backups
 from diegod.raftbbs.api.resources.volume_drivers import remover, settle_driver
 from diegod.raftbbs.api.resources.volume_moves import add_progress
+from diegod.raftbbs.api.resources.volume_refills import add_refill_tasks, refill_problems
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
@@ -37,6 +38,7 @@ class VolumeService:
             f"{_SERVICE}/Remove": self.remove,
             f"{_SERVICE}/Move": self.move,
             f"{_SERVICE}/GiveUpFolder": self.give_up_folder,
+            f"{_SERVICE}/Recover": self.recover,
         }
 
     async def create(
@@ -70,6 +72,7 @@ class VolumeService:
             found = (await _statuses(state)).values()
             if caller.role is Role.CELL:
                 _tell_addresses(state, found)
+                add_refill_tasks(state, found, caller.id)
             revision = state.counters().revision
         if request.with_moves and self._dialer is not None:
             await add_progress(self._handle, self._dialer, found)
@@ -107,6 +110,15 @@ class VolumeService:
         outcome = await self._handle.write(caller, request, command)
         await stop_backups(self._handle, caller, outcome.volume, request.index)
         return api.GiveUpVolumeFolderReply(volume=outcome.volume)
+
+    async def recover(
+        self, request: api.RecoverVolumeRequest, caller: Principal
+    ) -> api.RecoverVolumeReply:
+        if problems := list(refill_problems(request.refill)):
+            raise invalid(problems)
+        recover = c.RecoverVolume(name=request.name, index=request.index, refill=request.refill)
+        outcome = await self._handle.write(caller, request, c.Command(recover_volume=recover))
+        return api.RecoverVolumeReply(volume=outcome.volume)
 
 
 def _tell_addresses(state: StateView, statuses: Iterable[api.VolumeStatus]) -> None:

@@ -18,7 +18,8 @@ from diegod.models.timestamps import stamp
 from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed, created, removed
 from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4
 from diegod.raftbbs.core.guards import not_found
-from diegod.raftbbs.core.record_kind import CELL, USER, CommandRule, RecordKind
+from diegod.raftbbs.core.record_kind import BRAIN, CELL, USER, CommandRule, RecordKind
+from diegod.raftbbs.core.resources import volume_refills
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.record_pb2 import Cell, Volume, VolumeFolder
 
@@ -146,6 +147,8 @@ def use(view: View, command: c.UseVolume, context: CommandContext) -> Decision:
     begun = next((each for each in volume.folders if each.index == command.index), None)
     if volume.shared:
         return _use_shared(view, volume, begun, command, context)
+    if refusal := volume_refills.reject_use(volume, begun):
+        return refusal
     where = begun.cell_id if begun is not None else volume.cell_id
     if where not in ("", context.caller_id):
         return Refused(Reason.RESOURCE_CONFLICT, f"volume {name} is on cell {where}")
@@ -251,6 +254,8 @@ def move(view: View, command: c.MoveVolume, context: CommandContext) -> Decision
             return Unchanged(volume)
         volume.cell_id = to  # there is nothing to be copied
         return changed(volume)
+    if refusal := volume_refills.reject_use(volume, folder):
+        return refusal
     if folder.lost or not _is_present(view, folder.cell_id):
         why = "has lost it" if folder.lost else "is missing"
         return Refused(
@@ -287,6 +292,7 @@ def take_folder(view: View, command: c.TakeVolumeFolder, context: CommandContext
     if volume.cell_id == folder.cell_id:
         volume.cell_id = context.caller_id
     first_folder_id = folder.first_folder_id or folder.folder_id
+    backup = folder.backup if folder.HasField("backup") else None
     folder.CopyFrom(
         VolumeFolder(
             index=folder.index,
@@ -295,6 +301,7 @@ def take_folder(view: View, command: c.TakeVolumeFolder, context: CommandContext
             since=stamp(context.at_ns),
             copied_from=command.copied_from,
             first_folder_id=first_folder_id if view.cluster_format() >= FORMAT_4 else "",
+            backup=backup,
         )
     )
     return changed(volume)
@@ -341,6 +348,7 @@ KIND = RecordKind(
     key_fields=("cell_id", "name", "volume.name", "volume.domain"),
     from_format=FORMAT_3,
     watched=True,
+    on_new_epoch=volume_refills.on_new_epoch,
     commands={
         "create_volume": CommandRule(
             USER, create, retry=lambda view, command: _volume(view, command.volume)
@@ -352,6 +360,16 @@ KIND = RecordKind(
         "take_volume_folder": CommandRule(CELL, take_folder),
         "give_up_volume_folder": CommandRule(
             USER, give_up_folder, retry=_volume, from_format=FORMAT_4
+        ),
+        "recover_volume": CommandRule(
+            USER, volume_refills.recover, retry=_volume, from_format=FORMAT_4
+        ),
+        "assign_refill": CommandRule(
+            BRAIN, volume_refills.assign, retry=_volume, from_format=FORMAT_4
+        ),
+        "report_refill": CommandRule(CELL, volume_refills.report, from_format=FORMAT_4),
+        "report_volume_backup": CommandRule(
+            CELL, volume_refills.report_backup, from_format=FORMAT_4
         ),
     },
 )

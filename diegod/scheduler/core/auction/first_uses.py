@@ -30,7 +30,7 @@ class CellRestriction(NamedTuple):
 
 
 @dataclass
-class _Group:
+class DirectoryGroup:
     """The part of a group that is reachable without passing a directory that has a cell."""
 
     unplaced: dict[VolumeNeed, None] = field(default_factory=dict)
@@ -70,7 +70,7 @@ class FirstUses:
         if not work.volumes or not self.has_first_use(work):
             return None
         own = sorted(filter(self._is_local, work.volumes))
-        group = self._group(own)
+        group = self.group_of(own)
         starting = {
             need: cell_id
             for need in group.unplaced
@@ -96,8 +96,8 @@ class FirstUses:
         why = f"other workloads that need volume {own[0].volume} can run only on some cells"
         return CellRestriction(common, why)
 
-    def _group(self, start: Sequence[VolumeNeed]) -> _Group:
-        group, seen = _Group(), set(start)
+    def group_of(self, start: Sequence[VolumeNeed]) -> DirectoryGroup:
+        group, seen = DirectoryGroup(), set(start)
         queue = deque(start)
         while queue:
             need = queue.popleft()
@@ -111,7 +111,7 @@ class FirstUses:
                     queue.append(other)
         return group
 
-    def _used_with(self, need: VolumeNeed, group: _Group) -> Iterator[VolumeNeed]:
+    def _used_with(self, need: VolumeNeed, group: DirectoryGroup) -> Iterator[VolumeNeed]:
         """Yield what each container that mounts this directory mounts, and note its workload."""
         snapshot = self._snapshot
         for is_task, guid in snapshot.volume_users.of(need.volume):

@@ -8,7 +8,7 @@ reject one on another row, so convergence checks here which instances are about 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-from diegod.internal.v1.command_pb2 import CreateInstance, Outcome
+from diegod.internal.v1.command_pb2 import AssignRefill, CreateInstance, Outcome
 from diegod.models.lifecycle.apps import app_key
 from diegod.scheduler.core.auction.cell_table import CellTable
 from diegod.scheduler.core.auction.domain_use import DomainUse
@@ -24,7 +24,7 @@ from diegod.scheduler.core.decision import (
 )
 from diegod.scheduler.core.snapshot import ClusterSnapshot, Key
 from diegod.scheduler.core.steps import Steps, in_one_go, in_portions
-from diegod.v1.record_pb2 import ActualLrp, App, DesiredLrp, Task, TaskSchedule
+from diegod.v1.record_pb2 import ActualLrp, App, DesiredLrp, Task, TaskSchedule, Volume
 
 _BOOKED_AT_ONCE = 10
 
@@ -141,8 +141,11 @@ def _is_seen(snapshot: ClusterSnapshot, flight: _Flight) -> bool:
 
 
 def _row(
-    snapshot: ClusterSnapshot, action: OnTask | OnInstance | OnLrp | OnSchedule | OnApp
-) -> Task | ActualLrp | DesiredLrp | TaskSchedule | App | None:
+    snapshot: ClusterSnapshot,
+    action: OnTask | OnInstance | OnLrp | OnSchedule | OnApp | AssignRefill,
+) -> Task | ActualLrp | DesiredLrp | TaskSchedule | App | Volume | None:
+    if isinstance(action, AssignRefill):
+        return snapshot.volumes.get(action.name)
     if isinstance(action, OnTask):
         return snapshot.tasks.get(action.task_guid)
     if isinstance(action, OnSchedule):

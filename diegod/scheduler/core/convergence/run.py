@@ -8,6 +8,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 
 from diegod.models.cluster.mass_loss import mass_loss
 from diegod.scheduler.core.convergence.apps import repair_app
+from diegod.scheduler.core.convergence.refills import assign_refills
 from diegod.scheduler.core.convergence.repairs import RepairPlanner, Repairs
 from diegod.scheduler.core.convergence.schedules import repair_schedule
 from diegod.scheduler.core.convergence.task_repairs import repair_task
@@ -19,6 +20,7 @@ from diegod.scheduler.core.snapshot import (
     CELL,
     DOMAIN,
     PROCESS,
+    REFILLS,
     SCHEDULE,
     TASK,
     ClusterSnapshot,
@@ -65,6 +67,8 @@ def converge_in_steps(
             repair_schedule(planner, key.guid)
         elif key.kind == APP:
             repair_app(planner, key)
+        elif key == REFILLS:
+            yield from assign_refills(planner)
     decisions, deadlines = tuple(planner.decisions), tuple(planner.deadlines)
     return Repairs(decisions, deadlines, reviewed, planner.mass_loss, tuple(planner.troubles))
 
@@ -81,6 +85,8 @@ def all_keys(snapshot: ClusterSnapshot) -> Iterator[Key]:
     yield from (Key(TASK, guid) for guid in tasks)
     yield from (Key(SCHEDULE, name) for name in schedules)
     yield from (Key(APP, name) for name in apps)
+    if snapshot.refilling:
+        yield REFILLS
 
 
 def sliced(

@@ -12,6 +12,7 @@ from itertools import islice
 from diegod.internal.v1.command_pb2 import FireSchedule, SkipSlots
 from diegod.models.schedules.slots import done_until, last_slot, next_slot, slots, unreadable
 from diegod.models.timestamps import NS_PER_S
+from diegod.scheduler.core.convergence.refills import awaited_refill
 from diegod.scheduler.core.convergence.repairs import Deadline, RepairPlanner
 from diegod.scheduler.core.convergence.slot_retries import retry_if_due
 from diegod.scheduler.core.decision import schedule_key
@@ -75,7 +76,8 @@ def _skip_missed(planner: RepairPlanner, schedule: TaskSchedule, due: DueSlots) 
 
 
 def _fire_or_skip(planner: RepairPlanner, schedule: TaskSchedule, slot: float) -> None:
-    if reason := _too_many(planner.snapshot, schedule):
+    snapshot = planner.snapshot
+    if reason := awaited_refill(snapshot, schedule) or _too_many(snapshot, schedule):
         _skip(planner, schedule, slot, 1, reason, missed=False)
         return
     action = FireSchedule(

@@ -42,7 +42,7 @@ class SeededVolume:
 @pytest.fixture
 def volume(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> SeededVolume:
     # Syncing the whole disk would wait for the writes of every other test.
-    monkeypatch.setattr(seeding, "_sync_file_system", lambda _: None)
+    monkeypatch.setattr(seeding, "sync_file_system", lambda _: None)
     return SeededVolume(tmp_path)
 
 

@@ -15,6 +15,7 @@ from diegod.raftbbs.core.apps.kinds import APP_KIND, RELEASE_KIND
 from diegod.v1.cell_pb2 import ControlCellRequest
 from diegod.v1.record_pb2 import Task, Volume
 from tests.unit.raftbbs.core.replica_board import a_task, an_lrp
+from tests.unit.raftbbs.core.resources.test_volume_refills import OF_REFILLS
 from tests.unit.raftbbs.core.scenes import (
     ANN,
     GOOD,
@@ -361,7 +362,7 @@ def scene(tmp_path: Path) -> Iterator[Scene]:
 
 def test_each_command_has_a_good_form() -> None:
     others = (*ELSEWHERE, *OF_ISOLATION, *OF_SETTINGS, *OF_MAINTENANCE, *OF_AUDIT, *OF_APPS)
-    assert sorted([*GOOD, *others]) == sorted(core.RULES)
+    assert sorted([*GOOD, *others, *OF_REFILLS]) == sorted(core.RULES)
 
 
 def test_whatever_a_command_compares_is_tried() -> None:

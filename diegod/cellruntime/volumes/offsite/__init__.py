@@ -1,0 +1,1 @@
+"""Backs up a cell's volumes to the off-site repository, and refills lost volumes."""

@@ -1,0 +1,88 @@
+"""Finds, pauses and stops the containers of this cell that mount a volume's directory."""
+
+from collections.abc import AsyncIterator, Callable, Collection
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+from diegod.cellruntime.containers.pauses import ContainerPauses
+from diegod.cellruntime.core import events as e
+from diegod.cellruntime.core.container import Container
+from diegod.cellruntime.core.keys import InstanceKey
+from diegod.cellruntime.core.lifecycle import MAY_RUN
+from diegod.cellruntime.core.machine import CellMachine
+from diegod.cellruntime.volumes.offsite.freezer import PauseError, control_file, frozen
+from diegod.contracts.backend import BackendError, ContainerBackend
+
+#: The name of a volume, and the index of one of its directories.
+DirectoryKey = tuple[str, int]
+
+
+class DirectoryUsers:
+    def __init__(
+        self,
+        machine: CellMachine,
+        backend_of: Callable[[str], ContainerBackend],
+        pauses: ContainerPauses,
+        emit: Callable[[e.Event], None],
+    ) -> None:
+        self._machine = machine
+        self._backend_of = backend_of
+        self._pauses = pauses
+        self._emit = emit
+
+    @property
+    def are_known(self) -> bool:
+        """False until the BBS has sent the definitions of the containers of an earlier agent."""
+        return all(each.definition is not None for each in self._running())
+
+    def mounts(self, *, written: bool = False) -> dict[str, set[DirectoryKey]]:
+        """Return the directories of each running container that has any, by its handle."""
+        found = {each.handle: _directories(each, written) for each in self._running()}
+        return {handle: keys for handle, keys in found.items() if keys}
+
+    def is_mounted(self, key: DirectoryKey) -> bool:
+        """Containers that have not started yet are included."""
+        containers = self._machine.containers.values()
+        return not self.are_known or any(key in _directories(each, False) for each in containers)
+
+    def stop(self, handle: str, reason: str) -> None:
+        self._emit(e.CutOff(handle, reason))
+
+    @asynccontextmanager
+    async def paused(
+        self, keys: Collection[DirectoryKey], limit_s: float, record: Path
+    ) -> AsyncIterator[None]:
+        """Pause the containers that can write to these directories. Raises PauseError."""
+        handles = self._writers(keys)
+        files = [await self._control_file(handle) for handle in sorted(handles)]
+        with self._pauses.paused(handles):
+            async with frozen(files, limit_s, record):
+                yield
+        if not self.are_known or self._writers(keys) - handles:
+            raise PauseError("a container started during the pause")
+
+    async def _control_file(self, handle: str) -> Path:
+        try:
+            status = await self._backend_of(handle).inspect(handle)
+        except BackendError as error:
+            raise PauseError(f"container {handle} cannot be paused: {error}") from None
+        if status is None or not status.pid:
+            raise PauseError(f"container {handle} was starting or exiting")
+        return control_file(handle, status.pid)
+
+    def _writers(self, keys: Collection[DirectoryKey]) -> set[str]:
+        mounts = self.mounts(written=True)
+        return {handle for handle, used in mounts.items() if not used.isdisjoint(keys)}
+
+    def _running(self) -> list[Container]:
+        containers = self._machine.containers.values()
+        return [each for each in containers if each.state in MAY_RUN and not each.ended]
+
+
+def _directories(container: Container, written: bool) -> set[DirectoryKey]:
+    key, found = container.key, set()
+    for mount in container.definition.volume_mounts if container.definition else ():
+        if mount.volume and not (written and mount.read_only):
+            index = key.index if isinstance(key, InstanceKey) else mount.index
+            found.add((mount.volume, index if mount.per_instance else 0))
+    return found

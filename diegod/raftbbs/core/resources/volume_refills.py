@@ -1,0 +1,186 @@
+"""Rules for refilling a volume's directory from a backup, and for recording its backups.
+
+    a user or a rebuild requests it -> the brain assigns a cell -> that cell reports a new directory
+
+The record names the old directory until the last step, and no container can mount it meanwhile. So
+a failed refill changes nothing, and a cell that returns in time continues with its newer data.
+`VolumeFolder.move` identifies the attempt.
+"""
+
+from diegod.internal.v1 import command_pb2 as c
+from diegod.models.definitions.features import VOLUME_REFILLS
+from diegod.models.definitions.volume_places import directory_of, has_driver, refill_state
+from diegod.models.errors import Reason
+from diegod.models.timestamps import stamp
+from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed
+from diegod.raftbbs.core.guards import not_found
+from diegod.raftbbs.core.record_kind import Carried
+from diegod.raftbbs.core.view import CommandContext, Opening, View
+from diegod.v1.record_pb2 import Cell, Volume, VolumeFolder, VolumeRefill
+
+
+def recover(view: View, command: c.RecoverVolume, context: CommandContext) -> Decision:
+    """A second request replaces the first, so a user can choose another backup or cell."""
+    found = _find(view, command.name, command.index)
+    if isinstance(found, Refused):
+        return found
+    volume, folder = found
+    refill, subject = command.refill, f"directory {folder.index} of volume {volume.name}"
+    if volume.shared:
+        return _conflict(f"{subject} cannot be refilled: it is in shared storage")
+    is_intact = not folder.lost and _present_cell(view, folder.cell_id) is not None
+    if is_intact and not refill.replace:
+        return _conflict(f"{subject} is not lost: it is on cell {folder.cell_id}")
+    if refill.replace and (not is_intact or folder.moving_to):
+        return _conflict(f"{subject} cannot be replaced: it is lost or is being moved")
+    cell_id = folder.cell_id if refill.replace else refill.cell_id
+    if refusal := _reject_target(view, volume, cell_id):
+        return refusal
+    _request(folder, refill, context.revision)
+    folder.refill.cell_id = cell_id
+    return changed(volume)
+
+
+def assign(view: View, command: c.AssignRefill, context: CommandContext) -> Decision:
+    found = _find(view, command.name, command.index)
+    if isinstance(found, Refused):
+        return found
+    volume, folder = found
+    if volume.provenance.revision != command.row_revision:
+        return _conflict(f"volume {volume.name} has changed")
+    if not folder.HasField("refill") or folder.refill.replace:
+        return _conflict(f"directory {folder.index} of volume {volume.name} needs no cell")
+    if refusal := _reject_target(view, volume, command.target_cell_id):
+        return refusal
+    folder.refill.cell_id, folder.refill.problem = command.target_cell_id, command.problem
+    folder.move = context.revision
+    return changed(volume)
+
+
+def report(view: View, command: c.ReportRefill, context: CommandContext) -> Decision:
+    found = _find(view, command.name, command.index)
+    if isinstance(found, Refused):
+        return found
+    volume, folder = found
+    if (folder.cell_id, folder.folder_id) == (context.caller_id, command.folder_id):
+        if not folder.HasField("refill") or folder.refill.replace:
+            return Unchanged(volume)
+        _cancel(folder)
+        return changed(volume)
+    if not _is_assigned(folder, command, context.caller_id):
+        return _conflict(f"volume {volume.name} is no longer being refilled on this cell")
+    if command.folder_id:
+        _finish(volume, folder, command.folder_id, context)
+    elif folder.refill.replace:
+        _cancel(folder)
+        folder.restore_problem = command.problem
+    elif folder.refill.problem == command.problem:
+        return Unchanged(volume)
+    else:
+        folder.refill.problem = command.problem
+    return changed(volume)
+
+
+def report_backup(view: View, command: c.ReportVolumeBackup, context: CommandContext) -> Decision:
+    """A failed attempt does not replace the record of the last backup."""
+    volume = view.volume(command.name)
+    if volume is None:
+        return not_found("volume", command.name)
+    wanted = context.caller_id, command.folder_id
+    folder = next((f for f in volume.folders if (f.cell_id, f.folder_id) == wanted), None)
+    if folder is None:
+        return _conflict(f"volume {volume.name} has no such directory on this cell")
+    backup = command.backup
+    if backup.attempted_at.ToNanoseconds() <= folder.backup.attempted_at.ToNanoseconds():
+        return Unchanged(volume)
+    if backup.problem:
+        folder.backup.attempted_at.CopyFrom(backup.attempted_at)
+        folder.backup.problem = backup.problem
+    else:
+        folder.backup.CopyFrom(backup)
+    return changed(volume)
+
+
+def reject_use(volume: Volume, folder: VolumeFolder | None) -> Refused | None:
+    if folder is None or not folder.HasField("refill"):
+        return None
+    return _conflict(f"volume {volume.name} {refill_state(folder)}")
+
+
+def on_new_epoch(volume: Volume, opening: Opening, revision: int) -> Carried:
+    """A new machine can have the name of a lost one, so a present cell proves nothing."""
+    if not opening.machines_lost or volume.shared:
+        return Carried.UNCHANGED
+    if volume.removing:
+        return Carried.DROPPED
+    if not volume.folders:
+        volume.cell_id = ""
+    for folder in volume.folders:
+        _request(folder, VolumeRefill(), revision)
+    return Carried.CHANGED
+
+
+def _request(folder: VolumeFolder, refill: VolumeRefill, revision: int) -> None:
+    folder.refill.CopyFrom(refill)
+    folder.refill.SetInParent()
+    folder.move, folder.lost = revision, not refill.replace
+    folder.moving_to = folder.move_problem = folder.restore_problem = folder.refill.problem = ""
+
+
+def _cancel(folder: VolumeFolder) -> None:
+    folder.ClearField("refill")
+    folder.move, folder.lost = 0, False
+
+
+def _finish(volume: Volume, folder: VolumeFolder, folder_id: str, context: CommandContext) -> None:
+    new = VolumeFolder(
+        index=folder.index,
+        cell_id=context.caller_id,
+        folder_id=folder_id,
+        since=stamp(context.at_ns),
+    )
+    if not folder.refill.new_generation:
+        new.first_folder_id = folder.first_folder_id or folder.folder_id
+        if folder.HasField("backup"):
+            new.backup.CopyFrom(folder.backup)
+    if folder.refill.replace:
+        new.copied_from = folder.folder_id
+    elif folder.index not in volume.given_up_indexes:
+        volume.given_up_indexes.append(folder.index)
+    if volume.cell_id == folder.cell_id:
+        volume.cell_id = context.caller_id
+    folder.CopyFrom(new)
+
+
+def _is_assigned(folder: VolumeFolder, command: c.ReportRefill, cell_id: str) -> bool:
+    return (folder.refill.cell_id, folder.move) == (cell_id, command.move)
+
+
+def _find(view: View, name: str, index: int) -> tuple[Volume, VolumeFolder] | Refused:
+    volume = view.volume(name)
+    if volume is None or volume.removing:
+        return not_found("volume", name)
+    folder = directory_of(volume, index)
+    return not_found(f"directory {index} of volume", name) if folder is None else (volume, folder)
+
+
+def _reject_target(view: View, volume: Volume, cell_id: str) -> Refused | None:
+    if not cell_id:
+        return None
+    cell = _present_cell(view, cell_id)
+    if cell is None:
+        return Refused(Reason.CELL_MISSING, f"cell {cell_id} is missing")
+    if VOLUME_REFILLS not in cell.features:
+        return _conflict(f"cell {cell_id} cannot refill volumes: upgrade it")
+    if not has_driver(cell.volume_drivers, volume.driver):
+        return _conflict(f"cell {cell_id} does not have the volume driver {volume.driver}")
+    return None
+
+
+def _present_cell(view: View, cell_id: str) -> Cell | None:
+    cell = view.cell(cell_id)
+    return cell if cell is not None and cell.state == Cell.PRESENT else None
+
+
+def _conflict(message: str) -> Refused:
+    return Refused(Reason.RESOURCE_CONFLICT, message)
