@@ -5,6 +5,7 @@ The replicated data: the closed set of commands, their outcomes, and the entries
 
 from collections import abc as _abc
 from diegod.v1 import app_pb2 as _app_pb2
+from diegod.v1 import backup_pb2 as _backup_pb2
 from diegod.v1 import cell_pb2 as _cell_pb2
 from diegod.v1 import definition_pb2 as _definition_pb2
 from diegod.v1 import domain_pb2 as _domain_pb2
@@ -599,6 +600,154 @@ class RetrySlot(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___RetrySlot: _TypeAlias = RetrySlot  # noqa: Y015
+
+@_typing.final
+class StoredBackups(_message.Message):
+    """The configuration and the results of off-site backups."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DESTINATION_FIELD_NUMBER: _builtins.int
+    IS_SCHEDULED_FIELD_NUMBER: _builtins.int
+    KEYS_FIELD_NUMBER: _builtins.int
+    SAVED_FINGERPRINTS_FIELD_NUMBER: _builtins.int
+    STATE_FIELD_NUMBER: _builtins.int
+    is_scheduled: _builtins.bool
+    """False after `backup off`. Existing backups can still be restored"""
+    @_builtins.property
+    def destination(self) -> _backup_pb2.BackupDestination: ...
+    @_builtins.property
+    def keys(self) -> _containers.RepeatedCompositeFieldContainer[_backup_pb2.StoreKey]:
+        """Includes retired keys, which older backups need"""
+
+    @_builtins.property
+    def saved_fingerprints(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Of the destination and the keys in the latest recovery file"""
+
+    @_builtins.property
+    def state(self) -> _backup_pb2.BackupState: ...
+    def __init__(
+        self,
+        *,
+        destination: _backup_pb2.BackupDestination | None = ...,
+        is_scheduled: _builtins.bool = ...,
+        keys: _abc.Iterable[_backup_pb2.StoreKey] | None = ...,
+        saved_fingerprints: _abc.Iterable[_builtins.str] | None = ...,
+        state: _backup_pb2.BackupState | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["destination", b"destination", "state", b"state"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["destination", b"destination", "is_scheduled", b"is_scheduled", "keys", b"keys", "saved_fingerprints", b"saved_fingerprints", "state", b"state"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___StoredBackups: _TypeAlias = StoredBackups  # noqa: Y015
+
+@_typing.final
+class SetUpBackups(_message.Message):
+    """Without an address, it only stores the password, before a repository is created with it."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DESTINATION_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def destination(self) -> _backup_pb2.BackupDestination: ...
+    def __init__(
+        self,
+        *,
+        destination: _backup_pb2.BackupDestination | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["destination", b"destination"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["destination", b"destination"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___SetUpBackups: _TypeAlias = SetUpBackups  # noqa: Y015
+
+@_typing.final
+class TurnOffBackups(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    def __init__(
+        self,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___TurnOffBackups: _TypeAlias = TurnOffBackups  # noqa: Y015
+
+@_typing.final
+class ExportRecoveryFile(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    KEYS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def keys(self) -> _containers.RepeatedCompositeFieldContainer[_backup_pb2.StoreKey]: ...
+    def __init__(
+        self,
+        *,
+        keys: _abc.Iterable[_backup_pb2.StoreKey] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["keys", b"keys"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ExportRecoveryFile: _TypeAlias = ExportRecoveryFile  # noqa: Y015
+
+@_typing.final
+class ConfirmRecoveryFile(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    FINGERPRINTS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def fingerprints(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
+    def __init__(
+        self,
+        *,
+        fingerprints: _abc.Iterable[_builtins.str] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["fingerprints", b"fingerprints"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ConfirmRecoveryFile: _TypeAlias = ConfirmRecoveryFile  # noqa: Y015
+
+@_typing.final
+class ReportBackup(_message.Message):
+    """By the leader."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ADDRESS_FIELD_NUMBER: _builtins.int
+    STATE_FIELD_NUMBER: _builtins.int
+    KEYS_FIELD_NUMBER: _builtins.int
+    address: _builtins.str
+    @_builtins.property
+    def state(self) -> _backup_pb2.BackupState: ...
+    @_builtins.property
+    def keys(self) -> _containers.RepeatedCompositeFieldContainer[_backup_pb2.StoreKey]: ...
+    def __init__(
+        self,
+        *,
+        address: _builtins.str = ...,
+        state: _backup_pb2.BackupState | None = ...,
+        keys: _abc.Iterable[_backup_pb2.StoreKey] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["state", b"state"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "keys", b"keys", "state", b"state"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ReportBackup: _TypeAlias = ReportBackup  # noqa: Y015
 
 @_typing.final
 class SetSetting(_message.Message):
@@ -3338,6 +3487,11 @@ class Command(_message.Message):
     REMOVE_MACHINE_FIELD_NUMBER: _builtins.int
     SET_SETTING_FIELD_NUMBER: _builtins.int
     UNSET_SETTING_FIELD_NUMBER: _builtins.int
+    SET_UP_BACKUPS_FIELD_NUMBER: _builtins.int
+    TURN_OFF_BACKUPS_FIELD_NUMBER: _builtins.int
+    EXPORT_RECOVERY_FILE_FIELD_NUMBER: _builtins.int
+    CONFIRM_RECOVERY_FILE_FIELD_NUMBER: _builtins.int
+    REPORT_BACKUP_FIELD_NUMBER: _builtins.int
     SAVE_USER_FIELD_NUMBER: _builtins.int
     REMOVE_USER_FIELD_NUMBER: _builtins.int
     CREATE_CREDENTIAL_FIELD_NUMBER: _builtins.int
@@ -3563,6 +3717,16 @@ class Command(_message.Message):
     @_builtins.property
     def unset_setting(self) -> Global___UnsetSetting: ...
     @_builtins.property
+    def set_up_backups(self) -> Global___SetUpBackups: ...
+    @_builtins.property
+    def turn_off_backups(self) -> Global___TurnOffBackups: ...
+    @_builtins.property
+    def export_recovery_file(self) -> Global___ExportRecoveryFile: ...
+    @_builtins.property
+    def confirm_recovery_file(self) -> Global___ConfirmRecoveryFile: ...
+    @_builtins.property
+    def report_backup(self) -> Global___ReportBackup: ...
+    @_builtins.property
     def save_user(self) -> Global___SaveUser: ...
     @_builtins.property
     def remove_user(self) -> Global___RemoveUser: ...
@@ -3692,6 +3856,11 @@ class Command(_message.Message):
         remove_machine: Global___RemoveMachine | None = ...,
         set_setting: Global___SetSetting | None = ...,
         unset_setting: Global___UnsetSetting | None = ...,
+        set_up_backups: Global___SetUpBackups | None = ...,
+        turn_off_backups: Global___TurnOffBackups | None = ...,
+        export_recovery_file: Global___ExportRecoveryFile | None = ...,
+        confirm_recovery_file: Global___ConfirmRecoveryFile | None = ...,
+        report_backup: Global___ReportBackup | None = ...,
         save_user: Global___SaveUser | None = ...,
         remove_user: Global___RemoveUser | None = ...,
         create_credential: Global___CreateCredential | None = ...,
@@ -3702,11 +3871,11 @@ class Command(_message.Message):
         report_address: Global___ReportAddress | None = ...,
         give_up_volume_folder: Global___GiveUpVolumeFolder | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["acquire_lock", b"acquire_lock", "add_release", b"add_release", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "assign_refill", b"assign_refill", "autoscale_lrp", b"autoscale_lrp", "await_promotion", b"await_promotion", "cancel_task", b"cancel_task", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "continue_app_removal", b"continue_app_removal", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_credential", b"create_credential", "create_instance", b"create_instance", "create_volume", b"create_volume", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_app", b"expire_app", "expire_app_lock", b"expire_app_lock", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_release", b"finish_release", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "give_up_volume_folder", b"give_up_volume_folder", "hold_image", b"hold_image", "join_network", b"join_network", "keep_image", b"keep_image", "lock_app", b"lock_app", "move_routes", b"move_routes", "move_volume", b"move_volume", "place_instance", b"place_instance", "place_task", b"place_task", "port_forward", b"port_forward", "raise_format", b"raise_format", "recover_volume", b"recover_volume", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "release_version", b"release_version", "remove_app", b"remove_app", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "renew_app_lock", b"renew_app_lock", "reopen_task", b"reopen_task", "report_address", b"report_address", "report_leaving", b"report_leaving", "report_pulls", b"report_pulls", "report_refill", b"report_refill", "report_volume_backup", b"report_volume_backup", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "review_cell_isolation", b"review_cell_isolation", "revoke_credential", b"revoke_credential", "save_authority", b"save_authority", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "set_domain_access", b"set_domain_access", "set_isolation_default", b"set_isolation_default", "set_maintenance", b"set_maintenance", "set_setting", b"set_setting", "skip_slots", b"skip_slots", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "unclaim_instance", b"unclaim_instance", "unlock_app", b"unlock_app", "unname_image", b"unname_image", "unset_setting", b"unset_setting", "unsuspect_instance", b"unsuspect_instance", "update_app", b"update_app", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["acquire_lock", b"acquire_lock", "add_release", b"add_release", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "assign_refill", b"assign_refill", "autoscale_lrp", b"autoscale_lrp", "await_promotion", b"await_promotion", "cancel_task", b"cancel_task", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "confirm_recovery_file", b"confirm_recovery_file", "continue_app_removal", b"continue_app_removal", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_credential", b"create_credential", "create_instance", b"create_instance", "create_volume", b"create_volume", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_app", b"expire_app", "expire_app_lock", b"expire_app_lock", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "export_recovery_file", b"export_recovery_file", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_release", b"finish_release", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "give_up_volume_folder", b"give_up_volume_folder", "hold_image", b"hold_image", "join_network", b"join_network", "keep_image", b"keep_image", "lock_app", b"lock_app", "move_routes", b"move_routes", "move_volume", b"move_volume", "place_instance", b"place_instance", "place_task", b"place_task", "port_forward", b"port_forward", "raise_format", b"raise_format", "recover_volume", b"recover_volume", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "release_version", b"release_version", "remove_app", b"remove_app", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "renew_app_lock", b"renew_app_lock", "reopen_task", b"reopen_task", "report_address", b"report_address", "report_backup", b"report_backup", "report_leaving", b"report_leaving", "report_pulls", b"report_pulls", "report_refill", b"report_refill", "report_volume_backup", b"report_volume_backup", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "review_cell_isolation", b"review_cell_isolation", "revoke_credential", b"revoke_credential", "save_authority", b"save_authority", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "set_domain_access", b"set_domain_access", "set_isolation_default", b"set_isolation_default", "set_maintenance", b"set_maintenance", "set_setting", b"set_setting", "set_up_backups", b"set_up_backups", "skip_slots", b"skip_slots", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "turn_off_backups", b"turn_off_backups", "unclaim_instance", b"unclaim_instance", "unlock_app", b"unlock_app", "unname_image", b"unname_image", "unset_setting", b"unset_setting", "unsuspect_instance", b"unsuspect_instance", "update_app", b"update_app", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["acquire_lock", b"acquire_lock", "add_release", b"add_release", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "app_lock_token", b"app_lock_token", "assign_refill", b"assign_refill", "autoscale_lrp", b"autoscale_lrp", "await_promotion", b"await_promotion", "by", b"by", "cancel_task", b"cancel_task", "cause", b"cause", "cell_incarnation", b"cell_incarnation", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "continue_app_removal", b"continue_app_removal", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_credential", b"create_credential", "create_instance", b"create_instance", "create_volume", b"create_volume", "credential_id", b"credential_id", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_app", b"expire_app", "expire_app_lock", b"expire_app_lock", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_release", b"finish_release", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "give_up_volume_folder", b"give_up_volume_folder", "hold_image", b"hold_image", "join_network", b"join_network", "keep_image", b"keep_image", "lock_app", b"lock_app", "lock_name", b"lock_name", "lock_token", b"lock_token", "move_routes", b"move_routes", "move_volume", b"move_volume", "place_instance", b"place_instance", "place_task", b"place_task", "port_forward", b"port_forward", "raise_format", b"raise_format", "recover_volume", b"recover_volume", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "release_version", b"release_version", "remove_app", b"remove_app", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "renew_app_lock", b"renew_app_lock", "reopen_task", b"reopen_task", "report_address", b"report_address", "report_leaving", b"report_leaving", "report_pulls", b"report_pulls", "report_refill", b"report_refill", "report_volume_backup", b"report_volume_backup", "request_id", b"request_id", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "review_cell_isolation", b"review_cell_isolation", "revoke_credential", b"revoke_credential", "save_authority", b"save_authority", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "set_domain_access", b"set_domain_access", "set_isolation_default", b"set_isolation_default", "set_maintenance", b"set_maintenance", "set_setting", b"set_setting", "skip_slots", b"skip_slots", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "unclaim_instance", b"unclaim_instance", "unlock_app", b"unlock_app", "unname_image", b"unname_image", "unset_setting", b"unset_setting", "unsuspect_instance", b"unsuspect_instance", "update_app", b"update_app", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["acquire_lock", b"acquire_lock", "add_release", b"add_release", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "app_lock_token", b"app_lock_token", "assign_refill", b"assign_refill", "autoscale_lrp", b"autoscale_lrp", "await_promotion", b"await_promotion", "by", b"by", "cancel_task", b"cancel_task", "cause", b"cause", "cell_incarnation", b"cell_incarnation", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "confirm_recovery_file", b"confirm_recovery_file", "continue_app_removal", b"continue_app_removal", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_credential", b"create_credential", "create_instance", b"create_instance", "create_volume", b"create_volume", "credential_id", b"credential_id", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_app", b"expire_app", "expire_app_lock", b"expire_app_lock", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "export_recovery_file", b"export_recovery_file", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_release", b"finish_release", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "give_up_volume_folder", b"give_up_volume_folder", "hold_image", b"hold_image", "join_network", b"join_network", "keep_image", b"keep_image", "lock_app", b"lock_app", "lock_name", b"lock_name", "lock_token", b"lock_token", "move_routes", b"move_routes", "move_volume", b"move_volume", "place_instance", b"place_instance", "place_task", b"place_task", "port_forward", b"port_forward", "raise_format", b"raise_format", "recover_volume", b"recover_volume", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "release_version", b"release_version", "remove_app", b"remove_app", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "renew_app_lock", b"renew_app_lock", "reopen_task", b"reopen_task", "report_address", b"report_address", "report_backup", b"report_backup", "report_leaving", b"report_leaving", "report_pulls", b"report_pulls", "report_refill", b"report_refill", "report_volume_backup", b"report_volume_backup", "request_id", b"request_id", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "review_cell_isolation", b"review_cell_isolation", "revoke_credential", b"revoke_credential", "save_authority", b"save_authority", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "set_domain_access", b"set_domain_access", "set_isolation_default", b"set_isolation_default", "set_maintenance", b"set_maintenance", "set_setting", b"set_setting", "set_up_backups", b"set_up_backups", "skip_slots", b"skip_slots", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "turn_off_backups", b"turn_off_backups", "unclaim_instance", b"unclaim_instance", "unlock_app", b"unlock_app", "unname_image", b"unname_image", "unset_setting", b"unset_setting", "unsuspect_instance", b"unsuspect_instance", "update_app", b"update_app", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    _WhichOneofReturnType_command: _TypeAlias = _typing.Literal["desire_task", "cancel_task", "delete_task", "place_task", "refuse_task", "withdraw_task", "fail_task", "expire_task", "start_task", "reject_task", "complete_task", "resolve_task", "claim_callback", "finish_callback", "reopen_task", "desire_schedule", "control_schedule", "fire_schedule", "skip_slots", "retry_slot", "desire_lrp", "scale_lrp", "remove_lrp", "create_instance", "place_instance", "refuse_instance", "withdraw_instance", "unclaim_instance", "suspect_instance", "unsuspect_instance", "retire_instance", "claim_instance", "start_instance", "crash_instance", "remove_instance", "reject_instance", "adopt_instance", "evacuate_instance", "reinstate_instance", "register_cell", "expire_cell", "acquire_lock", "expire_lock", "release_lock", "upsert_domain", "remove_domain", "set_domain_access", "set_maintenance", "set_isolation_default", "review_cell_isolation", "port_forward", "control_cell", "report_leaving", "report_pulls", "change_members", "raise_format", "save_login", "remove_login", "keep_image", "hold_image", "unname_image", "remove_image", "save_secret", "remove_secret", "control_lrp", "retire_index", "finish_rollout", "await_promotion", "fail_rollout", "forget_lrp", "release_version", "move_routes", "autoscale_lrp", "lock_app", "renew_app_lock", "unlock_app", "update_app", "add_release", "finish_release", "remove_app", "continue_app_removal", "expire_app_lock", "expire_app", "create_volume", "remove_volume", "use_volume", "drop_volume_folder", "move_volume", "take_volume_folder", "recover_volume", "assign_refill", "report_refill", "report_volume_backup", "address_lrp", "save_token", "remove_token", "use_token", "save_authority", "remove_machine", "set_setting", "unset_setting", "save_user", "remove_user", "create_credential", "revoke_credential", "tell_alerts", "register_router", "join_network", "report_address", "give_up_volume_folder"]  # noqa: Y015
+    _WhichOneofReturnType_command: _TypeAlias = _typing.Literal["desire_task", "cancel_task", "delete_task", "place_task", "refuse_task", "withdraw_task", "fail_task", "expire_task", "start_task", "reject_task", "complete_task", "resolve_task", "claim_callback", "finish_callback", "reopen_task", "desire_schedule", "control_schedule", "fire_schedule", "skip_slots", "retry_slot", "desire_lrp", "scale_lrp", "remove_lrp", "create_instance", "place_instance", "refuse_instance", "withdraw_instance", "unclaim_instance", "suspect_instance", "unsuspect_instance", "retire_instance", "claim_instance", "start_instance", "crash_instance", "remove_instance", "reject_instance", "adopt_instance", "evacuate_instance", "reinstate_instance", "register_cell", "expire_cell", "acquire_lock", "expire_lock", "release_lock", "upsert_domain", "remove_domain", "set_domain_access", "set_maintenance", "set_isolation_default", "review_cell_isolation", "port_forward", "control_cell", "report_leaving", "report_pulls", "change_members", "raise_format", "save_login", "remove_login", "keep_image", "hold_image", "unname_image", "remove_image", "save_secret", "remove_secret", "control_lrp", "retire_index", "finish_rollout", "await_promotion", "fail_rollout", "forget_lrp", "release_version", "move_routes", "autoscale_lrp", "lock_app", "renew_app_lock", "unlock_app", "update_app", "add_release", "finish_release", "remove_app", "continue_app_removal", "expire_app_lock", "expire_app", "create_volume", "remove_volume", "use_volume", "drop_volume_folder", "move_volume", "take_volume_folder", "recover_volume", "assign_refill", "report_refill", "report_volume_backup", "address_lrp", "save_token", "remove_token", "use_token", "save_authority", "remove_machine", "set_setting", "unset_setting", "set_up_backups", "turn_off_backups", "export_recovery_file", "confirm_recovery_file", "report_backup", "save_user", "remove_user", "create_credential", "revoke_credential", "tell_alerts", "register_router", "join_network", "report_address", "give_up_volume_folder"]  # noqa: Y015
     _WhichOneofArgType_command: _TypeAlias = _typing.Literal["command", b"command"]  # noqa: Y015
     def WhichOneof(self, oneof_group: _WhichOneofArgType_command) -> _WhichOneofReturnType_command | None: ...
 

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from diegod.models import limits
+from diegod.models.backups import policy as backup_policy
 from diegod.models.definitions.image_reference import registry_image
 from diegod.models.errors import Problem
 from diegod.models.hints.did_you_mean import closest
@@ -47,6 +48,7 @@ KEYS: Mapping[str, SettingKey] = {
     ),
     PATH_LOCATIONS: SettingKey(normalize=normal_path, is_list=True, per_domain=True, per_cell=True),
     f"{BASE_IMAGE}NAME": SettingKey(normalize=_normal_image),
+    **{key: SettingKey(normalize=each) for key, each in backup_policy.NORMALIZERS.items()},
 }
 
 

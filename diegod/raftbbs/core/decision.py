@@ -5,6 +5,7 @@ from typing import NamedTuple, TypeAlias
 from diegod.internal.v1.command_pb2 import (
     Members,
     StoredAuthority,
+    StoredBackups,
     StoredIsolationDefault,
     StoredLogin,
     StoredRouter,
@@ -73,6 +74,7 @@ class RowChange(NamedTuple):
 #: The records of kinds that are not watched. Watchers do not receive them, nor do outcomes.
 Record: TypeAlias = (
     StoredLogin
+    | StoredBackups
     | StoredSecret
     | ImportedImage
     | StoredToken

@@ -7,7 +7,14 @@ from diegod.raftbbs.core import formats
 from diegod.raftbbs.core.apps import kinds as apps
 from diegod.raftbbs.core.cells import kind as cells
 from diegod.raftbbs.core.cells import network_nodes
-from diegod.raftbbs.core.cluster import isolation_default, locks, machines, membership, routers
+from diegod.raftbbs.core.cluster import (
+    backups,
+    isolation_default,
+    locks,
+    machines,
+    membership,
+    routers,
+)
 from diegod.raftbbs.core.lrps import kinds as lrps
 from diegod.raftbbs.core.record_kind import BBS, CommandRule, RecordKind
 from diegod.raftbbs.core.resources import (
@@ -47,6 +54,7 @@ KINDS: tuple[RecordKind[Any], ...] = (
     apps.APP_KIND,
     apps.RELEASE_KIND,
     credentials.KIND,
+    backups.KIND,
 )
 
 WATCHED_KINDS = tuple(kind for kind in KINDS if kind.watched)

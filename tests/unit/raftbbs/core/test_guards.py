@@ -12,6 +12,7 @@ import pytest
 from diegod.internal.v1 import command_pb2 as c
 from diegod.raftbbs import core
 from diegod.raftbbs.core.apps.kinds import APP_KIND, RELEASE_KIND
+from diegod.raftbbs.core.cluster import backups
 from diegod.v1.cell_pb2 import ControlCellRequest
 from diegod.v1.record_pb2 import Task, Volume
 from tests.unit.raftbbs.core.replica_board import a_task, an_lrp
@@ -33,6 +34,8 @@ CONFLICT, ILLEGAL = "ResourceConflict", "InvalidStateTransition"
 
 #: Commands that are of no scene here: test_adoption.py, test_membership.py, test_formats.py.
 ELSEWHERE = ("address_lrp", "adopt_instance", "change_members", "raise_format")
+#: And those of cluster/test_backups.py.
+OF_BACKUPS = tuple(backups.KIND.commands)
 #: And those of test_isolation.py.
 OF_ISOLATION = ("review_cell_isolation", "set_domain_access", "set_isolation_default")
 #: And those of resources/test_settings.py.
@@ -361,7 +364,15 @@ def scene(tmp_path: Path) -> Iterator[Scene]:
 
 
 def test_each_command_has_a_good_form() -> None:
-    others = (*ELSEWHERE, *OF_ISOLATION, *OF_SETTINGS, *OF_MAINTENANCE, *OF_AUDIT, *OF_APPS)
+    others = (
+        *ELSEWHERE,
+        *OF_BACKUPS,
+        *OF_ISOLATION,
+        *OF_SETTINGS,
+        *OF_MAINTENANCE,
+        *OF_AUDIT,
+        *OF_APPS,
+    )
     assert sorted([*GOOD, *others, *OF_REFILLS]) == sorted(core.RULES)
 
 

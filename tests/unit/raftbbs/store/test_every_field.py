@@ -20,12 +20,14 @@ from diegod.internal.v1 import command_pb2
 from diegod.internal.v1.command_pb2 import (
     Batch,
     StoredAuthority,
+    StoredBackups,
     StoredIsolationDefault,
     StoredLogin,
     StoredRouter,
     StoredSecret,
     StoredToken,
 )
+from diegod.raftbbs.core.cluster.backups import stored_backups
 from diegod.raftbbs.core.decision import Row, RowChange
 from diegod.raftbbs.raft.api import Proposal
 from diegod.raftbbs.store.environment import DATA_FILE
@@ -64,6 +66,7 @@ ROOTS: tuple[type[Message], ...] = (
     Release,
     Credential,
     RemovedMachine,
+    StoredBackups,
     StoredIsolationDefault,
     StoredRouter,
 )
@@ -218,6 +221,10 @@ def write_state(made: Parts) -> None:
                 only = writer.authority() or StoredAuthority()  # there is one for all canaries
                 only.MergeFrom(planted.message)
                 writer.keep_records([only], revision)
+            elif planted.root is StoredBackups:
+                merged = stored_backups(writer)
+                merged.MergeFrom(planted.message)
+                writer.keep_records([merged], revision)
             elif planted.root is StoredIsolationDefault:
                 writer.keep_records([planted.message], revision)
             elif planted.root is StoredSecret:

@@ -1,0 +1,1 @@
+"""Runs restic, for BBS members, cells and the command line."""

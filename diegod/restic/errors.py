@@ -1,0 +1,69 @@
+"""Classifies restic's failures. Before 0.17, restic exits with status 1 for all of them."""
+
+import json
+from contextlib import suppress
+from enum import Enum, auto
+
+from diegod.models.backups.destinations import without_password
+
+_MESSAGE_CHARS_MAX = 500
+_NO_REPOSITORY = "Is there a repository at the following location?"
+
+
+class ResticFault(Enum):
+    NOT_INSTALLED = auto()
+    NO_REPOSITORY = auto()  # before restic 0.17, also a repository that cannot be reached
+    WRONG_PASSWORD = auto()
+    LOCKED = auto()
+    INCOMPLETE = auto()  # a snapshot was created, but some files could not be read
+    OTHER = auto()
+
+
+_OF_STATUS = {
+    3: ResticFault.INCOMPLETE,
+    10: ResticFault.NO_REPOSITORY,
+    11: ResticFault.LOCKED,
+    12: ResticFault.WRONG_PASSWORD,
+}
+_OF_TEXT = {
+    "repository is already locked": ResticFault.LOCKED,
+    "wrong password": ResticFault.WRONG_PASSWORD,
+    _NO_REPOSITORY: ResticFault.NO_REPOSITORY,
+}
+
+
+class ResticError(Exception):
+    """Its message is one line without credentials."""
+
+    def __init__(
+        self, message: str, fault: ResticFault = ResticFault.OTHER, output: bytes = b""
+    ) -> None:
+        super().__init__(message)
+        self.fault = fault
+        self.output = output
+
+
+def failure_of(command: str, status: int, output: bytes, errors: bytes) -> ResticError:
+    text = errors.decode(errors="replace")
+    by_text = next((fault for part, fault in _OF_TEXT.items() if part in text), ResticFault.OTHER)
+    why = summary_of(errors) or f"exit status {status}"
+    return ResticError(f"restic {command} failed: {why}", _OF_STATUS.get(status, by_text), output)
+
+
+def summary_of(errors: bytes) -> str:
+    """Return the first and the last message of restic's error output, without Go's stack trace."""
+    text = "\n".join(map(_plain, errors.decode(errors="replace").splitlines()))
+    lines = [
+        line.removeprefix("Fatal: ").strip().rstrip(".")
+        for line in text.partition(_NO_REPOSITORY)[0].splitlines()
+        if " " in line.strip() and not line.startswith("\t") and "@@" not in line
+    ]
+    summary = without_password("; ".join(dict.fromkeys(lines[:1] + lines[-1:])))
+    return "".join(filter(str.isprintable, summary))[:_MESSAGE_CHARS_MAX]
+
+
+def _plain(line: str) -> str:
+    """With --json, restic 0.18 also prints errors as JSON."""
+    with suppress(ValueError, KeyError, TypeError):
+        return str(json.loads(line)["message"])
+    return line
