@@ -1,8 +1,6 @@
 """`diegod alerts …`: Prometheus rules, runbooks, a Grafana dashboard and test notifications."""
 
-import asyncio
 import os
-from collections.abc import Sequence
 from pathlib import Path
 from typing import Annotated
 
@@ -12,9 +10,9 @@ from diegod.cli.terminal.errors import FAILED, USAGE, CliError
 from diegod.cli.terminal.render import Column, RecordView, print_rows
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import command_group, verb
-from diegod.config.load import load_settings
+from diegod.config.load import DEFAULT_FILE, load_own_settings, load_settings
 from diegod.models.hints.did_you_mean import closest
-from diegod.node.roles.alerts import addresses_of, public_name, tell
+from diegod.node.roles.alerts import NamedAddresses, addresses_of
 from diegod.telemetry import alerts
 
 app = command_group("""Set up monitoring and alert notifications.
@@ -71,7 +69,7 @@ def dashboard(session: Session) -> None:
 
 
 @verb(app, "test")
-def tell_all(
+async def send_test(
     session: Session,
     config: Annotated[
         Path | None,
@@ -79,35 +77,40 @@ def tell_all(
             "--config",
             metavar="FILE",
             envvar="DIEGOD_CONFIG",
-            help="Settings file with the [alerts] section (default: /etc/diegod/diegod.toml).",
+            help="Send from this machine, to the addresses in this settings file.",
         ),
     ] = None,
 ) -> None:
-    """Send a test notification to each [alerts] address.
+    """Send a test notification to each alert address.
 
-    The addresses are read from this machine's settings.
+    The active brain sends it, as it sends real alerts. This requires the admin role. If this
+    machine's own settings file has an [alerts] section, this machine sends it to those addresses.
     """
-    settings = load_settings(config, os.environ).settings
-    addresses = addresses_of(settings.alerts)
-    if not addresses:
+    if config is not None or _sends_locally(session):
+        settings = load_settings(config, os.environ).settings
+        reply = await NamedAddresses(addresses_of(settings.alerts)).send_test(settings)
+    else:
+        async with session.client() as client:
+            reply = await client.brains.test_alerts()
+    if not reply.deliveries:
         raise CliError(
-            'no alert addresses are configured. Set "to" or "to_file" under [alerts]', FAILED
+            f"no alert addresses are configured on {reply.node_id}. To add one, run diegod config "
+            "set alerts.to ADDRESS",
+            FAILED,
         )
-    title = f"{settings.cluster.name}: test notification"
-    text = f"This is a test notification from {settings.node.id}. No action is needed."
-    failures = asyncio.run(_told(addresses, title, text))
-    for address, why_not in zip(addresses, failures, strict=True):
-        print(f"{public_name(address)}: {why_not or 'sent'}")
-    if any(failures):
+    for each in reply.deliveries:
+        print(f"{each.address}: {each.problem or 'sent'}")
+    if failed := sum(bool(each.problem) for each in reply.deliveries):
         raise CliError(
-            f"the test notification failed for {sum(map(bool, failures))} of {len(addresses)} "
-            "addresses",
+            f"the test notification failed for {failed} of {len(reply.deliveries)} addresses",
             FAILED,
         )
 
 
-async def _told(addresses: Sequence[str], title: str, text: str) -> Sequence[str]:
-    return await asyncio.gather(*(tell(address, title, text) for address in addresses))
+def _sends_locally(session: Session) -> bool:
+    if session.context or not os.access(DEFAULT_FILE, os.R_OK):
+        return False
+    return ("alerts",) in load_own_settings(None, os.environ).origins
 
 
 _ALERTS: RecordView[str] = RecordView(

@@ -5,9 +5,18 @@ from collections.abc import Sequence
 from diegod.client.interfaces import Cluster, begun_within
 from diegod.models.cluster.brain_lock import BRAIN_LOCK
 from diegod.v1 import event_pb2, record_pb2
-from diegod.v1.brain_pb2 import Crowding, ExplainReply, ExplainRequest
+from diegod.v1.brain_pb2 import (
+    Crowding,
+    ExplainReply,
+    ExplainRequest,
+    TestAlertsReply,
+    TestAlertsRequest,
+)
 
 _EXPLAIN = "diegod.v1.BrainService/Explain"
+_TEST_ALERTS = "diegod.v1.BrainService/TestAlerts"
+#: The brain waits up to a minute for each address.
+_TEST_ALERTS_S = 75.0
 
 
 class Brains:
@@ -47,6 +56,13 @@ class Brains:
     async def crowded(self) -> Sequence[Crowding]:
         """Return the instances that run together but could be spread out, for up to 100 LRPs."""
         return (await self._explain(ExplainRequest())).crowded
+
+    async def test_alerts(self) -> TestAlertsReply:
+        """Send a test notification from the active brain to each alert address."""
+        await self.lock()  # fails within the usual timeout if no member responds
+        request = TestAlertsRequest()
+        reply: TestAlertsReply = await self._cluster.call(_TEST_ALERTS, request, _TEST_ALERTS_S)
+        return reply
 
     async def _explain(self, request: ExplainRequest) -> ExplainReply:
         reply: ExplainReply = await self._cluster.call(_EXPLAIN, request, self._timeout_s)

@@ -28,7 +28,7 @@ class ClusterWideSettings:
         cell_ids: Sequence[str] = (),
         cause: str = "",
     ) -> setting_pb2.SetSettingReply:
-        """Set a key, and return the result. If the key holds a list, add the values to it."""
+        """Set a key, and return the result. Grants and path locations are added to the others."""
         request = setting_pb2.SetSettingRequest(
             request_id=self._ids.new_id(),
             key=key,
@@ -66,6 +66,12 @@ class ClusterWideSettings:
         request = setting_pb2.ListSettingsRequest(key=key)
         reply: setting_pb2.ListSettingsReply = await self._call("List", request)
         return list(reply.settings)
+
+    async def rollout(self) -> Sequence[setting_pb2.RoleSettings]:
+        """Return whether each role of each machine has applied the keys from `diegod.toml`."""
+        request = setting_pb2.GetRolloutRequest()
+        reply: setting_pb2.GetRolloutReply = await self._call("GetRollout", request)
+        return reply.roles
 
     async def _call(self, verb: str, request: Any) -> Any:
         return await self._cluster.call(f"{_SERVICE}/{verb}", request, self._timeout_s)

@@ -5,7 +5,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, fields, is_dataclass
 from typing import Any
 
-from diegod.config.load import DEFAULT_ORIGIN, Loaded
+from diegod.config.cluster_keys import HIDDEN, is_secret
+from diegod.config.load import CLUSTER_ORIGIN, DEFAULT_ORIGIN, Loaded
 from diegod.config.rules import AUTO, PortRange
 
 
@@ -13,7 +14,8 @@ from diegod.config.rules import AUTO, PortRange
 class Effective:
     key: str  # cell.images.preloaded
     value: object  # as JSON has it
-    origin: str  # diegod.toml:14, DIEGOD_BBS__PORT, default
+    origin: str  # diegod.toml:14, DIEGOD_BBS__PORT, cluster, default
+    overrides_cluster: bool = False
 
     @property
     def is_set(self) -> bool:
@@ -27,18 +29,27 @@ class Effective:
 
 def effective(loaded: Loaded) -> Iterator[Effective]:
     """Every setting, in the order of the schema."""
-    yield from _section(loaded.settings, (), loaded.origins)
+    yield from _rows(loaded.settings, (), loaded)
 
 
-def _section(
-    section: Any, at: tuple[str, ...], origins: Mapping[tuple[str, ...], str]
-) -> Iterator[Effective]:
-    for each in fields(section):
-        value, path = getattr(section, each.name), (*at, each.name)
-        if is_dataclass(value) and not isinstance(value, PortRange):
-            yield from _section(value, path, origins)
-        else:
-            yield Effective(".".join(path), _plain(value), origins.get(path, DEFAULT_ORIGIN))
+def _rows(value: Any, path: tuple[str, ...], loaded: Loaded) -> Iterator[Effective]:
+    key, origin = ".".join(path), loaded.origins.get(path, DEFAULT_ORIGIN)
+    if is_dataclass(value) and not isinstance(value, PortRange):
+        for each in fields(value):
+            yield from _rows(getattr(value, each.name), (*path, each.name), loaded)
+    elif isinstance(value, Mapping) and _has_cluster_entries(key, loaded):
+        for name, entry in value.items():
+            yield from _rows(entry, (*path, name), loaded)
+    elif origin == CLUSTER_ORIGIN and is_secret(key):
+        yield Effective(key, HIDDEN, origin)
+    else:
+        yield Effective(key, _plain(value), origin, key in loaded.overridden)
+
+
+def _has_cluster_entries(table: str, loaded: Loaded) -> bool:
+    """The entries of such a table are listed separately, because their origins differ."""
+    used = (".".join(path) for path, origin in loaded.origins.items() if origin == CLUSTER_ORIGIN)
+    return any(key.startswith(f"{table}.") for key in (*used, *loaded.overridden))
 
 
 def _plain(value: Any) -> object:

@@ -1,16 +1,19 @@
 """Loads `Settings` from `diegod.toml`, `conf.d/*.toml` and the environment.
 
 All problems are reported at once. Later files override earlier ones key by key, and
-`DIEGOD_SECTION__KEY` overrides all files. The origin of each value is recorded.
+`DIEGOD_SECTION__KEY` overrides all files. The cluster's values, as the machine last received them,
+apply to the remaining keys. The origin of each value is recorded.
 """
 
 import tomllib
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import MISSING, dataclass, field, fields
 from pathlib import Path
 from typing import Any
 
 from diegod.config.errors import ConfigError
+from diegod.config.inheritance import inherit
+from diegod.config.saved_values import read_saved
 from diegod.config.schema import Settings, contradictions
 from diegod.config.toml_lines import Path as KeyPath
 from diegod.config.toml_lines import key_lines, line_of, read_toml
@@ -23,6 +26,7 @@ DEFAULT_FILE = Path("/etc/diegod/diegod.toml")
 DROP_INS = "conf.d"
 ENV_PREFIX = "DIEGOD_"
 DEFAULT_ORIGIN = "default"
+CLUSTER_ORIGIN = "cluster"
 #: Begin like a setting, and are none: the cell gives them to containers, and one may run a node.
 _OTHER_VARIABLES = frozenset(["DIEGOD_CELL_ID", "DIEGOD_NODE_ID"])
 
@@ -31,6 +35,7 @@ _OTHER_VARIABLES = frozenset(["DIEGOD_CELL_ID", "DIEGOD_NODE_ID"])
 class Loaded:
     settings: Settings
     origins: Mapping[KeyPath, str]  # of every value that is not a default: "diegod.toml:14"
+    overridden: Sequence[str] = ()  # the cluster's keys for which the machine has its own value
 
     def origin(self, path: KeyPath) -> str:
         """Of a value, or of the nearest table around it."""
@@ -130,6 +135,19 @@ def config_files(path: Path | None) -> list[Path]:
 
 def load_settings(path: Path | None, environ: Mapping[str, str]) -> Loaded:
     """The settings of this machine. Raises ConfigError with every problem at once."""
+    own = load_own_settings(path, environ)
+    inherited = inherit(own.settings, own.origins, read_saved(own.settings))
+    reader = _Reader(own.origins, config_files(path)[0])
+    for key, message in contradictions(inherited.settings):
+        reader.problem(key, message)
+    if reader.problems:
+        raise ConfigError(reader.problems)
+    origins = {**own.origins, **dict.fromkeys(inherited.used.values(), CLUSTER_ORIGIN)}
+    return Loaded(inherited.settings, origins, inherited.overridden)
+
+
+def load_own_settings(path: Path | None, environ: Mapping[str, str]) -> Loaded:
+    """Like `load_settings`, without the cluster's values and the checks that need all values."""
     sources = _Sources()
     for file in config_files(path):
         sources.add_file(file)
@@ -138,9 +156,6 @@ def load_settings(path: Path | None, environ: Mapping[str, str]) -> Loaded:
     sources.add_environment(environ)
     reader = _Reader(sources.origins, config_files(path)[0], sources.problems)
     settings = reader.section(Settings, sources.table, ())
-    if not reader.problems:
-        for key, message in contradictions(settings):
-            reader.problem(key, message)
     if reader.problems:
         raise ConfigError(reader.problems)
     return Loaded(settings, sources.origins)

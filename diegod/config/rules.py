@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from pathlib import PurePath
 from types import MappingProxyType
 from typing import Any, TypeVar
+from urllib.parse import urlsplit
 
 from diegod.models import limits
 from diegod.models.definitions.image_reference import registry_image
@@ -179,6 +180,10 @@ def any_alert_address(value: Any) -> str:
         raise ValueError(
             'must be a notification address, such as "mailto:ops@example.com" or "https://…"'
         )
+    try:
+        urlsplit(value)
+    except ValueError:
+        raise ValueError("the address is not a valid URL") from None
     return value
 
 

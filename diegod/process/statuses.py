@@ -4,7 +4,7 @@ DONE = 0  # the role stopped on request
 FAILED = 1  # the role could not start; its last line of output gives the reason
 WRONG_USAGE = 2  # the settings are invalid
 FATAL = 70  # the store or the Raft log failed; no write of the failed batch was acknowledged
-REPLACED = 75  # the store was replaced with a newer snapshot; restart the role immediately
+REPLACED = 75  # the store or the settings were replaced; restart the role immediately
 NOT_CURABLE = 78  # a restart cannot help, as with another cluster's data or a failed self-test
 
 

@@ -9,9 +9,10 @@ from collections.abc import Callable, Coroutine, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-from diegod.config.schema import BbsSettings
+from diegod.config.schema import BackupSettings, BbsSettings
 from diegod.internal.v1.command_pb2 import Members
 from diegod.models.network.container_ranges import DEFAULT_CONTAINER_RANGES
+from diegod.process.live_value import LiveValue
 from diegod.raftbbs.api.auth.credentials import CredentialService
 from diegod.raftbbs.api.auth.permissions import Permissions
 from diegod.raftbbs.api.auth.users import UserService
@@ -25,7 +26,8 @@ from diegod.raftbbs.api.cluster.members import MemberService
 from diegod.raftbbs.api.cluster.network_status import NetworkStatusService
 from diegod.raftbbs.api.cluster.node_alarms import NodeAlarmService
 from diegod.raftbbs.api.cluster.service import ClusterService
-from diegod.raftbbs.api.cluster.settings import SettingService
+from diegod.raftbbs.api.cluster.settings import PluginValueCheck, SettingService
+from diegod.raftbbs.api.cluster.settings_rollout import SettingsRollout
 from diegod.raftbbs.api.internal.certificates import CertificateService
 from diegod.raftbbs.api.internal.isolation_default import IsolationDefaultService
 from diegod.raftbbs.api.internal.load import LoadService
@@ -139,6 +141,8 @@ def assemble(
     quota: DomainQuota | None = None,
     isolate_domains: bool | None = None,
     container_ranges: Sequence[str] = DEFAULT_CONTAINER_RANGES,
+    live_backup: LiveValue[BackupSettings] | None = None,
+    check_setting: PluginValueCheck | None = None,
 ) -> BbsMember:
     """Raises raft.api.Fatal where the log can't be read. `quota`: of domains without their own."""
     timing, parts = timing or Timing(), parts or MemberParts()
@@ -192,7 +196,7 @@ def assemble(
             end_when_removed(member, dialer, clock),
             permissions.keep_looking(),
             keep_caller_rules(MemberHandle(member), caller_rules),
-            Backups(settings, member, clock).run(),
+            Backups(settings, member, clock, live_backup).run(),
         ]
 
     earlier_routers = EarlierRouters(clock.monotonic)
@@ -200,10 +204,13 @@ def assemble(
     ingress = IngressService(MemberHandle(member), clock, earlier=earlier_routers)
     api = permissions.guarded(
         {
-            **handlers(member, dialer, links.up, leases.ttl_s, clock.wall, earlier_routers),
+            **handlers(
+                member, dialer, links.up, leases.ttl_s, clock.wall, earlier_routers, check_setting
+            ),
             **MachineService(MemberHandle(member), clock.wall, links.up).handlers(),
             **NetworkNodeService(MemberHandle(member), container_ranges).handlers(),
             **NodeAlarmService(MemberHandle(member), clock.monotonic).handlers(),
+            **SettingsRollout(MemberHandle(member), clock.monotonic).handlers(),
             **traffic.handlers(),
             **ingress.handlers(),
             **LoadService(MemberHandle(member), dialer, traffic, ingress).handlers(),
@@ -221,6 +228,7 @@ def handlers(
     ttl_s: float,
     wall: Callable[[], float],
     earlier_routers: EarlierRouters | None = None,
+    check_setting: PluginValueCheck | None = None,
 ) -> Handlers:
     """Every method of a member's API."""
     handle = MemberHandle(member)
@@ -233,7 +241,7 @@ def handlers(
         **SecretService(handle).handlers(),
         **UserService(handle).handlers(),
         **CredentialService(handle, wall).handlers(),
-        **SettingService(handle).handlers(),
+        **SettingService(handle, check_setting).handlers(),
         **AuditService(handle).handlers(),
         **AppService(handle).handlers(),
         **TaskService(handle, images).handlers(),

@@ -500,6 +500,19 @@ _ROWS: Iterable[Method] = (
         f"{_SETTINGS}/Unset", setting_pb2.UnsetSettingRequest, setting_pb2.UnsetSettingReply,
         UserAccess.ADMIN, removes=True,
     ),
+    Method(
+        f"{_SETTINGS}/GetRollout", setting_pb2.GetRolloutRequest, setting_pb2.GetRolloutReply,
+        CLIENTS, 10.0, permission=UserAccess.ADMIN, repeatable=True, leader_only=True,
+    ),
+    Method(  # a repeatable call would be retried after 3 s, but this one is a long poll
+        f"{_SETTINGS}/Sync", setting_pb2.SyncSettingsRequest, setting_pb2.SyncSettingsReply,
+        ROLES | MEMBERS | ROUTERS, 35.0, repeatable=False, leader_only=True,
+    ),
+    Method(
+        "diegod.v1.BrainService/TestAlerts", brain_pb2.TestAlertsRequest, brain_pb2.TestAlertsReply,
+        CLIENTS | MEMBERS, 75.0, permission=UserAccess.ADMIN, repeatable=False,
+        served_by="bbs brain",
+    ),
     _write(f"{_USERS}/Set", user_pb2.SetUserRequest, user_pb2.SetUserReply, UserAccess.ADMIN),
     _read(
         f"{_USERS}/List", user_pb2.ListUsersRequest, user_pb2.ListUsersReply, UserAccess.ANY_USER,

@@ -66,7 +66,8 @@ class AlertWatch:
         self._known, self._over_since = list(seen.snapshot.told), {}
         while True:
             try:
-                await self._look(seen, lease)
+                if self._sender.addresses:  # they can change while the brain runs
+                    await self._look(seen, lease)
             except DomainError as error:
                 log.warning("alerts.check_failed", reason=error.message)
             except Exception:  # whoever tells people must not keep the brain from its work

@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from google.protobuf import timestamp_pb2 as google_dot_protobuf_dot_timestamp__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15\x64iegod/v1/brain.proto\x12\tdiegod.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"v\n\x0e\x45xplainRequest\x12\x13\n\ttask_guid\x18\x01 \x01(\tH\x00\x12\x16\n\x0cprocess_guid\x18\x02 \x01(\tH\x00\x12\x12\n\x05index\x18\x03 \x01(\rH\x01\x88\x01\x01\x12\x13\n\x0b\x61t_revision\x18\x04 \x01(\x04\x42\x04\n\x02ofB\x08\n\x06_index\"\xf0\x01\n\x0c\x45xplainReply\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12\x0e\n\x06reason\x18\x02 \x01(\t\x12\x0b\n\x03\x64ue\x18\x03 \x03(\t\x12,\n\x08\x64\x65\x61\x64line\x18\x04 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12.\n\tplacement\x18\x05 \x01(\x0b\x32\x1b.diegod.v1.PlacementOptions\x12$\n\x07\x63rowded\x18\x06 \x03(\x0b\x32\x13.diegod.v1.Crowding\x12-\n\tautoscale\x18\x07 \x01(\x0b\x32\x1a.diegod.v1.AutoscaleStatus\"\xb9\x02\n\x0f\x41utoscaleStatus\x12/\n\x05state\x18\x01 \x01(\x0e\x32 .diegod.v1.AutoscaleStatus.State\x12\x0e\n\x06reason\x18\x02 \x01(\t\x12\x32\n\x07metrics\x18\x03 \x03(\x0b\x32!.diegod.v1.AutoscaleStatus.Metric\x1a\x44\n\x06Metric\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x12\n\x05value\x18\x02 \x01(\x01H\x00\x88\x01\x01\x12\x0e\n\x06target\x18\x03 \x01(\x01\x42\x08\n\x06_value\"k\n\x05State\x12\x13\n\x0fMISSING_METRICS\x10\x00\x12\n\n\x06STEADY\x10\x01\x12\x0f\n\x0bSTABILIZING\x10\x02\x12\x0b\n\x07SCALING\x10\x03\x12\n\n\x06\x41T_MIN\x10\x04\x12\n\n\x06\x41T_MAX\x10\x05\x12\x0b\n\x07\x42LOCKED\x10\x06\"\x95\x01\n\x10PlacementOptions\x12\x10\n\x08strategy\x18\x01 \x01(\t\x12\x0f\n\x07refusal\x18\x02 \x01(\t\x12\x0e\n\x06\x63hoice\x18\x03 \x01(\t\x12\'\n\x07\x66ilters\x18\x04 \x03(\x0b\x32\x16.diegod.v1.FilterCount\x12%\n\x05\x63\x65lls\x18\x05 \x03(\x0b\x32\x16.diegod.v1.CellVerdict\"X\n\x0b\x46ilterCount\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0f\n\x07refused\x18\x02 \x01(\r\x12\r\n\x05\x66irst\x18\x03 \x01(\r\x12\r\n\x05\x61lone\x18\x04 \x01(\r\x12\x0c\n\x04text\x18\x05 \x01(\t\"\x81\x01\n\x0b\x43\x65llVerdict\x12\x0f\n\x07\x63\x65ll_id\x18\x01 \x01(\t\x12\x0c\n\x04zone\x18\x02 \x01(\t\x12\x0f\n\x07reasons\x18\x03 \x03(\t\x12\x12\n\nrefused_by\x18\x04 \x03(\t\x12\x10\n\x08shortage\x18\x05 \x01(\x01\x12\x12\n\x05score\x18\x06 \x01(\x01H\x00\x88\x01\x01\x42\x08\n\x06_score\"g\n\x08\x43rowding\x12\x14\n\x0cprocess_guid\x18\x01 \x01(\t\x12\r\n\x05index\x18\x02 \x01(\r\x12\x0f\n\x07\x63\x65ll_id\x18\x03 \x01(\t\x12\r\n\x05\x63ount\x18\x04 \x01(\r\x12\x16\n\x0e\x62\x65tter_cell_id\x18\x05 \x01(\t2M\n\x0c\x42rainService\x12=\n\x07\x45xplain\x12\x19.diegod.v1.ExplainRequest\x1a\x17.diegod.v1.ExplainReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15\x64iegod/v1/brain.proto\x12\tdiegod.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x13\n\x11TestAlertsRequest\"\x89\x01\n\x0fTestAlertsReply\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x37\n\ndeliveries\x18\x02 \x03(\x0b\x32#.diegod.v1.TestAlertsReply.Delivery\x1a,\n\x08\x44\x65livery\x12\x0f\n\x07\x61\x64\x64ress\x18\x01 \x01(\t\x12\x0f\n\x07problem\x18\x02 \x01(\t\"v\n\x0e\x45xplainRequest\x12\x13\n\ttask_guid\x18\x01 \x01(\tH\x00\x12\x16\n\x0cprocess_guid\x18\x02 \x01(\tH\x00\x12\x12\n\x05index\x18\x03 \x01(\rH\x01\x88\x01\x01\x12\x13\n\x0b\x61t_revision\x18\x04 \x01(\x04\x42\x04\n\x02ofB\x08\n\x06_index\"\xf0\x01\n\x0c\x45xplainReply\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12\x0e\n\x06reason\x18\x02 \x01(\t\x12\x0b\n\x03\x64ue\x18\x03 \x03(\t\x12,\n\x08\x64\x65\x61\x64line\x18\x04 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12.\n\tplacement\x18\x05 \x01(\x0b\x32\x1b.diegod.v1.PlacementOptions\x12$\n\x07\x63rowded\x18\x06 \x03(\x0b\x32\x13.diegod.v1.Crowding\x12-\n\tautoscale\x18\x07 \x01(\x0b\x32\x1a.diegod.v1.AutoscaleStatus\"\xb9\x02\n\x0f\x41utoscaleStatus\x12/\n\x05state\x18\x01 \x01(\x0e\x32 .diegod.v1.AutoscaleStatus.State\x12\x0e\n\x06reason\x18\x02 \x01(\t\x12\x32\n\x07metrics\x18\x03 \x03(\x0b\x32!.diegod.v1.AutoscaleStatus.Metric\x1a\x44\n\x06Metric\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x12\n\x05value\x18\x02 \x01(\x01H\x00\x88\x01\x01\x12\x0e\n\x06target\x18\x03 \x01(\x01\x42\x08\n\x06_value\"k\n\x05State\x12\x13\n\x0fMISSING_METRICS\x10\x00\x12\n\n\x06STEADY\x10\x01\x12\x0f\n\x0bSTABILIZING\x10\x02\x12\x0b\n\x07SCALING\x10\x03\x12\n\n\x06\x41T_MIN\x10\x04\x12\n\n\x06\x41T_MAX\x10\x05\x12\x0b\n\x07\x42LOCKED\x10\x06\"\x95\x01\n\x10PlacementOptions\x12\x10\n\x08strategy\x18\x01 \x01(\t\x12\x0f\n\x07refusal\x18\x02 \x01(\t\x12\x0e\n\x06\x63hoice\x18\x03 \x01(\t\x12\'\n\x07\x66ilters\x18\x04 \x03(\x0b\x32\x16.diegod.v1.FilterCount\x12%\n\x05\x63\x65lls\x18\x05 \x03(\x0b\x32\x16.diegod.v1.CellVerdict\"X\n\x0b\x46ilterCount\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0f\n\x07refused\x18\x02 \x01(\r\x12\r\n\x05\x66irst\x18\x03 \x01(\r\x12\r\n\x05\x61lone\x18\x04 \x01(\r\x12\x0c\n\x04text\x18\x05 \x01(\t\"\x81\x01\n\x0b\x43\x65llVerdict\x12\x0f\n\x07\x63\x65ll_id\x18\x01 \x01(\t\x12\x0c\n\x04zone\x18\x02 \x01(\t\x12\x0f\n\x07reasons\x18\x03 \x03(\t\x12\x12\n\nrefused_by\x18\x04 \x03(\t\x12\x10\n\x08shortage\x18\x05 \x01(\x01\x12\x12\n\x05score\x18\x06 \x01(\x01H\x00\x88\x01\x01\x42\x08\n\x06_score\"g\n\x08\x43rowding\x12\x14\n\x0cprocess_guid\x18\x01 \x01(\t\x12\r\n\x05index\x18\x02 \x01(\r\x12\x0f\n\x07\x63\x65ll_id\x18\x03 \x01(\t\x12\r\n\x05\x63ount\x18\x04 \x01(\r\x12\x16\n\x0e\x62\x65tter_cell_id\x18\x05 \x01(\t2\x95\x01\n\x0c\x42rainService\x12=\n\x07\x45xplain\x12\x19.diegod.v1.ExplainRequest\x1a\x17.diegod.v1.ExplainReply\x12\x46\n\nTestAlerts\x12\x1c.diegod.v1.TestAlertsRequest\x1a\x1a.diegod.v1.TestAlertsReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -33,24 +33,30 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'diegod.v1.brain_pb2', _glob
 if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._loaded_options = None
   _globals['DESCRIPTOR']._serialized_options = b'Z\022diegod/v1;diegodv1'
-  _globals['_EXPLAINREQUEST']._serialized_start=69
-  _globals['_EXPLAINREQUEST']._serialized_end=187
-  _globals['_EXPLAINREPLY']._serialized_start=190
-  _globals['_EXPLAINREPLY']._serialized_end=430
-  _globals['_AUTOSCALESTATUS']._serialized_start=433
-  _globals['_AUTOSCALESTATUS']._serialized_end=746
-  _globals['_AUTOSCALESTATUS_METRIC']._serialized_start=569
-  _globals['_AUTOSCALESTATUS_METRIC']._serialized_end=637
-  _globals['_AUTOSCALESTATUS_STATE']._serialized_start=639
-  _globals['_AUTOSCALESTATUS_STATE']._serialized_end=746
-  _globals['_PLACEMENTOPTIONS']._serialized_start=749
-  _globals['_PLACEMENTOPTIONS']._serialized_end=898
-  _globals['_FILTERCOUNT']._serialized_start=900
-  _globals['_FILTERCOUNT']._serialized_end=988
-  _globals['_CELLVERDICT']._serialized_start=991
-  _globals['_CELLVERDICT']._serialized_end=1120
-  _globals['_CROWDING']._serialized_start=1122
-  _globals['_CROWDING']._serialized_end=1225
-  _globals['_BRAINSERVICE']._serialized_start=1227
-  _globals['_BRAINSERVICE']._serialized_end=1304
+  _globals['_TESTALERTSREQUEST']._serialized_start=69
+  _globals['_TESTALERTSREQUEST']._serialized_end=88
+  _globals['_TESTALERTSREPLY']._serialized_start=91
+  _globals['_TESTALERTSREPLY']._serialized_end=228
+  _globals['_TESTALERTSREPLY_DELIVERY']._serialized_start=184
+  _globals['_TESTALERTSREPLY_DELIVERY']._serialized_end=228
+  _globals['_EXPLAINREQUEST']._serialized_start=230
+  _globals['_EXPLAINREQUEST']._serialized_end=348
+  _globals['_EXPLAINREPLY']._serialized_start=351
+  _globals['_EXPLAINREPLY']._serialized_end=591
+  _globals['_AUTOSCALESTATUS']._serialized_start=594
+  _globals['_AUTOSCALESTATUS']._serialized_end=907
+  _globals['_AUTOSCALESTATUS_METRIC']._serialized_start=730
+  _globals['_AUTOSCALESTATUS_METRIC']._serialized_end=798
+  _globals['_AUTOSCALESTATUS_STATE']._serialized_start=800
+  _globals['_AUTOSCALESTATUS_STATE']._serialized_end=907
+  _globals['_PLACEMENTOPTIONS']._serialized_start=910
+  _globals['_PLACEMENTOPTIONS']._serialized_end=1059
+  _globals['_FILTERCOUNT']._serialized_start=1061
+  _globals['_FILTERCOUNT']._serialized_end=1149
+  _globals['_CELLVERDICT']._serialized_start=1152
+  _globals['_CELLVERDICT']._serialized_end=1281
+  _globals['_CROWDING']._serialized_start=1283
+  _globals['_CROWDING']._serialized_end=1386
+  _globals['_BRAINSERVICE']._serialized_start=1389
+  _globals['_BRAINSERVICE']._serialized_end=1538
 # @@protoc_insertion_point(module_scope)

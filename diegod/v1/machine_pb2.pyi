@@ -316,6 +316,26 @@ Global___JoinRequest: _TypeAlias = JoinRequest  # noqa: Y015
 class JoinReply(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
+    @_typing.final
+    class SettingsEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        value: _builtins.str
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: _builtins.str = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
     CLUSTER_NAME_FIELD_NUMBER: _builtins.int
     CERTIFICATES_FIELD_NUMBER: _builtins.int
     AUTHORITY_FIELD_NUMBER: _builtins.int
@@ -325,6 +345,8 @@ class JoinReply(_message.Message):
     WAS_MEMBER_FIELD_NUMBER: _builtins.int
     ENCRYPTION_KEY_NAME_FIELD_NUMBER: _builtins.int
     ENCRYPTION_KEY_FIELD_NUMBER: _builtins.int
+    SETTINGS_FIELD_NUMBER: _builtins.int
+    MESH_FIELD_NUMBER: _builtins.int
     cluster_name: _builtins.str
     authority: _builtins.bytes
     """PEM"""
@@ -335,6 +357,8 @@ class JoinReply(_message.Message):
     encryption_key_name: _builtins.str
     """For members: the key that encrypts their stores"""
     encryption_key: _builtins.bytes
+    mesh: _builtins.str
+    """The `network.mesh` that it needs, if only the cells' own files enable the mesh"""
     @_builtins.property
     def certificates(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
         """PEM, in the order of the requests"""
@@ -342,6 +366,10 @@ class JoinReply(_message.Message):
     @_builtins.property
     def endpoints(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The addresses of the BBS members"""
+
+    @_builtins.property
+    def settings(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
+        """The cluster-wide settings for its roles, as JSON by key"""
 
     def __init__(
         self,
@@ -355,10 +383,12 @@ class JoinReply(_message.Message):
         was_member: _builtins.bool = ...,
         encryption_key_name: _builtins.str = ...,
         encryption_key: _builtins.bytes = ...,
+        settings: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
+        mesh: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["authority", b"authority", "certificates", b"certificates", "cluster_name", b"cluster_name", "encryption_key", b"encryption_key", "encryption_key_name", b"encryption_key_name", "endpoints", b"endpoints", "was_cell", b"was_cell", "was_member", b"was_member", "zone", b"zone"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["authority", b"authority", "certificates", b"certificates", "cluster_name", b"cluster_name", "encryption_key", b"encryption_key", "encryption_key_name", b"encryption_key_name", "endpoints", b"endpoints", "mesh", b"mesh", "settings", b"settings", "was_cell", b"was_cell", "was_member", b"was_member", "zone", b"zone"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -22,10 +22,11 @@ _runtime_version.ValidateProtobufRuntimeVersion(
 _sym_db = _symbol_database.Default()
 
 
+from diegod.v1 import options_pb2 as diegod_dot_v1_dot_options__pb2
 from diegod.v1 import record_pb2 as diegod_dot_v1_dot_record__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17\x64iegod/v1/setting.proto\x12\tdiegod.v1\x1a\x16\x64iegod/v1/record.proto\"u\n\x11SetSettingRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0b\n\x03key\x18\x02 \x01(\t\x12\x0e\n\x06\x64omain\x18\x03 \x01(\t\x12\x10\n\x08\x63\x65ll_ids\x18\x04 \x03(\t\x12\x0e\n\x06values\x18\x05 \x03(\t\x12\r\n\x05\x63\x61use\x18\x06 \x01(\t\"J\n\x0fSetSettingReply\x12$\n\x08settings\x18\x01 \x03(\x0b\x32\x12.diegod.v1.Setting\x12\x11\n\tunchanged\x18\x02 \x01(\x08\"1\n\x13ListSettingsRequest\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05stale\x18\x02 \x01(\x08\"K\n\x11ListSettingsReply\x12$\n\x08settings\x18\x01 \x03(\x0b\x32\x12.diegod.v1.Setting\x12\x10\n\x08revision\x18\x02 \x01(\x04\"w\n\x13UnsetSettingRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0b\n\x03key\x18\x02 \x01(\t\x12\x0e\n\x06\x64omain\x18\x03 \x01(\t\x12\x10\n\x08\x63\x65ll_ids\x18\x04 \x03(\t\x12\x0e\n\x06values\x18\x05 \x03(\t\x12\r\n\x05\x63\x61use\x18\x06 \x01(\t\"%\n\x11UnsetSettingReply\x12\x10\n\x08revision\x18\x01 \x01(\x04\x32\xde\x01\n\x0eSettingService\x12?\n\x03Set\x12\x1c.diegod.v1.SetSettingRequest\x1a\x1a.diegod.v1.SetSettingReply\x12\x44\n\x04List\x12\x1e.diegod.v1.ListSettingsRequest\x1a\x1c.diegod.v1.ListSettingsReply\x12\x45\n\x05Unset\x12\x1e.diegod.v1.UnsetSettingRequest\x1a\x1c.diegod.v1.UnsetSettingReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17\x64iegod/v1/setting.proto\x12\tdiegod.v1\x1a\x17\x64iegod/v1/options.proto\x1a\x16\x64iegod/v1/record.proto\"u\n\x11SetSettingRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0b\n\x03key\x18\x02 \x01(\t\x12\x0e\n\x06\x64omain\x18\x03 \x01(\t\x12\x10\n\x08\x63\x65ll_ids\x18\x04 \x03(\t\x12\x0e\n\x06values\x18\x05 \x03(\t\x12\r\n\x05\x63\x61use\x18\x06 \x01(\t\"J\n\x0fSetSettingReply\x12$\n\x08settings\x18\x01 \x03(\x0b\x32\x12.diegod.v1.Setting\x12\x11\n\tunchanged\x18\x02 \x01(\x08\"1\n\x13ListSettingsRequest\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05stale\x18\x02 \x01(\x08\"K\n\x11ListSettingsReply\x12$\n\x08settings\x18\x01 \x03(\x0b\x32\x12.diegod.v1.Setting\x12\x10\n\x08revision\x18\x02 \x01(\x04\"w\n\x13UnsetSettingRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0b\n\x03key\x18\x02 \x01(\t\x12\x0e\n\x06\x64omain\x18\x03 \x01(\t\x12\x10\n\x08\x63\x65ll_ids\x18\x04 \x03(\t\x12\x0e\n\x06values\x18\x05 \x03(\t\x12\r\n\x05\x63\x61use\x18\x06 \x01(\t\"%\n\x11UnsetSettingReply\x12\x10\n\x08revision\x18\x01 \x01(\x04\"\x13\n\x11GetRolloutRequest\"9\n\x0fGetRolloutReply\x12&\n\x05roles\x18\x01 \x03(\x0b\x32\x17.diegod.v1.RoleSettings\"\x8b\x02\n\x0cRoleSettings\x12\x0f\n\x07node_id\x18\x01 \x01(\t\x12\x0c\n\x04role\x18\x02 \x01(\t\x12,\n\x05state\x18\x03 \x01(\x0e\x32\x1d.diegod.v1.RoleSettings.State\x12\x12\n\noverridden\x18\x04 \x03(\t\x12\x37\n\x08problems\x18\x05 \x03(\x0b\x32%.diegod.v1.RoleSettings.ProblemsEntry\x1a/\n\rProblemsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"0\n\x05State\x12\r\n\tNO_REPORT\x10\x00\x12\x0b\n\x07PENDING\x10\x01\x12\x0b\n\x07\x41PPLIED\x10\x02\"\xe4\x01\n\x13SyncSettingsRequest\x12\x0f\n\x07version\x18\x01 \x01(\t\x12\x0e\n\x06wait_s\x18\x02 \x01(\r\x12\x10\n\x08is_ready\x18\x03 \x01(\x08\x12\x15\n\rneeds_restart\x18\x04 \x01(\x08\x12\x12\n\noverridden\x18\x05 \x03(\t\x12>\n\x08problems\x18\x06 \x03(\x0b\x32,.diegod.v1.SyncSettingsRequest.ProblemsEntry\x1a/\n\rProblemsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\xa8\x01\n\x11SyncSettingsReply\x12\x0f\n\x07version\x18\x01 \x01(\t\x12>\n\x06values\x18\x02 \x03(\x0b\x32(.diegod.v1.SyncSettingsReply.ValuesEntryB\x04\x88\xe7\x18\x01\x12\x13\n\x0bmay_restart\x18\x03 \x01(\x08\x1a-\n\x0bValuesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x32\xec\x02\n\x0eSettingService\x12?\n\x03Set\x12\x1c.diegod.v1.SetSettingRequest\x1a\x1a.diegod.v1.SetSettingReply\x12\x44\n\x04List\x12\x1e.diegod.v1.ListSettingsRequest\x1a\x1c.diegod.v1.ListSettingsReply\x12\x45\n\x05Unset\x12\x1e.diegod.v1.UnsetSettingRequest\x1a\x1c.diegod.v1.UnsetSettingReply\x12\x46\n\nGetRollout\x12\x1c.diegod.v1.GetRolloutRequest\x1a\x1a.diegod.v1.GetRolloutReply\x12\x44\n\x04Sync\x12\x1e.diegod.v1.SyncSettingsRequest\x1a\x1c.diegod.v1.SyncSettingsReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -33,18 +34,44 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'diegod.v1.setting_pb2', _gl
 if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._loaded_options = None
   _globals['DESCRIPTOR']._serialized_options = b'Z\022diegod/v1;diegodv1'
-  _globals['_SETSETTINGREQUEST']._serialized_start=62
-  _globals['_SETSETTINGREQUEST']._serialized_end=179
-  _globals['_SETSETTINGREPLY']._serialized_start=181
-  _globals['_SETSETTINGREPLY']._serialized_end=255
-  _globals['_LISTSETTINGSREQUEST']._serialized_start=257
-  _globals['_LISTSETTINGSREQUEST']._serialized_end=306
-  _globals['_LISTSETTINGSREPLY']._serialized_start=308
-  _globals['_LISTSETTINGSREPLY']._serialized_end=383
-  _globals['_UNSETSETTINGREQUEST']._serialized_start=385
-  _globals['_UNSETSETTINGREQUEST']._serialized_end=504
-  _globals['_UNSETSETTINGREPLY']._serialized_start=506
-  _globals['_UNSETSETTINGREPLY']._serialized_end=543
-  _globals['_SETTINGSERVICE']._serialized_start=546
-  _globals['_SETTINGSERVICE']._serialized_end=768
+  _globals['_ROLESETTINGS_PROBLEMSENTRY']._loaded_options = None
+  _globals['_ROLESETTINGS_PROBLEMSENTRY']._serialized_options = b'8\001'
+  _globals['_SYNCSETTINGSREQUEST_PROBLEMSENTRY']._loaded_options = None
+  _globals['_SYNCSETTINGSREQUEST_PROBLEMSENTRY']._serialized_options = b'8\001'
+  _globals['_SYNCSETTINGSREPLY_VALUESENTRY']._loaded_options = None
+  _globals['_SYNCSETTINGSREPLY_VALUESENTRY']._serialized_options = b'8\001'
+  _globals['_SYNCSETTINGSREPLY'].fields_by_name['values']._loaded_options = None
+  _globals['_SYNCSETTINGSREPLY'].fields_by_name['values']._serialized_options = b'\210\347\030\001'
+  _globals['_SETSETTINGREQUEST']._serialized_start=87
+  _globals['_SETSETTINGREQUEST']._serialized_end=204
+  _globals['_SETSETTINGREPLY']._serialized_start=206
+  _globals['_SETSETTINGREPLY']._serialized_end=280
+  _globals['_LISTSETTINGSREQUEST']._serialized_start=282
+  _globals['_LISTSETTINGSREQUEST']._serialized_end=331
+  _globals['_LISTSETTINGSREPLY']._serialized_start=333
+  _globals['_LISTSETTINGSREPLY']._serialized_end=408
+  _globals['_UNSETSETTINGREQUEST']._serialized_start=410
+  _globals['_UNSETSETTINGREQUEST']._serialized_end=529
+  _globals['_UNSETSETTINGREPLY']._serialized_start=531
+  _globals['_UNSETSETTINGREPLY']._serialized_end=568
+  _globals['_GETROLLOUTREQUEST']._serialized_start=570
+  _globals['_GETROLLOUTREQUEST']._serialized_end=589
+  _globals['_GETROLLOUTREPLY']._serialized_start=591
+  _globals['_GETROLLOUTREPLY']._serialized_end=648
+  _globals['_ROLESETTINGS']._serialized_start=651
+  _globals['_ROLESETTINGS']._serialized_end=918
+  _globals['_ROLESETTINGS_PROBLEMSENTRY']._serialized_start=821
+  _globals['_ROLESETTINGS_PROBLEMSENTRY']._serialized_end=868
+  _globals['_ROLESETTINGS_STATE']._serialized_start=870
+  _globals['_ROLESETTINGS_STATE']._serialized_end=918
+  _globals['_SYNCSETTINGSREQUEST']._serialized_start=921
+  _globals['_SYNCSETTINGSREQUEST']._serialized_end=1149
+  _globals['_SYNCSETTINGSREQUEST_PROBLEMSENTRY']._serialized_start=821
+  _globals['_SYNCSETTINGSREQUEST_PROBLEMSENTRY']._serialized_end=868
+  _globals['_SYNCSETTINGSREPLY']._serialized_start=1152
+  _globals['_SYNCSETTINGSREPLY']._serialized_end=1320
+  _globals['_SYNCSETTINGSREPLY_VALUESENTRY']._serialized_start=1275
+  _globals['_SYNCSETTINGSREPLY_VALUESENTRY']._serialized_end=1320
+  _globals['_SETTINGSERVICE']._serialized_start=1323
+  _globals['_SETTINGSERVICE']._serialized_end=1687
 # @@protoc_insertion_point(module_scope)

@@ -8,8 +8,10 @@ from diegod.config import rules
 from diegod.models.network.host_port import host_of
 
 
-@dataclass(frozen=True)
+@dataclass
 class ImageSettings:
+    """`mirrors` and `insecure` can change while the cell runs, so each pull reads them again."""
+
     cache_gb: int = 20
     mirrors: Mapping[str, Sequence[str]] = field(default_factory=dict)  # of a registry, in order
     insecure: Collection[str] = ()  # registries without TLS, or with a certificate of nobody

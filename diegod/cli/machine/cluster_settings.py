@@ -1,27 +1,34 @@
 """`diegod config set`, `get` and `unset`: change and show cluster-wide settings."""
 
+import json
 import shlex
+import sys
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from diegod.cli.machine.settings_rollout import offer_mesh_first, wait_until_applied
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.render import Column, RecordView, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
+from diegod.config.cluster_changes import change_problems
+from diegod.config.cluster_keys import MESH, cluster_key, is_file_key
 from diegod.models.errors import Problem
+from diegod.models.limits import SETTING_BYTES_MAX
 from diegod.models.network.workload_names import name_of
-from diegod.models.settings.keys import GRANTS, change_problems
+from diegod.models.settings.keys import GRANTS
 from diegod.models.settings.needed_grants import missing_grants, needed_grants
 from diegod.models.settings.table import SettingsTable, setting_key
 from diegod.specs.json_form import json_form
 from diegod.v1.record_pb2 import ActualLrp, Setting, Task
+from diegod.world.text_files import TextError, bounded, pasted
 
 if TYPE_CHECKING:
     from diegod.client import Client
 
-_KEY_HELP = "Key of the setting: grants, path-locations or base-image.NAME."
+_KEY_HELP = "Key of the setting, such as network.mesh or grants."
 _FLAGS = {"domain": "--domain", "cell_ids": "--cell", "values": "VALUE"}
 
 KeyArgument = Annotated[str, typer.Argument(metavar="KEY", help=_KEY_HELP)]
@@ -33,13 +40,24 @@ SettingCellsOption = Annotated[
     list[str] | None,
     typer.Option("--cell", metavar="CELL", help="Cell that the setting applies to (repeatable)."),
 ]
+RolloutWaitOption = Annotated[
+    float,
+    typer.Option(
+        "--wait-s",
+        metavar="S",
+        min=0,
+        help="Seconds to wait until the machines have applied the change; 0: do not wait.",
+    ),
+]
 
 _VIEW: RecordView[Setting] = RecordView(
     columns=[
         Column("KEY", lambda row: row.key),
         Column("DOMAIN", lambda row: row.domain),
         Column("CELL", lambda row: row.cell_id),
-        Column("VALUES", lambda row: shlex.join(row.values)),
+        Column(
+            "VALUES", lambda row: (" ".join if is_file_key(row.key) else shlex.join)(row.values)
+        ),
         Column("BY", lambda row: row.provenance.by, wide=True),
     ],
     name=lambda row: setting_key(row.key, row.domain, row.cell_id),
@@ -51,13 +69,26 @@ _VIEW: RecordView[Setting] = RecordView(
 async def set_setting(
     session: Session,
     key: KeyArgument,
-    values: Annotated[list[str], typer.Argument(metavar="VALUE...", help="Values to set or add.")],
+    values: Annotated[
+        list[str],
+        typer.Argument(
+            metavar="VALUE...",
+            help="Values to set or add, or - to read one per line from standard input.",
+        ),
+    ],
     domain: SettingDomainOption = "",
     cells: SettingCellsOption = None,
+    wait_s: RolloutWaitOption = 300.0,
 ) -> None:
-    """Set a cluster-wide setting, such as a grant.
+    """Set a cluster-wide setting or a grant.
 
-    Requires the admin role. The change applies without a restart.
+    Requires the admin role. All machines apply the change automatically, including those that join
+    later. A value in a machine's own diegod.toml takes priority.
+
+    These keys of diegod.toml can be set: network.mesh, network.mesh_port, cell.router, router.*,
+    router.emitters.haproxy.OPTION, alerts.to, bbs.backup.* (except after), cell.images.insecure,
+    cell.images.mirrors.REGISTRY and telemetry.log_*. The new value replaces the old one. For a
+    list, specify all its values.
 
     The key `grants` lets a domain use parts of the hosts of the named cells. Its values are added
     to the present ones: path=/PATH (with everything below it), path=/PATH:ro (read-only),
@@ -73,6 +104,12 @@ async def set_setting(
     the builds of `diegod push`. {version} in its value is the version that the app needs.
 
     Examples:
+        # Encrypt the traffic between machines
+        diegod config set network.mesh wireguard
+
+        # Read alert addresses from a file, so that no password is in the shell's history
+        diegod config set alerts.to - < addresses.txt
+
         # Let the domain media read a directory and use the GPU of cell-1
         diegod config set grants --domain media --cell cell-1 path=/srv/films:ro device=/dev/dri
 
@@ -82,13 +119,18 @@ async def set_setting(
         # Build Python apps on the slim images
         diegod config set base-image.python 'python:{version}-slim'
     """
+    values = _read_values() if values == ["-"] else values
     _require_valid(change_problems(key, domain, cells or (), values, is_set=True))
     async with session.client() as client:
+        if key == MESH and (declared := cluster_key(key)):
+            await offer_mesh_first(session, client, json.loads(declared.encode(values)), wait_s)
         reply = await client.settings.set(
             key, values, domain=domain, cell_ids=cells or (), cause="diegod config set"
         )
-    session.say(f"{key}: {'no change' if reply.unchanged else 'set'}")
-    print_rows(session, _VIEW, list(reply.settings))
+        session.say(f"{key}: {'no change' if reply.unchanged else 'set'}")
+        if not is_file_key(key) or session.output is not Output.TABLE:
+            print_rows(session, _VIEW, list(reply.settings))
+        await wait_until_applied(session, client, key, wait_s)
 
 
 async def get_settings(
@@ -99,6 +141,7 @@ async def get_settings(
 ) -> None:
     """Show cluster-wide settings, such as grants.
 
+    Alert addresses can contain passwords, so only an admin sees them, and only if KEY is specified.
     To show the settings of this machine, use `config show`.
     """
     async with session.client() as client:
@@ -116,6 +159,7 @@ async def unset_setting(
     ] = None,
     domain: SettingDomainOption = "",
     cells: SettingCellsOption = None,
+    wait_s: RolloutWaitOption = 300.0,
 ) -> None:
     """Remove a cluster-wide setting, or revoke a grant.
 
@@ -133,10 +177,13 @@ async def unset_setting(
     """
     _require_valid(change_problems(key, domain, cells or (), values or (), is_set=False))
     async with session.client() as client:
+        if key == MESH:
+            await offer_mesh_first(session, client, "off", wait_s)
         await client.settings.unset(
             key, values or (), domain=domain, cell_ids=cells or (), cause="diegod config unset"
         )
         session.say(f"{key}: removed")
+        await wait_until_applied(session, client, key, wait_s)
         if key == GRANTS and session.output in (Output.TABLE, Output.WIDE):
             for line in await _still_running(client, domain):
                 session.say(line)
@@ -146,6 +193,14 @@ def add_cluster_commands(app: typer.Typer) -> None:
     verb(app, "set")(set_setting)
     verb(app, "get")(get_settings)
     verb(app, "unset")(unset_setting)
+
+
+def _read_values() -> list[str]:
+    try:
+        text = pasted(bounded(sys.stdin.buffer.read(SETTING_BYTES_MAX + 1), SETTING_BYTES_MAX))
+    except TextError as error:
+        raise CliError(f"standard input: {error.message}", USAGE) from None
+    return [line for line in map(str.strip, text.splitlines()) if line and line[0] != "#"]
 
 
 def _require_valid(problems: Iterable[Problem]) -> None:

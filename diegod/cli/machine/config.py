@@ -8,7 +8,7 @@ import typer
 
 from diegod.cli.machine.cluster_settings import add_cluster_commands
 from diegod.cli.machine.host import lacking_for
-from diegod.cli.terminal.errors import FAILED, CliError
+from diegod.cli.terminal.errors import FAILED, USAGE, CliError
 from diegod.cli.terminal.render import Column, RecordView, print_rows
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import command_group, verb
@@ -54,13 +54,23 @@ def show(
         bool, typer.Option("--effective", help="Show all settings, including defaults.")
     ] = False,
 ) -> None:
-    """Show settings and the source of each value."""
+    """Show settings and the source of each value.
+
+    The source is a line of this machine's file, an environment variable, the cluster (see
+    `config set`) or the default. The cluster's values are those that this machine last received,
+    and only root can read them. On a machine without a settings file, use `config get`.
+    """
+    if file is None and not DEFAULT_FILE.exists():
+        raise CliError(
+            f"{DEFAULT_FILE} does not exist. To show the cluster's settings, run diegod config get",
+            USAGE,
+        )
     rows = [row for row in effective(load_settings(file, os.environ)) if all_ or row.is_set]
     view: RecordView[Effective] = RecordView(
         columns=[
             Column("SETTING", lambda row: row.key),
             Column("VALUE", lambda row: row.text),
-            Column("FROM", lambda row: row.origin),
+            Column("FROM", lambda row: row.origin + " (overrides cluster)" * row.overrides_cluster),
         ],
         name=lambda row: row.key,
         form=lambda row: {"key": row.key, "value": row.value, "origin": row.origin},

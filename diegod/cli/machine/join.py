@@ -169,6 +169,8 @@ def _tell(session: Session, machine: object, joined: "Joined") -> None:
     settings, reply = joined.settings, joined.reply
     name = settings.node.id
     session.say(f"{name} joined cluster {reply.cluster_name} as: {', '.join(settings.roles)}")
+    if inherited := sorted({*reply.settings, *(["network.mesh"] if reply.mesh else [])}):
+        session.say(f"inherited from the cluster: {', '.join(inherited)}")
     if reply.was_cell:
         session.say(
             f"a cell named {name} existed before. This machine has an empty disk, so it is a new "

@@ -2,6 +2,7 @@
 
 To add a key, add it to `KEYS`. The API, the command line, the audit log and watches need no change.
 The BBS validates before it proposes a change, so a new key needs no new cluster format.
+Does not belong here: the keys that `diegod.toml` also has (`config.cluster_keys`).
 """
 
 import re
@@ -12,7 +13,6 @@ from diegod.models import limits
 from diegod.models.backups import policy as backup_policy
 from diegod.models.definitions.image_reference import registry_image
 from diegod.models.errors import Problem
-from diegod.models.hints.did_you_mean import closest
 from diegod.models.settings.grants import normal_path, parse_grant
 from diegod.models.validation import field_rules as rules
 
@@ -59,21 +59,12 @@ def declared_key(key: str) -> SettingKey | None:
     return KEYS.get(key)
 
 
-def key_problems(key: str) -> Iterator[Problem]:
-    if declared_key(key) is None:
-        near = closest(key, KEYS)
-        hint = f"Did you mean {near}?" if near else f"The keys are {', '.join(KEYS)}"
-        yield Problem("key", f'"{rules.shortened(key)}" is not a cluster setting. {hint}')
-
-
-def change_problems(
+def declared_key_problems(
     key: str, domain: str, cell_ids: Sequence[str], values: Sequence[str], *, is_set: bool
 ) -> Iterator[Problem]:
     """Validate a request to set a key, or to unset it."""
     declared = declared_key(key)
-    if declared is None:
-        yield from key_problems(key)
-        return
+    assert declared is not None, "`config.cluster_changes` handles the other keys"
     if declared.per_domain != bool(domain):
         yield Problem("domain", f"{'is required for' if not domain else 'does not apply to'} {key}")
     yield from rules.domain("domain", domain)

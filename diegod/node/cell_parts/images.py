@@ -12,6 +12,7 @@ from diegod.cellruntime.images.store import ImageStore
 from diegod.cellruntime.interfaces import RunBlocking
 from diegod.config.schema import Settings
 from diegod.models.errors import DomainError, Reason
+from diegod.process.live_value import LiveValue
 from diegod.rpc.ring import RingClient
 from diegod.world import Clock
 
@@ -24,6 +25,7 @@ def make_images(
     logins: Logins = no_logins,
     copies: ImageCopies | None = None,
     peers: PeerCells | None = None,
+    live: LiveValue[Settings] | None = None,
 ) -> ImageStore:
     """`data`: the cell's folder."""
     images = settings.cell.images
@@ -35,6 +37,12 @@ def make_images(
         images.credential_helpers,
         images.credential_store,
     )
+
+    def update_registries(new: Settings) -> None:
+        given.mirrors, given.insecure = new.cell.images.mirrors, new.cell.images.insecure
+
+    if live is not None:
+        live.on_change(update_registries)
     return ImageStore(
         data / "images", given, clock, run_blocking, logins, copies=copies, peers=peers
     )

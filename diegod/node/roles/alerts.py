@@ -5,18 +5,23 @@ import hashlib
 import json
 import sys
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from urllib.parse import parse_qs, urlsplit
 
 from diegod.config import rules
-from diegod.config.schema import AlertsSettings
+from diegod.config.schema import AlertsSettings, Settings
 from diegod.models.errors import DomainError
 from diegod.models.limits import SETTINGS_FILE_BYTES_MAX
+from diegod.process.live_value import LiveValue
 from diegod.process.statuses import WRONG_USAGE, StartError
 from diegod.rpc.client import ClusterClient
+from diegod.rpc.handlers import Handlers
 from diegod.rpc.methods import method
 from diegod.scheduler.core.alerts.alerting import MemberReport
+from diegod.security.identity import Principal
 from diegod.telemetry.alert_addresses import shown_host
+from diegod.v1.brain_pb2 import TestAlertsReply, TestAlertsRequest
 from diegod.v1.cluster_pb2 import BbsMember, GetBbsStatusReply, GetBbsStatusRequest
 from diegod.v1.ingress_pb2 import GetIngressReply, GetIngressRequest
 from diegod.world.text_files import TextError, pasted, read_bytes
@@ -96,6 +101,9 @@ class NamedAddresses:
     """Implements `scheduler.interfaces.AlertSender`."""
 
     def __init__(self, addresses: Sequence[str]) -> None:
+        self.update(addresses)
+
+    def update(self, addresses: Sequence[str]) -> None:
         self._addresses: Mapping[str, str] = {digest_of(each): each for each in addresses}
 
     @property
@@ -103,9 +111,35 @@ class NamedAddresses:
         return list(self._addresses)
 
     async def send(self, address: str, title: str, text: str) -> str:
-        known = self._addresses[address]
+        if (known := self._addresses.get(address)) is None:
+            return "the address was removed from the settings"
         why_not = await tell(known, title, text)
         return f"{public_name(known)}: {why_not}" if why_not else ""
+
+    async def send_test(self, settings: Settings) -> TestAlertsReply:
+        title = f"{settings.cluster.name}: test notification"
+        text = f"This is a test notification from {settings.node.id}. No action is needed."
+        addresses = list(self._addresses.values())
+        problems = await asyncio.gather(*(tell(each, title, text) for each in addresses))
+        reply = TestAlertsReply(node_id=settings.node.id)
+        for address, problem in zip(addresses, problems, strict=True):
+            reply.deliveries.add(address=public_name(address), problem=problem)
+        return reply
+
+
+def alert_sender(live: LiveValue[Settings]) -> NamedAddresses:
+    """The sender follows changes to `alerts.to`. Raises StartError."""
+    from_file = addresses_of(replace(live.current.alerts, to=()))
+    sender = NamedAddresses([*live.current.alerts.to, *from_file])
+    live.on_change(lambda new: sender.update([*new.alerts.to, *from_file]))
+    return sender
+
+
+def alert_test_handlers(settings: Settings, sender: NamedAddresses) -> Handlers:
+    async def send_test(request: TestAlertsRequest, caller: Principal) -> TestAlertsReply:
+        return await sender.send_test(settings)
+
+    return {"diegod.v1.BrainService/TestAlerts": send_test}
 
 
 class AskedMembers:

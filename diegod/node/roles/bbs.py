@@ -12,9 +12,11 @@ from diegod.config.schema import Settings
 from diegod.models.network.host_port import join_host_port
 from diegod.node.metrics.health import Ready, of_member
 from diegod.node.roles.quotas import default_quota
+from diegod.node.settings.checks import plugin_problem
 from diegod.process import folder, identity
 from diegod.process.certificates import keep_alarms
 from diegod.process.encryption_keys import keyring_of
+from diegod.process.live_value import LiveValue
 from diegod.process.ports import unusable
 from diegod.process.renewal import keep_certificate
 from diegod.process.statuses import FATAL, NOT_CURABLE, REPLACED, WRONG_USAGE, StartError
@@ -39,15 +41,16 @@ from diegod.world import Clock, Ids
 _log = structlog.get_logger("bbs")
 
 
-async def run(settings: Settings, clock: Clock, ids: Ids, ready: Ready) -> None:
+async def run(live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready) -> None:
     """Serve until cancelled. Raises StartError when it can't begin."""
+    settings = live.current
     _arm_failpoint()
     who = identity.load(settings, Role.BBS, clock)
     held = folder.hold(Path(settings.node.data_dir))
     try:
         environment, store_identity = _open_store(held.path / STORE_FOLDER, settings)
         try:
-            await _serve(settings, clock, ids, ready, who, environment, store_identity)
+            await _serve(live, clock, ids, ready, who, environment, store_identity)
         except StoreFailed as error:  # a full disk, say: it may be over at the next start
             raise _failed(error, environment.path) from None
         finally:
@@ -100,7 +103,7 @@ def _failed(error: StoreFailed, path: Path) -> StartError:
 
 
 async def _serve(
-    settings: Settings,
+    live: LiveValue[Settings],
     clock: Clock,
     ids: Ids,
     ready: Ready,
@@ -108,6 +111,7 @@ async def _serve(
     environment: Environment,
     store_identity: StoreIdentity,
 ) -> None:
+    settings = live.current
     sweep_copies(environment.path)
     copying = ThreadPoolExecutor(1, "snapshot")
     dialer = who.dialer()
@@ -127,6 +131,8 @@ async def _serve(
             quota=default_quota(settings.quota.default),
             isolate_domains=settings.network.isolate_domains,
             container_ranges=settings.network.container_ranges,
+            live_backup=live.select(lambda each: each.bbs.backup),
+            check_setting=plugin_problem,
         )
     except Fatal as error:
         raise StartError(f"{error} (in {environment.path}).", NOT_CURABLE) from None
@@ -144,7 +150,7 @@ async def _serve(
     try:
         await _listen(raft, settings.node.bind, settings.bbs.raft_port)
         await _listen(api, settings.node.bind, settings.bbs.port)
-        ready(lambda: of_member(member, who.source, callers, settings.bbs.backup))
+        ready(lambda: of_member(member, who.source, callers, live.current.bbs.backup))
         _log.info("bbs.started", member_id=store_identity.member_id, port=settings.bbs.port)
         alarms = keep_alarms(member.noted_alarms, who.source, callers, clock, caller_rules)
         own = join_host_port(settings.node.advertise or settings.node.bind, settings.bbs.port)

@@ -12,11 +12,12 @@ from diegod.models.network.host_port import join_host_port
 from diegod.node.metrics.cluster_metrics import ClusterFigures
 from diegod.node.metrics.health import Ready, of_brain
 from diegod.node.plugins import load_all_plugins
-from diegod.node.roles.alerts import AskedMembers, NamedAddresses, addresses_of
+from diegod.node.roles.alerts import AskedMembers, alert_sender, alert_test_handlers
 from diegod.node.roles.quotas import default_quota
 from diegod.plugins.manager import Plugins
 from diegod.process import identity
 from diegod.process.endpoints import known_endpoints
+from diegod.process.live_value import LiveValue
 from diegod.process.ports import unusable
 from diegod.process.renewal import keep_in_touch, kept_in_touch
 from diegod.process.statuses import WRONG_USAGE, StartError
@@ -37,10 +38,12 @@ from diegod.world import Clock, Ids
 _log = structlog.get_logger("brain")
 
 
-async def run(settings: Settings, clock: Clock, ids: Ids, ready: Ready) -> None:
+async def run(live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready) -> None:
+    settings = live.current
     who = identity.load(settings, Role.BRAIN, clock)
     plugins = load_all_plugins()
     _require_strategy(settings.brain.strategy, plugins)
+    sender = alert_sender(live)
     dialer = who.dialer()
     data = Path(settings.node.data_dir)
     endpoints = known_endpoints(settings.cluster.endpoints, data)
@@ -74,9 +77,11 @@ async def run(settings: Settings, clock: Clock, ids: Ids, ready: Ready) -> None:
         quota=default_quota(settings.quota.default),
         address=join_host_port(settings.node.advertise or settings.node.bind, settings.brain.port),
         rebalance_moves_max=settings.brain.rebalance_moves_max,
-        alerts=_alerts(settings, bbs, cluster, clock, ids),
+        alerts=AlertWatch(settings.cluster.name, bbs, AskedMembers(cluster), sender, clock, ids),
     )
-    server.add(served_by("brain"), brain.explaining.handlers())
+    server.add(
+        served_by("brain"), {**brain.explaining.handlers(), **alert_test_handlers(settings, sender)}
+    )
     try:
         try:
             await server.start(settings.node.bind, settings.brain.port)
@@ -93,16 +98,6 @@ async def run(settings: Settings, clock: Clock, ids: Ids, ready: Ready) -> None:
     finally:
         await asyncio.gather(server.stop(0.0), bbs.close())
         await dialer.close()
-
-
-def _alerts(
-    settings: Settings, bbs: RingClient, client: ClusterClient, clock: Clock, ids: Ids
-) -> AlertWatch | None:
-    addresses = addresses_of(settings.alerts)
-    if not addresses:
-        return None
-    sender, members = NamedAddresses(addresses), AskedMembers(client)
-    return AlertWatch(settings.cluster.name, bbs, members, sender, clock, ids)
 
 
 async def _run_until_cancelled(brain: Brain) -> None:

@@ -53,6 +53,7 @@ from diegod.process import folder, identity, notify
 from diegod.process.endpoints import known_endpoints
 from diegod.process.host_memory import host_memory_mb
 from diegod.process.host_shutdown import is_shutting_down
+from diegod.process.live_value import LiveValue
 from diegod.process.ports import listened_to, unusable
 from diegod.process.renewal import keep_in_touch, kept_in_touch
 from diegod.process.statuses import NOT_CURABLE, StartError
@@ -94,11 +95,12 @@ def data_folder(settings: Settings) -> Path:
     return data / "cell" if has_member and not (data / _OWNER_FILE).exists() else data
 
 
-async def run(settings: Settings, clock: Clock, ids: Ids, ready: Ready) -> None:
+async def run(live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready) -> None:
+    settings = live.current
     who = identity.load(settings, Role.CELL, clock)
     held = folder.hold(data_folder(settings))
     try:
-        await _serve(settings, clock, ids, ready, who)
+        await _serve(live, clock, ids, ready, who)
     except BackendError as error:
         raise StartError(f"{error}. Run diegod doctor", NOT_CURABLE) from None
     finally:
@@ -106,12 +108,13 @@ async def run(settings: Settings, clock: Clock, ids: Ids, ready: Ready) -> None:
 
 
 async def _serve(
-    settings: Settings,
+    live: LiveValue[Settings],
     clock: Clock,
     ids: Ids,
     ready: Ready,
     who: identity.RoleIdentity,
 ) -> None:
+    settings = live.current
     data = data_folder(settings)
     owner = owner_of(settings, ids)
     backends = make_backends(settings, owner)
@@ -129,7 +132,7 @@ async def _serve(
     copies = ImageCopies(cell_id, kept, kept_by_bbs, dialer, clock, _in_thread, lambda: images)
     peers = PeerCells(cell_id, kept_by_bbs.list, dialer, _in_thread)
     images: ImageStore = make_images(
-        settings, data, clock, _in_thread, logins_of(bbs), copies, peers
+        settings, data, clock, _in_thread, logins_of(bbs), copies, peers, live
     )
     layers = LayerStore(data / "layers", copies, clock, _in_thread, boot_id())
     builds = CellBuilds(data / "builds", images, kept, clock, _in_thread)

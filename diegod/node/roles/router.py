@@ -4,6 +4,7 @@ A cell also runs a router next to its agent if `[cell] router` is set.
 """
 
 import asyncio
+import os
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import replace
@@ -19,6 +20,7 @@ from diegod.node.plugins import load_all_plugins
 from diegod.node.roles.mesh import feed_of, make_mesh
 from diegod.process import identity
 from diegod.process.endpoints import known_endpoints
+from diegod.process.live_value import LiveValue
 from diegod.process.renewal import keep_certificate, keep_in_touch, kept_in_touch
 from diegod.process.statuses import NOT_CURABLE, StartError
 from diegod.router.access_log.serving import serve_access_log
@@ -43,10 +45,13 @@ from diegod.world import Clock, Ids, background
 _log = structlog.get_logger("router")
 
 _AGAIN_S = 1.0
+#: This file marks the directory of a router that a cell runs.
+_IN_CELL = "in-cell"
 _DEFAULT: Mapping[str, Mapping[str, object]] = {"haproxy": {}}
 
 
-async def run(settings: Settings, clock: Clock, ids: Ids, ready: Ready) -> None:
+async def run(live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready) -> None:
+    settings = live.current
     who = identity.load(settings, Role.ROUTER, clock)
     dialer = who.dialer()
     data = Path(settings.node.data_dir)
@@ -56,6 +61,7 @@ async def run(settings: Settings, clock: Clock, ids: Ids, ready: Ready) -> None:
     alarms = NodeAlarms(bbs)
     mesh = make_mesh(settings, bbs)
     router = make_router(settings, feed_of(bbs, mesh), bbs, clock)
+    (router_folder(settings) / _IN_CELL).unlink(missing_ok=True)
     traffic = TrafficReports(bbs, router.requests, from_outside=True)
 
     def health() -> Health:
@@ -109,6 +115,7 @@ async def router_beside(
     """Runs with a cell, where its settings say so. Private keys are for routers alone, so a cell
     that shares certificates needs one for that role as well. Raises StartError."""
     if not settings.cell.router:
+        await asyncio.to_thread(_remove_former_router, settings)
         yield None
         return
     dialer, sharing, keeping = None, bbs, []
@@ -119,6 +126,7 @@ async def router_beside(
         sharing = RingClient(cluster)
         keeping.append(keep_certificate(who.source, cluster, clock, ids))
     router = make_router(settings, feed_of(bbs, mesh), sharing, clock)
+    (router_folder(settings) / _IN_CELL).touch()
     keeping.append(TrafficReports(bbs, router.requests, from_outside=True).keep())
     keeping.append(keep_registered(bbs, router.registration))
     keeping.append(serve_access_log(bbs, router.access_log))
@@ -133,6 +141,14 @@ async def router_beside(
         if dialer is not None:
             await sharing.close()
             await dialer.close()
+
+
+def _remove_former_router(settings: Settings) -> None:
+    """After `cell.router` is disabled, the proxy would continue to serve outdated routes."""
+    marker = router_folder(settings) / _IN_CELL
+    if os.path.exists(marker):
+        remove(settings)
+        marker.unlink(missing_ok=True)
 
 
 async def _run_again_and_again(router: Router) -> None:

@@ -4,12 +4,15 @@ Private keys never leave the machine. Every check runs before anything is writte
 """
 
 import asyncio
+import json
 import os
 from dataclasses import dataclass, replace
 
+from diegod.config.cluster_keys import values_for
 from diegod.config.load import load_settings
 from diegod.config.schema import Settings
 from diegod.models.errors import DomainError
+from diegod.node.settings.saving import save_values
 from diegod.node.setup.machine_files import Machine, write_settings
 from diegod.process import identity
 from diegod.process.statuses import FAILED, StartError
@@ -50,7 +53,18 @@ async def join(
     placed = replace(machine, zone=machine.zone or reply.zone or "z1")
     key_name, key = reply.encryption_key_name, reply.encryption_key
     write_settings(placed, reply.cluster_name, reply.endpoints, key_name, key)
+    _inherit_settings(machine, reply)
     return Joined(load_settings(machine.config, os.environ).settings, reply)
+
+
+def _inherit_settings(machine: Machine, reply: JoinReply) -> None:
+    if reply.mesh and {"cell", "router"} & {*machine.roles}:
+        with machine.config.open("a", encoding="utf-8") as file:
+            file.write("\n[network]\n# The other cells enable the mesh in their own files.\n")
+            file.write(f"mesh = {json.dumps(reply.mesh)}\n")
+    settings = load_settings(machine.config, os.environ).settings
+    for role in machine.roles:
+        save_values(settings, role, values_for(role, reply.settings))
 
 
 async def until_at_work(settings: Settings, clock: Clock, ids: Ids, wait_s: float) -> bool:

@@ -6,29 +6,28 @@ import os
 import signal
 import sys
 import tempfile
-from collections.abc import Callable, Coroutine, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
-from logging import Handler
 from pathlib import Path
-from typing import Any
 
 import structlog
 
 from diegod.config.errors import ConfigError
-from diegod.config.load import load_settings
+from diegod.config.load import load_own_settings, load_settings
 from diegod.config.schema import Settings
 from diegod.node.metrics import role_health
 from diegod.node.metrics.health import Ready
+from diegod.node.settings.follower import ProcessSettings, RestartNeeded, RoleMain, SettingsFollower
+from diegod.node.settings.log_output import ProcessLog
 from diegod.node.supervisor.hosted import HostedRole, Main
 from diegod.node.supervisor.supervise import RoleProcess, Supervisor
-from diegod.process import notify, parent
-from diegod.process.statuses import DONE, FAILED, NOT_CURABLE, WRONG_USAGE, StartError
+from diegod.process import notify, parent, self_restart
+from diegod.process.statuses import DONE, FAILED, NOT_CURABLE, REPLACED, WRONG_USAGE, StartError
 from diegod.process.stop_signals import on_stop
 from diegod.security.hosts import split_address
-from diegod.telemetry import logs
 from diegod.telemetry.health import Health
-from diegod.world import Clock, Ids, RandomIds, SystemClock
+from diegod.world import RandomIds, SystemClock
 
 _log = structlog.get_logger("node")
 
@@ -37,24 +36,28 @@ _GARBAGE = 2_000
 #: The role that is run beside the supervision of the others.
 _HOSTED = "brain"
 
-RoleMain = Callable[[Settings, Clock, Ids, Ready], Coroutine[Any, Any, None]]
-
 
 def run_roles(roles: Sequence[str], config: Path | None) -> int:
     """Run until SIGTERM or SIGINT. Returns the exit status; messages for people go to stderr."""
     # gRPC's fork handlers deadlock beside subprocesses, and nothing here forks without exec.
     os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
+    is_supervised = parent.VARIABLE in os.environ
     try:
-        settings = _with_protected(load_settings(config, os.environ).settings, config)
+        load_settings(config, os.environ)  # validates them together with the cluster's values
+        own = load_own_settings(config, os.environ)
+        settings = _with_protected(own.settings, config)
         chosen = tuple(roles) or settings.roles
         if not chosen:
             raise StartError(
                 "no role to run. Pass --role, or set roles in the settings file.", WRONG_USAGE
             )
-        telemetry = settings.telemetry
-        to = _log_handler(telemetry.log_to, _log_name(chosen))
-        logs.configure(telemetry.log_format, telemetry.log_level, to, node=settings.node.id)
-        return asyncio.run(_run(chosen, config, settings))
+        log = ProcessLog(_log_name(chosen))
+        if problem := log.configure(settings):
+            raise StartError(problem, WRONG_USAGE)
+        process = ProcessSettings(replace(own, settings=settings), config, log)
+        return asyncio.run(_run(chosen, process))
+    except RestartNeeded:
+        return REPLACED if is_supervised else self_restart.restart_in_place()
     except ConfigError as error:
         for problem in error.problems:
             print(f"diegod: {problem}", file=sys.stderr)
@@ -82,21 +85,9 @@ def _log_name(roles: Sequence[str]) -> str:
     return _HOSTED if _HOSTED in roles else "roles"
 
 
-def _log_handler(target: str, name: str) -> Handler | None:
-    """None: stderr."""
-    if target == "stderr":
-        return None
-    from diegod.telemetry.log_targets import handler_of
-
-    try:
-        return handler_of(target, name)
-    except OSError as error:
-        why = error.strerror or str(error)
-        message = f'cannot use [telemetry] log_to = "{target}": {why}'
-        raise StartError(message, WRONG_USAGE) from None
-
-
-async def _run(roles: Sequence[str], config: Path | None, settings: Settings) -> int:
+async def _run(roles: Sequence[str], process: ProcessSettings) -> int:
+    settings = process.own.settings
+    reaping = asyncio.create_task(self_restart.reap(self_restart.inherited_children()))
     stop = asyncio.Event()
     on_stop(stop.set)
     following = parent.follow()
@@ -104,25 +95,26 @@ async def _run(roles: Sequence[str], config: Path | None, settings: Settings) ->
     try:
         if len(roles) == 1 and following is not None:
             async with role_health.served() as watch:
-                return await _run_one(_main_of(roles[0]), settings, stop, watch)
+                return await _run_one(_with_cluster_settings(roles[0], process), stop, watch)
         if len(roles) == 1:
             with health_endpoint(settings.telemetry.metrics) as endpoint:
-                return await _run_one(_main_of(roles[0]), settings, stop, endpoint)
+                return await _run_one(_with_cluster_settings(roles[0], process), stop, endpoint)
         with health_endpoint(settings.telemetry.metrics) as endpoint:
-            return await _run_children(roles, config, settings, stop, endpoint)
+            return await _run_children(roles, process, stop, endpoint)
     finally:
         waiting.cancel()
+        reaping.cancel()
         if following is not None:
             following.cancel()
 
 
-async def _run_one(main: RoleMain, settings: Settings, stop: asyncio.Event, watch: Ready) -> int:
+async def _run_one(main: Main, stop: asyncio.Event, watch: Ready) -> int:
     def ready(health: Callable[[], Health]) -> None:
         watch(health)
         _set_imports_aside()
         notify.tell_ready()
 
-    role = asyncio.create_task(main(settings, SystemClock(), RandomIds(), ready))
+    role = asyncio.create_task(main(ready))
     stopping = asyncio.create_task(stop.wait())
     await asyncio.wait([role, stopping], return_when=asyncio.FIRST_COMPLETED)
     stopping.cancel()
@@ -163,10 +155,10 @@ def _main_of(role: str) -> RoleMain:
 
 
 async def _run_children(
-    roles: Sequence[str], config: Path | None, settings: Settings, stop: asyncio.Event, watch: Ready
+    roles: Sequence[str], process: ProcessSettings, stop: asyncio.Event, watch: Ready
 ) -> int:
     """Each with the same settings; they stop together."""
-    if config is None:
+    if (config := process.file) is None:
         raise StartError(
             "running several roles needs a settings file. Pass --config FILE.", WRONG_USAGE
         )
@@ -178,7 +170,11 @@ async def _run_children(
                 if role != _HOSTED
             ]
         )
-        hosted = [HostedRole(_HOSTED, _main_here(settings))] if _HOSTED in roles else []
+        hosted = (
+            [HostedRole(_HOSTED, _with_cluster_settings(_HOSTED, process))]
+            if _HOSTED in roles
+            else []
+        )
         supervisor.start()
         for role in hosted:
             role.start()
@@ -197,8 +193,11 @@ async def _run_children(
         return next((each.last_exit or FAILED for each in ended), NOT_CURABLE)
 
 
-def _main_here(settings: Settings) -> Main:
-    return lambda ready: _main_of(_HOSTED)(settings, SystemClock(), RandomIds(), ready)
+def _with_cluster_settings(role: str, process: ProcessSettings) -> Main:
+    async def main(ready: Ready) -> None:
+        await SettingsFollower(role, process, SystemClock(), RandomIds()).run(_main_of(role), ready)
+
+    return main
 
 
 async def _wait_ended(supervisor: Supervisor, hosted: Sequence[HostedRole]) -> None:

@@ -4,7 +4,6 @@ A failure is logged, and is shown as an alarm in `bbs status` until a backup suc
 is measured from the latest existing backup, so a restart does not cause an extra one.
 """
 
-import asyncio
 import shutil
 import subprocess
 import tempfile
@@ -14,9 +13,10 @@ from pathlib import Path
 
 import structlog
 
-from diegod.config.schema import BbsSettings
+from diegod.config.schema import BackupSettings, BbsSettings
 from diegod.process.encryption_keys import KeyFiles, lacking
 from diegod.process.finished import finished, never
+from diegod.process.live_value import LiveValue
 from diegod.raftbbs.api.cluster.backup import SAVE_FOLDER
 from diegod.raftbbs.backup import file
 from diegod.raftbbs.backup.catalog import SUFFIX, UNVERIFIED, Kept, kept_in, name_of
@@ -47,7 +47,16 @@ class BackupFailed(Exception):  # noqa: N818 - a sentence for the operator
 class Backups:
     """Whoever makes the backups of a member; does nothing where no directory is set."""
 
-    def __init__(self, settings: BbsSettings, member: Member, clock: Clock) -> None:
+    def __init__(
+        self,
+        settings: BbsSettings,
+        member: Member,
+        clock: Clock,
+        live: LiveValue[BackupSettings] | None = None,
+    ) -> None:
+        """`live`: the current settings, if they can change while the member runs."""
+        self._can_change = live is not None
+        self._live = live or LiveValue(settings.backup)
         self._settings = settings.backup
         self._key_files = settings.encryption.keys
         self._member = member
@@ -56,7 +65,7 @@ class Backups:
 
     async def run(self) -> None:
         """For as long as the member lives."""
-        if not self._settings.directory:
+        if not (self._settings.directory or self._can_change):
             return
         try:
             await self._keep_making()
@@ -65,13 +74,18 @@ class Backups:
 
     async def _keep_making(self) -> None:
         while True:
-            due_in_s = await self._member.apart(self._due_in_s)
-            await asyncio.sleep(due_in_s)
+            if self._settings != self._live.current:
+                self._settings = self._live.current
+                self._member.noted_alarms.pop(ALARM, None)
+            is_on = bool(self._settings.directory)
+            due_in_s = await self._member.apart(self._due_in_s) if is_on else None
+            if await self._live.wait_for_change(self._settings, due_in_s):
+                continue
             why = await self._member.apart(self._make_one)
             if why:
                 self._member.noted_alarms[ALARM] = why
                 _log.error("backup.failed", why=why)
-                await asyncio.sleep(min(_RETRY_S_MAX, self._every_s))
+                await self._live.wait_for_change(self._settings, min(_RETRY_S_MAX, self._every_s))
             else:
                 self._member.noted_alarms.pop(ALARM, None)
 

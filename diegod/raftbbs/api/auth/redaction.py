@@ -5,7 +5,9 @@ from typing import Any
 from google.protobuf.descriptor import Descriptor, FieldDescriptor
 from google.protobuf.message import Message
 
+from diegod.config.cluster_keys import is_secret
 from diegod.v1.options_pb2 import secret
+from diegod.v1.record_pb2 import Setting
 
 HIDDEN = "(hidden)"
 #: The value of an environment variable too. A mark in the proto would hide it from `show -o yaml`.
@@ -26,6 +28,13 @@ def without_secrets(message: Any) -> Any:
             for each in value if field.is_repeated else [value]:
                 without_secrets(each)
     return message
+
+
+def hide_setting(row: Setting) -> Setting:
+    """Redact the row in place if its key can hold credentials."""
+    if is_secret(row.key):
+        row.values[:] = [HIDDEN]
+    return row
 
 
 def _hide(message: Message, field: FieldDescriptor, value: Any, entry: Descriptor | None) -> None:

@@ -6,10 +6,12 @@ because a certificate for another node's host could be used to impersonate that 
 
 from collections.abc import Callable, Iterator, Sequence
 
+from diegod.config.cluster_keys import MESH, values_for
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.raftbbs.api.auth.issuer import Issuer, load_issuer
 from diegod.raftbbs.api.auth.permissions import require_admin
+from diegod.raftbbs.api.cluster.settings_rollout import mesh_of_cells, stored_values
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid
 from diegod.raftbbs.core.cluster import membership
 from diegod.raftbbs.core.cluster.machines import LIFE_OF_PEOPLE_S, is_forgotten
@@ -176,6 +178,11 @@ class MachineService:
             was_cell="cell" in wanted and cell is not None,
             was_member="bbs" in wanted and known is not None,
         )
+        with self._handle.state() as state:
+            values = stored_values(state)
+            reply.mesh = "" if MESH in values else mesh_of_cells(state)
+        for role in wanted:
+            reply.settings.update(values_for(role, values))
         if "bbs" in wanted:
             keyring = self._handle.member.environment.keyring
             reply.encryption_key_name = keyring.active

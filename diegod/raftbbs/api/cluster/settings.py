@@ -1,23 +1,33 @@
 """SettingService: validates, changes and lists cluster-wide settings."""
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 
+from diegod.config.cluster_changes import change_problems, key_problems
+from diegod.config.cluster_keys import HIDDEN, cluster_key, is_secret
 from diegod.internal.v1 import command_pb2 as c
-from diegod.models.settings.keys import SettingKey, change_problems, declared_key, key_problems
+from diegod.models.errors import Problem
+from diegod.models.settings.keys import declared_key
 from diegod.models.settings.table import setting_key
 from diegod.models.validation.field_rules import shortened
+from diegod.raftbbs.api.auth.redaction import hide_setting
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid
+from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
-from diegod.security.identity import Principal
+from diegod.security.identity import Principal, Role
 from diegod.v1 import setting_pb2 as api
 from diegod.v1.record_pb2 import Setting
+from diegod.v1.user_pb2 import User
 
 _SERVICE = "diegod.v1.SettingService"
 _CAUSE_CHARACTERS_MAX = 250
 
+#: Validates a key and its JSON value with the rules of a plugin. Returns the problem, or "".
+PluginValueCheck = Callable[[str, str], str]
+
 
 class SettingService:
-    def __init__(self, handle: MemberHandle) -> None:
+    def __init__(self, handle: MemberHandle, check: PluginValueCheck | None = None) -> None:
+        self._check = check
         self._handle = handle
 
     def handlers(self) -> Handlers:
@@ -29,18 +39,21 @@ class SettingService:
 
     async def set(self, request: api.SetSettingRequest, caller: Principal) -> api.SetSettingReply:
         _prepare(request)
+        if self._check and (problem := self._check(request.key, request.values[0])):
+            raise invalid([Problem("", problem)])
+        declared = declared_key(request.key)
         change = c.SetSetting(
             key=request.key,
             domain=request.domain,
             cell_ids=request.cell_ids,
             values=request.values,
-            replace=not _rules(request.key).is_list,
+            replace=not (declared and declared.is_list),
         )
         outcome = await self._handle.write(caller, request, c.Command(set_setting=change))
         keys = (setting_key(request.key, request.domain, each) for each in change.cell_ids or [""])
         with self._handle.state() as state:
             rows = [row for key in keys if (row := state.get(Setting, key)) is not None]
-        return api.SetSettingReply(settings=rows, unchanged=outcome.unchanged)
+        return api.SetSettingReply(settings=map(hide_setting, rows), unchanged=outcome.unchanged)
 
     async def unset(
         self, request: api.UnsetSettingRequest, caller: Principal
@@ -60,13 +73,16 @@ class SettingService:
         await self._handle.read(request.stale)
         with self._handle.state() as state:
             rows = state.scan(Setting, f"{request.key}/" if request.key else "")
+            if not (request.key and _is_admin(state, caller)):
+                rows = map(hide_setting, rows)
             return api.ListSettingsReply(settings=rows, revision=state.counters().revision)
 
 
-def _rules(key: str) -> SettingKey:
-    declared = declared_key(key)
-    assert declared is not None, "the request has been validated"
-    return declared
+def _is_admin(state: StateView, caller: Principal) -> bool:
+    if caller.role is not Role.USER:
+        return False
+    user = state.user(caller.id)
+    return user.role == User.ADMIN if user else not state.has_users()
 
 
 def _prepare(request: api.SetSettingRequest | api.UnsetSettingRequest) -> None:
@@ -77,10 +93,14 @@ def _prepare(request: api.SetSettingRequest | api.UnsetSettingRequest) -> None:
     )
     if problems := [*found]:
         raise invalid(problems)
-    request.values[:] = sorted({*map(_rules(request.key).normalize, request.values)})
+    if declared := declared_key(request.key):
+        request.values[:] = sorted({*map(declared.normalize, request.values)})
+    elif is_set and (file_key := cluster_key(request.key)):
+        request.values[:] = [file_key.encode(request.values)]
     request.cell_ids[:] = sorted({*request.cell_ids})
     cells = f" on {_joined(request.cell_ids)}" if request.cell_ids else ""
-    change = f"{_joined(request.values) or 'all values'}{cells}"
+    shown = HIDDEN if is_set and is_secret(request.key) else _joined(request.values)
+    change = f"{shown or 'all values'}{cells}"
     request.cause = f"{request.cause}: {change}" if request.cause else change
 
 

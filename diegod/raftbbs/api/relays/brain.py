@@ -1,5 +1,7 @@
 """BrainService on a member: finds the active brain and forwards the request to it."""
 
+from typing import Any
+
 from diegod.models.cluster.brain_lock import BRAIN_LOCK
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.api.member_handle import MemberHandle
@@ -7,11 +9,13 @@ from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
 from diegod.rpc.methods import method
 from diegod.security.identity import Principal
-from diegod.v1.brain_pb2 import ExplainReply, ExplainRequest
+from diegod.v1.brain_pb2 import ExplainReply, ExplainRequest, TestAlertsReply, TestAlertsRequest
 from diegod.v1.record_pb2 import Lock
 
 EXPLAIN = "diegod.v1.BrainService/Explain"
+_TEST_ALERTS = "diegod.v1.BrainService/TestAlerts"
 _ANSWERS_WITHIN_S = 8.0
+_TEST_ALERTS_S = 70.0
 
 
 class BrainRelay:
@@ -22,24 +26,31 @@ class BrainRelay:
         self._dialer = dialer
 
     def handlers(self) -> Handlers:
-        return {EXPLAIN: self.explain}
+        return {EXPLAIN: self.explain, _TEST_ALERTS: self.test_alerts}
 
     async def explain(self, request: ExplainRequest, caller: Principal) -> ExplainReply:
         await self._handle.read(stale=False)
         with self._handle.state() as state:
-            lock = state.lock(BRAIN_LOCK) or Lock()
             request.at_revision = state.counters().revision
+        reply: ExplainReply = await self._forward(EXPLAIN, request, _ANSWERS_WITHIN_S)
+        return reply
+
+    async def test_alerts(self, request: TestAlertsRequest, caller: Principal) -> TestAlertsReply:
+        await self._handle.read(stale=False)
+        reply: TestAlertsReply = await self._forward(_TEST_ALERTS, request, _TEST_ALERTS_S)
+        return reply
+
+    async def _forward(self, name: str, request: Any, timeout_s: float) -> Any:
+        with self._handle.state() as state:
+            lock = state.lock(BRAIN_LOCK) or Lock()
         if not lock.owner:
             raise _refused("no brain is active")
         if not lock.brain.address:
-            raise _refused(f"{lock.owner} runs an older version that does not support explain")
+            raise _refused(f"{lock.owner} runs an older version that does not support this request")
         try:
-            reply: ExplainReply = await self._dialer.call(
-                lock.brain.address, method(EXPLAIN), request, _ANSWERS_WITHIN_S
-            )
+            return await self._dialer.call(lock.brain.address, method(name), request, timeout_s)
         except DomainError as error:
             raise _refused(f"the request to {lock.owner} failed: {error.message}") from None
-        return reply
 
 
 def _refused(message: str) -> DomainError:

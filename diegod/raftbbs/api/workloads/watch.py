@@ -11,6 +11,7 @@ from diegod.models.limits import NAME_BYTES_MAX
 from diegod.models.settings.keys import GRANTS
 from diegod.models.settings.table import setting_key
 from diegod.models.timestamps import stamp
+from diegod.raftbbs.api.auth.redaction import hide_setting
 from diegod.raftbbs.api.member_handle import MemberHandle, unhurried
 from diegod.raftbbs.core.kinds import WATCHED_KINDS
 from diegod.raftbbs.feed import KINDS, FeedEntry, FeedWatcher, Interest, cells_of
@@ -245,6 +246,8 @@ class _Bundles:
         full = self.take() if is_full else None
         own = self._add()
         own.CopyFrom(change)
+        if own.HasField("setting"):
+            hide_setting(own.setting)
         if self._complete is not None:
             self._complete(own)
         self.size += own.ByteSize()

@@ -2,10 +2,10 @@
 
 import pytest
 
+from diegod.config.cluster_changes import change_problems
 from diegod.models.definitions.features import CELL_FEATURES
 from diegod.models.definitions.rows import task_row
 from diegod.models.settings.grants import parse_grant, stored_grants
-from diegod.models.settings.keys import change_problems
 from diegod.models.settings.needed_grants import (
     grant_refusal,
     missing_grants,

@@ -1,0 +1,1 @@
+"""Applies cluster-wide settings to the roles of a machine."""
