@@ -250,7 +250,12 @@ ADMINS = {
     "AuditService/List",
     *("ClusterService/Compact", "MachineService/CreateToken", "MachineService/ListTokens"),
     *("MachineService/RevokeToken", "MachineService/KeepAuthority", "MachineService/Remove"),
-    *("SettingService/Set", "SettingService/Unset"),
+    *(
+        "SettingService/Set",
+        "SettingService/Unset",
+        "SettingService/GetRollout",
+        "BrainService/TestAlerts",
+    ),
 }
 
 
