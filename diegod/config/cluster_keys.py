@@ -45,7 +45,7 @@ SCOPES: Mapping[str, SettingScope] = {
     "telemetry.log_format": SettingScope(ROLES),
     "telemetry.log_level": SettingScope(ROLES),
 }
-#: These can run commands as root, which access to the API must not allow.
+#: These run commands on the host, which access to the API must not allow.
 _FILE_ONLY = ("bbs.backup.after", "router.emitters")
 #: The file rejects an address with a password only because every local user can read the file.
 _RULES = {"alerts.to": rules.list_of(rules.any_alert_address)}

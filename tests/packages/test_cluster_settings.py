@@ -1,17 +1,14 @@
 """Follows the page on cluster-wide settings, and checks the effect of each setting."""
 
-from contextlib import contextmanager
-
 import pytest
 
 from tests.cluster.waiting import until
 from tests.packages.pages import follow
+from tests.packages.web_load import REQUEST, WEB, no_request_fails
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster, pytest.mark.timeout(900)]
 
 PAGE = "docs/howto/cluster-settings.md"
-WEB = "--port 8080 --check http:8080 --route web.test -- httpd -f -p 8080 -h /www"
-REQUEST = "curl -s -m 10 -o /dev/null -w '%{http_code}\\n' -H 'Host: web.test' 127.0.0.1"
 #: Logs each request. It accepts notifications, and has no images.
 RECEIVER = """
 import http.server
@@ -24,19 +21,8 @@ http.server.ThreadingHTTPServer(("10.0.0.1", 5000), Handler).serve_forever()
 """
 
 
-@contextmanager
-def no_request_fails(host):
-    until("the router serves", lambda: host.run(REQUEST, check=False).stdout == "200\n", 60)
-    host.run("rm -f stop")
-    load = host.start(f"until [ -e stop ]; do {REQUEST} || true; sleep 0.1; done > statuses")
-    yield
-    host.run("touch stop")
-    load.wait(30)
-    assert set(host.run("cat statuses").stdout.split()) == {"200"}, host.run("uniq -c statuses")
-
-
 def reach_instances(host, cell, count):
-    requests = (f"wget -T 3 -qO- http://{index}.web.internal:8080/" for index in range(count))
+    requests = (f"timeout 5 wget -qO- http://{index}.web.internal:8080/" for index in range(count))
     line = f"diegod task run --on {cell} -- sh -ec '{'; '.join(requests)}'"
     until(f"{cell} reaches all instances", lambda: not host.run(line, check=False).returncode, 60)
 

@@ -9,11 +9,13 @@ import hashlib
 import json
 import math
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from itertools import islice
 
 from diegod.config.cluster_keys import SCOPES, cluster_key, values_for
 from diegod.config.schema import ROLES
+from diegod.models.errors import DomainError
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
@@ -65,6 +67,7 @@ class SettingsRollout:
         self._monotonic = monotonic
         self._reports: dict[tuple[str, str], _RoleReport] = {}  # by node id and role
         self._restarting: dict[tuple[str, str], float] = {}  # with the deadline
+        self._renewing: asyncio.Task[None] | None = None
         self._open_polls = 0
         self._timer: asyncio.TimerHandle | None = None
         self._values: Mapping[str, str] = {}
@@ -146,9 +149,25 @@ class SettingsRollout:
                 report.wake.set()
 
     def _allow_restart(self, name: tuple[str, str]) -> bool:
-        if len(self._restarting) < max(1, int(len(self._reports) * _RESTARTING_SHARE)):
-            self._restarting.setdefault(name, self._monotonic() + RESTART_TIMEOUT_S)
+        limit = max(1, int(len(self._reports) * _RESTARTING_SHARE))
+        if name not in self._restarting and len(self._restarting) < limit:
+            self._restarting[name] = self._monotonic() + RESTART_TIMEOUT_S
+            if self._renewing is None or self._renewing.done():
+                self._renewing = asyncio.create_task(self._renew_leases())
         return name in self._restarting
+
+    async def _renew_leases(self) -> None:
+        """On a busy machine a restart can outlast the lease, and the cell's tasks would fail."""
+        member = self._handle.member
+        while self._restarting and member.leadership.leads:
+            with self._handle.state() as state:
+                cells = [state.cell(each) for each, role in self._restarting if role == "cell"]
+            with suppress(DomainError):  # a new leader resets all leases
+                await asyncio.gather(
+                    *(member.renew(("cell", c.cell_id), c.incarnation) for c in cells if c)
+                )
+            await asyncio.sleep(_CHECK_EVERY_S)
+            self._expire()
 
     def _refresh(self) -> None:
         with self._handle.state() as state:

@@ -75,3 +75,17 @@ async def test_roles_restart_one_at_a_time(teams, returns):
     else:
         teams.later_s += settings_rollout.RESTART_TIMEOUT_S
     assert (await second).may_restart
+
+
+async def test_the_leader_renews_the_lease_of_a_restarting_cell(teams, monkeypatch):
+    await teams.register()
+    renew, results = teams.bbs.member.renew, asyncio.Queue()
+
+    async def recorded(key, sequence):
+        results.put_nowait((key, await renew(key, sequence)))
+
+    monkeypatch.setattr(teams.bbs.member, "renew", recorded)
+    version = (await teams.call(C1, SYNC)).version
+    await teams.call(C1, SYNC, version=version, wait_s=30, needs_restart=True)
+    assert await results.get() == (("cell", C1.id), True)
+    teams.later_s += settings_rollout.RESTART_TIMEOUT_S
