@@ -80,6 +80,7 @@ COMMANDS: dict[str, list[tuple[str, str, str]]] = {
         ("machine", "machine.machines", "Add machines over SSH, or remove and revoke them"),
         ("cell", "cell.app", "List, drain and remove cells (worker nodes)"),
         ("rebalance", "lrp.rebalance", "Move instances to even out memory use across cells"),
+        ("backup", "backup.app", "Back up the complete cluster off-site, and verify it"),
         ("bbs", "bbs.app", "Manage, back up and restore the cluster state (BBS)"),
         ("upgrade", "machine.upgrade", "Check the cluster before an upgrade of diegod"),
         ("alerts", "alerts", "Set up monitoring and alerts (Prometheus, Grafana)"),

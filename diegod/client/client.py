@@ -9,6 +9,7 @@ from typing import Self
 from diegod.client.access_logs import AccessLogs
 from diegod.client.apps import Apps
 from diegod.client.audit import Audit
+from diegod.client.backups import OffsiteBackups
 from diegod.client.brains import Brains
 from diegod.client.cells import Cells
 from diegod.client.connect import Connection, connect
@@ -114,6 +115,7 @@ class Client:
         self.apps = Apps(connection.cluster, ids, timeout_s)
         self.cells = Cells(connection.cluster, ids, timeout_s)
         self.images = ClusterImages(connection.cluster, timeout_s)
+        self.backups = OffsiteBackups(connection.cluster, timeout_s)
         self.registries = Registries(connection.cluster, ids, timeout_s)
         self.settings = ClusterWideSettings(connection.cluster, ids, timeout_s)
         self.users = Users(connection.cluster, ids, timeout_s)

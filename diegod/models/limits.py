@@ -126,6 +126,7 @@ SHM_MB_MAX = MEMORY_MB_MAX  # `container.shm_mb`
 QUOTA_MEMORY_MB_MAX = 2**40  # the memory quota of a domain
 DOMAIN_HOSTNAMES_MAX = 1000  # host names and wildcards that are granted to one domain
 DOMAIN_ALLOW_RULES_MAX = 256  # allow rules of one domain
+BACKUP_DESTINATION_BYTES_MAX = 256 * KIB  # the address and credentials of a backup repository
 SETTING_BYTES_MAX = 64 * KIB  # the values of a cluster-wide setting, for one domain and cell
 SETTING_CELLS_MAX = 1000  # cells in one `config set` or `config unset`
 HOST_PATH_MOUNTS_MAX = 256  # file systems that are mounted below one granted host path

@@ -66,6 +66,7 @@ from diegod.raftbbs.isolation_loops import report_isolation_setting, review_cell
 from diegod.raftbbs.links import EXCHANGE, LinkEvents, Links
 from diegod.raftbbs.loops import end_silent_watches, look_at_disk
 from diegod.raftbbs.member import Member
+from diegod.raftbbs.offsite.service import OffsiteBackupService
 from diegod.raftbbs.raft.api import LogLimits, Timing
 from diegod.raftbbs.raft.engine import Engine
 from diegod.raftbbs.raft.snapshot import Background
@@ -182,6 +183,7 @@ def assemble(
     member.rekey_progress = lambda: log.rekeying.progress
 
     permissions, caller_rules = Permissions(MemberHandle(member)), CallerRules()
+    offsite = OffsiteBackupService(MemberHandle(member), settings, dialer, clock, outside.ids)
 
     def loops() -> list[Coroutine[Any, Any, None]]:
         return [
@@ -194,6 +196,7 @@ def assemble(
             review_cells(MemberHandle(member)),
             keep_collecting_images(MemberHandle(member), clock.wall),
             end_when_removed(member, dialer, clock),
+            offsite.scheduler.run(),
             permissions.keep_looking(),
             keep_caller_rules(MemberHandle(member), caller_rules),
             Backups(settings, member, clock, live_backup).run(),
@@ -211,6 +214,7 @@ def assemble(
             **NetworkNodeService(MemberHandle(member), container_ranges).handlers(),
             **NodeAlarmService(MemberHandle(member), clock.monotonic).handlers(),
             **SettingsRollout(MemberHandle(member), clock.monotonic).handlers(),
+            **offsite.handlers(),
             **traffic.handlers(),
             **ingress.handlers(),
             **LoadService(MemberHandle(member), dialer, traffic, ingress).handlers(),

@@ -108,7 +108,7 @@ class GrpcDialer:
                 raise error_of(error, address) from None
 
     async def stream(
-        self, address: str, method: Method, request: Any, timeout_s: float | None
+        self, address: str, method: Method, request: Any, timeout_s: float | None, caller: str = ""
     ) -> AsyncIterator[Any]:
         async with self._channel(address, method) as channel:
             stub = channel.unary_stream(
@@ -117,7 +117,7 @@ class GrpcDialer:
                 response_deserializer=method.reply.FromString,
             )
             async for reply in _replies(
-                stub(request, timeout=timeout_s, metadata=_headers("")), address
+                stub(request, timeout=timeout_s, metadata=_headers(caller)), address
             ):
                 yield reply
 

@@ -43,10 +43,12 @@ class LeaderForwarding:
             raise _as_told(error, address) from None
 
     async def duplex(
-        self, address: str, method: Method, requests: AsyncIterator[Any], caller: Principal
+        self, address: str, method: Method, requests: Any, caller: Principal
     ) -> AsyncIterator[Any]:
+        """`requests` is a single request if the method streams only its replies."""
+        send = self.dialer.duplex if method.request_stream else self.dialer.stream
         try:
-            async for reply in self.dialer.duplex(address, method, requests, None, caller.uri):
+            async for reply in send(address, method, requests, None, caller.uri):
                 yield reply
         except DomainError as error:
             raise _as_told(error, address) from None

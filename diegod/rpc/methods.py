@@ -9,11 +9,19 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Any
 
-from diegod.internal.v1 import blob_pb2, command_pb2, raft_pb2, ring_pb2, volume_copy_pb2
+from diegod.internal.v1 import (
+    backup_member_pb2,
+    blob_pb2,
+    command_pb2,
+    raft_pb2,
+    ring_pb2,
+    volume_copy_pb2,
+)
 from diegod.v1 import (
     access_log_pb2,
     app_pb2,
     audit_pb2,
+    backup_pb2,
     brain_pb2,
     cell_pb2,
     cluster_pb2,
@@ -136,6 +144,15 @@ def _write(
     )  # fmt: skip
 
 
+def _backup_job(name: str, request: type[Any], reply: type[Any]) -> Method:
+    """It runs on the leader, for as long as restic needs."""
+    return Method(
+        f"{_BACKUP}/{name}", request, reply, CLIENTS, None, repeatable=True,
+        permission=UserAccess.ADMIN, leader_only=True, reply_stream=True, is_transfer=True,
+    )  # fmt: skip
+
+
+_BACKUP = "diegod.v1.BackupService"
 _TASK = "diegod.v1.TaskService"
 _SCHEDULE = "diegod.v1.TaskScheduleService"
 _DOMAIN = "diegod.v1.DomainService"
@@ -443,8 +460,38 @@ _ROWS: Iterable[Method] = (
     ),
     Method(
         "diegod.internal.v1.BlobService/Fetch", blob_pb2.FetchBlobRequest, blob_pb2.FetchBlobReply,
-        frozenset({"cell"}), None, repeatable=True, reply_stream=True, served_by="cell",
+        MEMBERS | {"cell"}, None, repeatable=True, reply_stream=True, served_by="cell",
         is_transfer=True,
+    ),
+    Method(
+        "diegod.internal.v1.BlobService/Restore", imported_image_pb2.SendImageRequest,
+        imported_image_pb2.SendImageReply, MEMBERS, None, repeatable=True, request_stream=True,
+        reply_stream=True, request_bytes_max=5 * MIB, served_by="cell", is_transfer=True,
+    ),
+    _backup_job("SetUp", backup_pb2.SetUpBackupsRequest, backup_pb2.BackupProgress),
+    _backup_job("Run", backup_pb2.RunBackupRequest, backup_pb2.BackupProgress),
+    _backup_job("Verify", backup_pb2.VerifyBackupRequest, backup_pb2.BackupProgress),
+    _backup_job("List", backup_pb2.ListBackupsRequest, backup_pb2.ClusterBackup),
+    _backup_job("Remove", backup_pb2.RemoveBackupsRequest, backup_pb2.BackupProgress),
+    _write(
+        f"{_BACKUP}/TurnOff", backup_pb2.TurnOffBackupsRequest, backup_pb2.TurnOffBackupsReply,
+        UserAccess.ADMIN,
+    ),
+    _write(
+        f"{_BACKUP}/ExportRecovery", backup_pb2.ExportRecoveryRequest,
+        backup_pb2.ExportRecoveryReply, UserAccess.ADMIN,
+    ),
+    _write(
+        f"{_BACKUP}/ConfirmRecovery", backup_pb2.ConfirmRecoveryRequest,
+        backup_pb2.ConfirmRecoveryReply, UserAccess.ADMIN,
+    ),
+    Method(
+        "diegod.internal.v1.BackupMemberService/Check", backup_pb2.BackupDestination,
+        backup_member_pb2.CheckBackupsReply, MEMBERS, 60.0, repeatable=True,
+    ),
+    Method(
+        "diegod.internal.v1.BackupMemberService/ReadKeys", backup_member_pb2.ReadStoreKeysRequest,
+        backup_member_pb2.ReadStoreKeysReply, MEMBERS, 1.5, repeatable=True,
     ),
     _write(
         f"{_MACHINE}/CreateToken", machine_pb2.CreateTokenRequest, machine_pb2.CreateTokenReply,
@@ -684,6 +731,8 @@ DENIED_TO_CREDENTIALS = frozenset(
         f"{_MACHINE}/CreateToken",
         f"{_MACHINE}/KeepAuthority",
         f"{_CLUSTER}/AddMember",
+        f"{_BACKUP}/SetUp",
+        f"{_BACKUP}/ExportRecovery",
     )
 )
 

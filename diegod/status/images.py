@@ -12,6 +12,8 @@ _MB = 1_000_000
 
 def kept_where(image: ImportedImage, cells: Collection[ImageHolder]) -> tuple[str, bool]:
     """Return which cells store an imported image, and whether another copy is being made."""
+    if not image.cell_ids:
+        return "on no cell: it must be restored from a backup or imported again", False
     staying = {cell.cell_id for cell in cells if not cell.leaving}
     have = staying.intersection(image.cell_ids)
     where = f"on {' and '.join(sorted(image.cell_ids))}"

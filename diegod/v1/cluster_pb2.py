@@ -22,12 +22,13 @@ _runtime_version.ValidateProtobufRuntimeVersion(
 _sym_db = _symbol_database.Default()
 
 
+from diegod.v1 import backup_pb2 as diegod_dot_v1_dot_backup__pb2
 from diegod.v1 import event_pb2 as diegod_dot_v1_dot_event__pb2
 from diegod.v1 import record_pb2 as diegod_dot_v1_dot_record__pb2
 from google.protobuf import timestamp_pb2 as google_dot_protobuf_dot_timestamp__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17\x64iegod/v1/cluster.proto\x12\tdiegod.v1\x1a\x15\x64iegod/v1/event.proto\x1a\x16\x64iegod/v1/record.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x13\n\x11GetVersionRequest\"\x91\x01\n\x0fGetVersionReply\x12\x0f\n\x07version\x18\x01 \x01(\t\x12\x13\n\x0b\x61pi_version\x18\x02 \x01(\t\x12\x14\n\x0cstore_format\x18\x03 \x01(\r\x12\x18\n\x10plugin_interface\x18\x04 \x01(\r\x12\x14\n\x0c\x63luster_name\x18\x05 \x01(\t\x12\x12\n\ncluster_id\x18\x06 \x01(\t\"\x15\n\x13GetBbsStatusRequest\"\xf2\x04\n\x11GetBbsStatusReply\x12\x11\n\tmember_id\x18\x01 \x01(\t\x12\x12\n\ncluster_id\x18\x02 \x01(\t\x12\x11\n\tleader_id\x18\x03 \x01(\t\x12\x16\n\x0eleader_address\x18\x04 \x01(\t\x12\x0c\n\x04term\x18\x05 \x01(\x04\x12\x14\n\x0c\x63ommit_index\x18\x06 \x01(\x04\x12\x15\n\rapplied_index\x18\x07 \x01(\x04\x12\x17\n\x0flog_first_index\x18\x08 \x01(\x04\x12\x16\n\x0elog_last_index\x18\t \x01(\x04\x12\x10\n\x08revision\x18\n \x01(\x04\x12\r\n\x05\x65poch\x18\x0b \x01(\x04\x12\x33\n\x0freplicated_time\x18\x0c \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12%\n\x07members\x18\r \x03(\x0b\x32\x14.diegod.v1.BbsMember\x12\x13\n\x0bstore_bytes\x18\x0e \x01(\x04\x12\x0f\n\x07watches\x18\x0f \x01(\r\x12\x16\n\x0e\x63lock_offset_s\x18\x10 \x01(\x01\x12\x16\n\x0e\x63luster_format\x18\x11 \x01(\r\x12\x0e\n\x06\x61larms\x18\x12 \x03(\t\x12\x17\n\x0f\x66ree_disk_bytes\x18\x13 \x01(\x04\x12\x15\n\rqueued_writes\x18\x14 \x01(\r\x12\x11\n\tkey_names\x18\x15 \x03(\t\x12\x15\n\rrekey_percent\x18\x16 \x01(\r\x12\x12\n\nhash_index\x18\x17 \x01(\x04\x12\x0c\n\x04hash\x18\x18 \x01(\x0c\x12\x18\n\x10members_revision\x18\x19 \x01(\x04\x12&\n\x0cknown_alarms\x18\x1a \x03(\x0b\x32\x10.diegod.v1.Alarm\"\x8c\x01\n\x05\x41larm\x12\x0c\n\x04kind\x18\x01 \x01(\t\x12\r\n\x05\x61\x62out\x18\x02 \x01(\t\x12\x0c\n\x04what\x18\x03 \x01(\t\x12\x0b\n\x03\x66ix\x18\x04 \x01(\t\x12\x0f\n\x07\x63ommand\x18\x05 \x01(\t\x12\x0f\n\x07node_id\x18\x06 \x01(\t\x12\x12\n\nis_warning\x18\x07 \x01(\x08\x12\x15\n\ris_host_fault\x18\x08 \x01(\x08\"\xc0\x01\n\tBbsMember\x12\x11\n\tmember_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12\x14\n\x0craft_address\x18\x03 \x01(\t\x12\x11\n\tconnected\x18\x04 \x01(\x08\x12\x0f\n\x07learner\x18\x05 \x01(\x08\x12\x13\n\x0bmatch_index\x18\x06 \x01(\x04\x12\x10\n\x08store_id\x18\x07 \x01(\t\x12\x1b\n\x0e\x63lock_offset_s\x18\x08 \x01(\x01H\x00\x88\x01\x01\x42\x11\n\x0f_clock_offset_s\"\x99\x01\n\x10\x41\x64\x64MemberRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x11\n\tmember_id\x18\x02 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x03 \x01(\t\x12\x14\n\x0craft_address\x18\x04 \x01(\t\x12\x10\n\x08store_id\x18\x05 \x01(\t\x12\x0f\n\x07replace\x18\x06 \x01(\x08\x12\x14\n\x0cis_encrypted\x18\x07 \x01(\x08\"\x8a\x01\n\x0e\x41\x64\x64MemberReply\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x14\n\x0c\x63luster_name\x18\x02 \x01(\t\x12\r\n\x05\x65poch\x18\x03 \x01(\x04\x12\x18\n\x10members_revision\x18\x04 \x01(\x04\x12%\n\x07members\x18\x05 \x03(\x0b\x32\x14.diegod.v1.BbsMember\"<\n\x13RemoveMemberRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x11\n\tmember_id\x18\x02 \x01(\t\"-\n\x11RemoveMemberReply\x12\x18\n\x10members_revision\x18\x01 \x01(\x04\".\n\x19TransferLeadershipRequest\x12\x11\n\tmember_id\x18\x01 \x01(\t\",\n\x17TransferLeadershipReply\x12\x11\n\tleader_id\x18\x01 \x01(\t\"$\n\x13SaveSnapshotRequest\x12\r\n\x05stale\x18\x01 \x01(\x08\"!\n\x11SaveSnapshotReply\x12\x0c\n\x04\x64\x61ta\x18\x01 \x01(\x0c\"\x0e\n\x0cRekeyRequest\"D\n\nRekeyReply\x12\x0f\n\x07percent\x18\x01 \x01(\r\x12\x12\n\nactive_key\x18\x02 \x01(\t\x12\x11\n\tkey_names\x18\x03 \x03(\t\"\x10\n\x0e\x43ompactRequest\"9\n\x0c\x43ompactReply\x12\x13\n\x0bstore_bytes\x18\x01 \x01(\x04\x12\x14\n\x0cneeded_bytes\x18\x02 \x01(\x04\"\x13\n\x11GetNetworkRequest\"\x9a\x02\n\x0fGetNetworkReply\x12%\n\x05nodes\x18\x01 \x03(\x0b\x32\x16.diegod.v1.NetworkNode\x12(\n\x06policy\x18\x02 \x01(\x0b\x32\x18.diegod.v1.NetworkPolicy\x12(\n\x08problems\x18\x03 \x03(\x0b\x32\x16.diegod.v1.PeerProblem\x12\x19\n\x11isolating_members\x18\x04 \x03(\t\x12\x1c\n\x14has_restricted_users\x18\x05 \x01(\x08\x12\x16\n\x0e\x63luster_format\x18\x06 \x01(\r\x12\x14\n\x07routers\x18\x07 \x01(\rH\x00\x88\x01\x01\x12\x19\n\x11router_http_ports\x18\x08 \x03(\rB\n\n\x08_routers\"!\n\x10GetStatusRequest\x12\r\n\x05stale\x18\x01 \x01(\x08\"\xe9\x06\n\x0eGetStatusReply\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12\x33\n\x05tasks\x18\x02 \x03(\x0b\x32$.diegod.v1.GetStatusReply.TasksEntry\x12;\n\tinstances\x18\x03 \x03(\x0b\x32(.diegod.v1.GetStatusReply.InstancesEntry\x12\x33\n\x05\x63\x65lls\x18\x04 \x03(\x0b\x32$.diegod.v1.GetStatusReply.CellsEntry\x12\x0c\n\x04lrps\x18\x05 \x01(\x04\x12+\n\nshort_lrps\x18\x06 \x03(\x0b\x32\x17.diegod.v1.LrpShortfall\x12\x18\n\x10short_lrps_total\x18\x07 \x01(\x04\x12\x17\n\x0f\x63ollected_tasks\x18\x08 \x01(\x04\x12\x35\n\x11oldest_ended_task\x18\t \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12)\n\x03\x62\x62s\x18\n \x01(\x0b\x32\x1c.diegod.v1.GetBbsStatusReply\x12&\n\tmass_loss\x18\x0b \x01(\x0b\x32\x13.diegod.v1.MassLoss\x12\x10\n\x08\x62rain_id\x18\x0c \x01(\t\x12\x10\n\x08rollouts\x18\r \x03(\t\x12\x15\n\rstale_domains\x18\x0e \x03(\t\x12&\n\x07notices\x18\x0f \x03(\x0b\x32\x15.diegod.v1.CellNotice\x12\x19\n\x11\x66\x61iling_schedules\x18\x10 \x03(\t\x12\x14\n\x0c\x66ull_domains\x18\x12 \x03(\t\x12*\n\x0bstandstills\x18\x11 \x03(\x0b\x32\x15.diegod.v1.Standstill\x12,\n\ncollisions\x18\x13 \x03(\x0b\x32\x18.diegod.v1.NameCollision\x12\x13\n\x0bmaintenance\x18\x14 \x03(\t\x12\x15\n\rloopback_lrps\x18\x15 \x03(\t\x1a,\n\nTasksEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x04:\x02\x38\x01\x1a\x30\n\x0eInstancesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x04:\x02\x38\x01\x1a,\n\nCellsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x04:\x02\x38\x01\"\x9b\x01\n\rNameCollision\x12+\n\x04kind\x18\x01 \x01(\x0e\x32\x1d.diegod.v1.NameCollision.Kind\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0f\n\x07holders\x18\x03 \x03(\t\">\n\x04Kind\x12\x0b\n\x07INVALID\x10\x00\x12\x0c\n\x08\x44NS_NAME\x10\x01\x12\x0c\n\x08VARIABLE\x10\x02\x12\r\n\tHOST_NAME\x10\x03\"S\n\nCellNotice\x12\x0f\n\x07\x63\x65ll_id\x18\x01 \x01(\t\x12&\n\x02\x61t\x18\x02 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x0c\n\x04what\x18\x03 \x01(\t\"F\n\x0cLrpShortfall\x12\x14\n\x0cprocess_guid\x18\x01 \x01(\t\x12\x0f\n\x07\x64\x65sired\x18\x02 \x01(\r\x12\x0f\n\x07running\x18\x03 \x01(\r\"a\n\x08MassLoss\x12\x0c\n\x04lost\x18\x01 \x01(\r\x12\n\n\x02of\x18\x02 \x01(\r\x12)\n\x05until\x18\x03 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x10\n\x08\x63\x65ll_ids\x18\x04 \x03(\t2\xee\x05\n\x0e\x43lusterService\x12\x46\n\nGetVersion\x12\x1c.diegod.v1.GetVersionRequest\x1a\x1a.diegod.v1.GetVersionReply\x12L\n\x0cGetBbsStatus\x12\x1e.diegod.v1.GetBbsStatusRequest\x1a\x1c.diegod.v1.GetBbsStatusReply\x12\x43\n\tGetStatus\x12\x1b.diegod.v1.GetStatusRequest\x1a\x19.diegod.v1.GetStatusReply\x12\x46\n\nGetNetwork\x12\x1c.diegod.v1.GetNetworkRequest\x1a\x1a.diegod.v1.GetNetworkReply\x12\x43\n\tAddMember\x12\x1b.diegod.v1.AddMemberRequest\x1a\x19.diegod.v1.AddMemberReply\x12L\n\x0cRemoveMember\x12\x1e.diegod.v1.RemoveMemberRequest\x1a\x1c.diegod.v1.RemoveMemberReply\x12^\n\x12TransferLeadership\x12$.diegod.v1.TransferLeadershipRequest\x1a\".diegod.v1.TransferLeadershipReply\x12\x37\n\x05Rekey\x12\x17.diegod.v1.RekeyRequest\x1a\x15.diegod.v1.RekeyReply\x12N\n\x0cSaveSnapshot\x12\x1e.diegod.v1.SaveSnapshotRequest\x1a\x1c.diegod.v1.SaveSnapshotReply0\x01\x12=\n\x07\x43ompact\x12\x19.diegod.v1.CompactRequest\x1a\x17.diegod.v1.CompactReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17\x64iegod/v1/cluster.proto\x12\tdiegod.v1\x1a\x16\x64iegod/v1/backup.proto\x1a\x15\x64iegod/v1/event.proto\x1a\x16\x64iegod/v1/record.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x13\n\x11GetVersionRequest\"\x91\x01\n\x0fGetVersionReply\x12\x0f\n\x07version\x18\x01 \x01(\t\x12\x13\n\x0b\x61pi_version\x18\x02 \x01(\t\x12\x14\n\x0cstore_format\x18\x03 \x01(\r\x12\x18\n\x10plugin_interface\x18\x04 \x01(\r\x12\x14\n\x0c\x63luster_name\x18\x05 \x01(\t\x12\x12\n\ncluster_id\x18\x06 \x01(\t\"\x15\n\x13GetBbsStatusRequest\"\xf2\x04\n\x11GetBbsStatusReply\x12\x11\n\tmember_id\x18\x01 \x01(\t\x12\x12\n\ncluster_id\x18\x02 \x01(\t\x12\x11\n\tleader_id\x18\x03 \x01(\t\x12\x16\n\x0eleader_address\x18\x04 \x01(\t\x12\x0c\n\x04term\x18\x05 \x01(\x04\x12\x14\n\x0c\x63ommit_index\x18\x06 \x01(\x04\x12\x15\n\rapplied_index\x18\x07 \x01(\x04\x12\x17\n\x0flog_first_index\x18\x08 \x01(\x04\x12\x16\n\x0elog_last_index\x18\t \x01(\x04\x12\x10\n\x08revision\x18\n \x01(\x04\x12\r\n\x05\x65poch\x18\x0b \x01(\x04\x12\x33\n\x0freplicated_time\x18\x0c \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12%\n\x07members\x18\r \x03(\x0b\x32\x14.diegod.v1.BbsMember\x12\x13\n\x0bstore_bytes\x18\x0e \x01(\x04\x12\x0f\n\x07watches\x18\x0f \x01(\r\x12\x16\n\x0e\x63lock_offset_s\x18\x10 \x01(\x01\x12\x16\n\x0e\x63luster_format\x18\x11 \x01(\r\x12\x0e\n\x06\x61larms\x18\x12 \x03(\t\x12\x17\n\x0f\x66ree_disk_bytes\x18\x13 \x01(\x04\x12\x15\n\rqueued_writes\x18\x14 \x01(\r\x12\x11\n\tkey_names\x18\x15 \x03(\t\x12\x15\n\rrekey_percent\x18\x16 \x01(\r\x12\x12\n\nhash_index\x18\x17 \x01(\x04\x12\x0c\n\x04hash\x18\x18 \x01(\x0c\x12\x18\n\x10members_revision\x18\x19 \x01(\x04\x12&\n\x0cknown_alarms\x18\x1a \x03(\x0b\x32\x10.diegod.v1.Alarm\"\x8c\x01\n\x05\x41larm\x12\x0c\n\x04kind\x18\x01 \x01(\t\x12\r\n\x05\x61\x62out\x18\x02 \x01(\t\x12\x0c\n\x04what\x18\x03 \x01(\t\x12\x0b\n\x03\x66ix\x18\x04 \x01(\t\x12\x0f\n\x07\x63ommand\x18\x05 \x01(\t\x12\x0f\n\x07node_id\x18\x06 \x01(\t\x12\x12\n\nis_warning\x18\x07 \x01(\x08\x12\x15\n\ris_host_fault\x18\x08 \x01(\x08\"\xc0\x01\n\tBbsMember\x12\x11\n\tmember_id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12\x14\n\x0craft_address\x18\x03 \x01(\t\x12\x11\n\tconnected\x18\x04 \x01(\x08\x12\x0f\n\x07learner\x18\x05 \x01(\x08\x12\x13\n\x0bmatch_index\x18\x06 \x01(\x04\x12\x10\n\x08store_id\x18\x07 \x01(\t\x12\x1b\n\x0e\x63lock_offset_s\x18\x08 \x01(\x01H\x00\x88\x01\x01\x42\x11\n\x0f_clock_offset_s\"\x99\x01\n\x10\x41\x64\x64MemberRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x11\n\tmember_id\x18\x02 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x03 \x01(\t\x12\x14\n\x0craft_address\x18\x04 \x01(\t\x12\x10\n\x08store_id\x18\x05 \x01(\t\x12\x0f\n\x07replace\x18\x06 \x01(\x08\x12\x14\n\x0cis_encrypted\x18\x07 \x01(\x08\"\x8a\x01\n\x0e\x41\x64\x64MemberReply\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x14\n\x0c\x63luster_name\x18\x02 \x01(\t\x12\r\n\x05\x65poch\x18\x03 \x01(\x04\x12\x18\n\x10members_revision\x18\x04 \x01(\x04\x12%\n\x07members\x18\x05 \x03(\x0b\x32\x14.diegod.v1.BbsMember\"<\n\x13RemoveMemberRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x11\n\tmember_id\x18\x02 \x01(\t\"-\n\x11RemoveMemberReply\x12\x18\n\x10members_revision\x18\x01 \x01(\x04\".\n\x19TransferLeadershipRequest\x12\x11\n\tmember_id\x18\x01 \x01(\t\",\n\x17TransferLeadershipReply\x12\x11\n\tleader_id\x18\x01 \x01(\t\"$\n\x13SaveSnapshotRequest\x12\r\n\x05stale\x18\x01 \x01(\x08\"!\n\x11SaveSnapshotReply\x12\x0c\n\x04\x64\x61ta\x18\x01 \x01(\x0c\"\x0e\n\x0cRekeyRequest\"D\n\nRekeyReply\x12\x0f\n\x07percent\x18\x01 \x01(\r\x12\x12\n\nactive_key\x18\x02 \x01(\t\x12\x11\n\tkey_names\x18\x03 \x03(\t\"\x10\n\x0e\x43ompactRequest\"9\n\x0c\x43ompactReply\x12\x13\n\x0bstore_bytes\x18\x01 \x01(\x04\x12\x14\n\x0cneeded_bytes\x18\x02 \x01(\x04\"\x13\n\x11GetNetworkRequest\"\x9a\x02\n\x0fGetNetworkReply\x12%\n\x05nodes\x18\x01 \x03(\x0b\x32\x16.diegod.v1.NetworkNode\x12(\n\x06policy\x18\x02 \x01(\x0b\x32\x18.diegod.v1.NetworkPolicy\x12(\n\x08problems\x18\x03 \x03(\x0b\x32\x16.diegod.v1.PeerProblem\x12\x19\n\x11isolating_members\x18\x04 \x03(\t\x12\x1c\n\x14has_restricted_users\x18\x05 \x01(\x08\x12\x16\n\x0e\x63luster_format\x18\x06 \x01(\r\x12\x14\n\x07routers\x18\x07 \x01(\rH\x00\x88\x01\x01\x12\x19\n\x11router_http_ports\x18\x08 \x03(\rB\n\n\x08_routers\"!\n\x10GetStatusRequest\x12\r\n\x05stale\x18\x01 \x01(\x08\"\x95\x07\n\x0eGetStatusReply\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12\x33\n\x05tasks\x18\x02 \x03(\x0b\x32$.diegod.v1.GetStatusReply.TasksEntry\x12;\n\tinstances\x18\x03 \x03(\x0b\x32(.diegod.v1.GetStatusReply.InstancesEntry\x12\x33\n\x05\x63\x65lls\x18\x04 \x03(\x0b\x32$.diegod.v1.GetStatusReply.CellsEntry\x12\x0c\n\x04lrps\x18\x05 \x01(\x04\x12+\n\nshort_lrps\x18\x06 \x03(\x0b\x32\x17.diegod.v1.LrpShortfall\x12\x18\n\x10short_lrps_total\x18\x07 \x01(\x04\x12\x17\n\x0f\x63ollected_tasks\x18\x08 \x01(\x04\x12\x35\n\x11oldest_ended_task\x18\t \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12)\n\x03\x62\x62s\x18\n \x01(\x0b\x32\x1c.diegod.v1.GetBbsStatusReply\x12&\n\tmass_loss\x18\x0b \x01(\x0b\x32\x13.diegod.v1.MassLoss\x12\x10\n\x08\x62rain_id\x18\x0c \x01(\t\x12\x10\n\x08rollouts\x18\r \x03(\t\x12\x15\n\rstale_domains\x18\x0e \x03(\t\x12&\n\x07notices\x18\x0f \x03(\x0b\x32\x15.diegod.v1.CellNotice\x12\x19\n\x11\x66\x61iling_schedules\x18\x10 \x03(\t\x12\x14\n\x0c\x66ull_domains\x18\x12 \x03(\t\x12*\n\x0bstandstills\x18\x11 \x03(\x0b\x32\x15.diegod.v1.Standstill\x12,\n\ncollisions\x18\x13 \x03(\x0b\x32\x18.diegod.v1.NameCollision\x12\x13\n\x0bmaintenance\x18\x14 \x03(\t\x12\x15\n\rloopback_lrps\x18\x15 \x03(\t\x12*\n\x07\x62\x61\x63kups\x18+ \x01(\x0b\x32\x19.diegod.v1.BackupOverview\x1a,\n\nTasksEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x04:\x02\x38\x01\x1a\x30\n\x0eInstancesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x04:\x02\x38\x01\x1a,\n\nCellsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x04:\x02\x38\x01\"\x9b\x01\n\rNameCollision\x12+\n\x04kind\x18\x01 \x01(\x0e\x32\x1d.diegod.v1.NameCollision.Kind\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0f\n\x07holders\x18\x03 \x03(\t\">\n\x04Kind\x12\x0b\n\x07INVALID\x10\x00\x12\x0c\n\x08\x44NS_NAME\x10\x01\x12\x0c\n\x08VARIABLE\x10\x02\x12\r\n\tHOST_NAME\x10\x03\"S\n\nCellNotice\x12\x0f\n\x07\x63\x65ll_id\x18\x01 \x01(\t\x12&\n\x02\x61t\x18\x02 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x0c\n\x04what\x18\x03 \x01(\t\"F\n\x0cLrpShortfall\x12\x14\n\x0cprocess_guid\x18\x01 \x01(\t\x12\x0f\n\x07\x64\x65sired\x18\x02 \x01(\r\x12\x0f\n\x07running\x18\x03 \x01(\r\"a\n\x08MassLoss\x12\x0c\n\x04lost\x18\x01 \x01(\r\x12\n\n\x02of\x18\x02 \x01(\r\x12)\n\x05until\x18\x03 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x10\n\x08\x63\x65ll_ids\x18\x04 \x03(\t2\xee\x05\n\x0e\x43lusterService\x12\x46\n\nGetVersion\x12\x1c.diegod.v1.GetVersionRequest\x1a\x1a.diegod.v1.GetVersionReply\x12L\n\x0cGetBbsStatus\x12\x1e.diegod.v1.GetBbsStatusRequest\x1a\x1c.diegod.v1.GetBbsStatusReply\x12\x43\n\tGetStatus\x12\x1b.diegod.v1.GetStatusRequest\x1a\x19.diegod.v1.GetStatusReply\x12\x46\n\nGetNetwork\x12\x1c.diegod.v1.GetNetworkRequest\x1a\x1a.diegod.v1.GetNetworkReply\x12\x43\n\tAddMember\x12\x1b.diegod.v1.AddMemberRequest\x1a\x19.diegod.v1.AddMemberReply\x12L\n\x0cRemoveMember\x12\x1e.diegod.v1.RemoveMemberRequest\x1a\x1c.diegod.v1.RemoveMemberReply\x12^\n\x12TransferLeadership\x12$.diegod.v1.TransferLeadershipRequest\x1a\".diegod.v1.TransferLeadershipReply\x12\x37\n\x05Rekey\x12\x17.diegod.v1.RekeyRequest\x1a\x15.diegod.v1.RekeyReply\x12N\n\x0cSaveSnapshot\x12\x1e.diegod.v1.SaveSnapshotRequest\x1a\x1c.diegod.v1.SaveSnapshotReply0\x01\x12=\n\x07\x43ompact\x12\x19.diegod.v1.CompactRequest\x1a\x17.diegod.v1.CompactReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -41,66 +42,66 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_GETSTATUSREPLY_INSTANCESENTRY']._serialized_options = b'8\001'
   _globals['_GETSTATUSREPLY_CELLSENTRY']._loaded_options = None
   _globals['_GETSTATUSREPLY_CELLSENTRY']._serialized_options = b'8\001'
-  _globals['_GETVERSIONREQUEST']._serialized_start=118
-  _globals['_GETVERSIONREQUEST']._serialized_end=137
-  _globals['_GETVERSIONREPLY']._serialized_start=140
-  _globals['_GETVERSIONREPLY']._serialized_end=285
-  _globals['_GETBBSSTATUSREQUEST']._serialized_start=287
-  _globals['_GETBBSSTATUSREQUEST']._serialized_end=308
-  _globals['_GETBBSSTATUSREPLY']._serialized_start=311
-  _globals['_GETBBSSTATUSREPLY']._serialized_end=937
-  _globals['_ALARM']._serialized_start=940
-  _globals['_ALARM']._serialized_end=1080
-  _globals['_BBSMEMBER']._serialized_start=1083
-  _globals['_BBSMEMBER']._serialized_end=1275
-  _globals['_ADDMEMBERREQUEST']._serialized_start=1278
-  _globals['_ADDMEMBERREQUEST']._serialized_end=1431
-  _globals['_ADDMEMBERREPLY']._serialized_start=1434
-  _globals['_ADDMEMBERREPLY']._serialized_end=1572
-  _globals['_REMOVEMEMBERREQUEST']._serialized_start=1574
-  _globals['_REMOVEMEMBERREQUEST']._serialized_end=1634
-  _globals['_REMOVEMEMBERREPLY']._serialized_start=1636
-  _globals['_REMOVEMEMBERREPLY']._serialized_end=1681
-  _globals['_TRANSFERLEADERSHIPREQUEST']._serialized_start=1683
-  _globals['_TRANSFERLEADERSHIPREQUEST']._serialized_end=1729
-  _globals['_TRANSFERLEADERSHIPREPLY']._serialized_start=1731
-  _globals['_TRANSFERLEADERSHIPREPLY']._serialized_end=1775
-  _globals['_SAVESNAPSHOTREQUEST']._serialized_start=1777
-  _globals['_SAVESNAPSHOTREQUEST']._serialized_end=1813
-  _globals['_SAVESNAPSHOTREPLY']._serialized_start=1815
-  _globals['_SAVESNAPSHOTREPLY']._serialized_end=1848
-  _globals['_REKEYREQUEST']._serialized_start=1850
-  _globals['_REKEYREQUEST']._serialized_end=1864
-  _globals['_REKEYREPLY']._serialized_start=1866
-  _globals['_REKEYREPLY']._serialized_end=1934
-  _globals['_COMPACTREQUEST']._serialized_start=1936
-  _globals['_COMPACTREQUEST']._serialized_end=1952
-  _globals['_COMPACTREPLY']._serialized_start=1954
-  _globals['_COMPACTREPLY']._serialized_end=2011
-  _globals['_GETNETWORKREQUEST']._serialized_start=2013
-  _globals['_GETNETWORKREQUEST']._serialized_end=2032
-  _globals['_GETNETWORKREPLY']._serialized_start=2035
-  _globals['_GETNETWORKREPLY']._serialized_end=2317
-  _globals['_GETSTATUSREQUEST']._serialized_start=2319
-  _globals['_GETSTATUSREQUEST']._serialized_end=2352
-  _globals['_GETSTATUSREPLY']._serialized_start=2355
-  _globals['_GETSTATUSREPLY']._serialized_end=3228
-  _globals['_GETSTATUSREPLY_TASKSENTRY']._serialized_start=3088
-  _globals['_GETSTATUSREPLY_TASKSENTRY']._serialized_end=3132
-  _globals['_GETSTATUSREPLY_INSTANCESENTRY']._serialized_start=3134
-  _globals['_GETSTATUSREPLY_INSTANCESENTRY']._serialized_end=3182
-  _globals['_GETSTATUSREPLY_CELLSENTRY']._serialized_start=3184
-  _globals['_GETSTATUSREPLY_CELLSENTRY']._serialized_end=3228
-  _globals['_NAMECOLLISION']._serialized_start=3231
-  _globals['_NAMECOLLISION']._serialized_end=3386
-  _globals['_NAMECOLLISION_KIND']._serialized_start=3324
-  _globals['_NAMECOLLISION_KIND']._serialized_end=3386
-  _globals['_CELLNOTICE']._serialized_start=3388
-  _globals['_CELLNOTICE']._serialized_end=3471
-  _globals['_LRPSHORTFALL']._serialized_start=3473
-  _globals['_LRPSHORTFALL']._serialized_end=3543
-  _globals['_MASSLOSS']._serialized_start=3545
-  _globals['_MASSLOSS']._serialized_end=3642
-  _globals['_CLUSTERSERVICE']._serialized_start=3645
-  _globals['_CLUSTERSERVICE']._serialized_end=4395
+  _globals['_GETVERSIONREQUEST']._serialized_start=142
+  _globals['_GETVERSIONREQUEST']._serialized_end=161
+  _globals['_GETVERSIONREPLY']._serialized_start=164
+  _globals['_GETVERSIONREPLY']._serialized_end=309
+  _globals['_GETBBSSTATUSREQUEST']._serialized_start=311
+  _globals['_GETBBSSTATUSREQUEST']._serialized_end=332
+  _globals['_GETBBSSTATUSREPLY']._serialized_start=335
+  _globals['_GETBBSSTATUSREPLY']._serialized_end=961
+  _globals['_ALARM']._serialized_start=964
+  _globals['_ALARM']._serialized_end=1104
+  _globals['_BBSMEMBER']._serialized_start=1107
+  _globals['_BBSMEMBER']._serialized_end=1299
+  _globals['_ADDMEMBERREQUEST']._serialized_start=1302
+  _globals['_ADDMEMBERREQUEST']._serialized_end=1455
+  _globals['_ADDMEMBERREPLY']._serialized_start=1458
+  _globals['_ADDMEMBERREPLY']._serialized_end=1596
+  _globals['_REMOVEMEMBERREQUEST']._serialized_start=1598
+  _globals['_REMOVEMEMBERREQUEST']._serialized_end=1658
+  _globals['_REMOVEMEMBERREPLY']._serialized_start=1660
+  _globals['_REMOVEMEMBERREPLY']._serialized_end=1705
+  _globals['_TRANSFERLEADERSHIPREQUEST']._serialized_start=1707
+  _globals['_TRANSFERLEADERSHIPREQUEST']._serialized_end=1753
+  _globals['_TRANSFERLEADERSHIPREPLY']._serialized_start=1755
+  _globals['_TRANSFERLEADERSHIPREPLY']._serialized_end=1799
+  _globals['_SAVESNAPSHOTREQUEST']._serialized_start=1801
+  _globals['_SAVESNAPSHOTREQUEST']._serialized_end=1837
+  _globals['_SAVESNAPSHOTREPLY']._serialized_start=1839
+  _globals['_SAVESNAPSHOTREPLY']._serialized_end=1872
+  _globals['_REKEYREQUEST']._serialized_start=1874
+  _globals['_REKEYREQUEST']._serialized_end=1888
+  _globals['_REKEYREPLY']._serialized_start=1890
+  _globals['_REKEYREPLY']._serialized_end=1958
+  _globals['_COMPACTREQUEST']._serialized_start=1960
+  _globals['_COMPACTREQUEST']._serialized_end=1976
+  _globals['_COMPACTREPLY']._serialized_start=1978
+  _globals['_COMPACTREPLY']._serialized_end=2035
+  _globals['_GETNETWORKREQUEST']._serialized_start=2037
+  _globals['_GETNETWORKREQUEST']._serialized_end=2056
+  _globals['_GETNETWORKREPLY']._serialized_start=2059
+  _globals['_GETNETWORKREPLY']._serialized_end=2341
+  _globals['_GETSTATUSREQUEST']._serialized_start=2343
+  _globals['_GETSTATUSREQUEST']._serialized_end=2376
+  _globals['_GETSTATUSREPLY']._serialized_start=2379
+  _globals['_GETSTATUSREPLY']._serialized_end=3296
+  _globals['_GETSTATUSREPLY_TASKSENTRY']._serialized_start=3156
+  _globals['_GETSTATUSREPLY_TASKSENTRY']._serialized_end=3200
+  _globals['_GETSTATUSREPLY_INSTANCESENTRY']._serialized_start=3202
+  _globals['_GETSTATUSREPLY_INSTANCESENTRY']._serialized_end=3250
+  _globals['_GETSTATUSREPLY_CELLSENTRY']._serialized_start=3252
+  _globals['_GETSTATUSREPLY_CELLSENTRY']._serialized_end=3296
+  _globals['_NAMECOLLISION']._serialized_start=3299
+  _globals['_NAMECOLLISION']._serialized_end=3454
+  _globals['_NAMECOLLISION_KIND']._serialized_start=3392
+  _globals['_NAMECOLLISION_KIND']._serialized_end=3454
+  _globals['_CELLNOTICE']._serialized_start=3456
+  _globals['_CELLNOTICE']._serialized_end=3539
+  _globals['_LRPSHORTFALL']._serialized_start=3541
+  _globals['_LRPSHORTFALL']._serialized_end=3611
+  _globals['_MASSLOSS']._serialized_start=3613
+  _globals['_MASSLOSS']._serialized_end=3710
+  _globals['_CLUSTERSERVICE']._serialized_start=3713
+  _globals['_CLUSTERSERVICE']._serialized_end=4463
 # @@protoc_insertion_point(module_scope)

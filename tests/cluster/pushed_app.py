@@ -171,16 +171,16 @@ class PushedApp:
 @contextmanager
 def push_cluster(directory: Path) -> Iterator[PushCluster]:
     with dev_cluster(new_terminal(directory / "home"), "runc") as dev:
-        archive = str(_busybox_archive(directory))
+        archive = str(busybox_archive(directory))
         dev.run(
             "image", "import", archive, "--name", "shell:1", "--cmd", "sh", "--wait"
         ).succeeded()
         operator = add_operator(dev, "ann", DOMAIN).with_environ(DIEGOD_DOMAIN=DOMAIN)
-        _install_plugin(operator.home / "plugins")
+        install_plugin(operator.home / "plugins")
         yield PushCluster(dev, operator)
 
 
-def _busybox_archive(directory: Path) -> Path:
+def busybox_archive(directory: Path) -> Path:
     root = directory / "root"
     for name in ("bin", "etc", "tmp"):
         (root / name).mkdir(parents=True)
@@ -192,7 +192,7 @@ def _busybox_archive(directory: Path) -> Path:
     return directory / "root.tar"
 
 
-def _install_plugin(directory: Path) -> None:
+def install_plugin(directory: Path) -> None:
     metadata = directory / "shell_builder-1.dist-info"
     metadata.mkdir(parents=True)
     (metadata / "METADATA").write_text("Metadata-Version: 2.1\nName: shell-builder\nVersion: 1\n")

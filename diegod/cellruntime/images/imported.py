@@ -23,6 +23,7 @@ from diegod.security.identity import Principal
 from diegod.v1.imported_image_pb2 import SendImageReply, SendImageRequest
 
 SEND = "diegod.v1.ImportedImageService/Send"
+RESTORE = "diegod.internal.v1.BlobService/Restore"
 _AT_ONCE = 4
 
 
@@ -50,14 +51,25 @@ class ImportService:
         self._turns = asyncio.Semaphore(_AT_ONCE)
 
     def handlers(self) -> dict[str, Callable[..., AsyncIterator[Any]]]:
-        return {SEND: self.send, FETCH: self.fetch}
+        return {SEND: self.send, RESTORE: self.restore, FETCH: self.fetch}
 
-    async def send(
+    def send(
         self, requests: AsyncIterator[SendImageRequest], caller: Principal
+    ) -> AsyncIterator[SendImageReply]:
+        return self._receive(requests, _read_checked_manifest)
+
+    def restore(
+        self, requests: AsyncIterator[SendImageRequest], caller: Principal
+    ) -> AsyncIterator[SendImageReply]:
+        """Members call it only for recorded digests, so the annotations are those of a cell."""
+        return self._receive(requests, read_manifest)
+
+    async def _receive(
+        self, requests: AsyncIterator[SendImageRequest], read: Callable[[bytes], ImageManifest]
     ) -> AsyncIterator[SendImageReply]:
         first = await anext(requests, SendImageRequest())
         try:
-            found = _read_checked_manifest(first.manifest)
+            found = read(first.manifest)
             async with self._turns:
                 with self._kept.arriving(found):
                     missing = await self._run_blocking(lambda: self._kept.missing(found))

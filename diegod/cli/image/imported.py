@@ -23,7 +23,7 @@ def imported_view(now: float) -> RecordView[ImportedImage]:
         columns=[
             Column("NAME", _label),
             Column("SIZE", lambda image: f"{image.size / _MB:.1f} MB"),
-            Column("CELLS", lambda image: ", ".join(image.cell_ids)),
+            Column("CELLS", lambda image: ", ".join(image.cell_ids) or "none (data missing)"),
             Column("SINCE", lambda image: since(image.since, now)),
             Column("DOMAINS", _domains, wide=True),
             Column("BY", lambda image: image.by, wide=True),

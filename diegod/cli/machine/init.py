@@ -1,7 +1,8 @@
 """`diegod init`: creates a new cluster with this machine as its first node."""
 
+from dataclasses import dataclass
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -13,13 +14,46 @@ from diegod.cli.terminal.verbs import single, verb
 from diegod.config.load import DEFAULT_FILE
 from diegod.security.identity import check_cluster
 
+if TYPE_CHECKING:
+    from diegod.node.setup.machine_files import Machine
+
 app = single()
+
+
+@dataclass(frozen=True)
+class RestoreFlags:
+    restore: Annotated[
+        Path | None,
+        typer.Option(
+            "--restore",
+            metavar="FILE",
+            help="Rebuild a lost cluster from its recovery file (- for standard input), or from a "
+            "file of diegod bbs snapshot save.",
+        ),
+    ] = None
+    backup: Annotated[
+        str,
+        typer.Option("--backup", metavar="ID", help="Backup to restore (default: the newest)."),
+    ] = ""
+    key_file: Annotated[
+        list[Path] | None,
+        typer.Option(
+            "--key-file", metavar="NAME.key", help="Encryption key of the snapshot (repeatable)."
+        ),
+    ] = None
+    ca_dir: Annotated[
+        Path | None,
+        typer.Option(
+            "--ca-dir",
+            metavar="DIRECTORY",
+            help="Directory of the CA, if the restored cluster did not store the CA key.",
+        ),
+    ] = None
 
 
 @verb(app, "init")
 async def init(
     session: Session,
-    name: Annotated[str, typer.Argument(metavar="NAME", help="Cluster name.")],
     host: Annotated[
         str,
         typer.Option(
@@ -28,6 +62,10 @@ async def init(
             help="Host name or IP address at which other machines reach this one.",
         ),
     ],
+    flags: RestoreFlags,
+    name: Annotated[
+        str, typer.Argument(metavar="NAME", help="Cluster name. Omit it with --restore.")
+    ] = "",
     role: Annotated[
         list[str] | None,
         typer.Option(
@@ -56,13 +94,18 @@ async def init(
         diegod init prod --host 10.0.0.1
         # Run containers with Docker instead of runc
         diegod init prod --host 10.0.0.1 --backend docker
+        # Rebuild a cluster that has lost all its machines
+        diegod init --restore prod.recovery --host 10.0.0.11
     """
-    from diegod.node.setup.init_cluster import found
     from diegod.node.setup.machine_files import Machine, own_name
     from diegod.process.statuses import StartError
-    from diegod.world import RandomIds
 
-    check_cluster(name)
+    if flags.restore is None:
+        if flags.backup or flags.key_file or flags.ca_dir:
+            raise CliError("--backup, --key-file and --ca-dir need --restore FILE", USAGE)
+        if not name:
+            raise CliError("specify the cluster's NAME, or --restore FILE", USAGE)
+        check_cluster(name)
     roles = roles_of(role or ["bbs", "cell"])
     if "bbs" not in roles:
         raise CliError("--role: the first machine must have the role bbs", USAGE)
@@ -76,18 +119,32 @@ async def init(
         backend=backend,
     )
     try:
-        founded = await found(machine, name, session.environ, session.clock, RandomIds())
-        session.say(
-            f"created cluster {name}. Its CA has the sha256 fingerprint {founded.authority_sha256}"
-        )
-        session.say(
-            "copy the encryption key to a safe place; you need it to restore backups: "
-            f"{founded.key_file}"
-        )
-        session.say(f'context "{name}" is current')
-        await join.start(session, machine.config, founded.settings, wait_s)
+        if flags.restore is None:
+            await _create(session, machine, name, wait_s)
+        else:
+            from diegod.cli.machine.init_restore import RestoreChoice, restore
+
+            keys = flags.key_file or []
+            choice = RestoreChoice(flags.restore, name, flags.backup, keys, flags.ca_dir)
+            await restore(session, machine, choice, wait_s)
     except StartError as error:
         raise CliError(error.message, error.status) from None
     session.say(
         "to add a machine: diegod token create (with --role bbs --role cell for a BBS member)"
     )
+
+
+async def _create(session: Session, machine: "Machine", name: str, wait_s: float) -> None:
+    from diegod.node.setup.init_cluster import found
+    from diegod.world import RandomIds
+
+    founded = await found(machine, name, session.environ, session.clock, RandomIds())
+    session.say(
+        f"created cluster {name}. Its CA has the sha256 fingerprint {founded.authority_sha256}"
+    )
+    session.say(
+        "copy the encryption key to a safe place; you need it to restore backups: "
+        f"{founded.key_file}"
+    )
+    session.say(f'context "{name}" is current')
+    await join.start(session, machine.config, founded.settings, wait_s)

@@ -18,6 +18,7 @@ from diegod.cli.observe.attention import (
     told,
 )
 from diegod.cli.observe.explain_text import together
+from diegod.cli.record.backup_texts import backup_fields
 from diegod.cli.record.ingress_texts import certificate_text, read_ingress
 from diegod.cli.record.network_findings import isolation_advice, network_findings, read_network
 from diegod.cli.record.peer_findings import NetworkFinding
@@ -165,6 +166,8 @@ def _fields(reply: GetStatusReply, now: float) -> Iterator[tuple[str, str]]:
     yield "expired tasks", str(reply.collected_tasks)
     yield "LRPs", f"{reply.lrps}, {reply.short_lrps_total} with too few instances"
     yield "instances", counted(reply.instances)
+    if reply.HasField("backups"):
+        yield from backup_fields(reply.backups, now, SHOWN_MAX)
 
 
 def _ingress_fields(

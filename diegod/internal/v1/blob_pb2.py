@@ -22,9 +22,10 @@ _runtime_version.ValidateProtobufRuntimeVersion(
 _sym_db = _symbol_database.Default()
 
 
+from diegod.v1 import imported_image_pb2 as diegod_dot_v1_dot_imported__image__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1d\x64iegod/internal/v1/blob.proto\x12\x12\x64iegod.internal.v1\"M\n\x10\x46\x65tchBlobRequest\x12\x0e\n\x06\x64igest\x18\x01 \x01(\t\x12\x12\n\nrepository\x18\x02 \x01(\t\x12\x15\n\ris_authorized\x18\x03 \x01(\x08\"\x1e\n\x0e\x46\x65tchBlobReply\x12\x0c\n\x04\x64\x61ta\x18\x01 \x01(\x0c\x32\x62\n\x0b\x42lobService\x12S\n\x05\x46\x65tch\x12$.diegod.internal.v1.FetchBlobRequest\x1a\".diegod.internal.v1.FetchBlobReply0\x01\x42%Z#diegod/internal/v1;diegodinternalv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1d\x64iegod/internal/v1/blob.proto\x12\x12\x64iegod.internal.v1\x1a\x1e\x64iegod/v1/imported_image.proto\"M\n\x10\x46\x65tchBlobRequest\x12\x0e\n\x06\x64igest\x18\x01 \x01(\t\x12\x12\n\nrepository\x18\x02 \x01(\t\x12\x15\n\ris_authorized\x18\x03 \x01(\x08\"\x1e\n\x0e\x46\x65tchBlobReply\x12\x0c\n\x04\x64\x61ta\x18\x01 \x01(\x0c\x32\xa9\x01\n\x0b\x42lobService\x12S\n\x05\x46\x65tch\x12$.diegod.internal.v1.FetchBlobRequest\x1a\".diegod.internal.v1.FetchBlobReply0\x01\x12\x45\n\x07Restore\x12\x1b.diegod.v1.SendImageRequest\x1a\x19.diegod.v1.SendImageReply(\x01\x30\x01\x42%Z#diegod/internal/v1;diegodinternalv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -32,10 +33,10 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'diegod.internal.v1.blob_pb2
 if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._loaded_options = None
   _globals['DESCRIPTOR']._serialized_options = b'Z#diegod/internal/v1;diegodinternalv1'
-  _globals['_FETCHBLOBREQUEST']._serialized_start=53
-  _globals['_FETCHBLOBREQUEST']._serialized_end=130
-  _globals['_FETCHBLOBREPLY']._serialized_start=132
-  _globals['_FETCHBLOBREPLY']._serialized_end=162
-  _globals['_BLOBSERVICE']._serialized_start=164
-  _globals['_BLOBSERVICE']._serialized_end=262
+  _globals['_FETCHBLOBREQUEST']._serialized_start=85
+  _globals['_FETCHBLOBREQUEST']._serialized_end=162
+  _globals['_FETCHBLOBREPLY']._serialized_start=164
+  _globals['_FETCHBLOBREPLY']._serialized_end=194
+  _globals['_BLOBSERVICE']._serialized_start=197
+  _globals['_BLOBSERVICE']._serialized_end=366
 # @@protoc_insertion_point(module_scope)

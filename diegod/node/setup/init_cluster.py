@@ -75,15 +75,18 @@ async def found(
     return Founded(settings, authority.sha256, key_file)
 
 
+def local_user_name(environ: Mapping[str, str]) -> str:
+    name = (environ.get("SUDO_USER") or getpass.getuser()).lower()
+    return re.sub(r"[^a-z0-9]+", "-", name).strip("-") or "admin"
+
+
 def _befriend(authority: Authority, address: str, environ: Mapping[str, str], clock: Clock) -> Path:
     """A certificate and a context for who makes the cluster, also through sudo."""
     file, cluster = contexts_file(environ), authority.cluster
     folder = file.parent / cluster
     context = ClusterContext((address,), TlsFiles.of_user(folder), cluster=cluster)
     write_contexts(read_contexts(file).with_context(cluster, context, current=True), environ)
-    name = (environ.get("SUDO_USER") or getpass.getuser()).lower()
-    name = re.sub(r"[^a-z0-9]+", "-", name).strip("-") or "admin"
-    issue(authority, Role.USER, name, (), folder, clock.wall())
+    issue(authority, Role.USER, local_user_name(environ), (), folder, clock.wall())
     own_by_person([folder, *folder.iterdir()], environ)
     return folder
 

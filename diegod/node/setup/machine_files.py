@@ -4,7 +4,7 @@ import base64
 import json
 import os
 import socket
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -30,6 +30,9 @@ class Machine:
     @property
     def tls(self) -> Path:
         return self.config.parent / "tls"
+
+    def key_file(self, name: str) -> Path:
+        return self.config.parent / "keys" / f"{name}.key"
 
     def hosts_for(self, role: Role) -> list[str]:
         """What this certificate is good for: itself, too, for whoever asks on it."""
@@ -79,6 +82,20 @@ def write_settings(
     machine: Machine, cluster: str, endpoints: Sequence[str], key_name: str, key: bytes
 ) -> None:
     """The settings last: who finds them, finds all that they name."""
+    keys = {key_name: machine.key_file(key_name)} if key else {}
+    if key:
+        write_new(keys[key_name], base64.b64encode(key) + b"\n", SECRET)
+    text = settings_text(machine, cluster, endpoints, key_name, keys)
+    write_new(machine.config, text.encode(), 0o644)
+
+
+def settings_text(
+    machine: Machine,
+    cluster: str,
+    endpoints: Sequence[str],
+    active_key: str,
+    keys: Mapping[str, Path],
+) -> str:
     lines = [
         f"roles = {json.dumps(list(machine.roles))}",
         "",
@@ -98,10 +115,9 @@ def write_settings(
     ]
     if "cell" in machine.roles:
         lines += ["", "[cell]", f"backends = {json.dumps([machine.backend])}"]
-    if key:
-        file = machine.config.parent / "keys" / f"{key_name}.key"
-        write_new(file, base64.b64encode(key) + b"\n", SECRET)
-        lines += ["", "[bbs.encryption]", f"active_key = {json.dumps(key_name)}"]
-        lines += ["", "[bbs.encryption.keys]"]
-        lines += [f"{json.dumps(key_name)} = {{ file = {json.dumps(str(file))} }}"]
-    write_new(machine.config, ("\n".join(lines) + "\n").encode(), 0o644)
+    if keys:
+        lines += ["", "[bbs.encryption]"]
+        lines += [f"active_key = {json.dumps(active_key)}", "", "[bbs.encryption.keys]"]
+        for name, file in keys.items():
+            lines += [f"{json.dumps(name)} = {{ file = {json.dumps(str(file))} }}"]
+    return "\n".join(lines) + "\n"

@@ -22,6 +22,7 @@ from diegod.raftbbs.backup import file
 from diegod.raftbbs.backup.catalog import SUFFIX, UNVERIFIED, Kept, kept_in, name_of
 from diegod.raftbbs.backup.check_store import NO_FILES, checked_apart
 from diegod.raftbbs.backup.copying import require_room, take
+from diegod.raftbbs.backup.directories import directory_problem
 from diegod.raftbbs.backup.file import BackupRefused
 from diegod.raftbbs.core.cluster.backup_retention import to_remove
 from diegod.raftbbs.member import Member
@@ -113,6 +114,8 @@ class Backups:
 
     def _make_one(self) -> str:
         """A verified backup more; "" or why there is none."""
+        if why := directory_problem(Path(self._settings.directory), create=True):
+            return f"backup to {self._settings.directory} failed: {why}"
         try:
             path = backed_up(
                 self._member.environment,

@@ -12,6 +12,7 @@ is written to a temporary file, synced and renamed, so a file with the final nam
 import hashlib
 import json
 import os
+import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import asdict, dataclass, fields
 from pathlib import Path
@@ -93,6 +94,14 @@ def put_in_place(aside: Path, path: Path) -> None:
     os.link(aside, path)
     aside.unlink()
     flush_names((path.parent,))
+
+
+def is_backup(path: Path) -> bool:
+    """Whether it is a regular file that starts like a backup. A pipe is not read."""
+    if not path.is_file():
+        return False
+    with path.open("rb") as file:
+        return re.fullmatch(_MAGIC_ANY + rb"\d+\n", file.readline(32)) is not None
 
 
 def read_manifest(path: Path) -> Manifest:

@@ -41,6 +41,7 @@ WITHOUT_GUARD = {
     "set_setting",
     "unset_setting",
     *("set_up_backups", "turn_off_backups", "export_recovery_file", "confirm_recovery_file"),
+    "remove_backups",
     "save_login",
     "remove_login",
     "save_secret",

@@ -21,7 +21,8 @@ def check_credential(state: StateView, caller: Principal, called: Method) -> Non
         raise DomainError(
             Reason.PERMISSION_DENIED,
             "DIEGOD_CREDENTIALS cannot be used to create credentials, certificates or join tokens, "
-            "to add members, or to change users or the CA. Use a context with a user certificate",
+            "to add members, to set up backups or read their keys, or to change users or the CA. "
+            "Use a context with a user certificate",
         )
 
 

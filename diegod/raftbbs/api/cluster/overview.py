@@ -14,6 +14,7 @@ from diegod.models.timestamps import NS_PER_S, nanoseconds
 from diegod.raftbbs.api.member_handle import unhurried
 from diegod.raftbbs.api.workloads.paused_repairs import StaleDomains, mass_loss_of
 from diegod.raftbbs.api.workloads.schedules import tell_outcome
+from diegod.raftbbs.offsite.reporting import backup_overview
 from diegod.raftbbs.store.state import StateView
 from diegod.v1.cluster_pb2 import CellNotice, GetStatusReply, LrpShortfall
 from diegod.v1.definition_pb2 import LrpDefinition
@@ -53,6 +54,7 @@ async def overview(state: StateView) -> GetStatusReply:
     """Of one moment of the state."""
     reply = GetStatusReply(revision=state.counters().revision)
     reply.collected_tasks = state.counters().collected_tasks
+    reply.backups.CopyFrom(backup_overview(state))
     await _count_tasks(state, reply)
     stale = StaleDomains(state)
     counted = await _count_instances(state, reply, stale)

@@ -51,6 +51,10 @@ def turn_off(view: View, command: c.TurnOffBackups, context: CommandContext) -> 
     return RecordsKept((stored,), context.revision)
 
 
+def audit_removal(view: View, command: c.RemoveBackups, context: CommandContext) -> Decision:
+    return RecordsKept((), context.revision)
+
+
 def export_file(view: View, command: c.ExportRecoveryFile, context: CommandContext) -> Decision:
     stored = stored_backups(view)
     _add_keys(stored, command.keys)
@@ -88,6 +92,7 @@ KIND = RecordKind(
     commands={
         "set_up_backups": CommandRule(USER, set_up),
         "turn_off_backups": CommandRule(USER, turn_off),
+        "remove_backups": CommandRule(USER, audit_removal),
         "export_recovery_file": CommandRule(USER, export_file),
         "confirm_recovery_file": CommandRule(USER, confirm_file),
         "report_backup": CommandRule(BBS, report),

@@ -1,0 +1,1 @@
+"""`diegod backup`: off-site backups of the complete cluster."""

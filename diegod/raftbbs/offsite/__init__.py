@@ -1,0 +1,1 @@
+"""Off-site backups of the store and the images, in a restic repository."""

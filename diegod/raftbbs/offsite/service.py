@@ -1,0 +1,165 @@
+"""BackupService: configures, starts, lists and verifies off-site backups. The leader serves it."""
+
+import asyncio
+from collections.abc import AsyncIterator, Iterator
+from contextlib import contextmanager
+
+from diegod.config.schema import BbsSettings
+from diegod.internal.v1 import command_pb2 as c
+from diegod.models.backups.destination_rules import destination_problems
+from diegod.models.backups.recovery_file import fingerprints_of
+from diegod.models.errors import DomainError, Problem, Reason
+from diegod.raftbbs.api.member_handle import MemberHandle, invalid
+from diegod.raftbbs.offsite.access import RepositoryAccess
+from diegod.raftbbs.offsite.errors import BACKUP_ERRORS, reason_of
+from diegod.raftbbs.offsite.image_refill import ImageRefill
+from diegod.raftbbs.offsite.inventory import BackupInventory, described
+from diegod.raftbbs.offsite.jobs import BackupJobs
+from diegod.raftbbs.offsite.members import BackupMembers
+from diegod.raftbbs.offsite.scheduling import BackupScheduler
+from diegod.rpc.dialer import Dialer
+from diegod.rpc.handlers import Handlers
+from diegod.security.at_rest import new_key
+from diegod.security.identity import Principal
+from diegod.v1 import backup_pb2 as api
+from diegod.v1.backup_pb2 import BackupProgress
+from diegod.world import Clock, Ids
+
+_SERVICE = "diegod.v1.BackupService"
+_WAITING = "waiting for the backup or rehearsal that is in progress"
+
+
+class OffsiteBackupService:
+    def __init__(
+        self, handle: MemberHandle, settings: BbsSettings, dialer: Dialer, clock: Clock, ids: Ids
+    ) -> None:
+        self._handle = handle
+        self._dialer = dialer
+        access = self._access = RepositoryAccess(handle, settings)
+        self._members = BackupMembers(access, dialer)
+        self._jobs = BackupJobs(access, dialer, clock, ids)
+        self._setting_up = asyncio.Lock()
+        refill = ImageRefill(access, dialer, clock)
+        self.scheduler = BackupScheduler(access, self._jobs, refill, clock)
+        handle.member.alarm_sources.append(self.scheduler.alarms)
+
+    def handlers(self) -> Handlers:
+        return {
+            f"{_SERVICE}/SetUp": self.set_up,
+            f"{_SERVICE}/TurnOff": self.turn_off,
+            f"{_SERVICE}/Run": self.run,
+            f"{_SERVICE}/Verify": self.verify,
+            f"{_SERVICE}/List": self.list,
+            f"{_SERVICE}/Remove": self.remove,
+            f"{_SERVICE}/ExportRecovery": self.export_recovery,
+            f"{_SERVICE}/ConfirmRecovery": self.confirm_recovery,
+            **self._members.handlers(),
+        }
+
+    async def set_up(
+        self, request: api.SetUpBackupsRequest, caller: Principal
+    ) -> AsyncIterator[BackupProgress]:
+        async def store(destination: api.BackupDestination) -> None:
+            command = c.Command(set_up_backups=c.SetUpBackups(destination=destination))
+            await self._handle.write(caller, request, command)
+
+        destination = request.destination
+        if problems := [*destination_problems(destination)]:
+            raise invalid(problems)
+        await self._require_leader()
+        async with self._setting_up:
+            if not self._access.stored().destination.password:
+                await store(api.BackupDestination(password=new_key().hex()))
+            destination.password = self._access.stored().destination.password
+            with _rejecting(f"member {self._handle.member.identity.member_id}: "):
+                await self._access.open(destination, create=True)
+            with _rejecting():
+                unchecked = await self._members.check_others(destination)
+            self.scheduler.postpone()
+            await store(destination)
+        for member_id in unchecked:
+            text = f"member {member_id} did not respond, so its access was not checked"
+            yield BackupProgress(text=text, severity=BackupProgress.WARNING)
+
+    async def turn_off(
+        self, request: api.TurnOffBackupsRequest, caller: Principal
+    ) -> api.TurnOffBackupsReply:
+        await self._require_set_up()
+        await self._handle.write(caller, request, c.Command(turn_off_backups=c.TurnOffBackups()))
+        return api.TurnOffBackupsReply()
+
+    async def run(
+        self, request: api.RunBackupRequest, caller: Principal
+    ) -> AsyncIterator[BackupProgress]:
+        await self._require_set_up()
+        if self._jobs.lock.locked():
+            yield BackupProgress(text=_WAITING)
+        yield await self._jobs.back_up()
+
+    async def verify(
+        self, request: api.VerifyBackupRequest, caller: Principal
+    ) -> AsyncIterator[BackupProgress]:
+        await self._require_set_up()
+        if self._jobs.lock.locked():
+            yield BackupProgress(text=_WAITING)
+        async for progress in self._jobs.verify(request.backup_id):
+            yield progress
+
+    async def list(
+        self, request: api.ListBackupsRequest, caller: Principal
+    ) -> AsyncIterator[api.ClusterBackup]:
+        await self._require_set_up()
+        with _rejecting():
+            restic = await self._access.open(self._access.stored().destination)
+            inventory = BackupInventory(await restic.snapshots())
+        for backup in inventory.backups:
+            yield described(backup)
+
+    async def remove(
+        self, request: api.RemoveBackupsRequest, caller: Principal
+    ) -> AsyncIterator[BackupProgress]:
+        if not request.backup_ids or not all(request.backup_ids):
+            raise invalid([Problem("backup_ids", "is required")])
+        await self._require_set_up()
+        await self._handle.write(caller, request, c.Command(remove_backups=c.RemoveBackups()))
+        with _rejecting():
+            await self._jobs.remove(request.backup_ids)
+        yield BackupProgress(text=f"deleted {', '.join(request.backup_ids)}")
+
+    async def export_recovery(
+        self, request: api.ExportRecoveryRequest, caller: Principal
+    ) -> api.ExportRecoveryReply:
+        await self._require_set_up()
+        export = c.ExportRecoveryFile(keys=await self._members.all_keys())
+        await self._handle.write(caller, request, c.Command(export_recovery_file=export))
+        recovery = self._access.recovery()
+        return api.ExportRecoveryReply(recovery=recovery, fingerprints=fingerprints_of(recovery))
+
+    async def confirm_recovery(
+        self, request: api.ConfirmRecoveryRequest, caller: Principal
+    ) -> api.ConfirmRecoveryReply:
+        await self._require_set_up()
+        current = fingerprints_of(self._access.recovery())
+        saved = [each for each in current if each in request.fingerprints]
+        command = c.Command(confirm_recovery_file=c.ConfirmRecoveryFile(fingerprints=saved))
+        await self._handle.write(caller, request, command)
+        return api.ConfirmRecoveryReply()
+
+    async def _require_leader(self) -> None:
+        if not self._handle.member.leadership.leads:
+            raise self._handle.member.not_leader()
+        await self._handle.read(stale=False)
+
+    async def _require_set_up(self) -> None:
+        await self._require_leader()
+        self._access.recovery()
+
+
+@contextmanager
+def _rejecting(prefix: str = "") -> Iterator[None]:
+    try:
+        yield
+    except DomainError:
+        raise
+    except BACKUP_ERRORS as error:
+        raise DomainError(Reason.INVALID_STATE_TRANSITION, prefix + reason_of(error)) from None
