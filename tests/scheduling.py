@@ -46,6 +46,7 @@ _LONG_TESTS_S = {
     "tests/cluster/test_app_commands.py": 30,
     "tests/cluster/test_autoscale.py": 80,
     "tests/cluster/test_backup.py": 110,
+    "tests/cluster/test_offsite_backups.py": 40,
     "tests/cluster/test_built_images.py": 60,
     "tests/cluster/test_compose_commands.py": 140,
     "tests/cluster/test_compose_names.py": 60,

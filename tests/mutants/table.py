@@ -3,6 +3,7 @@
 from tests.mutants.apps import APPS
 from tests.mutants.at_rest import AT_REST
 from tests.mutants.autoscaling import AUTOSCALING
+from tests.mutants.backups import BACKUPS
 from tests.mutants.cluster_network import CLUSTER_NETWORK
 from tests.mutants.comparing import COMPARING
 from tests.mutants.copies import COPIES
@@ -45,5 +46,6 @@ MUTANTS = _by_name(
     ROUTE_MOVES,
     AUTOSCALING,
     APPS,
+    BACKUPS,
     CLUSTER_NETWORK,
 )

@@ -1,0 +1,92 @@
+"""Off-site backups with real members and restic: retention, new keys, damage and a rebuild."""
+
+import os
+import shutil
+
+import pytest
+
+from tests.cluster.joined import Site
+from tests.cluster.machines import machines
+from tests.cluster.terminal import new_terminal
+from tests.cluster.waiting import until
+
+pytestmark = [
+    pytest.mark.root,
+    pytest.mark.cluster,
+    pytest.mark.skipif(not shutil.which("restic"), reason="needs restic"),
+]
+
+
+@pytest.fixture
+def site(tmp_path):
+    with machines(2) as created:
+        site = Site(new_terminal(tmp_path / "home"), created)
+        try:
+            yield site
+        finally:
+            site.lose(1)
+            site.lose(2)
+
+
+def init(site, number, *words):
+    host = site.machines[number - 1].address
+    return site.run(number, "init", *words, "--role", "bbs", "--host", host, *site.options(number))
+
+
+def start(site, number):
+    site.start(number)
+    until("the member leads", lambda: site.run(number, "secret", "ls").status == 0, 60)
+
+
+def backup(site, *words):
+    (number,) = site.started
+    return site.run(number, "backup", *map(str, words))
+
+
+def activate_new_key(site):
+    key, config = site.config(1).with_name("second.key"), site.config(1)
+    key.touch(0o600)
+    key.write_text(os.urandom(32).hex())
+    text = config.read_text().replace('active_key = "first"', 'active_key = "second"')
+    config.write_text(f'{text}second = {{ file = "{key}" }}\n')
+    site.lose(1)
+    start(site, 1)
+
+
+@pytest.mark.timeout(600)
+def test_from_the_setup_to_a_rebuild_after_a_key_change(site, tmp_path):
+    repository, old, new = tmp_path / "repository", tmp_path / "old", tmp_path / "new"
+    snapshots = repository / "cluster/snapshots"
+    repository.mkdir()
+    init(site, 1, "prod").succeeded()
+    start(site, 1)
+    site.run(1, "config", "set", "backup.keep", "1").succeeded()
+    site.run(1, "config", "set", "backup.keep_weekly", "0").succeeded()
+    backup(site, "setup", repository, "--recovery-file", old).succeeded()
+
+    activate_new_key(site)
+    assert 'lacks the encryption key "second"' in site.run(1, "status").out
+    backup(site, "now").succeeded()
+    assert len(os.listdir(snapshots)) == 2  # the saved file can restore only the older one
+    backup(site, "recovery-file", new).succeeded()
+    assert "recovery file" not in site.run(1, "status").out
+    backup(site, "now").succeeded()
+    (original,) = snapshots.iterdir()
+
+    site.lose(1)
+    outdated = init(site, 2, "--restore", str(old))
+    assert (outdated.status, 'needs the key "second"' in outdated.err) == (1, True)
+    obstacle = site.config(2).with_name(".diegod.toml.new")  # fails the last step
+    obstacle.mkdir()
+    assert init(site, 2, "--restore", str(new)).status == 1
+    obstacle.rmdir()
+    init(site, 2, "--restore", str(new)).succeeded()
+    assert init(site, 2, "--restore", str(new)).status == 2
+    start(site, 2)
+    backup(site, "now").succeeded()
+    assert original.exists()
+
+    for pack in repository.glob("cluster/data/*/*"):
+        pack.write_bytes(bytes(pack.stat().st_size))
+    assert backup(site, "verify").status == 1
+    assert "diegod backup verify failed" in site.run(2, "status").out
