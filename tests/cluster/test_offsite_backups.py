@@ -78,7 +78,7 @@ def test_from_the_setup_to_a_rebuild_after_a_key_change(site, tmp_path):
     assert (outdated.status, 'needs the key "second"' in outdated.err) == (1, True)
     obstacle = site.config(2).with_name(".diegod.toml.new")  # fails the last step
     obstacle.mkdir()
-    assert init(site, 2, "--restore", str(new)).status == 1
+    assert "diegod.toml" in init(site, 2, "--restore", str(new)).err
     obstacle.rmdir()
     init(site, 2, "--restore", str(new)).succeeded()
     assert init(site, 2, "--restore", str(new)).status == 2

@@ -21,7 +21,8 @@ def remove_machines(
     cells, routers, tokens = [*state.scan(Cell)], [*state.routers()], [*state.tokens()]
     members = [each.member_id for each in state.members().members] or member_ids
     names = {*members, *(each.cell_id for each in cells), *(each.node_id for each in routers)}
-    rows: list[Row] = [*filter(_is_placed, state.scan(ActualLrp)), *state.scan(NetworkNode), *cells]
+    instances = (row for _, row in state.tables.actual_lrps.scan(state.transaction, b""))
+    rows: list[Row] = [*filter(_is_placed, instances), *state.scan(NetworkNode), *cells]
     for row in rows:
         provenance = Provenance(revision=state.now.revision + 1, by=by, cause=RESTORED)
         state.record([RowChange(Change.REMOVED, row)], provenance)

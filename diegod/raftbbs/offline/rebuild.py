@@ -6,6 +6,7 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from diegod.internal.v1.command_pb2 import StoredAuthority, StoredBackups, StoredSecret
 from diegod.models.backups.recovery_file import fingerprints_of
@@ -113,12 +114,16 @@ def _backups_record(
 
 def _contents(state: StateView) -> StoreContents:
     return StoreContents(
-        counts={noun: sum(1 for _ in state.scan(kind)) for noun, kind in _COUNTED.items()},
+        counts={noun: _count(state, kind) for noun, kind in _COUNTED.items()},
         authority=state.authority(),
         admins=[each.name for each in state.users() if each.role == User.ADMIN],
         has_repository=bool(stored_backups(state).destination.address),
         uses_acme=any(True for _ in state.scan(Setting, "router.acme.")),
     )
+
+
+def _count(state: StateView, kind: type[Any]) -> int:
+    return sum(1 for _ in state.tables.of_any_kind(kind).scan(state.transaction))
 
 
 def _require_intact(directory: Path, manifest: Manifest | None, key_files: KeyFiles) -> None:
