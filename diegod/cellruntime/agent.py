@@ -439,7 +439,7 @@ class Agent:
             if (repair := as_host_repair(backend)) is not None:
                 yield "guard", repair.repair_host(self.row.report_notice)
         if self._services is not None:
-            yield "services", self._services.keep(self.row.report_notice, self._local_containers)
+            yield "services", self._keep_services(self._services)
         if self._busy_ports is not None:
             yield "ports", self._avoid_ports(self._busy_ports)
         if self._volumes is not None:
@@ -448,6 +448,12 @@ class Agent:
             yield "fence", fence.keep_watching()
         if self._upkeep is not None:
             yield from self._upkeep.loops()
+
+    async def _keep_services(self, services: CellServices) -> None:
+        """A clone gets no lease, and must not replace the original in the cluster network."""
+        await self._registration.leased.wait()
+        services.admit_routers(lambda: self._registration.router_ips)
+        await services.keep(self.row.report_notice, self._local_containers)
 
     async def _until_stopped(self) -> None:
         await self._stopping.wait()

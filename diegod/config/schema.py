@@ -378,7 +378,8 @@ class CellSettings:
     disk_mb: int | None = setting(
         None,
         rules.auto_or(rules.whole_number(16, 2**32 - 1)),
-        'the disk space that containers can reserve, in MB; "auto": 90 % of the free space',
+        'the disk space that containers can reserve, in MB; "auto": 90 % of the most free '
+        "space that the cell has found at a start",
     )
     min_free_disk_mb: int = setting(
         512,

@@ -8,8 +8,8 @@ from typing import Any
 from diegod.dev import control
 from diegod.dev.cleanup import sweep_cells
 from diegod.dev.layout import Layout, Part
-from diegod.node.supervisor.supervise import RoleProcess, Supervisor
-from diegod.process.statuses import StartError
+from diegod.node.supervisor.supervise import FINAL, RoleProcess, Supervisor
+from diegod.process.statuses import HOST_FAULT, StartError
 from diegod.rpc.channel import GrpcDialer
 from diegod.rpc.client import ClusterClient
 from diegod.security.credentials import channel_credentials, load_identity
@@ -31,7 +31,8 @@ class DevCluster:
                     part.name, layout.config(part), part.role, layout.log(part), layout.run_dir
                 )
                 for part in layout.parts
-            ]
+            ],
+            final=(*FINAL, HOST_FAULT),  # the user is waiting for the error
         )
         self.stopping = asyncio.Event()
 

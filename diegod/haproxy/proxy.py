@@ -31,6 +31,8 @@ LOG_DESCRIPTOR = 9
 #: A removed server's connections are closed only after this long. One that is still being opened
 #: times out before that, and is retried on another server.
 SHUTDOWN_AFTER_S = 1.5
+#: A process is frozen after three such periods without a response.
+SILENCE_S = 3.0
 _CONNECTIONS_MAX = 20_000
 _NOBODY = 65534
 #: Told by its name alone, since a whole path may be too long for a socket.
@@ -129,6 +131,7 @@ class Haproxy:
     async def keep_running(self) -> None:
         """Begin again if somebody has ended it, and delete servers whose last connection has ended.
         Raises HaproxyError."""
+        await self._kill_if_frozen()
         if self._state is not None and not await asyncio.to_thread(self.is_running):
             await self._begin(self._state)
         with suppress(runtime.RuntimeRefusedError):
@@ -146,6 +149,7 @@ class Haproxy:
 
     async def info(self) -> dict[str, str]:
         """The counters of `show info` by name, or nothing if HAProxy does not respond."""
+        await self._kill_if_frozen()
         try:
             [(_, lines)] = await runtime.ask(self._control, ["show info"])
         except runtime.RuntimeRefusedError:
@@ -161,7 +165,25 @@ class Haproxy:
         self._state = None
         self._control.unlink(missing_ok=True)
 
+    async def _kill_if_frozen(self) -> None:
+        """HAProxy's own watchdog handles a process that loops, but not one that is stopped."""
+        if await runtime.is_silent(self._control, SILENCE_S):
+            running = await asyncio.to_thread(background.running, PROGRAM, self._file)
+            if running and await self._stays_silent(running[0]):
+                _log.warning("haproxy.frozen", pid=running[0])
+                with suppress(ProcessLookupError):
+                    os.kill(running[0], signal.SIGKILL)
+
+    async def _stays_silent(self, pid: int) -> bool:
+        """One timeout proves nothing, because this process may have been paused itself."""
+        ticks = background.idle_cpu_ticks(pid)
+        for _ in range(2):
+            if ticks is None or not await runtime.is_silent(self._control, SILENCE_S):
+                return False
+        return background.idle_cpu_ticks(pid) == ticks
+
     async def _begin(self, state: ProxyState) -> None:
+        await self._kill_if_frozen()
         was_exact, self._is_exact = self._is_exact, False
         try:
             async with runtime.until_stopping(self._control):

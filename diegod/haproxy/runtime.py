@@ -92,6 +92,21 @@ async def until_stopping(control: Path) -> AsyncIterator[None]:
                     await asyncio.sleep(_POLL_S)
 
 
+async def is_silent(control: Path, timeout_s: float) -> bool:
+    """Whether a process has this socket, but does not respond in time."""
+    try:
+        async with asyncio.timeout(timeout_s):
+            while True:
+                with suppress(RuntimeRefusedError):
+                    await ask(control, ())
+                    return False
+                if not is_heard(control):
+                    return False
+                await asyncio.sleep(timeout_s / 10)  # its backlog is full
+    except TimeoutError:
+        return True
+
+
 def is_heard(control: Path) -> bool:
     """Whether a process has this socket, however long it may take to answer."""
     if not control.exists():

@@ -18,6 +18,7 @@ _CLEAN_FILE = ".clean"
 _MODE = 0o700
 #: Gone as soon as somebody makes room, so a restart is worth while.
 _FULL = (errno.ENOSPC, errno.EDQUOT)
+_DISK_ERRORS = (errno.EROFS, errno.EIO)
 
 
 class FolderInUse(StartError):  # noqa: N818 - a refusal in the words of the operator
@@ -88,5 +89,5 @@ def _refusal(path: Path, descriptor: int, error: OSError) -> StartError:
     what_to_do = "Free disk space" if is_full else "Make it writable"
     return StartError(
         f"cannot use data directory {path} ({error.strerror}). {what_to_do}, or choose another.",
-        FAILED if is_full else NOT_CURABLE,
+        FAILED if is_full or error.errno in _DISK_ERRORS else NOT_CURABLE,
     )

@@ -8,7 +8,7 @@ import grpc
 import structlog
 
 from diegod.config.schema import Settings
-from diegod.process.statuses import NOT_CURABLE, StartError
+from diegod.process.statuses import HOST_FAULT, NOT_CURABLE, StartError
 from diegod.rpc.channel import GrpcDialer
 from diegod.security.credentials import (
     IdentitySource,
@@ -18,7 +18,7 @@ from diegod.security.credentials import (
     load_identity,
     server_credentials,
 )
-from diegod.security.errors import SecurityError
+from diegod.security.errors import CertificateDateError, SecurityError
 from diegod.security.identity import Role
 from diegod.world import Clock
 
@@ -45,6 +45,8 @@ def load(settings: Settings, role: Role, clock: Clock) -> RoleIdentity:
     finish_replacement(TlsFolder.of(directory, role))
     try:
         identity = load_identity(directory, role, clock.wall(), settings.cluster.name)
+    except CertificateDateError as error:
+        raise StartError(error.message, HOST_FAULT) from None
     except SecurityError as error:
         raise StartError(error.message, NOT_CURABLE) from None
     if identity.principal.id != settings.node.id:

@@ -257,7 +257,7 @@ def handlers(
         **CellService(handle).handlers(),
         **EventService(handle).handlers(),
         **StoryService(handle).handlers(),
-        **RingService(handle, ttl_s).handlers(),
+        **RingService(handle, ttl_s, dialer).handlers(),
         **ServiceWatch(handle, earlier_routers).handlers(),
         **CertificateService(handle).handlers(),
         **RouteUserService(handle).handlers(),

@@ -5,7 +5,7 @@ and a failure is reported in the router's status.
 """
 
 import asyncio
-from collections.abc import Awaitable, Mapping, Sequence
+from collections.abc import Awaitable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
@@ -18,12 +18,14 @@ from diegod.models.network.traffic import RequestCounts
 from diegod.router.access_log.serving import access_log_of
 from diegod.router.emitter_support import options_of_emitter, restricted
 from diegod.router.https.served import ServedCertificates
+from diegod.router.instance_checks import InstanceChecks
 from diegod.router.registration import registration_of
 from diegod.router.reporting import report_of
 from diegod.router.route_users import RouteUserCache, RouteUserSource
 from diegod.router.table import RouteTables
 from diegod.rpc.service_feed import ServiceFeed
 from diegod.rpc.traffic import Counts
+from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.ingress_pb2 import IngressCertificate
 from diegod.world import SystemClock
 
@@ -81,6 +83,7 @@ class Router:
         self._table = RouteTable()
         self._emitting = {name: _Emitting(emitter) for name, emitter in emitters.items()}
         self._call_max_s = call_max_s
+        self._checks = InstanceChecks()
         self.registration = registration_of(domain, emitters.values())
         self.access_log = access_log_of(emitters.values())
 
@@ -95,6 +98,13 @@ class Router:
             },
             self._https.states,
         )
+
+    def alarms(self) -> Iterator[Alarm]:
+        yield from self._checks.alarms()
+        for name, each in self._emitting.items():
+            if each.problem:  # its text may have the host names of any domain
+                what, fix = f"the emitter {name} fails", "run `diegod status` to see the reason"
+                yield Alarm(kind="emitter", what=what, fix=fix, is_summary=True)
 
     def report(self, other_problems: Mapping[str, str] | None = None) -> RouterReport:
         """`other_problems`: those of the parts that run next to the router, by name."""
@@ -113,6 +123,7 @@ class Router:
         """Run until cancelled. Emitters wait until services and certificates are known."""
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._feed.follow())
+            tasks.create_task(self._checks.keep_checking(lambda: self._table, self._feed.directory))
             if self.access_log is not None:
                 tasks.create_task(self.access_log.collect())
             for name, emitting in self._emitting.items():

@@ -692,6 +692,10 @@ _ROWS: Iterable[Method] = (
         ROUTERS | {"cell"}, 5.0, repeatable=True, leader_only=True,
     ),
     Method(
+        "diegod.internal.v1.CellPingService/Ping", ring_pb2.PingCellRequest, ring_pb2.PingCellReply,
+        MEMBERS, 5.0, repeatable=True, served_by="cell",
+    ),
+    Method(
         f"{_RING}/ReportAlarms", ring_pb2.ReportAlarmsRequest, ring_pb2.ReportAlarmsReply,
         ROUTERS | {"cell"}, 5.0, repeatable=True, leader_only=True,
     ),

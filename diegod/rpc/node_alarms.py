@@ -1,7 +1,7 @@
 """Reports the alarms of a cell or a router to the BBS leader.
 
 The leader stores a report for a few seconds only, so a node repeats it while it has alarms. A node
-without alarms sends nothing.
+without alarms sends only one report, which clears those of its previous process.
 """
 
 import asyncio
@@ -36,7 +36,7 @@ class NodeAlarms:
         self._sources.append(source)
 
     async def keep_reporting(self, poll_s: float = _POLL_S) -> None:
-        reported: Sequence[Alarm] = []
+        reported: Sequence[Alarm] | None = None
         polls = 0
         while True:
             self._collect()

@@ -182,10 +182,11 @@ class RingClient:
             if error.reason is not Reason.UNIMPLEMENTED:
                 raise
 
-    async def report_alarms(self, alarms: Sequence[Alarm]) -> None:
+    async def report_alarms(self, alarms: Sequence[Alarm], clone_name: str = "") -> None:
         """Send all of this node's current alarms. Does nothing under a leader of release 0.2."""
+        request = ReportAlarmsRequest(alarms=alarms, clone_name=clone_name)
         try:
-            await self._client.call(_REPORT_ALARMS, ReportAlarmsRequest(alarms=alarms))
+            await self._client.call(_REPORT_ALARMS, request)
         except DomainError as error:
             if error.reason is not Reason.UNIMPLEMENTED:
                 raise

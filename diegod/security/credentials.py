@@ -33,7 +33,7 @@ from diegod.security.certificate import (
     pem_of,
     utc_text,
 )
-from diegod.security.errors import SecurityError
+from diegod.security.errors import CertificateDateError, SecurityError
 from diegod.security.expiry import authority_ends_soon, ending, ending_authority, ends_soon
 from diegod.security.files import CA_CERTIFICATE, PUBLIC, SECRET, read_file, write_over
 from diegod.security.identity import Principal, Role, principal_from_certificate
@@ -354,12 +354,12 @@ def _check_issuer(
 def _check_dates(folder: TlsFolder, certificate: x509.Certificate, now: float) -> None:
     start, end = not_before_s(certificate), not_after_s(certificate)
     if now > end:
-        raise SecurityError(
+        raise CertificateDateError(
             f"your certificate {folder.certificate_file} expired {duration_text(now - end)} ago "
             f"({utc_text(end)}). {folder.how_to_renew}"
         )
     if now < start:
-        raise SecurityError(
+        raise CertificateDateError(
             f"your certificate {folder.certificate_file} is not valid for another "
             f"{duration_text(start - now)} (until {utc_text(start)}). Check this machine's clock."
         )

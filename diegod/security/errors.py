@@ -7,3 +7,7 @@ class SecurityError(Exception):
     def __init__(self, message: str) -> None:
         super().__init__(message)
         self.message = message
+
+
+class CertificateDateError(SecurityError):
+    """A certificate is not valid at this time, perhaps because the clock is wrong."""

@@ -215,6 +215,8 @@ class Alarm(_message.Message):
     NODE_ID_FIELD_NUMBER: _builtins.int
     IS_WARNING_FIELD_NUMBER: _builtins.int
     IS_HOST_FAULT_FIELD_NUMBER: _builtins.int
+    PEER_FIELD_NUMBER: _builtins.int
+    IS_SUMMARY_FIELD_NUMBER: _builtins.int
     kind: _builtins.str
     """Such as backup, certificate, clock, disk, firewall, isolation, log or store"""
     about: _builtins.str
@@ -231,6 +233,10 @@ class Alarm(_message.Message):
     """Everything still works, so the cluster counts as healthy"""
     is_host_fault: _builtins.bool
     """It is about a cell or a router, and not about the BBS"""
+    peer: _builtins.str
+    """The id or the host of the cell that the reporting node cannot reach"""
+    is_summary: _builtins.bool
+    """For alerts and metrics, and not in `alarms`. GetNetwork or IngressService has the details"""
     def __init__(
         self,
         *,
@@ -242,10 +248,12 @@ class Alarm(_message.Message):
         node_id: _builtins.str = ...,
         is_warning: _builtins.bool = ...,
         is_host_fault: _builtins.bool = ...,
+        peer: _builtins.str = ...,
+        is_summary: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["about", b"about", "command", b"command", "fix", b"fix", "is_host_fault", b"is_host_fault", "is_warning", b"is_warning", "kind", b"kind", "node_id", b"node_id", "what", b"what"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["about", b"about", "command", b"command", "fix", b"fix", "is_host_fault", b"is_host_fault", "is_summary", b"is_summary", "is_warning", b"is_warning", "kind", b"kind", "node_id", b"node_id", "peer", b"peer", "what", b"what"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -1971,6 +1971,7 @@ class Cell(_message.Message):
     EXEC_DOMAINS_FIELD_NUMBER: _builtins.int
     BLOCKED_BY_ISOLATION_FIELD_NUMBER: _builtins.int
     ALLOWED_CAPABILITIES_FIELD_NUMBER: _builtins.int
+    MACHINE_ID_FIELD_NUMBER: _builtins.int
     cell_id: _builtins.str
     zone: _builtins.str
     state: Global___Cell.State.ValueType
@@ -1997,6 +1998,8 @@ class Cell(_message.Message):
     """Cleanup could not free enough disk space. It accepts no new workloads until there is enough"""
     blocked_by_isolation: _builtins.bool
     """Set by the BBS, together with `unhealthy_reason`: a domain is isolated, and the cell cannot enforce that"""
+    machine_id: _builtins.str
+    """Differs between machines, and changes at each boot. Empty: the cell does not report it"""
     @_builtins.property
     def capacity(self) -> Global___Resources: ...
     @_builtins.property
@@ -2088,10 +2091,11 @@ class Cell(_message.Message):
         exec_domains: _abc.Iterable[_builtins.str] | None = ...,
         blocked_by_isolation: _builtins.bool = ...,
         allowed_capabilities: _abc.Iterable[_builtins.str] | None = ...,
+        machine_id: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["capacity", b"capacity", "drain", b"drain", "leaving", b"leaving", "provenance", b"provenance", "since", b"since"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "allowed_capabilities", b"allowed_capabilities", "arch", b"arch", "backend", b"backend", "blocked_by_isolation", b"blocked_by_isolation", "capacity", b"capacity", "cell_id", b"cell_id", "cordoned", b"cordoned", "drain", b"drain", "exec_domains", b"exec_domains", "exec_rootfs_providers", b"exec_rootfs_providers", "features", b"features", "host_folders", b"host_folders", "incarnation", b"incarnation", "isolation", b"isolation", "leaving", b"leaving", "loss_accepted", b"loss_accepted", "notices", b"notices", "optional_placement_tags", b"optional_placement_tags", "os", b"os", "os_version", b"os_version", "placement_tags", b"placement_tags", "provenance", b"provenance", "pulls", b"pulls", "rootfs_paths", b"rootfs_paths", "rootfs_providers", b"rootfs_providers", "short_of_disk", b"short_of_disk", "since", b"since", "state", b"state", "unhealthy_reason", b"unhealthy_reason", "volume_drivers", b"volume_drivers", "zone", b"zone"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "allowed_capabilities", b"allowed_capabilities", "arch", b"arch", "backend", b"backend", "blocked_by_isolation", b"blocked_by_isolation", "capacity", b"capacity", "cell_id", b"cell_id", "cordoned", b"cordoned", "drain", b"drain", "exec_domains", b"exec_domains", "exec_rootfs_providers", b"exec_rootfs_providers", "features", b"features", "host_folders", b"host_folders", "incarnation", b"incarnation", "isolation", b"isolation", "leaving", b"leaving", "loss_accepted", b"loss_accepted", "machine_id", b"machine_id", "notices", b"notices", "optional_placement_tags", b"optional_placement_tags", "os", b"os", "os_version", b"os_version", "placement_tags", b"placement_tags", "provenance", b"provenance", "pulls", b"pulls", "rootfs_paths", b"rootfs_paths", "rootfs_providers", b"rootfs_providers", "short_of_disk", b"short_of_disk", "since", b"since", "state", b"state", "unhealthy_reason", b"unhealthy_reason", "volume_drivers", b"volume_drivers", "zone", b"zone"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -2623,6 +2627,7 @@ class ContainerSubnet(_message.Message):
     PREFIX_LENGTH_FIELD_NUMBER: _builtins.int
     ALLOTTED_FIELD_NUMBER: _builtins.int
     CONFLICT_FIELD_NUMBER: _builtins.int
+    LACKS_PROBE_FIELD_NUMBER: _builtins.int
     backend: _builtins.str
     bridge: _builtins.str
     """The network interface on the cell"""
@@ -2638,6 +2643,8 @@ class ContainerSubnet(_message.Message):
     """Set by the BBS. The cell moves to it when it has no containers. Empty: none"""
     conflict: _builtins.str
     """Set by the BBS: why `subnet` cannot be routed"""
+    lacks_probe: _builtins.bool
+    """Other cells cannot check the path to its containers"""
     def __init__(
         self,
         *,
@@ -2649,10 +2656,11 @@ class ContainerSubnet(_message.Message):
         prefix_length: _builtins.int = ...,
         allotted: _builtins.str = ...,
         conflict: _builtins.str = ...,
+        lacks_probe: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["allotted", b"allotted", "backend", b"backend", "bridge", b"bridge", "conflict", b"conflict", "fixed", b"fixed", "in_use", b"in_use", "prefix_length", b"prefix_length", "subnet", b"subnet"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["allotted", b"allotted", "backend", b"backend", "bridge", b"bridge", "conflict", b"conflict", "fixed", b"fixed", "in_use", b"in_use", "lacks_probe", b"lacks_probe", "prefix_length", b"prefix_length", "subnet", b"subnet"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

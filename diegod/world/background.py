@@ -7,11 +7,15 @@ import os
 import shutil
 import signal
 import subprocess
+import sys
 import tempfile
 import threading
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
+from typing import IO
+
+from diegod.world import linux
 
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _START_S = 30.0
@@ -49,6 +53,18 @@ def is_one(pid: int, program: str, file: Path) -> bool:
     return False
 
 
+def idle_cpu_ticks(pid: int) -> int | None:
+    """Return the CPU time of a process that sleeps or is stopped. None: it is working, or gone.
+
+    A daemon that does not respond while this value stays the same is frozen, and not just busy.
+    """
+    with suppress(OSError):
+        fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
+        if fields[0] in (b"S", b"T"):
+            return int(fields[11]) + int(fields[12])
+    return None
+
+
 def begin(
     argv: Sequence[str], open_files_max: int = 0, pipe: tuple[int, Path] | None = None
 ) -> None:
@@ -59,7 +75,7 @@ def begin(
     command = [*limited, *argv] if open_files_max else [*argv]
     if pipe is not None:
         command[:0] = ("sh", "-c", f'exec "$@" {pipe[0]}<>"$0"', str(pipe[1]))
-    with tempfile.TemporaryFile() as said:
+    with _output_file() as said:
         try:
             done = subprocess.run(
                 command,
@@ -77,6 +93,13 @@ def begin(
         said.seek(0)
         if done.returncode:
             raise BackgroundError(_reason(said.read(65536).decode(errors="replace"), argv[0]))
+
+
+def _output_file() -> IO[bytes]:
+    """In memory where possible, so that a daemon starts even if the disk is full."""
+    if sys.platform == "linux":
+        return open(linux.memfd_create("output"), "w+b")
+    return tempfile.TemporaryFile()
 
 
 def _reason(said: str, program: str) -> str:

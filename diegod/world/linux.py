@@ -36,6 +36,11 @@ def enter_network_namespace(descriptor: int) -> None:
     _of_libc("setns", descriptor, _CLONE_NEWNET)
 
 
+def enter_new_network_namespace() -> None:
+    """Move only the calling thread. Python has `os.unshare` from 3.12."""
+    _of_libc("unshare", _CLONE_NEWNET)
+
+
 def _of_libc(function: str, *arguments: int | bytes | None) -> int:
     import ctypes  # most never need it
 

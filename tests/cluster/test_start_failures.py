@@ -16,7 +16,7 @@ from tests.cluster.roles import Site, new_site, refused_start
 from tests.cluster.situations import Stage
 from tests.cluster.terminal import PROGRAM, Done, new_terminal
 
-FAILED, USAGE, NOT_CURABLE = 1, 2, 78
+FAILED, USAGE, HOST_FAULT, NOT_CURABLE = 1, 2, 71, 78
 ROOT = pytest.mark.root
 
 Situation = Callable[[Stage], list[str]]
@@ -97,13 +97,13 @@ CASES = [
     (s.home_unwritable, FAILED, r".*/proc/home.*"),
     (s.dev_backend_unknown, USAGE, r"backend runk not found; available: .+"),
     (s.dev_members_even, USAGE, r".*--members must be 1, 3 or 5, not 2.*"),
-    pytest.param(s.folder_read_only, NOT_CURABLE, r"cannot use data directory \S+/read-only \(.*[Rr]ead-only.*\)\. .+", marks=ROOT),
+    pytest.param(s.folder_read_only, FAILED, r"cannot use data directory \S+/read-only \(.*[Rr]ead-only.*\)\. .+", marks=ROOT),
     pytest.param(s.folder_full, FAILED, r"cannot use data directory \S+/full \(.*[Nn]o space.*\)\. .+", marks=ROOT),
     pytest.param(s.folder_full_around_a_store, FAILED, r"the store cannot .*[Nn]o space.* \(in \S+/store\)\. .+", marks=ROOT),
     pytest.param(s.folder_full_at_birth, FAILED, r".*[Nn]o space.*", marks=ROOT),
     pytest.param(s.folder_full_for_a_cell, FAILED, r"cannot use data directory \S+ \(.*[Nn]o space.*\)\. .+", marks=ROOT),
-    pytest.param(s.runc_missing, NOT_CURABLE, r"backend runc: not found in PATH: runc\. .+ diegod doctor", marks=ROOT),
-    pytest.param(s.runc_useless, NOT_CURABLE, r"cell cell-1 cannot run containers: .*operation not permitted \(clone\).* diegod doctor", marks=ROOT),
+    pytest.param(s.runc_missing, HOST_FAULT, r"backend runc: not found in PATH: runc\. .+ diegod doctor", marks=ROOT),
+    pytest.param(s.runc_useless, HOST_FAULT, r"cell cell-1 cannot run containers: .*operation not permitted \(clone\).* diegod doctor", marks=ROOT),
 ]  # fmt: skip
 
 

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from diegod.cellruntime.agent import Agent
+from diegod.cellruntime.bbs_link.ping import CellPingService
 from diegod.cellruntime.checks.command import make_command_check
 from diegod.cellruntime.volumes.drivers import VolumeDrivers
 from diegod.cellruntime.volumes.manager import CellVolumes
@@ -415,7 +416,10 @@ class SimCell(SimRole):
             ),
             optional_placement_tags=self.plan.tags,
             backend="fake",
+            machine_id=f"boot-{len(self.hosts)}",
         )
+        ping = CellPingService(cell, self.machine)
+        self.ring.network.listen(cell.address, process, ping.handlers())
         checks = {"command": make_command_check}
         self.agent = Agent(
             cell,

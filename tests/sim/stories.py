@@ -5,14 +5,17 @@ from collections import Counter
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from diegod.cellruntime.bbs_link.registration import ClonedCellError, Registration
 from diegod.internal.v1.raft_pb2 import RaftFrame, RaftHello, VoteRequest
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.raft.engine import Engine
 from diegod.raftbbs.store import identity as birth_record
 from diegod.raftbbs.store.identity import StoreIdentity
+from diegod.rpc.ring import RingClient
+from diegod.security.identity import Role
 from diegod.v1 import lrp_pb2, task_pb2, volume_pb2
 from diegod.v1.definition_pb2 import LrpDefinition, VolumeMount
-from diegod.v1.record_pb2 import Task
+from diegod.v1.record_pb2 import Cell, Task
 from diegod.world.ids import SeededIds
 from tests.sim.history import FORMAT
 from tests.sim.roles import MAP_SIZE, SimCell, voter
@@ -57,6 +60,35 @@ async def guid_is_kept(ring: "Ring") -> float:
         ring.complain("the new task did not come to its end")
     if ring.starts.tasks["again"]:
         ring.complain("the task that was deleted was started")
+    return 0.0
+
+
+async def a_clone_boots(ring: "Ring") -> float:
+    """The clone is rejected. The original stays registered, and registers again after a reboot."""
+    cell = ring.cells[0]
+    ring.start()
+    if not await ring.until(lambda: _is_ready(ring, cell), 20):
+        ring.complain("the cell did not register")
+    incarnation, rejected = cell.agent.status().incarnation, []
+
+    async def register() -> None:
+        row = Cell(cell_id=cell.name, address=f"{cell.name}:1801", machine_id="clone")
+        bbs = RingClient(cell.client(cell.os, Role.CELL))
+        try:
+            await Registration(row, bbs, cell.machine, SeededIds("clone"), lambda _: None).keep()
+        except ClonedCellError as error:
+            rejected.append(error)
+        await asyncio.Event().wait()
+
+    cell.os.run(lambda: cell.os.main(register()))
+    if not await ring.until(lambda: bool(rejected), 20):
+        ring.complain("the clone was not rejected")
+    if cell.agent.status().incarnation != incarnation:
+        ring.complain("the original lost its registration")
+    cell.lose_machine()
+    cell.start()
+    if not await ring.until(lambda: cell.agent.status().incarnation > incarnation, 5):
+        ring.complain("the original had to wait for its own lease")
     return 0.0
 
 

@@ -11,6 +11,10 @@ def test_a_guid_that_was_deleted_names_no_other_task() -> None:
     assert simulate(1, tell=stories.guid_is_kept).violations == []
 
 
+def test_a_clone_does_not_replace_the_original() -> None:
+    assert simulate(1, tell=stories.a_clone_boots).violations == []
+
+
 def test_a_vote_is_given_once_a_term(tmp_path: Path) -> None:
     assert stories.votes_of_one_term(tmp_path / "store") == ["bbs-a"]
 

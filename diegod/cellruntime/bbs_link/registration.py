@@ -6,7 +6,7 @@ Losing the lease stops no container.
 """
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 import structlog
 
@@ -15,7 +15,7 @@ from diegod.cellruntime.interfaces import CellBbs
 from diegod.internal.v1.command_pb2 import Command, RegisterCell
 from diegod.internal.v1.ring_pb2 import RenewRequest
 from diegod.models.cluster.renewal import renew_after_s
-from diegod.models.errors import DomainError
+from diegod.models.errors import DomainError, Reason
 from diegod.v1.record_pb2 import Cell
 from diegod.world import Clock, Ids
 
@@ -24,6 +24,10 @@ _ANSWER_MAX_S = 10.0
 _FIRST_ANSWER_S = 10.0
 
 _log = structlog.get_logger(__name__)
+
+
+class ClonedCellError(Exception):
+    """Another machine runs a cell with this identity."""
 
 
 class Registration:
@@ -53,6 +57,7 @@ class Registration:
         #: What users may do is written down: members of the BBS know it, and this cell does not.
         #: Until it is heard that it isn't, it may be: the BBS can be away while an agent begins.
         self.has_users = True
+        self.router_ips: Sequence[str] = ()
 
     def held(self) -> bool:
         return self._clock.boottime() < self._lease_until
@@ -68,7 +73,7 @@ class Registration:
         self._renounced.set()
 
     async def keep(self) -> None:
-        """Keeps the cell registered until cancelled."""
+        """Keeps the cell registered until cancelled. Raises ClonedCellError."""
         while True:
             await self._register()
             await self._renew_until_lost()
@@ -91,6 +96,8 @@ class Registration:
             async with asyncio.timeout(_ANSWER_MAX_S):
                 (outcome,) = await self._bbs.submit([command])
         except (DomainError, TimeoutError) as error:
+            if isinstance(error, DomainError) and error.reason is Reason.RESOURCE_EXISTS:
+                raise ClonedCellError(error.message) from None
             _log.info("cell.registration_failed", why=str(error) or "the request timed out")
             return False
         if outcome.reason:
@@ -125,6 +132,7 @@ class Registration:
             self.renounce()
             return False
         self.has_users = reply.has_users
+        self.router_ips = tuple(reply.router_ips)
         if reply.secrets_revision > self._secrets_revision:
             self._secrets_revision = reply.secrets_revision
             self.secrets_changed.set()

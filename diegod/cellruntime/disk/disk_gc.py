@@ -28,14 +28,17 @@ class DiskCleaner:
         min_free_mb: int,
         cleaners: Sequence[FreesSpace],
         report: Callable[[str], None],
+        write_error: Callable[[], Awaitable[str]] | None = None,
     ) -> None:
         """`cleaners`: in the order in which they are asked. `report`: why there is no room for new
-        work; "" when there is again."""
+        work; "" when there is again. `write_error` returns why the disk rejects writes, or ""."""
         self._free_bytes = free_bytes
         self._min_free_mb = min_free_mb
         self._cleaners = cleaners
         self._report = report
-        self._is_short = False
+        self._write_error = write_error
+        self.is_short = False
+        self.problem = ""
 
     async def keep_watching(self) -> None:
         while True:
@@ -49,16 +52,20 @@ class DiskCleaner:
         least = self._min_free_mb * _MIB
         wanted = int(least * _SPARE)
         before = self._free_bytes()
-        if before < (wanted if self._is_short else least):
+        if before < (wanted if self.is_short else least):
             await self._free_space(wanted)
             if (free := self._free_bytes()) != before:
                 _log.warning("disk.cleaned", free_mb=free // _MIB, before_mb=before // _MIB)
-        is_short = self._free_bytes() < (wanted if self._is_short else least)
-        if is_short != self._is_short:
-            self._is_short = is_short
+        is_short = self._free_bytes() < (wanted if self.is_short else least)
+        if is_short != self.is_short:
+            self.is_short = is_short
             _log.warning("disk.low" if is_short else "disk.recovered")
-            why = f"less than {self._min_free_mb} MB of disk space is free, even after cleanup"
-            self._report(why if is_short else "")
+        problem = await self._write_error() if self._write_error else ""
+        if is_short:
+            problem = f"less than {self._min_free_mb} MB of disk space is free, even after cleanup"
+        if problem != self.problem:
+            self.problem = problem
+            self._report(problem)
 
     async def _free_space(self, wanted: int) -> None:
         for cleaner in self._cleaners:

@@ -13,13 +13,23 @@ from typing import Any
 
 import structlog
 
-from diegod.cellruntime.network import host_firewall, host_view, programs, ruleset, table, tunnels
+from diegod.cellruntime.network import (
+    host_firewall,
+    host_view,
+    probe_endpoint,
+    programs,
+    ruleset,
+    table,
+    tunnels,
+)
+from diegod.cellruntime.network.elements import Element
 from diegod.cellruntime.network.flow_review import FlowReview
 from diegod.cellruntime.network.forwarding_plan import ForwardingPlan, Topology
 from diegod.cellruntime.network.host_firewall import HostFirewall
 from diegod.cellruntime.network.liveness import Reach
 from diegod.cellruntime.network.local_containers import LocalContainer
 from diegod.cellruntime.network.membership import NetworkMembership
+from diegod.cellruntime.network.path_checks import PathChecks, PathTargets
 from diegod.cellruntime.network.paths import PeerPath, Tunnel, choose_path, is_same_machine
 from diegod.cellruntime.network.peer_reports import PeerReports
 from diegod.cellruntime.network.probes import PeerProbes
@@ -35,6 +45,7 @@ from diegod.models.network.reachability import Scope
 from diegod.models.network.services import NETWORK as SERVICE_RANGE
 from diegod.rpc.service_feed import ServiceFeed
 from diegod.rpc.traffic import Counts
+from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.record_pb2 import NetworkNode, PeerProblem
 
 #: One in this many checks also compares the host's routes and firewall.
@@ -89,6 +100,10 @@ class CellNetwork:
         self._checks = 0
         self._firewall_notice = ""  # of the last full check
         self.problem = ""  # with the host's firewall
+        self.router_ips: Callable[[], Sequence[str]] = tuple
+        self._path_checks = PathChecks(settings.short_id, membership.description.cell_id)
+        membership.unprobed_bridges = self._path_checks.unprobed_bridges
+        self._probed_bridges: Sequence[BridgeNetwork] = ()
 
     @property
     def is_active(self) -> bool:
@@ -106,6 +121,33 @@ class CellNetwork:
 
     def is_container(self, address: IPv4Address) -> bool:
         return self._plan.is_container(address)
+
+    def is_probe(self, address: str) -> bool:
+        return any(address in probe_endpoint.addresses(each.subnet) for each in self.bridges())
+
+    def alarms(self, dns_problem: str) -> Iterator[Alarm]:
+        """`dns_problem`: why a DNS server is not running, or ""."""
+        return self._path_checks.alarms(dns_problem)
+
+    def _path_targets(self) -> PathTargets | None:
+        if not self._has_written:
+            return None
+        present = {c for c, peer in self._feed.directory.peers.items() if not peer.missing}
+        problems = [each for each in self._problems() if each.peer_cell_id in present]
+        reachable = present - {each.peer_cell_id for each in problems}
+        reaches = self._probes.reaches()
+        paths = [self._paths[c] for c in reachable if reaches.get(c) is Reach.DIRECT]
+        return PathTargets(
+            self.bridges(), self._probed_bridges, self._interfaces(), paths, problems
+        )
+
+    def _admit_probes(self, containers: Sequence[LocalContainer]) -> None:
+        """A container of an earlier release may have one of the probes' addresses."""
+        taken = {each.address for each in containers}
+        wanted = [(each, probe_endpoint.addresses(each.subnet)) for each in self.bridges()]
+        free = [(bridge, ips) for bridge, ips in wanted if ips and taken.isdisjoint(ips)]
+        self._probed_bridges = [bridge for bridge, _ in free]
+        self._plan.elements.replace("probes", [Element(ruleset.PROBES, ips[0]) for _, ips in free])
 
     def bridges(self) -> tuple[BridgeNetwork, ...]:
         return tuple(each.bridge_network() for each in self.membership.backends.values())
@@ -128,6 +170,7 @@ class CellNetwork:
         yield self.membership.keep_joined(report)
         if self.is_active:
             yield self._probes.keep_probing()
+            yield self._path_checks.keep_checking(self._path_targets)
             yield self._reports.keep_reporting()
             yield self._flows.keep_reviewing(report)
 
@@ -165,6 +208,7 @@ class CellNetwork:
         topology = Topology(own_host, self._paths, reaches, self._feed.ips())
         self._plan.update(directory, topology, containers, resolvers)
         self._probes.used = self._plan.used_cells() if containers else ()
+        self._admit_probes(containers)
         is_new_table = await self._table.write(self._frame(dns), self._plan.elements)
         if not self._has_written:
             host_view.keep_half_closed_connections()
@@ -263,7 +307,7 @@ class CellNetwork:
         machines = sorted({ip for p in self._paths.values() for ip in (p.ip, p.ports_ip) if ip})
         bridges = [each.bridge for each in self.bridges()]
         try:
-            await self._firewall.apply(bridges, self._interfaces(), machines)
+            await self._firewall.apply(bridges, self._interfaces(), [*machines, *self.router_ips()])
         except BackendError as error:
             self.problem = str(error)
         else:

@@ -5,7 +5,7 @@ subnet keeps them running, and moves when it has been drained.
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
 from contextlib import asynccontextmanager, suppress
 from typing import Protocol
 
@@ -50,6 +50,7 @@ class NetworkMembership:
         self.description = description
         self.backends: Mapping[str, SupportsClusterNetwork] = {}
         self.host = HostView()
+        self.unprobed_bridges: Collection[str] = ()
         self.has_containers: Callable[[str], Awaitable[bool]] = _has_none
         self._bbs = bbs
         self._prefix_length = prefix_length(max_containers)
@@ -168,6 +169,7 @@ class NetworkMembership:
                     bridge=network.bridge,
                     subnet=network.subnet,
                     fixed=network.is_fixed,
+                    lacks_probe=network.bridge in self.unprobed_bridges,
                     prefix_length=self._prefix_length,
                 )
             )

@@ -24,6 +24,8 @@ SCOPES = "scopes"  # address -> the number of its scope
 RESOLVERS = "resolvers"  # address -> the address of its DNS server
 HAIRPINS = "hairpins"  # address . the same address
 INTERNAL = "internal"  # the addresses of those that must not connect to the outside
+PROBES = "probes"  # the addresses of the probe endpoints, which reach only PROBE_PORT
+PROBE_PORT = 9997
 # The machines of the cluster.
 SUBNETS = "subnets"
 HOSTS = "hosts"  # every address at which host ports listen
@@ -56,6 +58,7 @@ _SETS = {
     SCOPES: "map type ipv4_addr : mark",
     RESOLVERS: "map type ipv4_addr : ipv4_addr",
     HAIRPINS: "set type ipv4_addr . ipv4_addr",
+    PROBES: "set type ipv4_addr",
     INTERNAL: "set type ipv4_addr",
     SUBNETS: "set type ipv4_addr; flags interval",
     HOSTS: "set type ipv4_addr",
@@ -239,6 +242,7 @@ def _nat_chains(frame: RuleFrame) -> Iterator[tuple[str, list[str]]]:
             f"ip daddr {SERVICE_RANGE} goto to_service",
             f"ip daddr {{ {resolvers} }} {_TCP_OR_UDP} th dport 53 goto to_dns",
             "fib daddr type local goto to_host",
+            f"ip saddr @{PROBES} tcp dport {PROBE_PORT} return",
             f"ip daddr @{SUBNETS} goto to_container",
             f"ip saddr @{INTERNAL} goto refuse",
             f"ip daddr @{HOSTS} goto to_host",

@@ -155,6 +155,7 @@ class DnsServers:
     def _keep_running(self) -> None:
         for server in self._servers.values():
             server.close_outdated_connections()
+            server.kill_if_frozen()
         steps = [server.keep_running for server in self._servers.values()]
         is_due = self._handover_at_s is not None and self._clock.monotonic() >= self._handover_at_s
         if is_due and self._previous_config.exists():

@@ -16,6 +16,8 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
+import structlog
+
 from diegod.cellruntime.services.dns_names import DnsNames
 from diegod.contracts.backend import DNS_QUERIES_PER_S_MAX
 from diegod.world import Clock, SystemClock, background
@@ -40,6 +42,9 @@ _START_ATTEMPTS_MAX = 4
 _LOAD_TIMEOUT_S = 10.0
 _QUERY_TIMEOUT_S = 0.25
 _POLL_INTERVAL_S = 0.002
+FROZEN_AFTER_S = 6.0
+
+_log = structlog.get_logger(__name__)
 
 
 def find() -> str:
@@ -90,6 +95,8 @@ class Dnsmasq:
         self._clock: Clock = SystemClock()  # it times a real process
         self._loaded: tuple[DnsNames, str] | None = None
         self._outdated_since_s: dict[int, float] = {}  # by the pid of a child process
+        self._silent_ticks: int | None = None
+        self._silent_since_s = 0.0
         #: Where it listens. Empty: it has never been configured.
         self.addresses = re.findall(r"^listen-address=(.+)$", _read(self._config), re.MULTILINE)
 
@@ -127,6 +134,18 @@ class Dnsmasq:
         """Start the process with its last names, unless it is running."""
         if not self._pid():
             self._start()
+
+    def kill_if_frozen(self) -> None:
+        """Call this every few seconds. `keep_running` then starts a new process."""
+        pid = self._pid()
+        ticks = background.idle_cpu_ticks(pid) if pid and not self._query_checksum() else None
+        if ticks is None or ticks != self._silent_ticks:
+            self._silent_ticks, self._silent_since_s = ticks, self._clock.monotonic()
+        elif self._clock.monotonic() - self._silent_since_s >= FROZEN_AFTER_S:
+            _log.warning("dnsmasq.frozen", pid=pid)
+            self._silent_ticks = None
+            self._kill(pid)
+            self.stop()
 
     def close_outdated_connections(self) -> None:
         """A child process serves each TCP connection, with the names that it has inherited."""
@@ -210,14 +229,18 @@ class Dnsmasq:
 
     def _query_checksum(self) -> bytes:
         """Return the response, which ends with the address, or b"" if there is none."""
-        labels = b"".join(bytes([len(each)]) + each.encode() for each in _CHECKSUM_NAME.split("."))
-        query = struct.pack(">6H", 1, 0x100, 1, 0, 0, 0) + labels + struct.pack(">BHH", 0, 1, 1)
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as client, suppress(OSError):
             client.settimeout(_QUERY_TIMEOUT_S)
             client.connect((self.addresses[0], self._port))
-            client.send(query)
+            client.send(checksum_query())
             return client.recv(512)
         return b""
+
+
+def checksum_query() -> bytes:
+    """Return a query that every server of a cell answers itself."""
+    labels = b"".join(bytes([len(each)]) + each.encode() for each in _CHECKSUM_NAME.split("."))
+    return struct.pack(">6H", 1, 0x100, 1, 0, 0, 0) + labels + struct.pack(">BHH", 0, 1, 1)
 
 
 def exact_claims(names: DnsNames) -> str:

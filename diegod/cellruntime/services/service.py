@@ -7,7 +7,7 @@ installed, the cell runs without the part that needs it, and reports that.
 
 import asyncio
 import hashlib
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, suppress
 from ipaddress import IPv4Address
 from pathlib import Path
@@ -24,11 +24,13 @@ from diegod.contracts.adapters import as_service_routing, as_udp_forwarding
 from diegod.contracts.backend import BackendError, ContainerBackend
 from diegod.contracts.network import SupportsClusterNetwork
 from diegod.haproxy.proxy import PROGRAM, HaproxyError
+from diegod.models.cluster.probe_failures import ProbeFailures
 from diegod.models.definitions.features import SCOPED_NAMES, Definition
 from diegod.models.network.reachability import Scope
 from diegod.models.network.traffic import RequestCounts
 from diegod.rpc.service_feed import ServiceFeed
 from diegod.rpc.traffic import Counts
+from diegod.v1.cluster_pb2 import Alarm
 from diegod.world.background import BackgroundError
 
 #: Program -> the Debian package that has it.
@@ -69,6 +71,8 @@ class CellServices:
         self._has_new_hosts = False
         self._progress = asyncio.Event()  # set for a moment after each pass
         self._problem = ""
+        self._routing_problem = self._dns_problem = self._open_problem = ""
+        self._failures = ProbeFailures()
         #: The cell features that one of its backends lacks.
         self.missing_features: Sequence[str] = ()
 
@@ -93,6 +97,7 @@ class CellServices:
             await _problem_of(self._open_dns(redirecting)),
             await _problem_of(self._open_proxy(redirecting, has_processes=has_processes)),
         ]
+        self._open_problem = problems[0]
         outside = [name for name in backends if name not in self._network.membership.backends]
         self._network.membership.description.cannot_isolate = (
             f"its {outside[0]} backend is not in the cluster network" if outside else ""
@@ -108,12 +113,28 @@ class CellServices:
         """Whether the address belongs to a container in the cluster network."""
         return self._network.is_container(address)
 
+    def admit_routers(self, ips: Callable[[], Sequence[str]]) -> None:
+        """Let the routers with these addresses pass the host's firewall."""
+        self._network.router_ips = ips
+
+    def alarms(self) -> Iterator[Alarm]:
+        yield from self._network.alarms(self._dns_problem)
+        if self._open_problem:
+            what = f"it could not join the cluster network: {self._open_problem}"
+            restart = "systemctl restart diegod-cell"
+            yield Alarm(kind="network", what=what, fix="repair that first", command=restart)
+        if self._failures.is_confirmed("routing") and self._routing_problem:
+            what = f"service routing is out of date: {self._routing_problem}"
+            yield Alarm(kind="routing", what=what)
+
     async def _open_network(self, backends: Mapping[str, SupportsClusterNetwork]) -> None:
         await self._network.open(backends)
         if backends:
             await asyncio.to_thread(self._ledger.load, self._subnets())
         for backend in backends.values():
-            backend.avoid_addresses(self._ledger.is_held)
+            backend.avoid_addresses(
+                lambda ip: self._ledger.is_held(ip) or self._network.is_probe(ip)
+            )
 
     async def _open_dns(self, redirecting: Sequence[RedirectingBackend]) -> None:
         networks = [routing.service_network() for routing, _ in redirecting]
@@ -230,7 +251,7 @@ class CellServices:
             problem = await self._apply(containers)
             self._progress.set()
             self._progress.clear()
-            is_failed = bool(problem)
+            is_failed, self._routing_problem = bool(problem), problem or self._hindrance()
             problem = problem or self._network.problem or self._hindrance()
             if problem and problem != self._problem:
                 report(f"service routing is out of date: {problem}")
@@ -282,9 +303,11 @@ class CellServices:
         reported = ""
         while True:
             await asyncio.sleep(_CHECK_EVERY_S)
+            self._failures.note("routing", has_passed=not self._routing_problem)
             notices = [await _problem_of(self._proxy.keep_running())]
             if self._dns is not None and not self._network.is_pending:
-                notices.append(await _problem_of(self._dns.keep_running()))
+                self._dns_problem = await _problem_of(self._dns.keep_running())
+                notices.append(self._dns_problem)
             elif self._dns is None and self._network.is_active:
                 await self._retry_dns()
             try:
@@ -298,7 +321,8 @@ class CellServices:
 
     async def _retry_dns(self) -> None:
         """`open` has reported the problem. Running containers have no names until it is solved."""
-        if not await _problem_of(self._open_dns(())):
+        self._dns_problem = await _problem_of(self._open_dns(()))
+        if not self._dns_problem:
             self._feed.news.set()
 
     def _subnets(self) -> list[str]:

@@ -94,6 +94,9 @@ def alarms(
 def _of_control(reply: GetStatusReply) -> Iterator[Concern]:
     if not reply.bbs.leader_id:
         yield Concern("bbs", "no leader: nothing can be changed", "diegod bbs status")
+    for member in reply.bbs.members:
+        if reply.bbs.leader_id and not member.connected:
+            yield Concern("bbs", f"member {member.member_id} is not connected", "diegod status")
     if not reply.brain_id:
         text = "none is active: nothing is placed, moved or repaired"
         yield Concern("brain", text, "diegod status")

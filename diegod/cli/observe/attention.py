@@ -7,6 +7,7 @@
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
+from diegod.cli.record.cluster_health import HealthProblem
 from diegod.cli.record.ingress_findings import certificate_findings, router_findings
 from diegod.cli.record.peer_findings import NetworkFinding
 from diegod.cli.record.views import since
@@ -29,6 +30,16 @@ class Concern:
     @property
     def line(self) -> str:
         return f"{self.text} {self.command}" if self.command else self.text
+
+
+def verdict_concerns(problems: Sequence[HealthProblem]) -> Iterator[Concern]:
+    """Report the verdict, and the problems that no other function of this module reports."""
+    count = f"{len(problems)} problem{'' if len(problems) == 1 else 's'}"
+    yield Concern("health", f"NOT HEALTHY: {count}" if problems else "healthy")
+    own = [each for each in problems if each.source not in ("alarm", "network", "emitter")]
+    yield from (Concern("problem", each.line) for each in own[:SHOWN_MAX])
+    if len(own) > SHOWN_MAX:
+        yield Concern("problem", f"{len(own) - SHOWN_MAX} more.", "diegod status -o json")
 
 
 def missing_cells(cells: Sequence[Cell], now: float) -> Iterator[Concern]:

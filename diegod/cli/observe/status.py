@@ -16,11 +16,12 @@ from diegod.cli.observe.attention import (
     missing_cells,
     network_concerns,
     told,
+    verdict_concerns,
 )
 from diegod.cli.observe.explain_text import together
 from diegod.cli.record.backup_texts import backup_fields
-from diegod.cli.record.ingress_texts import certificate_text, read_ingress
-from diegod.cli.record.network_findings import isolation_advice, network_findings, read_network
+from diegod.cli.record.cluster_health import read_health
+from diegod.cli.record.ingress_texts import certificate_text
 from diegod.cli.record.peer_findings import NetworkFinding
 from diegod.cli.record.views import since
 from diegod.cli.terminal.asking import YesOption, is_agreed
@@ -32,7 +33,7 @@ from diegod.models.errors import DomainError
 from diegod.specs.json_form import json_form
 from diegod.v1.brain_pb2 import Crowding
 from diegod.v1.cell_pb2 import ControlCellRequest
-from diegod.v1.cluster_pb2 import GetNetworkReply, GetStatusReply, LrpShortfall
+from diegod.v1.cluster_pb2 import GetStatusReply, LrpShortfall
 from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.record_pb2 import Cell
 
@@ -53,6 +54,9 @@ async def status(
         ),
     ] = False,
     yes: YesOption = False,
+    check: Annotated[
+        bool, typer.Option("--check", help="Exit with status 1 if the cluster is not healthy.")
+    ] = False,
 ) -> None:
     """Show a summary of the cluster's health.
 
@@ -60,38 +64,44 @@ async def status(
     LRPs with too few instances, operations on hold, machines that cannot reach each other, and
     alarms. Start here to troubleshoot a cluster.
 
+    The cluster is healthy if its members, brain, cells, routers and network work. A failing
+    workload does not make it unhealthy.
+
     Examples:
         diegod status
         # Print JSON for scripts and monitoring
         diegod status -o json
+        # Fail a script if the cluster is not healthy
+        diegod status --check
     """
     now = session.clock.wall()
     async with session.client() as client:
         if accept_loss:
             await _accept_loss(session, client, yes)
-        reply = await client.status()
+        health = await read_health(client)
+        reply, ingress, findings = health.status, health.ingress, health.findings
         reply.bbs.alarms.extend(client.connection.endings())
         domains = await client.domains.list() if reply.stale_domains else []
-        cells = [each.cell for each in await client.cells.list()] if reply.cells else []
-        missing = [cell for cell in cells if cell.state == Cell.MISSING]
-        network, findings = await _network(session, client, cells)
-        ingress = await read_ingress(session, client) if reply.bbs.leader_id else GetIngressReply()
+        missing = [cell for cell in health.cells if cell.state == Cell.MISSING]
         is_read = session.output in (Output.TABLE, Output.WIDE)
         crowded = await _crowded(client) if is_read and reply.brain_id else []
     if not is_read:
-        of_network = {**json_form(network), "findings": [_form(each) for each in findings]}
+        of_network = {**json_form(health.network), "findings": [_form(each) for each in findings]}
         view: RecordView[GetStatusReply] = RecordView(
             columns=[],
             name=lambda reply: reply.bbs.cluster_id,
             form=lambda reply: {
                 **json_form(reply),
+                "healthy": health.is_healthy,
+                "problems": [asdict(each) for each in health.problems],
                 "network": of_network,
                 "ingress": json_form(ingress),
             },
         )
         print_row(session, view, reply)
     else:
-        concerns = [*missing_cells(missing, now), *held_back(reply, domains, now)]
+        concerns = [*verdict_concerns(health.problems)]
+        concerns += [*missing_cells(missing, now), *held_back(reply, domains, now)]
         concerns += [Concern("not spread", together(each)) for each in crowded[:SHOWN_MAX]]
         concerns += told(reply, now)
         concerns += network_concerns(findings)
@@ -103,6 +113,8 @@ async def status(
             print_rows(session, _SHORTFALLS, list(reply.short_lrps))
     if not reply.bbs.leader_id:
         raise CliError(f"{reply.bbs.member_id} has no leader", NO_ANSWER)
+    if check and not health.is_healthy:
+        raise CliError("the cluster is not healthy", FAILED)
 
 
 async def _accept_loss(session: Session, client: "Client", yes: bool) -> None:
@@ -125,20 +137,6 @@ async def _accept_loss(session: Session, client: "Client", yes: bool) -> None:
 async def _missing(client: "Client") -> list[Cell]:
     cells = [each.cell for each in await client.cells.list()]
     return [cell for cell in cells if cell.state == Cell.MISSING]
-
-
-async def _network(
-    session: Session, client: "Client", cells: Sequence[Cell]
-) -> tuple[GetNetworkReply, list[NetworkFinding]]:
-    """Only the leader has the cells' reports. The rest of the status is shown without them."""
-    if not cells:
-        return GetNetworkReply(), []
-    try:
-        network = await read_network(client)
-    except DomainError as error:
-        session.say(f"could not read the state of the network: {error.message}")
-        return GetNetworkReply(), []
-    return network, [*network_findings(network, cells), *isolation_advice(network)]
 
 
 def _form(finding: NetworkFinding) -> dict[str, object]:

@@ -26,7 +26,7 @@ _CERTIFICATE_PARTS = ("acme", "certificates")
 
 @dataclass(frozen=True)
 class HealthProblem:
-    source: str  # bbs, brain, cell, alarm, network or router
+    source: str  # bbs, brain, cell, alarm, network, router or emitter
     kind: str  # for scripts, such as cell_missing
     about: str
     what: str
@@ -54,7 +54,7 @@ class ClusterHealth:
         return [
             *_of_control_plane(self.status),
             *(HealthProblem("bbs", "unknown", "bbs", each) for each in self.read_errors),
-            *_of_cells(self.cells),
+            *_of_cells(self.cells, self.status),
             *_of_alarms(self.status),
             *_of_network(self.findings),
             *_of_routers(self.ingress),
@@ -88,8 +88,9 @@ def _of_control_plane(status: GetStatusReply) -> Iterator[HealthProblem]:
     if not bbs.leader_id:
         what, fix = "the BBS has no leader", "start a majority of its members"
         yield HealthProblem("bbs", "no_leader", "bbs", what, fix)
+    explained = {each.about for each in _of_alarms(status)}
     for member in bbs.members:
-        if not member.connected:
+        if not member.connected and f"bbs/{member.member_id}" not in explained:
             what = f"BBS member {member.member_id} is not connected to {bbs.member_id}"
             fix = f"start its machine and diegod-control, and allow TCP to {member.raft_address}"
             yield HealthProblem("bbs", "member_disconnected", member.member_id, what, fix)
@@ -98,9 +99,12 @@ def _of_control_plane(status: GetStatusReply) -> Iterator[HealthProblem]:
         yield HealthProblem("brain", "no_brain", "brain", "no brain is active", fix)
 
 
-def _of_cells(cells: Sequence[Cell]) -> Iterator[HealthProblem]:
+def _of_cells(cells: Sequence[Cell], status: GetStatusReply) -> Iterator[HealthProblem]:
+    explained = {each.about for each in status.bbs.known_alarms if each.kind in ("disk", "start")}
     for cell in cells:
         name = cell.cell_id
+        if f"cell/{name}" in explained:
+            continue
         if cell.state == Cell.MISSING and not cell.loss_accepted:
             fix = (
                 "start its machine, or read `journalctl -u diegod-cell` there. If it is "
@@ -114,7 +118,7 @@ def _of_cells(cells: Sequence[Cell]) -> Iterator[HealthProblem]:
 
 def _of_alarms(status: GetStatusReply) -> Iterator[HealthProblem]:
     for each in status.bbs.known_alarms:
-        if not each.is_warning and each.kind not in _WARNING_KINDS:
+        if not (each.is_warning or each.is_summary or each.kind in _WARNING_KINDS):
             about = each.about or "bbs"
             yield HealthProblem(
                 "alarm", each.kind, about, each.what, each.fix, each.command, each.node_id
@@ -139,4 +143,4 @@ def _of_routers(ingress: GetIngressReply) -> Iterator[HealthProblem]:
         for each in router.problems:
             if not each.hostname and each.part not in _CERTIFICATE_PARTS:
                 what = f"router {name}: {each.part}: {each.message}"
-                yield HealthProblem("router", "router_failing", name, what)
+                yield HealthProblem("emitter", "router_failing", name, what)

@@ -2413,9 +2413,12 @@ class StoredRouter(_message.Message):
     NODE_ID_FIELD_NUMBER: _builtins.int
     DOMAIN_FIELD_NUMBER: _builtins.int
     HTTP_PORTS_FIELD_NUMBER: _builtins.int
+    IP_FIELD_NUMBER: _builtins.int
     node_id: _builtins.str
     domain: _builtins.str
     """[router] domain: each service is also reached as NAME.DOMAIN"""
+    ip: _builtins.str
+    """Its address. Empty: it runs in a cell, or the address is unknown"""
     @_builtins.property
     def http_ports(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]: ...
     def __init__(
@@ -2424,10 +2427,11 @@ class StoredRouter(_message.Message):
         node_id: _builtins.str = ...,
         domain: _builtins.str = ...,
         http_ports: _abc.Iterable[_builtins.int] | None = ...,
+        ip: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["domain", b"domain", "http_ports", b"http_ports", "node_id", b"node_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["domain", b"domain", "http_ports", b"http_ports", "ip", b"ip", "node_id", b"node_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -2439,7 +2443,9 @@ class RegisterRouter(_message.Message):
 
     HOSTS_DOMAIN_FIELD_NUMBER: _builtins.int
     HTTP_PORTS_FIELD_NUMBER: _builtins.int
+    IP_FIELD_NUMBER: _builtins.int
     hosts_domain: _builtins.str
+    ip: _builtins.str
     @_builtins.property
     def http_ports(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]: ...
     def __init__(
@@ -2447,10 +2453,11 @@ class RegisterRouter(_message.Message):
         *,
         hosts_domain: _builtins.str = ...,
         http_ports: _abc.Iterable[_builtins.int] | None = ...,
+        ip: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["hosts_domain", b"hosts_domain", "http_ports", b"http_ports"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["hosts_domain", b"hosts_domain", "http_ports", b"http_ports", "ip", b"ip"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

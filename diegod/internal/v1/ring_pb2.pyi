@@ -26,6 +26,46 @@ else:
 DESCRIPTOR: _descriptor.FileDescriptor
 
 @_typing.final
+class PingCellRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    def __init__(
+        self,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___PingCellRequest: _TypeAlias = PingCellRequest  # noqa: Y015
+
+@_typing.final
+class PingCellReply(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    CELL_ID_FIELD_NUMBER: _builtins.int
+    MACHINE_ID_FIELD_NUMBER: _builtins.int
+    WALL_S_FIELD_NUMBER: _builtins.int
+    cell_id: _builtins.str
+    machine_id: _builtins.str
+    wall_s: _builtins.float
+    def __init__(
+        self,
+        *,
+        cell_id: _builtins.str = ...,
+        machine_id: _builtins.str = ...,
+        wall_s: _builtins.float = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "machine_id", b"machine_id", "wall_s", b"wall_s"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___PingCellReply: _TypeAlias = PingCellReply  # noqa: Y015
+
+@_typing.final
 class RegisterRouterReply(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -212,16 +252,22 @@ class ReportAlarmsRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     ALARMS_FIELD_NUMBER: _builtins.int
+    CLONE_NAME_FIELD_NUMBER: _builtins.int
+    clone_name: _builtins.str
+    """Set by a copy of another machine: its address, or else its host name"""
     @_builtins.property
-    def alarms(self) -> _containers.RepeatedCompositeFieldContainer[_cluster_pb2.Alarm]: ...
+    def alarms(self) -> _containers.RepeatedCompositeFieldContainer[_cluster_pb2.Alarm]:
+        """All current ones of the caller"""
+
     def __init__(
         self,
         *,
         alarms: _abc.Iterable[_cluster_pb2.Alarm] | None = ...,
+        clone_name: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["alarms", b"alarms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["alarms", b"alarms", "clone_name", b"clone_name"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -780,6 +826,7 @@ class RenewReply(_message.Message):
     TTL_MS_FIELD_NUMBER: _builtins.int
     SECRETS_REVISION_FIELD_NUMBER: _builtins.int
     HAS_USERS_FIELD_NUMBER: _builtins.int
+    ROUTER_IPS_FIELD_NUMBER: _builtins.int
     nonce: _builtins.int
     held: _builtins.bool
     """False: the lease has expired or has another holder. Register or acquire it again"""
@@ -788,6 +835,10 @@ class RenewReply(_message.Message):
     """For a cell: when a secret was last set; 0: never"""
     has_users: _builtins.bool
     """For a cell: access control is enabled, and the members know that"""
+    @_builtins.property
+    def router_ips(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """For a cell: the routers that its firewall must admit to host ports"""
+
     def __init__(
         self,
         *,
@@ -796,10 +847,11 @@ class RenewReply(_message.Message):
         ttl_ms: _builtins.int = ...,
         secrets_revision: _builtins.int = ...,
         has_users: _builtins.bool = ...,
+        router_ips: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["has_users", b"has_users", "held", b"held", "nonce", b"nonce", "secrets_revision", b"secrets_revision", "ttl_ms", b"ttl_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["has_users", b"has_users", "held", b"held", "nonce", b"nonce", "router_ips", b"router_ips", "secrets_revision", b"secrets_revision", "ttl_ms", b"ttl_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -68,6 +68,7 @@ def of_member(
                 "bbs_store_bytes", member.environment.used_bytes(), "size of the store's used pages"
             ),
             Figure("bbs_free_disk_bytes", member.free_disk_bytes, "free space on the store's disk"),
+            *_of_host_alarms(member),
             Figure("bbs_alarms", len(member.alarms), "alarms of this member in `diegod status`"),
             Figure(
                 "bbs_unapplied_entries",
@@ -144,6 +145,14 @@ def of_brain(status: "BrainStatus", source: IdentitySource, measure: Measure) ->
         ),
         measure,
     )
+
+
+def _of_host_alarms(member: "Member") -> Iterator[Figure]:
+    """Without alarms there is one series with empty labels, so that the metric always exists."""
+    counts = Counter((each.about, each.kind) for each in member.own_alarms if each.is_host_fault)
+    for (about, kind), count in sorted(counts.items()) or [(("", ""), 0)]:
+        labels = {"about": about, "kind": kind}
+        yield Figure("host_alarms", count, "alarms about cells and routers", labels)
 
 
 def of_cell(

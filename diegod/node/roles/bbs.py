@@ -21,8 +21,10 @@ from diegod.process.ports import unusable
 from diegod.process.renewal import keep_certificate
 from diegod.process.statuses import FATAL, NOT_CURABLE, REPLACED, WRONG_USAGE, StartError
 from diegod.raftbbs import failpoints
+from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.assembly import Outside, assemble
 from diegod.raftbbs.backup.automatic import sweep_copies
+from diegod.raftbbs.cell_checks import CellChecks
 from diegod.raftbbs.driver import ThreadDriver
 from diegod.raftbbs.loops import until_one_fails
 from diegod.raftbbs.raft.api import Fatal, Quarantined, Replaced
@@ -156,7 +158,8 @@ async def _serve(
         own = join_host_port(settings.node.advertise or settings.node.bind, settings.bbs.port)
         cluster = ClusterClient(dialer, [own, *settings.cluster.endpoints], clock, ids)
         renewing = keep_certificate(who.source, cluster, clock, ids)
-        await until_one_fails(*assembled.loops(), alarms, renewing)
+        cells = CellChecks(MemberHandle(member), dialer, clock).keep_checking()
+        await until_one_fails(*assembled.loops(), cells, alarms, renewing)
     finally:
         await asyncio.gather(api.stop(0.5), raft.stop(0.0))
         await dialer.close()

@@ -3,7 +3,6 @@
 import asyncio
 import os
 import platform
-import shutil
 import sys
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from dataclasses import asdict
@@ -13,12 +12,15 @@ from typing import Any, TypeVar
 import structlog
 
 from diegod.cellruntime.agent import Agent
+from diegod.cellruntime.bbs_link.ping import CellPingService
+from diegod.cellruntime.bbs_link.registration import ClonedCellError
 from diegod.cellruntime.builds.service import CellBuilds
 from diegod.cellruntime.container_access.service import ContainerService
 from diegod.cellruntime.container_access.usage import UsageService
 from diegod.cellruntime.containers.host_access import HostGuard
 from diegod.cellruntime.containers.host_paths import HostPaths
 from diegod.cellruntime.containers.socket_table import KernelSockets
+from diegod.cellruntime.disk.capacity import usable_disk_mb
 from diegod.cellruntime.disk.directories import FileDirectories
 from diegod.cellruntime.disk.disk_gc import DiskCleaner
 from diegod.cellruntime.images.image_copies import ImageCopies
@@ -29,6 +31,7 @@ from diegod.cellruntime.images.store import ImageStore
 from diegod.cellruntime.images.tools import free_bytes
 from diegod.cellruntime.layers.store import LayerStore
 from diegod.cellruntime.logs.service import LogService
+from diegod.cellruntime.network.host_view import machine_id
 from diegod.cellruntime.process_backend.processes import boot_id
 from diegod.cellruntime.records.store import FileRecords
 from diegod.cellruntime.services.service import CellServices
@@ -38,16 +41,19 @@ from diegod.config.schema import Settings
 from diegod.contracts.backend import BackendError, ContainerBackend, Owner
 from diegod.models.network.host_port import join_host_port
 from diegod.node.cell_parts.actions import make_actions, make_uploads
+from diegod.node.cell_parts.clone import keep_reporting_clone
 from diegod.node.cell_parts.images import logins_of, make_images
 from diegod.node.cell_parts.imported_images import KeptByBbs, open_kept_images
 from diegod.node.cell_parts.own_paths import own_paths
-from diegod.node.cell_parts.services import make_services
+from diegod.node.cell_parts.services import make_services, remove_services
 from diegod.node.cell_parts.volume_drivers import make_volume_drivers
 from diegod.node.cell_parts.volumes import VolumesOfBbs
 from diegod.node.metrics.cell_metrics import CellFigures
 from diegod.node.metrics.health import Ready, of_cell
 from diegod.node.plugins import load_all_plugins
+from diegod.node.roles import host_faults
 from diegod.node.roles.mesh import make_mesh
+from diegod.node.roles.mesh import remove as remove_mesh
 from diegod.node.roles.router import router_beside
 from diegod.process import folder, identity, notify
 from diegod.process.endpoints import known_endpoints
@@ -56,7 +62,7 @@ from diegod.process.host_shutdown import is_shutting_down
 from diegod.process.live_value import LiveValue
 from diegod.process.ports import listened_to, unusable
 from diegod.process.renewal import keep_in_touch, kept_in_touch
-from diegod.process.statuses import NOT_CURABLE, StartError
+from diegod.process.statuses import FAILED, HOST_FAULT, NOT_CURABLE, StartError
 from diegod.router.service import Router
 from diegod.rpc.client import ClusterClient
 from diegod.rpc.methods import served_by
@@ -80,6 +86,7 @@ _HOST_SHARE = 0.1
 _ALL_PORTS = range(1, 65_536)
 #: Through these every other directory can be reached.
 _KERNEL_DIRECTORIES = ("/proc", "/sys", "/dev")
+_CONTAINER_PROGRAMS = ("skopeo", "umoci", "dnsmasq", "ip")
 _OWNER_FILE = "owner-id"
 _STORE = "store"  # of a BBS member, as `raftbbs` calls it, which a cell does not load
 
@@ -98,11 +105,27 @@ def data_folder(settings: Settings) -> Path:
 async def run(live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready) -> None:
     settings = live.current
     who = identity.load(settings, Role.CELL, clock)
-    held = folder.hold(data_folder(settings))
+    connecting = host_faults.connect(settings, who, data_folder(settings), clock, ids)
+    try:
+        await _hold_and_serve(live, clock, ids, ready, who)
+    except ClonedCellError:
+        async with connecting as bbs:
+            await keep_reporting_clone(settings, bbs)
+    except StartError as error:
+        if error.status in (FAILED, HOST_FAULT) and not isinstance(error, folder.FolderInUse):
+            async with connecting as bbs:
+                await host_faults.report_failed_start(bbs, error.message, data_folder(settings))
+        raise
+
+
+async def _hold_and_serve(
+    live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready, who: identity.RoleIdentity
+) -> None:
+    held = folder.hold(data_folder(live.current))
     try:
         await _serve(live, clock, ids, ready, who)
-    except BackendError as error:
-        raise StartError(f"{error}. Run diegod doctor", NOT_CURABLE) from None
+    except (BackendError, OSError) as error:
+        raise StartError(f"{error}. Run diegod doctor", HOST_FAULT) from None
     finally:
         held.release()
 
@@ -117,7 +140,10 @@ async def _serve(
     settings = live.current
     data = data_folder(settings)
     owner = owner_of(settings, ids)
-    backends = make_backends(settings, owner)
+    try:
+        backends = make_backends(settings, owner)
+    except BackendError as error:  # their settings are invalid
+        raise StartError(f"{error}. Run diegod doctor", NOT_CURABLE) from None
     kept_bytes = settings.cell.kept_output_mb * _MIB
     directories = FileDirectories(data, _in_thread, total_bytes_max=kept_bytes)
     dialer = who.dialer()
@@ -185,6 +211,7 @@ async def _serve(
         ImageService(cell_id, images),
         ImportService(cell_id, kept, images.free_space, _in_thread, images.shared_blob),
         volume_copies,
+        CellPingService(described, clock),
     )
     server.add(served_by("cell"), {k: v for each in services for k, v in each.handlers().items()})
     try:
@@ -208,12 +235,17 @@ async def _serve(
             settings.cell.min_free_disk_mb,
             [each.free_space for each in (builds, images, layers, actions, directories)],
             agent.row.report_disk_problem,
+            lambda: asyncio.to_thread(host_faults.write_error, data),
         )
+        alarms.add_source(lambda: host_faults.disk_alarms(data, room.problem, room.is_short))
+        if sys.platform == "linux" and os.geteuid() == 0:  # others cannot configure the network
+            alarms.add_source(services_here.alarms)
+        alarms.add_source(_program_watch(settings).alarms)
         uploads = make_uploads(settings, data, agent, bbs)
         kept_on = (copies.keep, volume_copies.keep, uploads.keep, room.keep_watching, traffic.keep)
         keeping = asyncio.create_task(_keep_services(agent, (*kept_on, builds.keep_cleaning)))
-        reporting = asyncio.create_task(alarms.keep_reporting())
-        encrypting = asyncio.create_task(mesh.keep()) if mesh is not None else None
+        reporting = asyncio.create_task(_keep_services(agent, [alarms.keep_reporting]))
+        encrypting = asyncio.create_task(_keep_services(agent, [mesh.keep])) if mesh else None
         in_touch = keep_in_touch(who.source, client, clock, ids, data, caller_rules)
         try:
             async with (
@@ -227,10 +259,22 @@ async def _serve(
             announcing.cancel()
             keeping.cancel()
             reporting.cancel()
+    except ClonedCellError:
+        await agent.remove_all()
+        await asyncio.to_thread(remove_services, settings, owner)
+        if mesh is not None:  # it has the original's key
+            await asyncio.to_thread(remove_mesh, settings)
+        raise
     finally:
         await inside.close()
         await asyncio.gather(server.stop(0.5), bbs.close())
         await dialer.close()
+
+
+def _program_watch(settings: Settings) -> host_faults.ProgramWatch:
+    backends = (load_all_plugins().backends[name] for name in settings.cell.backends)
+    of_backends = [program for backend in backends for program in backend.programs]
+    return host_faults.ProgramWatch(_CONTAINER_PROGRAMS if of_backends else (), of_backends)
 
 
 async def run_until_cancelled(agent: Agent, is_last: Callable[[], Awaitable[bool]]) -> None:
@@ -316,7 +360,7 @@ def _described(settings: Settings) -> Cell:
         address=join_host_port(host, cell.port),
         capacity=Resources(
             memory_mb=cell.memory_mb or _of_host(host_memory_mb()),
-            disk_mb=cell.disk_mb or _of_host(shutil.disk_usage(data).free // _MIB),
+            disk_mb=cell.disk_mb or _of_host(usable_disk_mb(data)),
             containers=cell.max_containers,
             cpu_percent=cell.cpu_percent,
             pids=cell.max_pids,
@@ -334,6 +378,7 @@ def _described(settings: Settings) -> Cell:
             HostFolder(name=name, **asdict(folder)) for name, folder in cell.rootfs_paths.items()
         ],
         exec_domains=cell.exec_domains,
+        machine_id=machine_id(boot_id()),
     )
 
 

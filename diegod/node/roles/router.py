@@ -17,12 +17,13 @@ from diegod.contracts.routes import RouteEmitter
 from diegod.haproxy.proxy import PROGRAM
 from diegod.node.metrics.health import Ready, of_router
 from diegod.node.plugins import load_all_plugins
+from diegod.node.roles.host_faults import ProgramWatch, source_address
 from diegod.node.roles.mesh import feed_of, make_mesh
 from diegod.process import identity
 from diegod.process.endpoints import known_endpoints
 from diegod.process.live_value import LiveValue
 from diegod.process.renewal import keep_certificate, keep_in_touch, kept_in_touch
-from diegod.process.statuses import NOT_CURABLE, StartError
+from diegod.process.statuses import HOST_FAULT, NOT_CURABLE, StartError
 from diegod.router.access_log.serving import serve_access_log
 from diegod.router.acme import AcmeCertificates, SharedCertificates
 from diegod.router.dns_provider import DnsProvider
@@ -62,6 +63,9 @@ async def run(live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready) -
     mesh = make_mesh(settings, bbs)
     router = make_router(settings, feed_of(bbs, mesh), bbs, clock)
     (router_folder(settings) / _IN_CELL).unlink(missing_ok=True)
+    _add_alarms(alarms, router, settings)
+    ip = await asyncio.to_thread(source_address, settings)
+    router.registration.ip = "" if ":" in ip else ip
     traffic = TrafficReports(bbs, router.requests, from_outside=True)
 
     def health() -> Health:
@@ -90,6 +94,12 @@ async def run(live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready) -
         await router.close()
         await bbs.close()
         await dialer.close()
+
+
+def _add_alarms(alarms: NodeAlarms, router: Router, settings: Settings) -> None:
+    alarms.add_source(router.alarms)
+    if PROGRAM in (settings.router.emitters or _DEFAULT):
+        alarms.add_source(ProgramWatch([PROGRAM]).alarms)
 
 
 async def _keep_reporting(bbs: RingClient, router: Router, mesh: Mesh | None) -> None:
@@ -127,6 +137,7 @@ async def router_beside(
         keeping.append(keep_certificate(who.source, cluster, clock, ids))
     router = make_router(settings, feed_of(bbs, mesh), sharing, clock)
     (router_folder(settings) / _IN_CELL).touch()
+    _add_alarms(alarms, router, settings)
     keeping.append(TrafficReports(bbs, router.requests, from_outside=True).keep())
     keeping.append(keep_registered(bbs, router.registration))
     keeping.append(serve_access_log(bbs, router.access_log))
@@ -215,4 +226,5 @@ def _emitter(name: str, given: Mapping[str, object], state_dir: Path) -> RouteEm
         return record.factory(state_dir, given)
     except Exception as error:  # whatever a stranger's factory may raise
         said = " ".join(str(error).split()) or type(error).__name__
-        raise StartError(f"[router.emitters] {name}: {said}.", NOT_CURABLE) from None
+        status = HOST_FAULT if isinstance(error, OSError) else NOT_CURABLE
+        raise StartError(f"[router.emitters] {name}: {said}.", status) from None

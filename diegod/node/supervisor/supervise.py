@@ -16,7 +16,7 @@ import structlog
 
 from diegod.process import notify, parent
 from diegod.process.notify import ReadySocket
-from diegod.process.statuses import NOT_CURABLE, REPLACED, WRONG_USAGE
+from diegod.process.statuses import HOST_FAULT, NOT_CURABLE, REPLACED, WRONG_USAGE
 
 #: Names the socket in the environment of a child.
 HEALTH_SOCKET = "DIEGOD_HEALTH_SOCKET"
@@ -45,6 +45,7 @@ class RoleProcess:
     process: asyncio.subprocess.Process | None = None
     ready: asyncio.Event = field(default_factory=asyncio.Event)
     let_go: asyncio.Event = field(default_factory=asyncio.Event)
+    had_host_fault: asyncio.Event = field(default_factory=asyncio.Event)
     restarts: int = 0
     last_exit: int | None = None
 
@@ -69,7 +70,9 @@ class RoleProcess:
 
 
 class Supervisor:
-    def __init__(self, children: Sequence[RoleProcess]) -> None:
+    def __init__(self, children: Sequence[RoleProcess], final: Sequence[int] = FINAL) -> None:
+        """`final`: the exit statuses after which a child is not restarted."""
+        self._final = final
         self.children = {child.name: child for child in children}
         self.on_change: Callable[[], None] = lambda: None
         self._keepers: dict[str, asyncio.Task[None]] = {}
@@ -91,11 +94,12 @@ class Supervisor:
         ready.cancel()
 
     async def wait_settled(self) -> None:
-        """Until each child is ready or has ended for good."""
+        """Wait until each child is ready, has exited permanently, or needs a host repair."""
         for name, child in self.children.items():
-            ready = asyncio.create_task(child.ready.wait())
-            await asyncio.wait([ready, self._keepers[name]], return_when=asyncio.FIRST_COMPLETED)
-            ready.cancel()
+            waits = [asyncio.create_task(e.wait()) for e in (child.ready, child.had_host_fault)]
+            await asyncio.wait([*waits, self._keepers[name]], return_when=asyncio.FIRST_COMPLETED)
+            for each in waits:
+                each.cancel()
 
     async def _all_ready(self) -> None:
         for child in self.children.values():
@@ -161,8 +165,10 @@ class Supervisor:
             began = asyncio.get_running_loop().time()
             child.last_exit = await self._run(child)
             self.on_change()
-            if child.held or child.last_exit in FINAL:
+            if child.held or child.last_exit in self._final:
                 return
+            if child.last_exit == HOST_FAULT:
+                child.had_host_fault.set()
             if child.last_exit == REPLACED:
                 _log.info("child.restarted", name=child.name)
                 child.restarts += 1

@@ -70,6 +70,14 @@ groups:
           summary: "the BBS member on {{ $labels.instance }} has an alarm; run diegod status to see it"
           runbook: diegod alerts show DiegodBbsAlarm
 
+      - alert: DiegodHostFault
+        expr: max by (about, kind) (diegod_host_alarms) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.about }} has a fault of the kind {{ $labels.kind }}; run diegod status to see the fix"
+          runbook: diegod alerts show DiegodHostFault
+
       - alert: DiegodBbsDiskFull
         expr: diegod_bbs_free_disk_bytes < 2 * 1024 * 1024 * 1024
         for: 5m

@@ -174,7 +174,10 @@ class Network:
         await self._ports.change(self._rules())
 
     def avoid_addresses(self, is_held: Callable[[str], bool]) -> None:
+        """The cell may use a held address itself, so no spare namespace may answer for it."""
         self._is_held = is_held
+        for slot in [each for each in self._spare if is_held(self.address(each))]:
+            self._discard_spare(slot)
 
     def _stored_cluster(self) -> ClusterNetwork | None:
         with suppress(FileNotFoundError, ValueError, TypeError):

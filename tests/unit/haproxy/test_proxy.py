@@ -60,6 +60,20 @@ async def asked(port: int) -> str:
     return said.decode()
 
 
+async def test_a_frozen_process_is_replaced(folder, monkeypatch):
+    async with AsyncExitStack() as stack:
+        port, proxy = free_port(), Haproxy(folder)
+        backend = ProxyBackend({"one": await answer("one", stack)}, LINES)
+        await proxy.apply(ProxyState(frame(port), {"web": backend}))
+        [pid] = background.running(PROGRAM, folder / "haproxy.cfg")
+        os.kill(pid, signal.SIGSTOP)
+        monkeypatch.setattr("diegod.haproxy.proxy.SILENCE_S", 0.1)
+        async with asyncio.timeout(30):
+            while background.running(PROGRAM, folder / "haproxy.cfg") in ([pid], []):
+                await proxy.keep_running()
+            assert await asked(port) == "one"
+
+
 def test_nothing_is_lost_over_switches(folder: Path) -> None:
     async def run() -> None:
         async with AsyncExitStack() as stack:

@@ -8,6 +8,7 @@ from itertools import islice
 
 from diegod.internal.v1 import ring_pb2 as ring
 from diegod.models.limits import NAME_BYTES_MAX
+from diegod.models.network.host_port import host_of
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
@@ -22,9 +23,11 @@ TEXT_CHARACTERS_MAX = 1000
 
 class NodeAlarmService:
     def __init__(self, handle: MemberHandle, monotonic: Callable[[], float]) -> None:
+        self._handle = handle
         self._member = handle.member
         self._monotonic = monotonic
-        self._reports: dict[str, tuple[float, Sequence[Alarm]]] = {}  # with their expiry
+        #: By the caller, and whether it is a clone: the expiry and the alarms.
+        self._reports: dict[tuple[str, bool], tuple[float, Sequence[Alarm]]] = {}
         handle.member.alarm_sources.append(self.alarms)
 
     def handlers(self) -> Handlers:
@@ -36,16 +39,23 @@ class NodeAlarmService:
         """A node reports only in its own name: the ID comes from its certificate."""
         if not self._member.leadership.leads:
             raise self._member.not_leader()
+        clone = _printable(request.clone_name)[:NAME_BYTES_MAX]
         alarms = [_bounded(caller, each) for each in islice(request.alarms, ALARMS_PER_NODE_MAX)]
-        self._reports[str(caller)] = (self._monotonic() + REPORT_TTL_S, alarms)
+        for each in alarms:
+            each.node_id = clone or caller.id
+        self._reports[str(caller), bool(clone)] = (self._monotonic() + REPORT_TTL_S, alarms)
         return ring.ReportAlarmsReply()
 
     def alarms(self) -> list[Alarm]:
-        """If there are too many, warnings are omitted first."""
+        """A cell that knows of its own firewall has a better fix than those that it blocks."""
         now, leads = self._monotonic(), self._member.leadership.leads
         self._reports = {k: each for k, each in self._reports.items() if leads and each[0] > now}
         found = [alarm for key in sorted(self._reports) for alarm in self._reports[key][1]]
-        return sorted(found, key=lambda each: each.is_warning)[:ALARMS_MAX]
+        blocking = {each.node_id for each in found if each.kind == "forwarding"}
+        with self._handle.state() as state:
+            blocking |= {host_of(cell.address) for cell in map(state.cell, blocking) if cell}
+        found = [each for each in found if not each.peer or each.peer not in blocking]
+        return sorted(found, key=lambda each: each.is_warning or each.is_summary)[:ALARMS_MAX]
 
 
 def _bounded(caller: Principal, alarm: Alarm) -> Alarm:
@@ -56,7 +66,8 @@ def _bounded(caller: Principal, alarm: Alarm) -> Alarm:
         what=f"{caller.role} {caller.id}: {_printable(alarm.what)}",
         fix=_printable(alarm.fix),
         command=alarm.command if alarm.command == _printable(alarm.command) else "",
-        node_id=caller.id,
+        peer=alarm.peer[:NAME_BYTES_MAX],
+        is_summary=alarm.is_summary,
         is_warning=alarm.is_warning,
         is_host_fault=True,
     )

@@ -1,5 +1,6 @@
 """ClusterService: reports this member's version and status, and a summary of the cluster."""
 
+import asyncio
 from collections.abc import Callable, Sequence
 
 import diegod
@@ -9,6 +10,7 @@ from diegod.models.errors import DomainError
 from diegod.models.timestamps import stamp
 from diegod.raftbbs.api.cluster.overview import overview
 from diegod.raftbbs.api.member_handle import MemberHandle
+from diegod.raftbbs.core.clocks.clock_alarms import CLOCK_SKEW_S_MAX
 from diegod.raftbbs.member import Member
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
@@ -18,7 +20,7 @@ from diegod.v1 import cluster_pb2 as api
 
 _SERVICE = "diegod.v1.ClusterService"
 API_VERSION = "v1"
-_LEADER_S = 1.0
+_MEMBER_S = 1.5
 
 
 class ClusterService:
@@ -76,7 +78,7 @@ class ClusterService:
             watches=len(member.feed),
             clock_offset_s=member.clock_offset_s,
             cluster_format=counters.cluster_format,
-            alarms=map(alarm_text, alarms),
+            alarms=[alarm_text(each) for each in alarms if not each.is_summary],
             known_alarms=alarms,
             free_disk_bytes=member.free_disk_bytes,
             queued_writes=member.load.queued_writes,
@@ -105,25 +107,29 @@ class ClusterService:
             reply = await overview(state)
         reply.bbs.CopyFrom(await self.get_bbs_status(api.GetBbsStatusRequest(), caller))
         if not request.stale:
-            known, of_leader = set(reply.bbs.alarms), await self._of_leader()
-            reply.bbs.alarms.extend(each for each in of_leader.alarms if each not in known)
-            new = (each for each in of_leader.known_alarms if alarm_text(each) not in known)
-            reply.bbs.known_alarms.extend(new)
+            for other in await asyncio.gather(*map(self._status_of, self._other_addresses())):
+                _add_alarms(reply.bbs, other)
         return reply
 
-    async def _of_leader(self) -> api.GetBbsStatusReply:
-        """What the leader would say: every cell and brain speaks with it, so it knows more."""
+    def _other_addresses(self) -> list[str]:
+        """The leader has the alarms of cells and routers, and each member has its own."""
         member = self._handle.member
-        nothing = api.GetBbsStatusReply()  # then this member's own are told
-        if self._dialer is None or member.leadership.leads or not member.leader_address:
-            return nothing
-        row = method(f"{_SERVICE}/GetBbsStatus")
+        leader = "" if member.leadership.leads else member.leader_address
+        others = (e for e in member.members.members if e.member_id != member.identity.member_id)
+        connected = (each.address for each in others if self._connected(each.member_id))
+        return [each for each in dict.fromkeys([leader, *connected]) if each]
+
+    async def _status_of(self, address: str) -> api.GetBbsStatusReply:
+        """Without the leader's alarms, the cluster must not appear healthy."""
+        reply, row = api.GetBbsStatusReply(), method(f"{_SERVICE}/GetBbsStatus")
         try:
-            reply: api.GetBbsStatusReply = await self._dialer.call(
-                member.leader_address, row, api.GetBbsStatusRequest(), _LEADER_S
-            )
+            if self._dialer is not None:
+                reply = await self._dialer.call(address, row, api.GetBbsStatusRequest(), _MEMBER_S)
         except DomainError:
-            return nothing
+            if address == self._handle.member.leader_address:
+                what = f"the alarms of the leader are unknown: it did not respond at {address}"
+                reply.alarms.append(what)
+                reply.known_alarms.add(kind="unknown", what=what)
         return reply
 
     def _members(self) -> list[api.BbsMember]:
@@ -141,11 +147,20 @@ class ClusterService:
         return listed
 
 
+def _add_alarms(status: api.GetBbsStatusReply, other: api.GetBbsStatusReply) -> None:
+    texts = set(status.alarms)
+    status.alarms.extend(each for each in other.alarms if each not in texts)
+    status.known_alarms.extend(each for each in other.known_alarms if alarm_text(each) not in texts)
+
+
 def _alarms(member: Member) -> Sequence[api.Alarm]:
+    """If all clocks agree, an alarm about the cluster's time needs no action."""
+    offsets_s = member.clock_offsets_s.values()
+    agree = max(offsets_s, default=0) - min(offsets_s, default=0) <= CLOCK_SKEW_S_MAX
     return [
         *member.own_alarms,
         *(api.Alarm(kind="log", what=what) for what in member.leadership.alarms),
-        *(api.Alarm(kind="clock", what=what) for what in member.clock_alarms),
+        *(api.Alarm(kind="clock", what=what, is_warning=agree) for what in member.clock_alarms),
     ]
 
 

@@ -7,6 +7,7 @@ from diegod.internal.v1 import ring_pb2 as api
 from diegod.internal.v1.command_pb2 import Command, Outcome
 from diegod.models.definitions.image_reference import registry_host
 from diegod.models.errors import DomainError, Reason
+from diegod.raftbbs.api.internal.clones import CloneGuard
 from diegod.raftbbs.api.member_handle import MemberHandle, refuse_long_words
 from diegod.raftbbs.api.resources.secret_references import (
     LATEST,
@@ -17,6 +18,7 @@ from diegod.raftbbs.api.resources.secret_references import (
 from diegod.raftbbs.core.cluster.leases import Key
 from diegod.raftbbs.store.state import StateView
 from diegod.raftbbs.tick import SUBMISSION_BYTES_MAX
+from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal, Role
 from diegod.v1.definition_pb2 import LrpDefinition, SecretReference, TaskDefinition
@@ -26,7 +28,10 @@ _SERVICE = "diegod.internal.v1.RingService"
 
 
 class RingService:
-    def __init__(self, handle: MemberHandle, lease_ttl_s: float) -> None:
+    def __init__(
+        self, handle: MemberHandle, lease_ttl_s: float, dialer: Dialer | None = None
+    ) -> None:
+        self._clones = CloneGuard(handle, dialer)
         self._handle = handle
         self._lease_ttl_s = lease_ttl_s
 
@@ -75,6 +80,8 @@ class RingService:
         for command in commands:
             command.by = by
             refuse_long_words(command)
+            if command.HasField("register_cell") and caller.role is Role.CELL:
+                await self._clones.admit(caller.id, command.register_cell.cell.machine_id)
         over_quota = await self._over_quota(commands)
         commands = [each for number, each in enumerate(commands) if number not in over_quota]
         is_small = request.ByteSize() + 8 * len(commands) <= SUBMISSION_BYTES_MAX
@@ -112,6 +119,8 @@ class RingService:
             held = not self._is_anothers(key, caller) and await self._handle.member.renew(
                 key, request.sequence
             )
+            if held and request.cell_id:
+                self._clones.note_renewal(request.cell_id)
             yield api.RenewReply(
                 nonce=request.nonce,
                 held=held,
@@ -121,7 +130,11 @@ class RingService:
 
     def _for_cells(self) -> Mapping[str, Any]:
         with self._handle.state() as state:
-            return {"secrets_revision": state.secrets_revision(), "has_users": state.has_users()}
+            return {
+                "secrets_revision": state.secrets_revision(),
+                "has_users": state.has_users(),
+                "router_ips": [each.ip for each in state.routers() if each.ip],
+            }
 
     def _is_anothers(self, key: Key, caller: Principal) -> bool:
         """Whether a lock is held by another brain than the one that wants to renew it."""

@@ -1,5 +1,7 @@
 """RingService/RegisterRouter: a router reports the names and ports that it serves."""
 
+from ipaddress import IPv4Address
+
 from diegod.internal.v1 import command_pb2 as c
 from diegod.internal.v1 import ring_pb2 as api
 from diegod.models.errors import Problem
@@ -26,8 +28,16 @@ class RouterService:
             raise invalid([Problem("hosts_domain", "exceeds the maximum length of a host name")])
         if len(request.http_ports) > _HTTP_PORTS_MAX:
             raise invalid([Problem("http_ports", f"has more than {_HTTP_PORTS_MAX} entries")])
+        try:
+            if request.ip:
+                IPv4Address(request.ip)
+        except ValueError:
+            raise invalid([Problem("ip", "is not an IPv4 address")]) from None
         record = c.StoredRouter(
-            node_id=caller.id, domain=request.hosts_domain, http_ports=request.http_ports
+            node_id=caller.id,
+            domain=request.hosts_domain,
+            http_ports=request.http_ports,
+            ip=request.ip,
         )
         with self._handle.state() as state:
             is_known = record in state.routers()

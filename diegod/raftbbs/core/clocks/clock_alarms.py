@@ -6,7 +6,8 @@ from diegod.models.timestamps import NS_PER_S
 from diegod.raftbbs.core.clocks.member_clocks import AgreedTime, agreement
 
 #: Any computer that asks a time server is nearer than this.
-_ODD_NS = 5 * NS_PER_S
+CLOCK_SKEW_S_MAX = 5
+_ODD_NS = CLOCK_SKEW_S_MAX * NS_PER_S
 _SET_IT = "Enable time synchronization on that machine: timedatectl set-ntp true"
 _UNITS = ((86_400, "d"), (3600, "h"), (60, "min"), (1, "s"))
 

@@ -14,7 +14,10 @@ from diegod.raftbbs.core.view import CommandContext, View
 def register(view: View, command: c.RegisterRouter, context: CommandContext) -> Decision:
     """A router writes only its own record: the id comes from its certificate."""
     router = c.StoredRouter(
-        node_id=context.caller_id, domain=command.hosts_domain, http_ports=command.http_ports
+        node_id=context.caller_id,
+        domain=command.hosts_domain,
+        http_ports=command.http_ports,
+        ip=command.ip,
     )
     return RecordsKept((router,), context.revision)
 

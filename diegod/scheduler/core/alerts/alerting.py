@@ -9,6 +9,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from diegod.models.cluster.alarms import alarm_text
 from diegod.models.network.certificate_states import ALARMING
 from diegod.models.timestamps import NS_PER_S, seconds, stamp
 from diegod.scheduler.core.alerts.problems import LastWork, is_looping, last_work, why_failed
@@ -31,6 +32,7 @@ _OF_ALARM = {
     "disk": "DiegodBbsDiskFull",
 }
 _HTTPS_CERTIFICATE = "DiegodHttpsCertificateExpiring"
+_HOST_FAULT = "DiegodHostFault"
 _OTHER_ALARM = "DiegodBbsAlarm"
 #: The prefix of `Alarm.about` for a member's own certificates. Released members send this value.
 _OWN = "our own"
@@ -65,6 +67,7 @@ def signs(
             found[AlertKey("DiegodScheduleFailed", name)] = f"schedule {name} has failed: {why}"
     for member in members:
         found.update(_of_member(member))
+    found.update(_of_routers(ingress or GetIngressReply()))
     found.update(_of_https(ingress.certificates if ingress is not None else ()))
     return {sign: found[sign][:WHAT_MAX] for sign in sorted(found)[:ALERTS_MAX]}
 
@@ -101,9 +104,26 @@ def _of_member(member: MemberReport) -> Iterator[tuple[AlertKey, str]]:
         yield AlertKey("DiegodFollowerBehind", member.member_id), what
         return
     for alarm in member.alarms:
-        is_own = not alarm.about or alarm.about.startswith(_OWN)
-        about = member.member_id if is_own else alarm.about
-        yield AlertKey(_OF_ALARM.get(alarm.kind, _OTHER_ALARM), about), alarm.what
+        text = alarm_text(alarm)
+        if len(text) > WHAT_MAX and text != alarm.what:  # a truncated command is dangerous
+            text = f"{alarm.what}. `diegod status` shows the fix"
+        yield _key_of(alarm, member.member_id), text
+
+
+def _key_of(alarm: Alarm, member_id: str) -> AlertKey:
+    if alarm.is_host_fault and alarm.kind == "disk":
+        return AlertKey("DiegodCellDiskFull", alarm.node_id)
+    if alarm.is_host_fault:
+        return AlertKey(_HOST_FAULT, f"{alarm.about} {alarm.kind}")
+    is_own = not alarm.about or alarm.about.startswith(_OWN)
+    return AlertKey(_OF_ALARM.get(alarm.kind, _OTHER_ALARM), member_id if is_own else alarm.about)
+
+
+def _of_routers(ingress: GetIngressReply) -> Iterator[tuple[AlertKey, str]]:
+    for router in ingress.routers:
+        if not router.is_reporting and not ingress.is_partial:
+            what = f"router {router.node_id} is not reporting"
+            yield AlertKey(_HOST_FAULT, f"router/{router.node_id} router_silent"), what
 
 
 def _of_https(certificates: Sequence[IngressCertificate]) -> Iterator[tuple[AlertKey, str]]:

@@ -18,7 +18,10 @@ def found(
 
 
 def a_quiet_cluster() -> GetStatusReply:
-    return GetStatusReply(bbs=records.a_status(), brain_id="brain-1")
+    reply = GetStatusReply(bbs=records.a_status(), brain_id="brain-1")
+    for member in reply.bbs.members:
+        member.connected = True
+    return reply
 
 
 def test_a_quiet_cluster_has_none() -> None:
@@ -31,12 +34,13 @@ def test_the_serious_ones_come_first() -> None:
     missing = records.a_cell("cell-2", state=Cell.MISSING).cell
     told = found(overview, missing=(missing,))
     assert [(alarm.concern.about, alarm.is_serious) for alarm in told] == [
+        ("bbs", True),
         ("cell-2", True),
         ("mass loss", True),
         ("alarm", True),
         ("failing", False),
     ]
-    assert told[1].form()["command"] == "diegod status --accept-loss"
+    assert told[2].form()["command"] == "diegod status --accept-loss"
 
 
 def test_nobody_leads_and_nobody_places() -> None:

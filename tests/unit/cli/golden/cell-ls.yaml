@@ -75,6 +75,7 @@ cell:
   exec_domains: []
   blocked_by_isolation: false
   allowed_capabilities: []
+  machine_id: ""
 used:
   memory_mb: 512
   disk_mb: 1024
@@ -160,6 +161,7 @@ cell:
   exec_domains: []
   blocked_by_isolation: false
   allowed_capabilities: []
+  machine_id: ""
 used:
   memory_mb: 512
   disk_mb: 1024

@@ -75,6 +75,7 @@ cell:
   exec_domains: []
   blocked_by_isolation: false
   allowed_capabilities: []
+  machine_id: ""
 used:
   memory_mb: 512
   disk_mb: 1024
@@ -96,6 +97,7 @@ network_node:
     prefix_length: 0
     allotted: "10.48.1.0/24"
     conflict: ""
+    lacks_probe: false
   host_addresses: []
   host_networks: []
   first_host_port: 0

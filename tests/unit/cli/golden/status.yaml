@@ -80,6 +80,22 @@ standstills: []
 collisions: []
 maintenance: []
 loopback_lrps: []
+healthy: false
+problems:
+- source: bbs
+  kind: member_disconnected
+  about: bbs-2
+  what: "BBS member bbs-2 is not connected to bbs-1"
+  fix: "start its machine and diegod-control, and allow TCP to bbs-2:8892"
+  command: ""
+  node_id: ""
+- source: network
+  kind: vxlan_blocked
+  about: "cell-2,cell-1"
+  what: "cell-2 and cell-1 cannot reach each other's containers: a firewall probably blocks UDP port 8473 for VXLAN. Declared ports still work, through host ports"
+  fix: "on cell-2: `ufw allow from 10.0.0.1 to any port 8473 proto udp`, and on cell-1: `ufw allow from 10.0.0.2 to any port 8473 proto udp`"
+  command: ""
+  node_id: ""
 network:
   nodes:
   - cell_id: cell-1
@@ -94,6 +110,7 @@ network:
       prefix_length: 0
       allotted: "10.48.1.0/24"
       conflict: ""
+      lacks_probe: false
     host_addresses: []
     host_networks: []
     first_host_port: 0
@@ -117,6 +134,7 @@ network:
       prefix_length: 0
       allotted: "10.48.2.0/24"
       conflict: ""
+      lacks_probe: false
     host_addresses: []
     host_networks: []
     first_host_port: 0

@@ -54,6 +54,7 @@ CASES = {
         },
         20,
     ),
+    "DiegodHostFault": Case({"diegod_host_alarms": "1x9"}, {"diegod_host_alarms": "0x9"}, 2),
     "DiegodBbsAlarm": Case({"diegod_bbs_alarms": "1x9"}, {"diegod_bbs_alarms": "0x9"}, 6),
     "DiegodBbsDiskFull": Case(
         {"diegod_bbs_free_disk_bytes": "1e9x9"}, {"diegod_bbs_free_disk_bytes": "9e9x9"}, 6

@@ -143,7 +143,8 @@ async def test_a_follower_tells_what_the_leader_knows_too(tmp_path: Path) -> Non
     said = api.GetBbsStatusReply(alarms=["the certificate of cell/c1 ends in 5 days", "known"])
     async with running(tmp_path / "m1") as bbs:
         bbs.member.noted_alarms["test"] = "known"
-        for answer, alarms in ((said, said.alarms[::-1]), (unavailable(), ["known"])):
+        silent = f"the alarms of the leader are unknown: it did not respond at {ADDRESS}"
+        for answer, alarms in ((said, said.alarms[::-1]), (unavailable(), ["known", silent])):
             dialer = ScriptedDialer(lambda address, request, answer=answer: answer)  # type: ignore[misc]
             service = ClusterService(_following(bbs.handle), lambda peer: False, dialer)
             status = await service.get_status(api.GetStatusRequest(), ANN)
