@@ -7,7 +7,7 @@ from typing import Protocol, runtime_checkable
 import structlog
 
 from diegod.internal.v1.command_pb2 import RegisterRouter
-from diegod.models.errors import DomainError
+from diegod.models.errors import DomainError, Reason
 
 #: Repeated, because a restore of the store may lose the record.
 _EVERY_S = 60.0
@@ -33,6 +33,17 @@ class RouterRegistry(Protocol):
 def registration_of(domain: str, emitters: Iterable[object]) -> RegisterRouter:
     ports = {p for each in emitters if isinstance(each, HasHttpPorts) for p in each.http_ports}
     return RegisterRouter(hosts_domain=domain.lower(), http_ports=sorted(ports))
+
+
+async def withdraw(bbs: RouterRegistry) -> None:
+    """Remove this machine's record, if any. Otherwise `status` would report a silent router."""
+    while True:
+        try:
+            return await bbs.register_router(RegisterRouter(withdraw=True))
+        except DomainError as error:
+            if error.reason is Reason.UNIMPLEMENTED:
+                return None
+        await asyncio.sleep(_AGAIN_S)
 
 
 async def keep_registered(bbs: RouterRegistry, registration: RegisterRouter) -> None:

@@ -83,7 +83,8 @@ NAMED = [
     HostFault("read-only disk", "mount --bind -o ro /var/lib/diegod /var/lib/diegod",
               "umount --lazy /var/lib/diegod", "disk", "Read-only", runs_fix=True),
     HostFault("full disk", _FILL, _FREE, "disk", "delete files on /var/lib/diegod"),
-    HostFault("restart with a full disk", f"{_FILL}; {_RESTART}", _FREE, "start", "free disk space"),
+    HostFault("restart with a full disk", f"{_FILL}; {_RESTART}", _FREE, "start",
+              "free disk space"),
     HostFault("wrong clock",
               f"mkdir -p {_DROP_IN}; printf '[Service]\\nEnvironment=LD_PRELOAD=%s FAKETIME=+10m "
               "FAKETIME_DONT_FAKE_MONOTONIC=1\\n' /usr/lib/*/faketime/libfaketimeMT.so.1 "
@@ -134,7 +135,8 @@ def test_named(web, timed, fault):
     try:
         problem = timed("named", named)
         shown = web.run("m1", "diegod status")
-        print(shown[shown.index("NOT HEALTHY") :])
+        print(*[e for e in shown.splitlines() if "fix" in e or "alarm" in e], sep="\n")
+        assert "NOT HEALTHY" in shown
         assert problem["fix"] in shown
         assert problem["command"] in shown
         assert not (fault.breaks_traffic and web.works())

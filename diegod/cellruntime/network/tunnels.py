@@ -109,7 +109,7 @@ def remove_outdated(names: TunnelNames) -> None:
 
 def _ensure_interface(names: TunnelNames, end: TunnelEnd, mtu: int) -> None:
     link, name, mac = _link(names.vxlan), names.vxlan, _mac(end.ip)
-    if link is not None and link["address"] != mac:  # the machine has a new address
+    if link is not None and _has_other_address(link, end):
         remove(names)
         link = None
     if link is None:
@@ -120,6 +120,12 @@ def _ensure_interface(names: TunnelNames, end: TunnelEnd, mtu: int) -> None:
             Path(f"/proc/sys/net/ipv6/conf/{name}/disable_ipv6").write_text("1")
     if link is None or link["mtu"] != mtu or "UP" not in link["flags"]:
         _batch("ip", [f"link set {name} mtu {mtu} up"])
+
+
+def _has_other_address(link: dict[str, Any], end: TunnelEnd) -> bool:
+    """Whether the machine has a new address, or lacked its own when the interface was created."""
+    has_source = {"local", "local6"} & link["linkinfo"]["info_data"].keys()
+    return link["address"] != _mac(end.ip) or (end.is_local and not has_source)
 
 
 def _sync_neighbours(device: str, peers: Sequence[PeerPath]) -> None:
@@ -167,7 +173,7 @@ def _version(ip: str) -> int:
 
 
 def _link(name: str) -> dict[str, Any] | None:
-    return _query("ip", "link", "show", "dev", name)[0] if has_interface(name) else None
+    return _query("ip", "-d", "link", "show", "dev", name)[0] if has_interface(name) else None
 
 
 def _query(program: str, *arguments: str) -> list[dict[str, Any]]:

@@ -136,7 +136,10 @@ def _of_routers(ingress: GetIngressReply) -> Iterator[HealthProblem]:
     for router in ingress.routers:
         name = router.node_id
         if not router.is_reporting:
-            fix = "start its machine, or read `journalctl -u diegod-router` there"
+            fix = (
+                "start its machine, or read `journalctl -u 'diegod-*'` there. If it is "
+                f"permanently lost: diegod machine rm {name}"
+            )
             what = f"router {name} is not reporting"
             yield HealthProblem("router", "router_silent", name, what, fix)
             continue

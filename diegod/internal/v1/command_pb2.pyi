@@ -2444,8 +2444,11 @@ class RegisterRouter(_message.Message):
     HOSTS_DOMAIN_FIELD_NUMBER: _builtins.int
     HTTP_PORTS_FIELD_NUMBER: _builtins.int
     IP_FIELD_NUMBER: _builtins.int
+    WITHDRAW_FIELD_NUMBER: _builtins.int
     hosts_domain: _builtins.str
     ip: _builtins.str
+    withdraw: _builtins.bool
+    """The machine no longer runs a router"""
     @_builtins.property
     def http_ports(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]: ...
     def __init__(
@@ -2454,10 +2457,11 @@ class RegisterRouter(_message.Message):
         hosts_domain: _builtins.str = ...,
         http_ports: _abc.Iterable[_builtins.int] | None = ...,
         ip: _builtins.str = ...,
+        withdraw: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["hosts_domain", b"hosts_domain", "http_ports", b"http_ports", "ip", b"ip"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["hosts_domain", b"hosts_domain", "http_ports", b"http_ports", "ip", b"ip", "withdraw", b"withdraw"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

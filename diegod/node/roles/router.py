@@ -30,7 +30,7 @@ from diegod.router.dns_provider import DnsProvider
 from diegod.router.https.plan import AcmePolicy
 from diegod.router.https.served import ServedCertificates
 from diegod.router.lego import Lego
-from diegod.router.registration import keep_registered
+from diegod.router.registration import keep_registered, withdraw
 from diegod.router.reporting import keep_reporting
 from diegod.router.service import Router
 from diegod.rpc.client import ClusterClient
@@ -126,7 +126,13 @@ async def router_beside(
     that shares certificates needs one for that role as well. Raises StartError."""
     if not settings.cell.router:
         await asyncio.to_thread(_remove_former_router, settings)
-        yield None
+        has_none = settings.roles and "router" not in settings.roles
+        withdrawing = asyncio.create_task(withdraw(bbs)) if has_none else None
+        try:
+            yield None
+        finally:
+            if withdrawing is not None:
+                withdrawing.cancel()
         return
     dialer, sharing, keeping = None, bbs, []
     if settings.router.acme.email:

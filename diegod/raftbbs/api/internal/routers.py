@@ -40,8 +40,8 @@ class RouterService:
             ip=request.ip,
         )
         with self._handle.state() as state:
-            is_known = record in state.routers()
-        if not is_known:
+            stored = [each for each in state.routers() if each.node_id == caller.id]
+        if stored != ([] if request.withdraw else [record]):
             command = c.Command(register_router=request, by=str(caller), cause="router started")
             [outcome] = await self._handle.member.submit([command])
             raise_refusal(outcome)

@@ -1,7 +1,7 @@
 """The record of each router: the host names and ports that it serves without any route.
 
 `resources.owners` needs them to protect automatic host names. A router's record is removed with its
-machine.
+machine, or when its cell starts without a router.
 """
 
 from diegod.internal.v1 import command_pb2 as c
@@ -13,6 +13,9 @@ from diegod.raftbbs.core.view import CommandContext, View
 
 def register(view: View, command: c.RegisterRouter, context: CommandContext) -> Decision:
     """A router writes only its own record: the id comes from its certificate."""
+    if command.withdraw:
+        own = tuple(each for each in view.routers() if each.node_id == context.caller_id)
+        return RecordsKept((), context.revision, forgotten=own)
     router = c.StoredRouter(
         node_id=context.caller_id,
         domain=command.hosts_domain,

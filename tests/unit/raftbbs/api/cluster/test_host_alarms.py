@@ -6,13 +6,14 @@ from types import SimpleNamespace
 import pytest
 
 from diegod.cli.record.cluster_health import ClusterHealth
-from diegod.internal.v1.command_pb2 import RegisterCell
+from diegod.internal.v1.command_pb2 import RegisterCell, RegisterRouter
 from diegod.internal.v1.ring_pb2 import PingCellReply, ReportAlarmsRequest
 from diegod.models.cluster.probe_failures import FAILURES_TO_CONFIRM
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.api.cluster.node_alarms import REPORT_TTL_S, NodeAlarmService
 from diegod.raftbbs.api.cluster.service import ClusterService
 from diegod.raftbbs.api.internal.clones import CloneGuard
+from diegod.raftbbs.api.internal.routers import RouterService
 from diegod.raftbbs.cell_checks import CellChecks
 from diegod.scheduler.core.alerts.alerting import MemberReport, signs
 from diegod.scheduler.core.snapshot import ClusterSnapshot
@@ -96,3 +97,12 @@ async def test_an_unreachable_cell_wins_against_its_clone_by_renewing_its_lease(
         reasons.append(rejected.value.reason)
         guard.note_renewal("c1")
     assert reasons == [*[Reason.RESOURCE_CONFLICT] * 4, Reason.RESOURCE_EXISTS]
+
+
+async def test_a_cell_withdraws_only_its_own_router(bbs):
+    service = RouterService(bbs.handle)
+    for caller in (C1, C2):
+        await service.register(RegisterRouter(), caller)
+    await service.register(RegisterRouter(withdraw=True), C1)
+    with bbs.handle.state() as state:
+        assert [each.node_id for each in state.routers()] == ["c2"]
