@@ -79,6 +79,8 @@ _LONG_TESTS_S = {
     "tests/cluster/test_two_teams.py": 60,
     "tests/cluster/test_upgrade_from_format_3.py": 100,
     "tests/cluster/test_volume_backups.py": 110,
+    "tests/backups/test_capture.py": 12,
+    "tests/sim/test_refills.py": 15,
     "tests/cluster/test_volume_drivers.py": 50,
     "tests/fuzz/test_ignore_rules.py": 10,
     "tests/cluster/test_volumes.py": 50,

@@ -1,6 +1,6 @@
 """Volumes: persistent data that outlives containers."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from diegod.client.interfaces import Cluster
@@ -119,6 +119,12 @@ class Volumes:
         )
         reply: volume_pb2.RecoverVolumeReply = await self._call("Recover", request)
         return reply.volume
+
+    async def backups(self, name: str, *, index: int = 0) -> Sequence[volume_pb2.VolumeBackup]:
+        """Return the off-site backups of one directory, oldest first."""
+        request = volume_pb2.ListVolumeBackupsRequest(name=name, index=index)
+        replies = self._cluster.stream(f"{_SERVICE}/ListBackups", request)
+        return [backup async for reply in replies for backup in reply.backups]
 
     give_up_folder = abandon_directory  # the former name
 

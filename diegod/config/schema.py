@@ -289,6 +289,12 @@ class VolumesSettings:
         "volume drivers to enable in addition to the cell's local volumes, as NAME = { settings "
         "}; `diegod plugin ls` lists the available ones",
     )
+    backup_pause_max_s: float = setting(
+        5.0,
+        rules.seconds(0, 120),
+        "how long an off-site backup may pause the containers that write to a volume, in seconds; "
+        "0: never pause them, so backups of busy volumes are not crash-consistent",
+    )
 
 
 @dataclass(frozen=True, kw_only=True)

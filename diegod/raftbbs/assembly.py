@@ -49,6 +49,7 @@ from diegod.raftbbs.api.resources.imported_images import ImportedImageService
 from diegod.raftbbs.api.resources.registries import RegistryService
 from diegod.raftbbs.api.resources.secrets import SecretService
 from diegod.raftbbs.api.resources.unused_images import keep_collecting_images
+from diegod.raftbbs.api.resources.volume_repositories import VolumeRepositoryService
 from diegod.raftbbs.api.resources.volumes import VolumeService
 from diegod.raftbbs.api.service_feed.watch import ServiceWatch
 from diegod.raftbbs.api.workloads.apps import AppService
@@ -252,7 +253,8 @@ def handlers(
         **TaskScheduleService(handle, images).handlers(),
         **DomainService(handle).handlers(),
         **IsolationDefaultService(handle).handlers(),
-        **VolumeService(handle, dialer).handlers(),
+        **VolumeService(handle, dialer, wall).handlers(),
+        **VolumeRepositoryService(handle, dialer, wall).handlers(),
         **LrpService(handle, images).handlers(),
         **CellService(handle).handlers(),
         **EventService(handle).handlers(),

@@ -15,6 +15,7 @@ from diegod.internal.v1 import (
     command_pb2,
     raft_pb2,
     ring_pb2,
+    volume_backup_pb2,
     volume_copy_pb2,
 )
 from diegod.v1 import (
@@ -260,6 +261,26 @@ _ROWS: Iterable[Method] = (
     _write(
         f"{_VOLUME}/Recover", volume_pb2.RecoverVolumeRequest, volume_pb2.RecoverVolumeReply,
         UserAccess.DOMAIN_OPERATOR,
+    ),
+    Method(
+        f"{_VOLUME}/ListBackups", volume_pb2.ListVolumeBackupsRequest,
+        volume_pb2.ListVolumeBackupsReply, CLIENTS, 120.0, repeatable=True,
+        permission=UserAccess.DOMAIN_OPERATOR, reply_stream=True,
+    ),
+    Method(
+        "diegod.internal.v1.VolumeRepositoryService/Open",
+        volume_backup_pb2.OpenVolumeRepositoryRequest, volume_backup_pb2.OpenVolumeRepositoryReply,
+        frozenset({"cell"}), 30.0, repeatable=True, leader_only=True,
+    ),
+    Method(
+        "diegod.internal.v1.VolumeBackupService/Run", volume_backup_pb2.RunVolumeBackupsRequest,
+        volume_backup_pb2.VolumeBackupResult, MEMBERS, None, repeatable=True, reply_stream=True,
+        served_by="cell", is_transfer=True,
+    ),
+    Method(
+        "diegod.internal.v1.VolumeBackupService/List",
+        volume_backup_pb2.ListCellVolumeBackupsRequest, volume_pb2.ListVolumeBackupsReply, MEMBERS,
+        100.0, repeatable=True, served_by="cell",
     ),
     _write(
         f"{_VOLUME}/GiveUpFolder", volume_pb2.GiveUpVolumeFolderRequest,

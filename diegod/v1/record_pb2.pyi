@@ -480,6 +480,8 @@ class VolumeBackupState(_message.Message):
     PAUSE_MS_FIELD_NUMBER: _builtins.int
     ATTEMPTED_AT_FIELD_NUMBER: _builtins.int
     PROBLEM_FIELD_NUMBER: _builtins.int
+    DESTINATION_ID_FIELD_NUMBER: _builtins.int
+    CLUSTER_ID_FIELD_NUMBER: _builtins.int
     snapshot_id: _builtins.str
     inconsistency: _builtins.str
     """Why its files may be from different moments. Empty: it is crash-consistent"""
@@ -487,6 +489,10 @@ class VolumeBackupState(_message.Message):
     """How long it paused the containers that write to the directory"""
     problem: _builtins.str
     """Why that attempt failed. Empty: it succeeded"""
+    destination_id: _builtins.str
+    """Identifies the address at which the newest backup is stored"""
+    cluster_id: _builtins.str
+    """The cluster that took it, which differs after a rebuild"""
     @_builtins.property
     def taken_at(self) -> _timestamp_pb2.Timestamp:
         """The start of the newest backup. Unset: there is none"""
@@ -504,10 +510,12 @@ class VolumeBackupState(_message.Message):
         pause_ms: _builtins.int = ...,
         attempted_at: _timestamp_pb2.Timestamp | None = ...,
         problem: _builtins.str = ...,
+        destination_id: _builtins.str = ...,
+        cluster_id: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["attempted_at", b"attempted_at", "taken_at", b"taken_at"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempted_at", b"attempted_at", "inconsistency", b"inconsistency", "pause_ms", b"pause_ms", "problem", b"problem", "snapshot_id", b"snapshot_id", "taken_at", b"taken_at"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempted_at", b"attempted_at", "cluster_id", b"cluster_id", "destination_id", b"destination_id", "inconsistency", b"inconsistency", "pause_ms", b"pause_ms", "problem", b"problem", "snapshot_id", b"snapshot_id", "taken_at", b"taken_at"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -24,9 +24,10 @@ _sym_db = _symbol_database.Default()
 
 from diegod.v1 import options_pb2 as diegod_dot_v1_dot_options__pb2
 from diegod.v1 import record_pb2 as diegod_dot_v1_dot_record__pb2
+from google.protobuf import timestamp_pb2 as google_dot_protobuf_dot_timestamp__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16\x64iegod/v1/volume.proto\x12\tdiegod.v1\x1a\x17\x64iegod/v1/options.proto\x1a\x16\x64iegod/v1/record.proto\"\xce\x02\n\x13\x43reateVolumeRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0e\n\x06\x64omain\x18\x03 \x01(\t\x12\x0f\n\x07size_mb\x18\x04 \x01(\r\x12\x0f\n\x07\x63\x65ll_id\x18\x05 \x01(\t\x12\r\n\x05\x63\x61use\x18\x06 \x01(\t\x12\x0e\n\x06\x64river\x18\x07 \x01(\t\x12O\n\x0e\x64river_options\x18\x08 \x03(\x0b\x32\x31.diegod.v1.CreateVolumeRequest.DriverOptionsEntryB\x04\x88\xe7\x18\x01\x12(\n\x06origin\x18\t \x01(\x0e\x32\x18.diegod.v1.Volume.Origin\x12\x13\n\x0bplaced_with\x18\n \x01(\t\x1a\x34\n\x12\x44riverOptionsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"6\n\x11\x43reateVolumeReply\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\"7\n\x12ListVolumesRequest\x12\r\n\x05stale\x18\x01 \x01(\x08\x12\x12\n\nwith_moves\x18\x02 \x01(\x08\"N\n\x10ListVolumesReply\x12(\n\x07volumes\x18\x01 \x03(\x0b\x32\x17.diegod.v1.VolumeStatus\x12\x10\n\x08revision\x18\x02 \x01(\x04\"[\n\x13RemoveVolumeRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x13\n\x0b\x61\x63\x63\x65pt_loss\x18\x03 \x01(\x08\x12\r\n\x05\x63\x61use\x18\x04 \x01(\t\"%\n\x11RemoveVolumeReply\x12\x10\n\x08revision\x18\x01 \x01(\x04\"d\n\x11MoveVolumeRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05index\x18\x03 \x01(\r\x12\x0f\n\x07\x63\x65ll_id\x18\x04 \x01(\t\x12\r\n\x05\x63\x61use\x18\x05 \x01(\t\"4\n\x0fMoveVolumeReply\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\"[\n\x19GiveUpVolumeFolderRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05index\x18\x03 \x01(\r\x12\r\n\x05\x63\x61use\x18\x04 \x01(\t\"<\n\x17GiveUpVolumeFolderReply\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\"\x7f\n\x14RecoverVolumeRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05index\x18\x03 \x01(\r\x12\'\n\x06refill\x18\x04 \x01(\x0b\x32\x17.diegod.v1.VolumeRefill\x12\r\n\x05\x63\x61use\x18\x05 \x01(\t\"7\n\x12RecoverVolumeReply\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\"\xb3\x02\n\x0cVolumeStatus\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\x12\x0c\n\x04lrps\x18\x02 \x03(\t\x12\r\n\x05tasks\x18\x03 \x03(\t\x12\x14\n\x0c\x61\x62sent_cells\x18\x04 \x03(\t\x12\x42\n\x0e\x63\x65ll_addresses\x18\x05 \x03(\x0b\x32*.diegod.v1.VolumeStatus.CellAddressesEntry\x12,\n\x05moves\x18\x06 \x03(\x0b\x32\x1d.diegod.v1.VolumeMoveProgress\x12%\n\x0crefill_tasks\x18\x07 \x03(\x0b\x32\x0f.diegod.v1.Task\x1a\x34\n\x12\x43\x65llAddressesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"L\n\x12VolumeMoveProgress\x12\r\n\x05index\x18\x01 \x01(\r\x12\x12\n\nbytes_done\x18\x02 \x01(\x04\x12\x13\n\x0b\x62ytes_total\x18\x03 \x01(\x04\x32\xca\x03\n\rVolumeService\x12\x46\n\x06\x43reate\x12\x1e.diegod.v1.CreateVolumeRequest\x1a\x1c.diegod.v1.CreateVolumeReply\x12\x42\n\x04List\x12\x1d.diegod.v1.ListVolumesRequest\x1a\x1b.diegod.v1.ListVolumesReply\x12\x46\n\x06Remove\x12\x1e.diegod.v1.RemoveVolumeRequest\x1a\x1c.diegod.v1.RemoveVolumeReply\x12@\n\x04Move\x12\x1c.diegod.v1.MoveVolumeRequest\x1a\x1a.diegod.v1.MoveVolumeReply\x12X\n\x0cGiveUpFolder\x12$.diegod.v1.GiveUpVolumeFolderRequest\x1a\".diegod.v1.GiveUpVolumeFolderReply\x12I\n\x07Recover\x12\x1f.diegod.v1.RecoverVolumeRequest\x1a\x1d.diegod.v1.RecoverVolumeReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16\x64iegod/v1/volume.proto\x12\tdiegod.v1\x1a\x17\x64iegod/v1/options.proto\x1a\x16\x64iegod/v1/record.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xce\x02\n\x13\x43reateVolumeRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0e\n\x06\x64omain\x18\x03 \x01(\t\x12\x0f\n\x07size_mb\x18\x04 \x01(\r\x12\x0f\n\x07\x63\x65ll_id\x18\x05 \x01(\t\x12\r\n\x05\x63\x61use\x18\x06 \x01(\t\x12\x0e\n\x06\x64river\x18\x07 \x01(\t\x12O\n\x0e\x64river_options\x18\x08 \x03(\x0b\x32\x31.diegod.v1.CreateVolumeRequest.DriverOptionsEntryB\x04\x88\xe7\x18\x01\x12(\n\x06origin\x18\t \x01(\x0e\x32\x18.diegod.v1.Volume.Origin\x12\x13\n\x0bplaced_with\x18\n \x01(\t\x1a\x34\n\x12\x44riverOptionsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"6\n\x11\x43reateVolumeReply\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\"7\n\x12ListVolumesRequest\x12\r\n\x05stale\x18\x01 \x01(\x08\x12\x12\n\nwith_moves\x18\x02 \x01(\x08\"N\n\x10ListVolumesReply\x12(\n\x07volumes\x18\x01 \x03(\x0b\x32\x17.diegod.v1.VolumeStatus\x12\x10\n\x08revision\x18\x02 \x01(\x04\"[\n\x13RemoveVolumeRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x13\n\x0b\x61\x63\x63\x65pt_loss\x18\x03 \x01(\x08\x12\r\n\x05\x63\x61use\x18\x04 \x01(\t\"%\n\x11RemoveVolumeReply\x12\x10\n\x08revision\x18\x01 \x01(\x04\"d\n\x11MoveVolumeRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05index\x18\x03 \x01(\r\x12\x0f\n\x07\x63\x65ll_id\x18\x04 \x01(\t\x12\r\n\x05\x63\x61use\x18\x05 \x01(\t\"4\n\x0fMoveVolumeReply\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\"[\n\x19GiveUpVolumeFolderRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05index\x18\x03 \x01(\r\x12\r\n\x05\x63\x61use\x18\x04 \x01(\t\"<\n\x17GiveUpVolumeFolderReply\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\"\x7f\n\x14RecoverVolumeRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05index\x18\x03 \x01(\r\x12\'\n\x06refill\x18\x04 \x01(\x0b\x32\x17.diegod.v1.VolumeRefill\x12\r\n\x05\x63\x61use\x18\x05 \x01(\t\"7\n\x12RecoverVolumeReply\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\"7\n\x18ListVolumeBackupsRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\r\n\x05index\x18\x02 \x01(\r\"B\n\x16ListVolumeBackupsReply\x12(\n\x07\x62\x61\x63kups\x18\x01 \x03(\x0b\x32\x17.diegod.v1.VolumeBackup\"\xa9\x01\n\x0cVolumeBackup\x12\n\n\x02id\x18\x01 \x01(\t\x12,\n\x08taken_at\x18\x02 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x12\n\ncluster_id\x18\x03 \x01(\t\x12\x12\n\ngeneration\x18\x04 \x01(\t\x12\x12\n\nconsistent\x18\x05 \x01(\x08\x12\x0f\n\x07\x65ntries\x18\x06 \x01(\x04\x12\x12\n\nfile_bytes\x18\x07 \x01(\x04\"\xff\x02\n\x0cVolumeStatus\x12!\n\x06volume\x18\x01 \x01(\x0b\x32\x11.diegod.v1.Volume\x12\x0c\n\x04lrps\x18\x02 \x03(\t\x12\r\n\x05tasks\x18\x03 \x03(\t\x12\x14\n\x0c\x61\x62sent_cells\x18\x04 \x03(\t\x12\x42\n\x0e\x63\x65ll_addresses\x18\x05 \x03(\x0b\x32*.diegod.v1.VolumeStatus.CellAddressesEntry\x12,\n\x05moves\x18\x06 \x03(\x0b\x32\x1d.diegod.v1.VolumeMoveProgress\x12%\n\x0crefill_tasks\x18\x07 \x03(\x0b\x32\x0f.diegod.v1.Task\x12\x1e\n\x16has_offsite_repository\x18\x08 \x01(\x08\x12\x13\n\x0b\x64ue_indexes\x18\t \x03(\r\x12\x15\n\rmissing_cells\x18\n \x03(\t\x1a\x34\n\x12\x43\x65llAddressesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"L\n\x12VolumeMoveProgress\x12\r\n\x05index\x18\x01 \x01(\r\x12\x12\n\nbytes_done\x18\x02 \x01(\x04\x12\x13\n\x0b\x62ytes_total\x18\x03 \x01(\x04\x32\xa3\x04\n\rVolumeService\x12\x46\n\x06\x43reate\x12\x1e.diegod.v1.CreateVolumeRequest\x1a\x1c.diegod.v1.CreateVolumeReply\x12\x42\n\x04List\x12\x1d.diegod.v1.ListVolumesRequest\x1a\x1b.diegod.v1.ListVolumesReply\x12\x46\n\x06Remove\x12\x1e.diegod.v1.RemoveVolumeRequest\x1a\x1c.diegod.v1.RemoveVolumeReply\x12@\n\x04Move\x12\x1c.diegod.v1.MoveVolumeRequest\x1a\x1a.diegod.v1.MoveVolumeReply\x12X\n\x0cGiveUpFolder\x12$.diegod.v1.GiveUpVolumeFolderRequest\x1a\".diegod.v1.GiveUpVolumeFolderReply\x12I\n\x07Recover\x12\x1f.diegod.v1.RecoverVolumeRequest\x1a\x1d.diegod.v1.RecoverVolumeReply\x12W\n\x0bListBackups\x12#.diegod.v1.ListVolumeBackupsRequest\x1a!.diegod.v1.ListVolumeBackupsReply0\x01\x42\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -40,38 +41,44 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_CREATEVOLUMEREQUEST'].fields_by_name['driver_options']._serialized_options = b'\210\347\030\001'
   _globals['_VOLUMESTATUS_CELLADDRESSESENTRY']._loaded_options = None
   _globals['_VOLUMESTATUS_CELLADDRESSESENTRY']._serialized_options = b'8\001'
-  _globals['_CREATEVOLUMEREQUEST']._serialized_start=87
-  _globals['_CREATEVOLUMEREQUEST']._serialized_end=421
-  _globals['_CREATEVOLUMEREQUEST_DRIVEROPTIONSENTRY']._serialized_start=369
-  _globals['_CREATEVOLUMEREQUEST_DRIVEROPTIONSENTRY']._serialized_end=421
-  _globals['_CREATEVOLUMEREPLY']._serialized_start=423
-  _globals['_CREATEVOLUMEREPLY']._serialized_end=477
-  _globals['_LISTVOLUMESREQUEST']._serialized_start=479
-  _globals['_LISTVOLUMESREQUEST']._serialized_end=534
-  _globals['_LISTVOLUMESREPLY']._serialized_start=536
-  _globals['_LISTVOLUMESREPLY']._serialized_end=614
-  _globals['_REMOVEVOLUMEREQUEST']._serialized_start=616
-  _globals['_REMOVEVOLUMEREQUEST']._serialized_end=707
-  _globals['_REMOVEVOLUMEREPLY']._serialized_start=709
-  _globals['_REMOVEVOLUMEREPLY']._serialized_end=746
-  _globals['_MOVEVOLUMEREQUEST']._serialized_start=748
-  _globals['_MOVEVOLUMEREQUEST']._serialized_end=848
-  _globals['_MOVEVOLUMEREPLY']._serialized_start=850
-  _globals['_MOVEVOLUMEREPLY']._serialized_end=902
-  _globals['_GIVEUPVOLUMEFOLDERREQUEST']._serialized_start=904
-  _globals['_GIVEUPVOLUMEFOLDERREQUEST']._serialized_end=995
-  _globals['_GIVEUPVOLUMEFOLDERREPLY']._serialized_start=997
-  _globals['_GIVEUPVOLUMEFOLDERREPLY']._serialized_end=1057
-  _globals['_RECOVERVOLUMEREQUEST']._serialized_start=1059
-  _globals['_RECOVERVOLUMEREQUEST']._serialized_end=1186
-  _globals['_RECOVERVOLUMEREPLY']._serialized_start=1188
-  _globals['_RECOVERVOLUMEREPLY']._serialized_end=1243
-  _globals['_VOLUMESTATUS']._serialized_start=1246
-  _globals['_VOLUMESTATUS']._serialized_end=1553
-  _globals['_VOLUMESTATUS_CELLADDRESSESENTRY']._serialized_start=1501
-  _globals['_VOLUMESTATUS_CELLADDRESSESENTRY']._serialized_end=1553
-  _globals['_VOLUMEMOVEPROGRESS']._serialized_start=1555
-  _globals['_VOLUMEMOVEPROGRESS']._serialized_end=1631
-  _globals['_VOLUMESERVICE']._serialized_start=1634
-  _globals['_VOLUMESERVICE']._serialized_end=2092
+  _globals['_CREATEVOLUMEREQUEST']._serialized_start=120
+  _globals['_CREATEVOLUMEREQUEST']._serialized_end=454
+  _globals['_CREATEVOLUMEREQUEST_DRIVEROPTIONSENTRY']._serialized_start=402
+  _globals['_CREATEVOLUMEREQUEST_DRIVEROPTIONSENTRY']._serialized_end=454
+  _globals['_CREATEVOLUMEREPLY']._serialized_start=456
+  _globals['_CREATEVOLUMEREPLY']._serialized_end=510
+  _globals['_LISTVOLUMESREQUEST']._serialized_start=512
+  _globals['_LISTVOLUMESREQUEST']._serialized_end=567
+  _globals['_LISTVOLUMESREPLY']._serialized_start=569
+  _globals['_LISTVOLUMESREPLY']._serialized_end=647
+  _globals['_REMOVEVOLUMEREQUEST']._serialized_start=649
+  _globals['_REMOVEVOLUMEREQUEST']._serialized_end=740
+  _globals['_REMOVEVOLUMEREPLY']._serialized_start=742
+  _globals['_REMOVEVOLUMEREPLY']._serialized_end=779
+  _globals['_MOVEVOLUMEREQUEST']._serialized_start=781
+  _globals['_MOVEVOLUMEREQUEST']._serialized_end=881
+  _globals['_MOVEVOLUMEREPLY']._serialized_start=883
+  _globals['_MOVEVOLUMEREPLY']._serialized_end=935
+  _globals['_GIVEUPVOLUMEFOLDERREQUEST']._serialized_start=937
+  _globals['_GIVEUPVOLUMEFOLDERREQUEST']._serialized_end=1028
+  _globals['_GIVEUPVOLUMEFOLDERREPLY']._serialized_start=1030
+  _globals['_GIVEUPVOLUMEFOLDERREPLY']._serialized_end=1090
+  _globals['_RECOVERVOLUMEREQUEST']._serialized_start=1092
+  _globals['_RECOVERVOLUMEREQUEST']._serialized_end=1219
+  _globals['_RECOVERVOLUMEREPLY']._serialized_start=1221
+  _globals['_RECOVERVOLUMEREPLY']._serialized_end=1276
+  _globals['_LISTVOLUMEBACKUPSREQUEST']._serialized_start=1278
+  _globals['_LISTVOLUMEBACKUPSREQUEST']._serialized_end=1333
+  _globals['_LISTVOLUMEBACKUPSREPLY']._serialized_start=1335
+  _globals['_LISTVOLUMEBACKUPSREPLY']._serialized_end=1401
+  _globals['_VOLUMEBACKUP']._serialized_start=1404
+  _globals['_VOLUMEBACKUP']._serialized_end=1573
+  _globals['_VOLUMESTATUS']._serialized_start=1576
+  _globals['_VOLUMESTATUS']._serialized_end=1959
+  _globals['_VOLUMESTATUS_CELLADDRESSESENTRY']._serialized_start=1907
+  _globals['_VOLUMESTATUS_CELLADDRESSESENTRY']._serialized_end=1959
+  _globals['_VOLUMEMOVEPROGRESS']._serialized_start=1961
+  _globals['_VOLUMEMOVEPROGRESS']._serialized_end=2037
+  _globals['_VOLUMESERVICE']._serialized_start=2040
+  _globals['_VOLUMESERVICE']._serialized_end=2587
 # @@protoc_insertion_point(module_scope)

@@ -7,6 +7,7 @@ from collections import abc as _abc
 from diegod.v1 import record_pb2 as _record_pb2
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
+from google.protobuf import timestamp_pb2 as _timestamp_pb2
 from google.protobuf.internal import containers as _containers
 import builtins as _builtins
 import sys
@@ -360,6 +361,89 @@ class RecoverVolumeReply(_message.Message):
 Global___RecoverVolumeReply: _TypeAlias = RecoverVolumeReply  # noqa: Y015
 
 @_typing.final
+class ListVolumeBackupsRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NAME_FIELD_NUMBER: _builtins.int
+    INDEX_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    index: _builtins.int
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        index: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["index", b"index", "name", b"name"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ListVolumeBackupsRequest: _TypeAlias = ListVolumeBackupsRequest  # noqa: Y015
+
+@_typing.final
+class ListVolumeBackupsReply(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    BACKUPS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def backups(self) -> _containers.RepeatedCompositeFieldContainer[Global___VolumeBackup]: ...
+    def __init__(
+        self,
+        *,
+        backups: _abc.Iterable[Global___VolumeBackup] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["backups", b"backups"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ListVolumeBackupsReply: _TypeAlias = ListVolumeBackupsReply  # noqa: Y015
+
+@_typing.final
+class VolumeBackup(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ID_FIELD_NUMBER: _builtins.int
+    TAKEN_AT_FIELD_NUMBER: _builtins.int
+    CLUSTER_ID_FIELD_NUMBER: _builtins.int
+    GENERATION_FIELD_NUMBER: _builtins.int
+    CONSISTENT_FIELD_NUMBER: _builtins.int
+    ENTRIES_FIELD_NUMBER: _builtins.int
+    FILE_BYTES_FIELD_NUMBER: _builtins.int
+    id: _builtins.str
+    """The id of its restic snapshot"""
+    cluster_id: _builtins.str
+    generation: _builtins.str
+    consistent: _builtins.bool
+    """All its files are from one moment"""
+    entries: _builtins.int
+    """The number of files, directories and links"""
+    file_bytes: _builtins.int
+    @_builtins.property
+    def taken_at(self) -> _timestamp_pb2.Timestamp: ...
+    def __init__(
+        self,
+        *,
+        id: _builtins.str = ...,
+        taken_at: _timestamp_pb2.Timestamp | None = ...,
+        cluster_id: _builtins.str = ...,
+        generation: _builtins.str = ...,
+        consistent: _builtins.bool = ...,
+        entries: _builtins.int = ...,
+        file_bytes: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["taken_at", b"taken_at"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cluster_id", b"cluster_id", "consistent", b"consistent", "entries", b"entries", "file_bytes", b"file_bytes", "generation", b"generation", "id", b"id", "taken_at", b"taken_at"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___VolumeBackup: _TypeAlias = VolumeBackup  # noqa: Y015
+
+@_typing.final
 class VolumeStatus(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -390,6 +474,11 @@ class VolumeStatus(_message.Message):
     CELL_ADDRESSES_FIELD_NUMBER: _builtins.int
     MOVES_FIELD_NUMBER: _builtins.int
     REFILL_TASKS_FIELD_NUMBER: _builtins.int
+    HAS_OFFSITE_REPOSITORY_FIELD_NUMBER: _builtins.int
+    DUE_INDEXES_FIELD_NUMBER: _builtins.int
+    MISSING_CELLS_FIELD_NUMBER: _builtins.int
+    has_offsite_repository: _builtins.bool
+    """Off-site backups are set up, and they include volumes of its driver"""
     @_builtins.property
     def volume(self) -> _record_pb2.Volume: ...
     @_builtins.property
@@ -416,6 +505,14 @@ class VolumeStatus(_message.Message):
     def refill_tasks(self) -> _containers.RepeatedCompositeFieldContainer[_record_pb2.Task]:
         """For a cell: the tasks of its refills"""
 
+    @_builtins.property
+    def due_indexes(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
+        """The directories whose off-site backup is due"""
+
+    @_builtins.property
+    def missing_cells(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Those of `absent_cells` that are missing or were removed"""
+
     def __init__(
         self,
         *,
@@ -426,10 +523,13 @@ class VolumeStatus(_message.Message):
         cell_addresses: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
         moves: _abc.Iterable[Global___VolumeMoveProgress] | None = ...,
         refill_tasks: _abc.Iterable[_record_pb2.Task] | None = ...,
+        has_offsite_repository: _builtins.bool = ...,
+        due_indexes: _abc.Iterable[_builtins.int] | None = ...,
+        missing_cells: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["volume", b"volume"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["absent_cells", b"absent_cells", "cell_addresses", b"cell_addresses", "lrps", b"lrps", "moves", b"moves", "refill_tasks", b"refill_tasks", "tasks", b"tasks", "volume", b"volume"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["absent_cells", b"absent_cells", "cell_addresses", b"cell_addresses", "due_indexes", b"due_indexes", "has_offsite_repository", b"has_offsite_repository", "lrps", b"lrps", "missing_cells", b"missing_cells", "moves", b"moves", "refill_tasks", b"refill_tasks", "tasks", b"tasks", "volume", b"volume"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

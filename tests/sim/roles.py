@@ -15,6 +15,7 @@ from diegod.cellruntime.bbs_link.ping import CellPingService
 from diegod.cellruntime.checks.command import make_command_check
 from diegod.cellruntime.volumes.drivers import VolumeDrivers
 from diegod.cellruntime.volumes.manager import CellVolumes
+from diegod.cellruntime.volumes.offsite.refills import RestoreBackup, VolumeRefills
 from diegod.config.schema import BbsSettings
 from diegod.contracts.backend import Owner
 from diegod.node.cell_parts.volumes import VolumesOfBbs
@@ -372,6 +373,7 @@ class SimCell(SimRole):
         self.agent: Agent | None = None
         self.hosts: list[CellHost] = []
         self.volumes_directory: Path | None = None  # a story sets it to give the cell volumes
+        self.restore_backup: RestoreBackup | None = None  # a story sets it to enable refills
         self.boot()
 
     @property
@@ -421,6 +423,8 @@ class SimCell(SimRole):
         ping = CellPingService(cell, self.machine)
         self.ring.network.listen(cell.address, process, ping.handlers())
         checks = {"command": make_command_check}
+        records = VolumesOfBbs(client, bbs, lambda: self.agent.status().incarnation)
+        volumes = self._volumes(records)
         self.agent = Agent(
             cell,
             self.owner,
@@ -432,22 +436,25 @@ class SimCell(SimRole):
             self.ids(),
             DiskDirectories(self.disk),
             range(20_000, 20_100),
-            volumes=self._volumes(client, bbs),
+            volumes=volumes,
             host_paths=SimHostPaths(),
             sockets=self.ring.sockets,
             builds=self.builds,
         )
         process.main(self.agent.run())
+        if self.restore_backup is not None:
+            users, restore = self.agent.directory_users, self.restore_backup
+            refills = VolumeRefills(self.name, volumes, records, users, restore, run_inline)
+            process.main(refills.keep())
         self.ring.cluster_network.start(self, process, bbs)
 
     def _on_stop(self, handle: str) -> None:
         self.ring.availability.stopped(self, handle)
         self.ring.sockets.stopped(self.name, handle)
 
-    def _volumes(self, client: ClusterClient, bbs: RingClient) -> CellVolumes | None:
+    def _volumes(self, records: VolumesOfBbs) -> CellVolumes | None:
         if self.volumes_directory is None:
             return None
-        records = VolumesOfBbs(client, bbs, lambda: self.agent.status().incarnation)
         drivers = VolumeDrivers(SimVolumeDriver(self.volumes_directory))
         return CellVolumes(
             self.volumes_directory, records, self.ids(), run_inline, drivers, self.name

@@ -1,5 +1,7 @@
 """Local volumes for simulated cells. They use real directories, but no threads."""
 
+import json
+import shutil
 from collections.abc import Callable
 from pathlib import Path
 from typing import TypeVar
@@ -17,7 +19,11 @@ async def run_inline(function: Callable[[], T]) -> T:
 class SimVolumeDriver(LocalDriver):
     async def create(self, spec: VolumeSpec) -> None:
         """Also creates the data directory, because the simulated backend has no file system."""
-        (self._place(spec) / "data").mkdir(parents=True, exist_ok=True)
+        if not json.loads((self._place(spec) / "volume.json").read_text())["move"]:
+            (self._place(spec) / "data").mkdir(exist_ok=True)
+
+    async def remove(self, spec: VolumeSpec) -> None:
+        shutil.rmtree(self._place(spec), ignore_errors=True)
 
     async def mount(self, spec: VolumeSpec) -> Path:
         return self._place(spec)

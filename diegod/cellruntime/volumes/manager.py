@@ -211,7 +211,8 @@ class CellVolumes:
         if _is_abandoned(folder_id, marker, volume):
             return
         if known is not None and known.folder_id != folder_id:
-            if marker.volume not in in_use:
+            is_replaced = (known.cell_id, known.copied_from) == (self._cell_id, folder_id)
+            if is_replaced or marker.volume not in in_use:
                 await self._leave(folder_id, marker, known)
         elif marker.move and not marker.taken:
             await self._run_blocking(partial(self._markers.write, folder_id, _mark_taken(marker)))
@@ -285,6 +286,13 @@ class CellVolumes:
         given = await self._open_directory(folder_id, marker) if marker is not None else None
         return given.path if given is not None and not given.is_new else None
 
+    async def report_if_missing(self, volume: Volume, folder: VolumeFolder) -> None:
+        """A reinstalled machine has the name of the directory's cell, but not its data."""
+        if await self._run_blocking(partial(self._markers.read, folder.folder_id)) is None:
+            await self._records.use(
+                volume.name, folder.index, volume.domain, folder.folder_id, lost=True
+            )
+
     async def copy_of(self, wanted: Marker) -> tuple[str, Path, bool]:
         """The folder for a copy, where its data is to be, and whether that is there already. Raises
         BackendError."""
@@ -325,7 +333,7 @@ class CellVolumes:
             where = volume.driver or self._markers.place(known.folder_id)
             raise BackendError(
                 f"the data of volume {name} is missing ({where}). Mount the disk that holds it, or "
-                f"restore a backup: {recover_command(name, index)}"
+                f"restore a backup: {recover_command(volume, index)}"
             )
         return replace(given, generation=generation_of(known))
 

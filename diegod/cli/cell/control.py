@@ -7,6 +7,7 @@ import typer
 
 from diegod.cli.cell.drain_progress import Drain, Look
 from diegod.cli.cell.group import app, find
+from diegod.cli.record.cell_volumes import volume_warnings
 from diegod.cli.record.views import cell_view
 from diegod.cli.terminal.asking import YesOption, is_agreed
 from diegod.cli.terminal.errors import FAILED, REFUSED, CliError
@@ -177,6 +178,8 @@ async def rm(
             f"{cell_id} ({status.tasks} tasks will fail and {status.instances} instances will be "
             "replaced)"
         )
+        for warning in volume_warnings(await client.volumes.list(), cell_id, session.clock.wall()):
+            session.say(warning)
         if not is_agreed(f"Remove {what}?", yes=yes):
             session.say("nothing was removed")
             return FAILED

@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from diegod.cli.machine.token import state_of
+from diegod.cli.record.cell_volumes import volume_warnings
 from diegod.cli.terminal.asking import is_agreed
 from diegod.cli.terminal.errors import FAILED, NOT_FOUND, CliError
 from diegod.cli.terminal.session import Session
@@ -32,6 +33,8 @@ async def put_out(session: Session, client: "Client", name: str, *, yes: bool) -
             "-y",
             NOT_FOUND,
         )
+    for warning in volume_warnings(await client.volumes.list(), name, session.clock.wall()):
+        session.say(warning)
     if not is_agreed(_question(name, is_member, cell), yes=yes):
         session.say("nothing was removed")
         return FAILED

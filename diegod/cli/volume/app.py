@@ -7,6 +7,7 @@ from diegod.cli.volume import removal
 from diegod.cli.volume import moving
 from diegod.cli.volume import backups
 from diegod.cli.volume import restoring
+from diegod.cli.volume import recovery
 from diegod.cli.volume.group import app
 
-__all__ = ["app", "backups", "moving", "records", "removal", "restoring"]
+__all__ = ["app", "backups", "moving", "records", "recovery", "removal", "restoring"]

@@ -1,5 +1,6 @@
 """`diegod volume create|ls|show`: creates, lists and shows volumes."""
 
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import Annotated, Any
 
@@ -13,10 +14,15 @@ from diegod.cli.terminal.render import Column, RecordView, print_fields, print_r
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import WorkDomainOption, verb
 from diegod.cli.volume.group import NameArgument, app, find
-from diegod.models.definitions.volume_places import LOCAL, generation_of
+from diegod.models.definitions.volume_places import (
+    LOCAL,
+    generation_of,
+    intact_folders,
+    refill_state,
+)
 from diegod.specs.json_form import json_form
 from diegod.specs.volume_backups import schedule_name
-from diegod.v1.record_pb2 import TaskSchedule, Volume
+from diegod.v1.record_pb2 import TaskSchedule, Volume, VolumeFolder
 from diegod.v1.volume_pb2 import VolumeStatus
 
 _ORIGINS = {Volume.NAMED: "named", Volume.ANONYMOUS: "anonymous", Volume.BIND_MOUNT: "bind mount"}
@@ -27,18 +33,41 @@ def _where(status: VolumeStatus) -> str:
     volume = status.volume
     if volume.shared and not volume.removing:
         return f"any cell with {volume.driver}"
-    lost = {folder.cell_id for folder in volume.folders if folder.lost}
-    notes = dict.fromkeys(status.absent_cells, " (missing)") | dict.fromkeys(lost, " (lost)")
+    intact = intact_folders(status)
+    lost = {folder.cell_id for folder in volume.folders if folder.lost and not _refill(folder)}
+    missing = {each.cell_id for each in volume.folders if each not in intact and not each.lost}
+    notes = dict.fromkeys(missing, " (missing)") | dict.fromkeys(lost, " (lost)")
     notes |= {
         folder.cell_id: f" (moving to {folder.moving_to})"
         for folder in volume.folders
         if folder.moving_to
     }
-    cells = dict.fromkeys(folder.cell_id for folder in volume.folders)
-    shown = [f"{each}{notes.get(each, '')}" for each in cells]
+    shown = dict.fromkeys(
+        _refill(each) or f"{each.cell_id}{notes.get(each.cell_id, '')}" for each in volume.folders
+    )
     if volume.removing:
         return f"being removed from {', '.join(shown)}"
     return ", ".join(shown) or volume.cell_id or "chosen on first use"
+
+
+def _refill(folder: VolumeFolder) -> str:
+    if not folder.HasField("refill"):
+        return ""
+    is_running = folder.refill.cell_id and not folder.refill.problem
+    return f"{folder.refill.cell_id} (refilling)" if is_running else "awaits a refill"
+
+
+def _offsite_fields(folder: VolumeFolder, now: float) -> Iterator[tuple[str, str]]:
+    backup = folder.backup
+    if folder.HasField("refill"):
+        yield "refill", f"the directory {refill_state(folder)}"
+    if backup.snapshot_id:
+        quality = f"crash-consistent, with a pause of {backup.pause_ms} ms"
+        if backup.inconsistency:
+            quality = f"not crash-consistent: {backup.inconsistency}"
+        yield "off-site", f"{backup.snapshot_id}, {since(backup.taken_at, now)} ago, {quality}"
+    if backup.problem:
+        yield "off-site", f"failed {since(backup.attempted_at, now)} ago: {backup.problem}"
 
 
 def _driver(volume: Volume) -> str:
@@ -194,6 +223,7 @@ async def show(session: Session, name: NameArgument) -> None:
             place = folder.folder_id if volume.driver else f"volumes/{folder.folder_id}"
             about += f": {place}, generation {generation_of(folder)}"
         fields.append((f"directory {folder.index}", about))
+        fields += _offsite_fields(folder, now)
     names = {schedule_name(volume.name, folder.index) for folder in volume.folders}
     fields += [("backups", _backups(each, now)) for each in schedules if each.name in names]
     print_fields(fields)

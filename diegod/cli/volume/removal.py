@@ -86,7 +86,8 @@ async def _remove(
             )
         raise CliError(
             f"volume {name} has data on {', '.join(status.absent_cells)}, which is missing or has "
-            f"lost the data. To accept the loss: {fix}",
+            f"lost the data. To restore a backup: diegod volume recover {name}. To accept the "
+            f"loss: {fix}",
             REFUSED,
         )
     what = f"volume {name} and its data" if status.volume.folders else f"volume {name}"

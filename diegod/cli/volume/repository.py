@@ -28,7 +28,8 @@ SecretOption = Annotated[
     typer.Option(
         "--repository",
         metavar="SECRET",
-        help="Secret that contains RESTIC_REPOSITORY and RESTIC_PASSWORD (required).",
+        help="Secret that contains RESTIC_REPOSITORY and RESTIC_PASSWORD. Without it, backups "
+        "and restore use the off-site repository of diegod backup setup.",
     ),
 ]
 FolderOption = Annotated[
@@ -66,7 +67,7 @@ async def read_snapshots(
 ) -> Sequence[VolumeSnapshot]:
     """All snapshots of the repository, oldest first. `cell_id`: where to read; empty: anywhere."""
     definition = volume_backups.listing(name, domain, repository)
-    definition.task_guid = _guid(f"backups-{name}")
+    definition.task_guid = unique_guid(f"backups-{name}")
     if cell_id:
         definition.placement.cell_id = cell_id
     await client.tasks.desire(definition, cause="diegod volume backups")
@@ -93,14 +94,14 @@ async def read_snapshots(
         raise CliError(f"cannot read the repository: {error}", FAILED) from None
 
 
-def _guid(name: str) -> str:
+def unique_guid(name: str) -> str:
     suffix = f"-{RandomIds().new_id()[:8]}"
     return name[: NAME_BYTES_MAX - len(suffix)] + suffix
 
 
 async def run_task(session: Session, definition: TaskDefinition, name: str) -> int:
     """Run it with its output on this terminal, which includes any error; the exit status."""
-    definition.task_guid = _guid(name)
+    definition.task_guid = unique_guid(name)
     admitted(definition)
     try:
         status = await run_attached(session, definition, remove=False)

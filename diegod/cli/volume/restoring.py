@@ -11,6 +11,7 @@ from diegod.cli.terminal.quantities import age
 from diegod.cli.terminal.render import Column, RecordView, print_rows, text_table
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import WorkDomainOption, verb
+from diegod.cli.volume import offsite
 from diegod.cli.volume.group import IndexOption, NameArgument, app, find, paused_backups
 from diegod.cli.volume.repository import (
     FolderOption,
@@ -33,7 +34,6 @@ from diegod.v1.volume_pb2 import VolumeStatus
 if TYPE_CHECKING:
     from diegod.client import Client
 
-_SNAPSHOT_ID = re.compile(r"[0-9a-f]{0,64}")
 _SOURCE = re.compile(r"(?P<name>[A-Za-z0-9_-]+)(/(?P<index>[0-9]{1,9}))?")
 
 
@@ -56,6 +56,13 @@ async def backups(
         volume = await _volume_named(client, name)
         if volume is not None and domain and domain != volume.domain:
             volume = None  # another domain has taken the name
+        if (
+            volume
+            and not (repository or folder)
+            and await offsite.has_offsite_repository(client, name)
+        ):
+            await offsite.list_offsite(session, client, volume, index)
+            return
         domain = volume.domain if volume is not None else session.domain(domain) or DEFAULT_DOMAIN
         opened = await find_repository(client, repository, domain, folder)
         snapshots = await read_snapshots(session, client, name, domain, opened, cell_id="")
@@ -101,19 +108,18 @@ async def restore(
         diegod volume backups data --repository offsite
         diegod volume restore data --repository offsite --snapshot 4f2a9c1e
     """
-    wanted_id = "" if snapshot == "latest" else snapshot
-    if not _SNAPSHOT_ID.fullmatch(wanted_id):
-        raise CliError(
-            f'--snapshot: "{snapshot}" is not a valid snapshot ID. List them with diegod volume '
-            "backups",
-            USAGE,
-        )
+    wanted_id = offsite.checked_snapshot_id(snapshot)
     if source and not _SOURCE.fullmatch(source):
         raise CliError(
             f'--from: "{source}" must have the form VOLUME or VOLUME/INDEX, such as data/1', USAGE
         )
     async with session.client() as client:
+        found = await find(client, name, "diegod volume restore")
+        offsite.reject_lost(found, index)
         volume = await _unused_volume(client, name)
+        if found.has_offsite_repository and not (repository or folder or source):
+            await offsite.restore_offsite(session, client, volume, index, wanted_id)
+            return 0
         opened = await find_repository(client, repository, volume.domain, folder)
         # A host folder may differ between cells: read the one that the restore will read.
         cell_id = _cell_of(volume, index) if folder else ""

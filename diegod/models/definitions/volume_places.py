@@ -71,8 +71,10 @@ def refill_state(folder: VolumeFolder) -> str:
     return "awaits a refill from a backup"
 
 
-def recover_command(name: str, index: int) -> str:
-    return f"diegod volume recover {name}" + (f" --index {index}" if index else "")
+def recover_command(volume: Volume, index: int) -> str:
+    """Without --index, the command applies to all lost directories."""
+    is_per_instance = index or len(volume.folders) > 1
+    return f"diegod volume recover {volume.name}" + (f" --index {index}" if is_per_instance else "")
 
 
 def volume_needs(needs: PlacementNeeds, index: int) -> frozenset[VolumeNeed]:
@@ -117,6 +119,7 @@ def intact_folders(status: VolumeStatus) -> list[VolumeFolder]:
     absent cells, although it may be present and have the others."""
     folders = status.volume.folders
     missing = set(status.absent_cells) - {each.cell_id for each in folders if each.lost}
+    missing.update(status.missing_cells)  # which an earlier release does not report
     return [each for each in folders if not each.lost and each.cell_id not in missing]
 
 

@@ -13,6 +13,10 @@ from diegod.internal.v1.command_pb2 import (
     TakeVolumeFolder,
     UseVolume,
 )
+from diegod.internal.v1.volume_backup_pb2 import (
+    OpenVolumeRepositoryReply,
+    OpenVolumeRepositoryRequest,
+)
 from diegod.models.errors import DomainError, Reason
 from diegod.rpc.client import ClusterClient
 from diegod.rpc.ring import RingClient
@@ -20,6 +24,7 @@ from diegod.v1.record_pb2 import Volume
 from diegod.v1.volume_pb2 import ListVolumesReply, ListVolumesRequest, VolumeStatus
 
 _LIST = "diegod.v1.VolumeService/List"
+_OPEN = "diegod.internal.v1.VolumeRepositoryService/Open"
 #: Longer than the interval at which the cell checks for moves, so other loops add no requests.
 _RECENT_S = 3.0
 
@@ -78,6 +83,12 @@ class VolumesOfBbs:
     async def recent_statuses(self) -> Sequence[VolumeStatus]:
         is_recent = asyncio.get_running_loop().time() - self._listed_at < _RECENT_S
         return self._recent if is_recent else await self.statuses()
+
+    async def open_repository(
+        self, request: OpenVolumeRepositoryRequest
+    ) -> OpenVolumeRepositoryReply:
+        reply: OpenVolumeRepositoryReply = await self._client.call(_OPEN, request)
+        return reply
 
     async def report_refill(self, report: ReportRefill) -> None:
         cause = "the refill failed" if report.problem else "this cell has the volume's data"

@@ -44,6 +44,7 @@ from diegod.node.cell_parts.actions import make_actions, make_uploads
 from diegod.node.cell_parts.clone import keep_reporting_clone
 from diegod.node.cell_parts.images import logins_of, make_images
 from diegod.node.cell_parts.imported_images import KeptByBbs, open_kept_images
+from diegod.node.cell_parts.offsite_volumes import make_offsite_volumes
 from diegod.node.cell_parts.own_paths import own_paths
 from diegod.node.cell_parts.services import make_services, remove_services
 from diegod.node.cell_parts.volume_drivers import make_volume_drivers
@@ -204,6 +205,7 @@ async def _serve(
         caller_rules=caller_rules,
     )
     inside = ContainerService(cell_id, agent)
+    backups, refills = make_offsite_volumes(settings, data, agent, volumes, volumes_of_bbs, clock)
     services = (
         inside,
         UsageService(cell_id, agent, clock),
@@ -212,6 +214,7 @@ async def _serve(
         ImportService(cell_id, kept, images.free_space, _in_thread, images.shared_blob),
         volume_copies,
         CellPingService(described, clock),
+        backups,
     )
     server.add(served_by("cell"), {k: v for each in services for k, v in each.handlers().items()})
     try:
@@ -243,7 +246,9 @@ async def _serve(
         alarms.add_source(_program_watch(settings).alarms)
         uploads = make_uploads(settings, data, agent, bbs)
         kept_on = (copies.keep, volume_copies.keep, uploads.keep, room.keep_watching, traffic.keep)
-        keeping = asyncio.create_task(_keep_services(agent, (*kept_on, builds.keep_cleaning)))
+        keeping = asyncio.create_task(
+            _keep_services(agent, (*kept_on, builds.keep_cleaning, backups.keep, refills.keep))
+        )
         reporting = asyncio.create_task(_keep_services(agent, [alarms.keep_reporting]))
         encrypting = asyncio.create_task(_keep_services(agent, [mesh.keep])) if mesh else None
         in_touch = keep_in_touch(who.source, client, clock, ids, data, caller_rules)

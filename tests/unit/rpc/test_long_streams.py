@@ -21,6 +21,7 @@ from tests.unit.rpc.test_channel import Place
 AGE_S = 0.3
 #: Streams that start from zero, or fail, if they are cut.
 TRANSFERS = {
+    "diegod.internal.v1.VolumeBackupService/Run",
     "diegod.internal.v1.VolumeCopyService/Read",
     "diegod.internal.v1.BlobService/Fetch",
     "diegod.v1.ImportedImageService/Send",

@@ -61,7 +61,8 @@ async def frozen(files: Sequence[Path], limit_s: float, record: Path) -> AsyncIt
         return
     await asyncio.to_thread(record.write_text, "\n".join(map(str, files)))
     process = await asyncio.create_subprocess_exec(
-        *("sh", "-c", _SCRIPT, "diegod-pause", f"{limit_s:.3f}", *_VALUES[files[0].name], *files),
+        *("sh", "-c", _SCRIPT, "diegod-pause", f"{limit_s:.3f}", *_VALUES[files[0].name]),
+        *files,
         stdin=asyncio.subprocess.PIPE,
         stdout=asyncio.subprocess.DEVNULL,
         stderr=asyncio.subprocess.DEVNULL,

@@ -26,7 +26,6 @@ class DirectoryMirror:
     def __init__(self, source: Path, target: Path, reserve_bytes: int = 0) -> None:
         self.source = source
         self.target = target
-        self.file_bytes = 0  # of all files, in the last pass
         self._reserve_bytes = reserve_bytes
         self._copied: dict[str, _FileVersion] = {}
         self._first_links: dict[int, str] = {}
@@ -41,7 +40,7 @@ class DirectoryMirror:
         pass compares it too. `check` is called often, and can raise an exception to stop the pass.
         """
         self._settled_ns, self._check = settled_ns, check
-        self._changes = self.file_bytes = 0
+        self._changes = 0
         self._first_links.clear()
         with _opened(str(self.source), os.O_PATH | os.O_DIRECTORY) as root:
             self._copy(root, str(self.target), 0)
@@ -88,7 +87,6 @@ class DirectoryMirror:
                 return False
             is_plain = stat.S_ISREG(found.st_mode) and found.st_nlink == 1
             if is_plain and self._copied.get(target) == _version(found):
-                self.file_bytes += found.st_size
                 return True
             entry = os.open(name, os.O_PATH | os.O_NOFOLLOW, dir_fd=directory)
         except FileNotFoundError:
@@ -107,7 +105,6 @@ class DirectoryMirror:
                 os.unlink(target)
             os.link(first, target)
             return
-        self.file_bytes += found.st_size
         if not is_changed:
             return
         with (

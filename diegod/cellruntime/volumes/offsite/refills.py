@@ -20,6 +20,7 @@ from diegod.cellruntime.volumes.markers import Marker
 from diegod.cellruntime.volumes.users import DirectoryKey, DirectoryUsers
 from diegod.contracts.backend import BackendError
 from diegod.internal.v1.command_pb2 import ReportRefill
+from diegod.models.backups.volumes import OffsiteVolumeError
 from diegod.models.definitions.volume_places import recover_command
 from diegod.models.errors import DomainError
 from diegod.models.hints.invisible_characters import in_one_line
@@ -38,10 +39,6 @@ _SCRATCH = "refill"
 RestoreBackup = Callable[[Volume, VolumeFolder, Path], Awaitable[Path]]
 
 _log = structlog.get_logger("volumes")
-
-
-class OffsiteVolumeError(Exception):
-    """A backup or a refill failed. The volume's operators see the message."""
 
 
 class RefillRecords(Protocol):
@@ -72,6 +69,7 @@ class VolumeRefills:
         self._restore = restore
         self._run_blocking = run_blocking
         self._slots = asyncio.Semaphore(_CONCURRENT_MAX)
+        self._is_inventoried = False
         self._running: dict[tuple[str, int, int], asyncio.Task[None]] = {}
 
     async def keep(self) -> None:
@@ -98,6 +96,16 @@ class VolumeRefills:
             self._running.pop(attempt).cancel()
         for attempt in sorted(wanted.keys() - self._running):
             self._running[attempt] = group.create_task(self._refill(*wanted[attempt]))
+        if not self._is_inventoried:
+            await self._report_missing(statuses)
+            self._is_inventoried = True
+
+    async def _report_missing(self, statuses: Sequence[VolumeStatus]) -> None:
+        for volume in (each.volume for each in statuses):
+            for folder in () if volume.driver or volume.removing else volume.folders:
+                is_idle = not (folder.lost or folder.moving_to or folder.HasField("refill"))
+                if folder.cell_id == self._cell_id and is_idle:
+                    await self._volumes.report_if_missing(volume, folder)
 
     async def _has_original(self, folder: VolumeFolder) -> bool:
         if folder.cell_id != self._cell_id or folder.refill.replace:
@@ -187,7 +195,7 @@ class VolumeRefills:
             elif task.needs.cell_id != self._cell_id:
                 raise _interrupted(volume, folder, "belongs to an earlier attempt")
             elif task.failed:
-                raise _interrupted(volume, folder, "failed")
+                raise _interrupted(volume, folder, "failed, as diegod logs shows")
             elif task.state in (Task.COMPLETED, Task.RESOLVING):
                 return
             await asyncio.sleep(_CHECK_EVERY_S)
@@ -201,5 +209,5 @@ class VolumeRefills:
 
 
 def _interrupted(volume: Volume, folder: VolumeFolder, why: str) -> OffsiteVolumeError:
-    again = recover_command(volume.name, folder.index)
+    again = recover_command(volume, folder.index)
     return OffsiteVolumeError(f"its task {folder.refill.task_guid} {why}. To try again: {again}")

@@ -82,7 +82,7 @@ VISIBLE: Mapping[type[Message], frozenset[str]] = {
         "setting app"
     ),
     domain_pb2.DomainStatus: _fields("domain fresh lrps tasks isolated"),
-    volume_pb2.VolumeStatus: _fields("volume lrps tasks absent_cells"),
+    volume_pb2.VolumeStatus: _fields("volume lrps tasks absent_cells missing_cells"),
     # Of the cluster itself.
     r.Cell: _fields(
         "cell_id zone state incarnation address capacity rootfs_providers placement_tags "

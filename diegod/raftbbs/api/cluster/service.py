@@ -10,6 +10,7 @@ from diegod.models.errors import DomainError
 from diegod.models.timestamps import stamp
 from diegod.raftbbs.api.cluster.overview import overview
 from diegod.raftbbs.api.member_handle import MemberHandle
+from diegod.raftbbs.api.resources.volume_alarms import volume_alarms
 from diegod.raftbbs.core.clocks.clock_alarms import CLOCK_SKEW_S_MAX
 from diegod.raftbbs.member import Member
 from diegod.rpc.dialer import Dialer
@@ -105,10 +106,13 @@ class ClusterService:
         await self._handle.read(request.stale)
         async with self._handle.snapshot() as state:
             reply = await overview(state)
+            of_volumes = volume_alarms(state, caller)
         reply.bbs.CopyFrom(await self.get_bbs_status(api.GetBbsStatusRequest(), caller))
         if not request.stale:
             for other in await asyncio.gather(*map(self._status_of, self._other_addresses())):
                 _add_alarms(reply.bbs, other)
+        reply.bbs.alarms.extend(map(alarm_text, of_volumes))
+        reply.bbs.known_alarms.extend(of_volumes)
         return reply
 
     def _other_addresses(self) -> list[str]:

@@ -9,7 +9,7 @@ from diegod.raftbbs.store.state import StateView
 from diegod.v1.record_pb2 import VolumeRefill
 from diegod.v1.volume_pb2 import VolumeStatus
 
-_SNAPSHOT_ID = re.compile(r"([0-9a-f]{64})?")
+_SNAPSHOT_ID = re.compile(r"[0-9a-f]{0,64}")
 
 
 def refill_problems(refill: VolumeRefill) -> Iterator[Problem]:
@@ -17,7 +17,7 @@ def refill_problems(refill: VolumeRefill) -> Iterator[Problem]:
     if refill.task_guid:
         yield from rules.guid("refill.task_guid", refill.task_guid)
     if not _SNAPSHOT_ID.fullmatch(refill.snapshot_id):
-        yield Problem("refill.snapshot_id", "must have 64 hexadecimal digits")
+        yield Problem("refill.snapshot_id", "must have at most 64 hexadecimal digits")
 
 
 def add_refill_tasks(state: StateView, statuses: Iterable[VolumeStatus], cell_id: str) -> None:

@@ -1,6 +1,6 @@
 """VolumeService: creates, lists, moves and removes volumes, whose data outlives containers."""
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.definitions.volume_places import intact_folders
@@ -13,6 +13,7 @@ from diegod.raftbbs.api.resources.volume_backups import stop_backups
 from diegod.raftbbs.api.resources.volume_drivers import remover, settle_driver
 from diegod.raftbbs.api.resources.volume_moves import add_progress
 from diegod.raftbbs.api.resources.volume_refills import add_refill_tasks, refill_problems
+from diegod.raftbbs.api.resources.volume_repositories import add_backup_plan
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
@@ -26,10 +27,16 @@ _OPTIONS_MAX, _OPTION_CHARACTERS_MAX = 32, 1024
 
 
 class VolumeService:
-    def __init__(self, handle: MemberHandle, dialer: Dialer | None = None) -> None:
+    def __init__(
+        self,
+        handle: MemberHandle,
+        dialer: Dialer | None = None,
+        wall: Callable[[], float] = lambda: 0.0,
+    ) -> None:
         """`dialer`: queries cells for the progress of moves."""
         self._handle = handle
         self._dialer = dialer
+        self._wall = wall
 
     def handlers(self) -> Handlers:
         return {
@@ -70,6 +77,7 @@ class VolumeService:
         await self._handle.read(request.stale)
         async with self._handle.snapshot() as state:
             found = (await _statuses(state)).values()
+            add_backup_plan(state, found, self._wall())
             if caller.role is Role.CELL:
                 _tell_addresses(state, found)
                 add_refill_tasks(state, found, caller.id)
@@ -190,6 +198,8 @@ async def _statuses(state: StateView, name: str = "") -> Mapping[str, api.Volume
             for status in _used(statuses, task.needs):
                 status.tasks.append(task.task_guid)
     for status in statuses.values():
+        missing = (each for each in status.absent_cells if not _is_present(state.cell(each)))
+        status.missing_cells.extend(missing)
         del status.lrps[_USERS_MAX:], status.tasks[_USERS_MAX:]
     return statuses
 

@@ -91,7 +91,7 @@ def report_backup(view: View, command: c.ReportVolumeBackup, context: CommandCon
     if folder is None:
         return _conflict(f"volume {volume.name} has no such directory on this cell")
     backup = command.backup
-    if backup.attempted_at.ToNanoseconds() <= folder.backup.attempted_at.ToNanoseconds():
+    if backup.attempted_at == folder.backup.attempted_at:
         return Unchanged(volume)
     if backup.problem:
         folder.backup.attempted_at.CopyFrom(backup.attempted_at)

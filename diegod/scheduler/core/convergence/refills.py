@@ -41,9 +41,7 @@ def assign_refills(planner: RepairPlanner) -> Steps[None]:
         yield
         cell_id, problem = targets.choose(volume, folder)
         if problem:
-            problem += (
-                f". Add a cell, or run: {recover_command(volume.name, folder.index)} --cell CELL"
-            )
+            problem += f". Add a cell, or run: {recover_command(volume, folder.index)} --cell CELL"
         if (cell_id, problem) != (refill.cell_id, refill.problem):
             action = AssignRefill(
                 name=volume.name,

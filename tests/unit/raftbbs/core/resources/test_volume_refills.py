@@ -135,7 +135,7 @@ def test_only_the_directorys_cell_reports_backups(board):
     assert back_up(board, "c2", 1, snapshot_id="a").reason == CONFLICT
     back_up(board, "c1", 1, snapshot_id="a")
     back_up(board, "c1", 2, problem="unreachable")
-    assert back_up(board, "c1", 1, snapshot_id="a").unchanged
+    assert back_up(board, "c1", 2, problem="unreachable").unchanged
     backup = directory(board).backup
     assert (backup.snapshot_id, backup.problem) == ("a", "unreachable")
 

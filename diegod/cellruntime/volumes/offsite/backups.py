@@ -1,0 +1,248 @@
+"""Backs up this cell's volumes when the BBS reports them as due, or when a member requests it.
+
+Directories that one container writes to are copied in the same pause, so that a database and its
+log match. One such group is copied at a time, which limits the disk space and the load.
+"""
+
+import asyncio
+import errno
+import shutil
+import tempfile
+from collections.abc import AsyncIterator, Callable, Collection, Iterable, Sequence
+from contextlib import asynccontextmanager
+from functools import partial
+from pathlib import Path
+from typing import Any, NamedTuple, Protocol
+
+import structlog
+
+from diegod.cellruntime.volumes.manager import CellVolumes, reject_half_restored
+from diegod.cellruntime.volumes.offsite.capture import VolumeCapture
+from diegod.cellruntime.volumes.offsite.mirror import DirectoryMirror
+from diegod.cellruntime.volumes.offsite.refills import PROBLEM_CHARACTERS_MAX, RefillRecords
+from diegod.cellruntime.volumes.offsite.repository import TOP, DomainRepositories, DomainRepository
+from diegod.cellruntime.volumes.users import DirectoryKey, DirectoryUsers
+from diegod.contracts.backend import BackendError
+from diegod.internal.v1 import volume_backup_pb2 as api
+from diegod.internal.v1.command_pb2 import ReportVolumeBackup
+from diegod.models.backups.volumes import OffsiteVolumeError
+from diegod.models.errors import DomainError, Reason
+from diegod.models.hints.invisible_characters import in_one_line
+from diegod.restic.errors import ResticError
+from diegod.security.identity import Principal
+from diegod.v1.record_pb2 import Volume, VolumeBackupState, VolumeFolder
+from diegod.v1.volume_pb2 import ListVolumeBackupsReply, VolumeStatus
+from diegod.world import Clock
+
+#: In the work directory: the cgroups that are frozen.
+PAUSE_RECORD = "paused"
+_SERVICE = "diegod.internal.v1.VolumeBackupService"
+_CHECK_EVERY_S, _RETRY_S = 5.0, 30.0
+_FAILURES = (OffsiteVolumeError, ResticError, BackendError, OSError)
+
+_log = structlog.get_logger("volumes")
+
+
+class BackupRecords(RefillRecords, Protocol):
+    async def report_backup(self, report: ReportVolumeBackup) -> None: ...
+
+
+class _LocalDirectory(NamedTuple):
+    volume: Volume
+    folder: VolumeFolder
+    is_due: bool
+
+    def result(self, problem: str) -> api.VolumeBackupResult:
+        return api.VolumeBackupResult(
+            name=self.volume.name, index=self.folder.index, problem=problem
+        )
+
+
+class VolumeBackups:
+    def __init__(
+        self,
+        cell_id: str,
+        volumes: CellVolumes,
+        records: BackupRecords,
+        users: DirectoryUsers,
+        repositories: DomainRepositories,
+        work_directory: Path,
+        pause_max_s: float,
+        clock: Clock,
+    ) -> None:
+        self._cell_id = cell_id
+        self._volumes = volumes
+        self._records = records
+        self._users = users
+        self._repositories = repositories
+        self._work_directory = work_directory
+        self._pause_max_s = pause_max_s
+        self._clock = clock
+        self._busy = asyncio.Lock()
+
+    def handlers(self) -> dict[str, Callable[..., Any]]:
+        return {f"{_SERVICE}/Run": self.run, f"{_SERVICE}/List": self.list_backups}
+
+    async def keep(self) -> None:
+        """Run until cancelled."""
+        async with self._busy:
+            await self._remove_scratch()
+        while True:
+            await asyncio.sleep(_CHECK_EVERY_S)
+            try:
+                recent = self._local(await self._records.recent_statuses())
+                for key in (key for key, each in recent.items() if each.is_due):
+                    await self._back_up_with(key, only_if_due=True)
+            except DomainError as error:
+                _log.debug("volume.backup_delayed", why=error.message)
+                await asyncio.sleep(_RETRY_S)
+
+    async def run(
+        self, request: api.RunVolumeBackupsRequest, caller: Principal
+    ) -> AsyncIterator[api.VolumeBackupResult]:
+        done: set[DirectoryKey] = set()
+        for key, directory in self._local(await self._records.statuses()).items():
+            if request.verify:
+                yield directory.result(await self._verify(directory))
+            elif key not in done:
+                for result in await self._back_up_with(key, only_if_due=False):
+                    done.add((result.name, result.index))
+                    yield result
+
+    async def list_backups(
+        self, request: api.ListCellVolumeBackupsRequest, caller: Principal
+    ) -> ListVolumeBackupsReply:
+        repository = await self._repositories.open(request.domain)
+        try:
+            backups = await repository.backups(request.name, request.index)
+        except ResticError as error:
+            raise DomainError(Reason.RESOURCE_CONFLICT, f"cell {self._cell_id}: {error}") from None
+        return ListVolumeBackupsReply(backups=backups)
+
+    def _local(self, statuses: Iterable[VolumeStatus]) -> dict[DirectoryKey, _LocalDirectory]:
+        return {
+            (each.volume.name, folder.index): _LocalDirectory(
+                each.volume, folder, folder.index in each.due_indexes
+            )
+            for each in statuses
+            if not (each.volume.driver or each.volume.removing)
+            for folder in each.volume.folders
+            if folder.cell_id == self._cell_id
+            and not (folder.HasField("refill") or folder.moving_to)
+        }
+
+    async def _back_up_with(
+        self, key: DirectoryKey, *, only_if_due: bool
+    ) -> list[api.VolumeBackupResult]:
+        """Back up a directory and those that are written together with it."""
+        async with self._busy:
+            local = self._local(await self._records.statuses())
+            if key not in local or (only_if_due and not local[key].is_due):
+                return []
+            keys = written_together(key, self._users.mounts(written=True).values()) & local.keys()
+            group = [local[each] for each in sorted(keys)]
+            repository = await self._repositories.open(local[key].volume.domain)
+            try:
+                states = await self._store(repository, group)
+            except _FAILURES as error:
+                states = [VolumeBackupState(problem=_problem_of(error))] * len(group)
+            pairs = zip(group, states, strict=True)
+            return [await self._finish(repository, each, state) for each, state in pairs]
+
+    async def _store(
+        self, repository: DomainRepository, group: Sequence[_LocalDirectory]
+    ) -> list[VolumeBackupState]:
+        await repository.create_if_missing()
+        keys = [(each.volume.name, each.folder.index) for each in group]
+        record = self._work_directory / PAUSE_RECORD
+        pause = partial(self._users.paused, keys, self._pause_max_s, record)
+        async with self._scratch() as scratch:
+            mirrors = [await self._mirror(each, scratch) for each in group]
+            captured = await VolumeCapture(mirrors, pause, self._pause_max_s, self._clock).run()
+            await self._require_unchanged(group)
+            states = []
+            for (volume, folder, _), mirror in zip(group, mirrors, strict=True):
+                reject_half_restored(volume.name, mirror.target)
+                snapshot_id = await repository.store(
+                    volume.name, folder, mirror.target.parent, consistent=not captured.inconsistency
+                )
+                state = VolumeBackupState(
+                    taken_at=repository.access.now,
+                    snapshot_id=snapshot_id,
+                    inconsistency=captured.inconsistency,
+                    pause_ms=round(captured.pause_s * 1000),
+                    destination_id=repository.access.destination_id,
+                    cluster_id=repository.access.cluster_id,
+                )
+                states.append(state)
+            return states
+
+    async def _require_unchanged(self, group: Sequence[_LocalDirectory]) -> None:
+        """After a move or a removal, this cell may have deleted files during the copy."""
+        ids = {f.folder_id for _, f, _ in self._local(await self._records.statuses()).values()}
+        if any(each.folder.folder_id not in ids for each in group):
+            raise OffsiteVolumeError("a volume was moved, restored or removed during the backup")
+
+    async def _mirror(self, directory: _LocalDirectory, scratch: Path) -> DirectoryMirror:
+        data = await self._volumes.data_of(directory.folder.folder_id)
+        if data is None:
+            raise OffsiteVolumeError(f"the data of volume {directory.volume.name} is missing")
+        copy = Path(await asyncio.to_thread(tempfile.mkdtemp, dir=scratch))
+        return DirectoryMirror(data, copy / TOP, self._repositories.reserve_bytes)
+
+    async def _finish(
+        self, repository: DomainRepository, directory: _LocalDirectory, state: VolumeBackupState
+    ) -> api.VolumeBackupResult:
+        name, folder = directory.volume.name, directory.folder
+        report = ReportVolumeBackup(name=name, folder_id=folder.folder_id, backup=state)
+        report.backup.attempted_at.CopyFrom(repository.access.now)
+        await self._records.report_backup(report)
+        if state.problem:
+            _log.warning("volume.backup_failed", volume=name, why=state.problem)
+            return directory.result(state.problem)
+        _log.info("volume.backed_up", volume=name, index=folder.index, pause_ms=state.pause_ms)
+        try:
+            await repository.remove_expired(name, folder.index, state.snapshot_id)
+        except ResticError as error:
+            _log.warning("volume.retention_failed", volume=name, why=str(error))
+        why = state.inconsistency
+        return directory.result(why and f"its backup is not crash-consistent: {why}")
+
+    async def _verify(self, directory: _LocalDirectory) -> str:
+        """Restore the backup that a refill would choose, and return the problem or ""."""
+        volume, folder, _ = directory
+        if not folder.backup.snapshot_id:
+            return "it has no backup yet"
+        if folder.backup.inconsistency:
+            return f"its backup is not crash-consistent: {folder.backup.inconsistency}"
+        try:
+            async with self._busy, self._scratch() as scratch:
+                await self._repositories.restore(volume, folder, scratch)
+        except _FAILURES as error:
+            return _problem_of(error)
+        return ""
+
+    @asynccontextmanager
+    async def _scratch(self) -> AsyncIterator[Path]:
+        scratch = self._work_directory / "scratch"
+        await asyncio.to_thread(scratch.mkdir, mode=0o700, parents=True, exist_ok=True)
+        try:
+            yield scratch
+        finally:
+            await self._remove_scratch()
+
+    async def _remove_scratch(self) -> None:
+        await asyncio.to_thread(shutil.rmtree, self._work_directory / "scratch", ignore_errors=True)
+
+
+def written_together(key: DirectoryKey, mounts: Collection[set[DirectoryKey]]) -> set[DirectoryKey]:
+    group = {key}
+    while more := {each for keys in mounts if keys & group for each in keys} - group:
+        group |= more
+    return group
+
+
+def _problem_of(error: Exception) -> str:
+    if isinstance(error, OSError) and error.errno == errno.ENOSPC:
+        return "its cell lacks the disk space for a temporary copy of the volume"
+    return in_one_line(str(error), PROBLEM_CHARACTERS_MAX)

@@ -1,0 +1,135 @@
+"""The volumes' part of `diegod backup`: what is not covered, backing up now, and verifying."""
+
+import asyncio
+from collections.abc import AsyncIterator, Iterator
+
+from diegod.internal.v1.volume_backup_pb2 import RunVolumeBackupsRequest
+from diegod.models.backups.policy import BackupPolicy
+from diegod.models.backups.volumes import FIRST_BACKUP_S, destination_id
+from diegod.models.definitions.features import VOLUME_REFILLS
+from diegod.models.errors import DomainError
+from diegod.models.timestamps import seconds
+from diegod.raftbbs.api.member_handle import MemberHandle
+from diegod.raftbbs.core.cluster.backups import backup_policy, stored_backups
+from diegod.raftbbs.store.state import StateView
+from diegod.rpc.dialer import Dialer
+from diegod.rpc.methods import method
+from diegod.specs.volume_backups import name_of
+from diegod.v1.record_pb2 import Cell, Volume, VolumeFolder
+
+_RUN = "diegod.internal.v1.VolumeBackupService/Run"
+_CONCURRENT_CELLS = 16
+#: The time that a due backup has to finish before it is reported as missing.
+_GRACE_S = 600.0
+
+#: The name of a directory, and its problem or "".
+VolumeResult = tuple[str, str]
+
+
+def coverage(state: StateView, now: float) -> list[str]:
+    """Return a line for each volume and host directory that a rebuild would not bring back."""
+    return [*backup_problems(state, now), *excluded_data(state)]
+
+
+def backup_problems(state: StateView, now: float) -> Iterator[str]:
+    """Yield a line for each volume that should have a current backup, but has none."""
+    destination, policy = destination_id(stored_backups(state).destination), backup_policy(state)
+    for name, folder in _directories(state):
+        if problem := _backup_problem(folder, destination, policy, now):
+            obstacle = _obstacle(state, folder)
+            yield f"volume {name}: {problem}" + (f"; {obstacle}" if obstacle else "")
+
+
+def excluded_data(state: StateView) -> Iterator[str]:
+    """Yield a line for each store of data that off-site backups never include."""
+    for volume in state.scan(Volume):
+        if volume.driver and not volume.removing:
+            yield f"volume {volume.name}: the driver {volume.driver} stores its data"
+    for _, lrp in state.tables.desired_lrps.scan(state.transaction):
+        for use in () if lrp.removing else lrp.needs.host_folders:
+            if use.written:
+                yield f"host directory {use.folder}: LRP {lrp.process_guid} can write to it"
+
+
+def back_up_all(handle: MemberHandle, dialer: Dialer) -> AsyncIterator[VolumeResult]:
+    return _run_on_cells(handle, dialer, RunVolumeBackupsRequest())
+
+
+def verify_all(handle: MemberHandle, dialer: Dialer) -> AsyncIterator[VolumeResult]:
+    """Each cell restores the newest backups of its volumes to a scratch directory."""
+    return _run_on_cells(handle, dialer, RunVolumeBackupsRequest(verify=True))
+
+
+def cell_problem(cell: Cell | None) -> str:
+    if cell is None or cell.state != Cell.PRESENT:
+        return "is missing"
+    return "" if VOLUME_REFILLS in cell.features else "runs an earlier release: upgrade it"
+
+
+async def _run_on_cells(
+    handle: MemberHandle, dialer: Dialer, request: RunVolumeBackupsRequest
+) -> AsyncIterator[VolumeResult]:
+    results: asyncio.Queue[VolumeResult] = asyncio.Queue()
+    by_address: dict[str, set[str]] = {}
+    slots = asyncio.Semaphore(_CONCURRENT_CELLS)
+    await handle.read(stale=False)
+    with handle.state() as state:
+        directories = list(_directories(state))
+        for name, folder in directories:
+            cell = state.cell(folder.cell_id)
+            if (obstacle := _obstacle(state, folder)) or cell is None:
+                results.put_nowait((name, obstacle))
+            else:
+                by_address.setdefault(cell.address, set()).add(name)
+
+    async def run_on(address: str, names: set[str]) -> None:
+        problem = "it was moved or removed meanwhile"
+        try:
+            async with slots:
+                async for each in dialer.stream(address, method(_RUN), request, None):
+                    if (name := name_of(each.name, each.index)) in names:
+                        names.remove(name)
+                        results.put_nowait((name, each.problem))
+        except DomainError as error:
+            problem = f"the request to its cell failed: {error.message}"
+        finally:
+            for name in sorted(names):
+                results.put_nowait((name, problem))
+
+    tasks = [asyncio.create_task(run_on(*each)) for each in by_address.items()]
+    try:
+        for _ in directories:
+            yield await results.get()
+        await asyncio.gather(*tasks)
+    finally:
+        for task in tasks:
+            task.cancel()
+
+
+def _directories(state: StateView) -> Iterator[tuple[str, VolumeFolder]]:
+    for volume in state.scan(Volume):
+        for folder in () if volume.driver or volume.removing else volume.folders:
+            yield name_of(volume.name, folder.index), folder
+
+
+def _obstacle(state: StateView, folder: VolumeFolder) -> str:
+    if folder.HasField("refill"):
+        return "its backups are paused until it is refilled"
+    if folder.moving_to:
+        return "it is being moved"
+    problem = cell_problem(state.cell(folder.cell_id))
+    return problem and f"its cell {folder.cell_id} {problem}"
+
+
+def _backup_problem(
+    folder: VolumeFolder, destination: str, policy: BackupPolicy, now: float
+) -> str:
+    backup = folder.backup
+    if backup.problem:
+        return f"its last backup failed on {folder.cell_id}: {backup.problem}"
+    if backup.destination_id != destination:
+        is_new = now - seconds(folder.since) < FIRST_BACKUP_S + _GRACE_S
+        return "" if is_new else "it has no backup yet"
+    if (age_s := now - seconds(backup.taken_at)) > 2 * policy.every_s + _GRACE_S:
+        return f"its newest backup is {age_s / 3600:.1f} h old"
+    return backup.inconsistency and f"its backup is not crash-consistent: {backup.inconsistency}"

@@ -1,0 +1,21 @@
+"""Refills of a lost volume, with faults."""
+
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from tests.sim import refills
+from tests.sim.ring import simulate
+
+
+@pytest.mark.parametrize(
+    "story",
+    [
+        refills.refill_survives_faults,
+        refills.cell_returns_during_the_refill,
+        refills.cell_returns_after_the_refill,
+    ],
+)
+def test_a_service_never_starts_without_its_data(story, tmp_path: Path) -> None:
+    assert simulate(1, tell=partial(story, directory=tmp_path)).violations == []
