@@ -54,7 +54,9 @@ class BackupJobs:
             await self._report(destination, state)
         return result
 
-    async def verify(self, backup_id: str) -> AsyncIterator[BackupProgress]:
+    async def verify(
+        self, backup_id: str, *, volumes_passed: bool = True
+    ) -> AsyncIterator[BackupProgress]:
         """Only the result for the newest backup is recorded."""
         async with self.lock:
             recovery, stored = self._access.recovery(), self._access.stored()
@@ -65,7 +67,8 @@ class BackupJobs:
                 restic = Restic((await self._access.open(recovery.destination)).repository)
                 steps = rehearse(restic, recovery, selected, scratch, self._clock, self._ids)
                 results = [each async for each in steps]
-                set_stamp(state.rehearsed_at, self._now_ns())
+                if volumes_passed:
+                    set_stamp(state.rehearsed_at, self._now_ns())
             except BACKUP_ERRORS as error:
                 failure = self._located(error)
                 results.append(failed(f"the rehearsal failed {failure}"))

@@ -8,6 +8,8 @@ from diegod.models.backups.destinations import without_password
 from diegod.models.backups.recovery_file import fingerprints_of, key_fingerprint
 from diegod.models.backups.schedule import is_overdue
 from diegod.models.settings.keys import PATH_LOCATIONS
+from diegod.models.timestamps import NS_PER_S
+from diegod.raftbbs.api.resources.volume_coverage import backup_problems, coverage
 from diegod.raftbbs.core.cluster.backups import backup_policy, stored_backups
 from diegod.raftbbs.store.state import StateView
 from diegod.v1.backup_pb2 import BackupOverview, RecoveryData, StoreKey
@@ -50,6 +52,12 @@ def result_alarms(stored: StoredBackups, every_s: float, now: float) -> Iterator
         yield backup_alarm("rehearsal", f"diegod backup verify failed {state.rehearsal_failure}")
 
 
+def volume_backup_alarms(state: StateView, now: float) -> Iterator[Alarm]:
+    if problems := [*backup_problems(state, now)]:
+        more = f" (and {len(problems) - 1} more: diegod backup status)" if problems[1:] else ""
+        yield backup_alarm("volume backup", problems[0] + more)
+
+
 def recovery_file_alarms(stored: StoredBackups, own_keys: Sequence[StoreKey]) -> Iterator[Alarm]:
     saved = stored.saved_fingerprints
     unsaved = [key.name for key in (*own_keys, *stored.keys) if key_fingerprint(key) not in saved]
@@ -70,5 +78,6 @@ def _not_covered(state: StateView, stored: StoredBackups) -> Iterator[str]:
     if state.authority() is None:
         yield "the CA key: the cluster does not store it. Retain its directory for --ca-dir"
     yield from stored.state.not_covered
+    yield from coverage(state, state.counters().at_ns / NS_PER_S)
     for row in state.scan(Setting, f"{PATH_LOCATIONS}/"):
         yield f"host paths of domain {row.domain} on {row.cell_id}: only volumes are backed up"

@@ -13,7 +13,12 @@ from diegod.raftbbs.loops import until_one_fails
 from diegod.raftbbs.offsite.access import RepositoryAccess
 from diegod.raftbbs.offsite.image_refill import ImageRefill
 from diegod.raftbbs.offsite.jobs import BackupJobs
-from diegod.raftbbs.offsite.reporting import backup_alarm, recovery_file_alarms, result_alarms
+from diegod.raftbbs.offsite.reporting import (
+    backup_alarm,
+    recovery_file_alarms,
+    result_alarms,
+    volume_backup_alarms,
+)
 from diegod.v1.cluster_pb2 import Alarm
 from diegod.world import Clock
 
@@ -51,6 +56,8 @@ class BackupScheduler:
             found += recovery_file_alarms(stored, self._access.own_keys())
             if member.leadership.leads:
                 found += result_alarms(stored, self._every_s(), self._clock.wall())
+                with self._access.handle.state() as state:
+                    found += volume_backup_alarms(state, self._clock.wall())
         return found
 
     def _every_s(self) -> float:

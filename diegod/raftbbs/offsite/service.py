@@ -10,11 +10,12 @@ from diegod.models.backups.destination_rules import destination_problems
 from diegod.models.backups.recovery_file import fingerprints_of
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid
+from diegod.raftbbs.api.resources.volume_coverage import back_up_all, verify_all
 from diegod.raftbbs.offsite.access import RepositoryAccess
 from diegod.raftbbs.offsite.errors import BACKUP_ERRORS, reason_of
 from diegod.raftbbs.offsite.image_refill import ImageRefill
 from diegod.raftbbs.offsite.inventory import BackupInventory, described
-from diegod.raftbbs.offsite.jobs import BackupJobs
+from diegod.raftbbs.offsite.jobs import BackupJobs, failed
 from diegod.raftbbs.offsite.members import BackupMembers
 from diegod.raftbbs.offsite.scheduling import BackupScheduler
 from diegod.rpc.dialer import Dialer
@@ -92,6 +93,8 @@ class OffsiteBackupService:
         self, request: api.RunBackupRequest, caller: Principal
     ) -> AsyncIterator[BackupProgress]:
         await self._require_set_up()
+        async for name, problem in back_up_all(self._handle, self._dialer):
+            yield _of_volume(name, problem, "backed up")
         if self._jobs.lock.locked():
             yield BackupProgress(text=_WAITING)
         yield await self._jobs.back_up()
@@ -100,9 +103,13 @@ class OffsiteBackupService:
         self, request: api.VerifyBackupRequest, caller: Principal
     ) -> AsyncIterator[BackupProgress]:
         await self._require_set_up()
+        volumes_passed = True
+        async for name, problem in verify_all(self._handle, self._dialer):
+            volumes_passed &= not problem
+            yield _of_volume(name, problem, "restored and verified")
         if self._jobs.lock.locked():
             yield BackupProgress(text=_WAITING)
-        async for progress in self._jobs.verify(request.backup_id):
+        async for progress in self._jobs.verify(request.backup_id, volumes_passed=volumes_passed):
             yield progress
 
     async def list(
@@ -153,6 +160,11 @@ class OffsiteBackupService:
     async def _require_set_up(self) -> None:
         await self._require_leader()
         self._access.recovery()
+
+
+def _of_volume(name: str, problem: str, success: str) -> BackupProgress:
+    text = f"volume {name}: {problem or success}"
+    return failed(text) if problem else BackupProgress(text=text)
 
 
 @contextmanager

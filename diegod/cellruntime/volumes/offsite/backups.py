@@ -245,4 +245,6 @@ def written_together(key: DirectoryKey, mounts: Collection[set[DirectoryKey]]) -
 def _problem_of(error: Exception) -> str:
     if isinstance(error, OSError) and error.errno == errno.ENOSPC:
         return "its cell lacks the disk space for a temporary copy of the volume"
+    if isinstance(error, OSError):  # without the file name, because all users see the status
+        return f"cannot copy the volume: {error.strerror}"
     return in_one_line(str(error), PROBLEM_CHARACTERS_MAX)

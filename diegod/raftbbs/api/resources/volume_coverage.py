@@ -45,10 +45,9 @@ def excluded_data(state: StateView) -> Iterator[str]:
     for volume in state.scan(Volume):
         if volume.driver and not volume.removing:
             yield f"volume {volume.name}: the driver {volume.driver} stores its data"
-    for _, lrp in state.tables.desired_lrps.scan(state.transaction):
-        for use in () if lrp.removing else lrp.needs.host_folders:
-            if use.written:
-                yield f"host directory {use.folder}: LRP {lrp.process_guid} can write to it"
+    offered = (each for cell in state.scan(Cell) for each in cell.host_folders)
+    for name in sorted({each.name for each in offered if not each.read_only}):
+        yield f"host directory {name}: only volumes are backed up"
 
 
 def back_up_all(handle: MemberHandle, dialer: Dialer) -> AsyncIterator[VolumeResult]:
