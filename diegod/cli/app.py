@@ -64,6 +64,7 @@ COMMANDS: dict[str, list[tuple[str, str, str]]] = {
         ("wait", "observe.wait", "Wait until tasks, LRPs or cells reach a state"),
         ("visualize", "observe.visualize", "Show a live map of the cluster in the terminal"),
         ("dashboard", "dashboard.app", "Open a live web dashboard of the cluster"),
+        ("debug", "debug.app", "Collect diagnostic information for a bug report"),
     ],
     "MANAGE RESOURCES": [
         ("image", "image.app", "Build, import, pull and remove container images"),
@@ -82,7 +83,7 @@ COMMANDS: dict[str, list[tuple[str, str, str]]] = {
         ("rebalance", "lrp.rebalance", "Move instances to even out memory use across cells"),
         ("backup", "backup.app", "Back up the complete cluster off-site, and verify it"),
         ("bbs", "bbs.app", "Manage, back up and restore the cluster state (BBS)"),
-        ("upgrade", "machine.upgrade", "Check the cluster before an upgrade of diegod"),
+        ("upgrade", "upgrade.app", "Check for and run a rolling upgrade of diegod"),
         ("alerts", "alerts", "Set up monitoring and alerts (Prometheus, Grafana)"),
         ("user", "user.app", "Manage users and access control (RBAC)"),
         ("ca", "machine.ca", "Manage the cluster's CA and TLS certificates"),

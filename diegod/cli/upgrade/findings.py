@@ -1,6 +1,6 @@
 """Finds the problems that block an upgrade to this version, and orders the machines for it.
 
-Pure. Querying the cluster and this machine belongs in `upgrade`.
+Pure. Querying the cluster and this machine belongs in `check`.
 """
 
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,7 +1,7 @@
 """What is said before an upgrade, from what members, settings and plugins tell."""
 
-from diegod.cli.machine import upgrade_findings as findings
-from diegod.cli.machine.upgrade_findings import NEXT, NOTE, OK, REFUSES, Known, Own, UpgradeFinding
+from diegod.cli.upgrade import findings
+from diegod.cli.upgrade.findings import NEXT, NOTE, OK, REFUSES, Known, Own, UpgradeFinding
 from diegod.models.errors import Problem
 from diegod.plugins.registry import PluginEntry, PluginSource, PluginState
 from diegod.v1.cluster_pb2 import BbsMember, GetBbsStatusReply, GetVersionReply

@@ -3,11 +3,7 @@
 Only the new version knows which formats it reads, so the check is run from its package.
 """
 
-import asyncio
 import os
-import subprocess
-import sys
-import tempfile
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict
 from pathlib import Path
@@ -16,20 +12,20 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from diegod import __version__
-from diegod.cli.machine import upgrade_findings as findings
-from diegod.cli.machine.upgrade_findings import REFUSES, Known, Own, UpgradeFinding
-from diegod.cli.terminal.errors import DONE, FAILED, USAGE, CliError
+from diegod.cli.terminal.errors import DONE, FAILED
 from diegod.cli.terminal.render import Column, RecordView, print_rows
 from diegod.cli.terminal.session import Session
-from diegod.cli.terminal.verbs import command_group, verb
+from diegod.cli.terminal.verbs import verb
+from diegod.cli.upgrade import findings
+from diegod.cli.upgrade.findings import REFUSES, Known, Own, UpgradeFinding
+from diegod.cli.upgrade.group import app
+from diegod.cli.upgrade.packages import run_unpacked
 from diegod.config.errors import ConfigError
 from diegod.config.load import DEFAULT_FILE, load_settings
 from diegod.models.errors import DomainError, Problem
 
 if TYPE_CHECKING:
     from diegod.client import Client
-
-app = command_group("Prepare an upgrade to a new version of diegod.")
 
 _VIEW: RecordView[UpgradeFinding] = RecordView(
     columns=[
@@ -61,6 +57,10 @@ async def check(
             help="Settings file of this machine (default: /etc/diegod/diegod.toml).",
         ),
     ] = None,
+    machine_only: Annotated[
+        bool,
+        typer.Option("--machine-only", help="Check only this machine. This needs no context."),
+    ] = False,
 ) -> int:
     """Check for problems that would block an upgrade.
 
@@ -68,10 +68,12 @@ async def check(
     Exits with status 1 if a problem blocks the upgrade.
     """
     if package is not None:
-        return await asyncio.to_thread(_asked, package, _given_on(session, config))
+        scope = ["--machine-only"] if machine_only else []
+        return run_unpacked(package, ["upgrade", "check", *scope, *_given_on(session, config)])
     rows = [*_of_machine(config)]
-    async with session.client() as client:
-        rows += await _of_cluster(client)
+    if not machine_only:
+        async with session.client() as client:
+            rows += await cluster_findings(client)
     print_rows(session, _VIEW, rows)
     refusing = sum(row.state == REFUSES for row in rows)
     session.say(
@@ -88,35 +90,6 @@ def _given_on(session: Session, config: Path | None) -> list[str]:
     return ["-o", session.output.value, "--timeout-s", f"{session.timeout_s:g}", *context, *file]
 
 
-def _asked(package: Path, options: Sequence[str]) -> int:
-    """Unpack the package into a temporary directory, and run its own `upgrade check`."""
-    if not package.is_file():
-        raise CliError(f"{package} does not exist or is not a file", USAGE)
-    with tempfile.TemporaryDirectory(prefix="diegod-upgrade-") as folder:
-        unpacking = ["dpkg-deb", "--extract", str(package), folder]
-        try:
-            done = subprocess.run(unpacking, capture_output=True, text=True)
-        except FileNotFoundError:
-            raise CliError(
-                "cannot unpack the Debian package: dpkg-deb is not in PATH", FAILED
-            ) from None
-        libraries = next(Path(folder).glob("opt/diegod/lib/python3*/site-packages"), None)
-        if done.returncode or libraries is None:
-            said = done.stderr.strip().splitlines() or ["it does not contain /opt/diegod"]
-            raise CliError(f"{package} is not a diegod package ({said[-1]})", USAGE)
-        _lend_plugins(libraries)
-        program = Path(folder) / "opt/diegod/bin/python3"
-        asking = [str(program), "-m", "diegod", "upgrade", "check", *options]
-        environment = {k: v for k, v in os.environ.items() if k != "PYTHONPATH"}
-        return subprocess.run(asking, env=environment).returncode
-
-
-def _lend_plugins(libraries: Path) -> None:
-    """Whoever else's plugins are installed here are judged by the new version, too."""
-    own = [path for path in sys.path if path.endswith("site-packages")]
-    (libraries / "installed-before.pth").write_text("".join(f"{path}\n" for path in own))
-
-
 def _of_machine(config: Path | None) -> Iterator[UpgradeFinding]:
     """Where nothing is set up, a person only looks at the cluster from here."""
     from diegod.node.plugins import load_all_plugins
@@ -131,7 +104,7 @@ def _of_machine(config: Path | None) -> Iterator[UpgradeFinding]:
     yield from findings.of_plugins(load_all_plugins().entries, used)
 
 
-async def _of_cluster(client: "Client") -> list[UpgradeFinding]:
+async def cluster_findings(client: "Client") -> list[UpgradeFinding]:
     from diegod.raftbbs.store.counters import CLUSTER_FORMAT
     from diegod.raftbbs.store.migration import formats_read
 

@@ -1,0 +1,1 @@
+"""`diegod debug …`: collects diagnostic information for a bug report, without secrets."""

@@ -1,0 +1,1 @@
+"""Finds the machines of a cluster, and runs shell scripts on them over SSH."""

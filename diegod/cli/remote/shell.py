@@ -1,0 +1,77 @@
+"""Runs a shell script as root on one machine: over SSH, or directly if it is this machine."""
+
+import asyncio
+import contextlib
+import os
+import shlex
+import subprocess
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from diegod.cli.terminal.errors import FAILED, NO_ANSWER, CliError, one_line
+
+_SSH_FAILED = 255
+_AS_ROOT = '[ "$(id -u)" = 0 ] || exec sudo -n "$@"; exec "$@"'
+_ERROR_LINES = 20
+
+
+@dataclass(frozen=True)
+class ProcessOutput:
+    status: int
+    stdout: str
+    stderr: str
+
+    @property
+    def last_lines(self) -> list[str]:
+        lines = map(one_line, f"{self.stdout}\n{self.stderr}".splitlines())
+        return [line for line in lines if line][-_ERROR_LINES:]
+
+
+@dataclass(frozen=True)
+class MachineShell:
+    node_id: str
+    ssh: Sequence[str] = ()  # the command with its destination; empty for this machine
+
+    @property
+    def destination(self) -> str:
+        return self.ssh[-1] if self.ssh else "this machine"
+
+    async def run(self, script: str, *arguments: str, stdin: Path | None = None) -> ProcessOutput:
+        """Run `sh -e`, with the arguments as $1, $2 and so on. Raises CliError if ssh fails."""
+        command = ["sh", "-c", _AS_ROOT, "sh", "sh", "-ec", script, "sh", *arguments]
+        output = await capture([*self.ssh, shlex.join(command)] if self.ssh else command, stdin)
+        if self.ssh and output.status == _SSH_FAILED:
+            raise CliError(
+                f"the SSH connection to {self.node_id} ({self.destination}) failed. If it has "
+                f"another SSH address, add: --host {self.node_id}=USER@HOST",
+                NO_ANSWER,
+                output.last_lines,
+            )
+        return output
+
+    async def require(
+        self, failure: str, script: str, *arguments: str, stdin: Path | None = None
+    ) -> str:
+        """Return the script's stdout. If it fails, raise CliError with `failure` and its output."""
+        output = await self.run(script, *arguments, stdin=stdin)
+        if output.status:
+            raise CliError(f"{self.node_id}: {failure}", FAILED, output.last_lines)
+        return output.stdout
+
+
+async def capture(command: Sequence[str], stdin: Path | None = None) -> ProcessOutput:
+    """Run a command. It can still prompt on the terminal, as ssh does for a password."""
+    with await asyncio.to_thread(Path(stdin or os.devnull).open, "rb") as source:
+        process = await asyncio.create_subprocess_exec(
+            *command, stdin=source, stdout=subprocess.PIPE, stderr=subprocess.PIPE
+        )
+    try:
+        stdout, stderr = await process.communicate()
+    except asyncio.CancelledError:
+        with contextlib.suppress(ProcessLookupError):  # Ctrl-C has already stopped it
+            process.terminate()
+        raise
+    return ProcessOutput(
+        await process.wait(), stdout.decode(errors="replace"), stderr.decode(errors="replace")
+    )

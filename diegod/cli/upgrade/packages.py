@@ -1,0 +1,86 @@
+"""Reads Debian packages of diegod on this machine, and runs them without installing them."""
+
+import os
+import signal
+import subprocess
+import sys
+import tempfile
+from collections.abc import Sequence
+from pathlib import Path
+
+from diegod.cli.terminal.errors import FAILED, REFUSED, USAGE, CliError
+
+_AR_MAGIC = b"!<arch>\n"
+_SIGNAL_STATUS = 128
+
+
+def require_package(file: Path) -> None:
+    if not file.is_file():
+        raise CliError(f"{file} does not exist or is not a file", USAGE)
+    with file.open("rb") as content:
+        if content.read(len(_AR_MAGIC)) != _AR_MAGIC:
+            raise CliError(f"{file} is not a diegod package (it is not a .deb file)", USAGE)
+
+
+def package_for(architecture: str, packages: Sequence[Path]) -> Path | None:
+    """Select by file name, because only Debian systems have the tools to read a package."""
+    named = [each for each in packages if each.name.endswith(f"_{architecture}.deb")]
+    return named[0] if named else packages[0] if len(packages) == 1 else None
+
+
+def replacement_of_this_program(packages: Sequence[Path]) -> Path | None:
+    """Return the package that would replace the running program's files, if there is one."""
+    if sys.prefix != "/opt/diegod":
+        return None
+    architecture = _dpkg("--print-architecture").stdout.strip()
+    installed = _run("dpkg-query", "--show", "--showformat=${Version}", "diegod").stdout
+    for package in packages:
+        if _dpkg("--field", str(package), "Architecture").stdout.strip() == architecture:
+            version = _dpkg("--field", str(package), "Version").stdout.strip()
+            if not _dpkg("--compare-versions", version, "lt", installed).returncode:
+                message = f"{package} has version {version}, which is older than {installed}"
+                raise CliError(f"{message}. This command does not downgrade", REFUSED)
+            return package
+    return None
+
+
+def run_unpacked(package: Path, arguments: Sequence[str]) -> int:
+    """Run the package's diegod from a temporary directory. Call it from the main thread."""
+    require_package(package)
+    # /tmp is often small, or does not allow executables.
+    parent = "/var/cache" if os.access("/var/cache", os.W_OK) else None
+    with tempfile.TemporaryDirectory(prefix="diegod-upgrade-", dir=parent) as directory:
+        done = _run("dpkg-deb", "--extract", str(package), directory)
+        libraries = next(Path(directory).glob("opt/diegod/lib/python3*/site-packages"), None)
+        if done.returncode or libraries is None:
+            lines = done.stderr.strip().splitlines() or ["it does not contain /opt/diegod"]
+            raise CliError(f"{package} is not a diegod package ({lines[-1]})", USAGE)
+        # The new version also checks the third-party plugins that are installed.
+        own = [path for path in sys.path if path.endswith("site-packages")]
+        (libraries / "installed-before.pth").write_text("".join(f"{path}\n" for path in own))
+        return _wait_for([f"{directory}/opt/diegod/bin/python3", "-I", "-m", "diegod", *arguments])
+
+
+def _wait_for(command: Sequence[str]) -> int:
+    """The terminal sends Ctrl-C to the child too, which needs its files until it exits."""
+    with subprocess.Popen(command) as child:
+        previous = {signal.SIGINT: signal.signal(signal.SIGINT, signal.SIG_IGN)}
+        for number in (signal.SIGTERM, signal.SIGHUP):
+            if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
+                previous[number] = signal.signal(number, lambda *_: child.terminate())
+        status = child.wait()
+        for each, handler in previous.items():
+            signal.signal(each, handler)
+    return status if status >= 0 else _SIGNAL_STATUS - status
+
+
+def _dpkg(*arguments: str) -> "subprocess.CompletedProcess[str]":
+    return _run("dpkg", *arguments)
+
+
+def _run(*command: str) -> "subprocess.CompletedProcess[str]":
+    try:
+        return subprocess.run(command, capture_output=True, text=True, errors="replace")
+    except FileNotFoundError:
+        message = f"cannot read the Debian package: {command[0]} is not in PATH"
+        raise CliError(message, FAILED) from None

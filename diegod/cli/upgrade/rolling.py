@@ -1,0 +1,110 @@
+"""A rolling upgrade: checks all machines first, and then installs one at a time."""
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from diegod import __version__
+from diegod.cli.record.cluster_health import ClusterHealth, read_health
+from diegod.cli.remote.inventory import ClusterMachine, machines_of
+from diegod.cli.remote.ssh_flags import SshFlags
+from diegod.cli.terminal.errors import FAILED, CliError, one_line
+from diegod.cli.terminal.session import Session
+from diegod.cli.upgrade.installer import MachineInstaller
+from diegod.cli.upgrade.rules import UpgradeObstacle, in_order, needs_for_quorum, obstacles
+from diegod.cli.upgrade.waiting import wait_until_stable
+from diegod.v1.cluster_pb2 import BbsMember, GetBbsStatusRequest, GetStatusReply
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+
+@dataclass(kw_only=True)
+class RollingUpgrade:
+    session: Session
+    client: "Client"
+    packages: Sequence[Path]
+    ssh: SshFlags
+    skipped: Collection[str]
+    ignored: Collection[str]
+    stable_s: float
+    wait_s: float
+    installers: dict[str, MachineInstaller] = field(default_factory=dict)
+    upgraded: list[str] = field(default_factory=list)
+    _pending: dict[str, ClusterMachine] = field(default_factory=dict)
+
+    async def prepare(self, health: ClusterHealth) -> list[ClusterMachine]:
+        """Check the machines that are not yet checked. Return those to upgrade, in order."""
+        cluster = (await self.client.version()).cluster_name
+        leader = health.status.bbs.leader_id
+        known = self.ssh.named_machines() | machines_of(health)
+        for machine in in_order(known.values(), leader):
+            name = machine.node_id
+            if name not in self.installers and name not in self.skipped:
+                installer = MachineInstaller(self.ssh.shell(machine, cluster))
+                self.installers[name] = installer
+                self.session.say(f"{name}: checking")
+                await installer.prepare(self.packages, cluster)
+                if not installer.is_current:
+                    self._pending[name] = machine
+        return in_order(self._pending.values(), leader)
+
+    async def run(self) -> None:
+        """The leader can change, and a new leader can list routers that the old one did not."""
+        while pending := await self.prepare(await read_health(self.client)):
+            before = await self.client.status()
+            await self._wait(f"before the upgrade of {pending[0].node_id}", before, 0)
+            await self._upgrade(pending[0].node_id, await self.client.status())
+
+    async def remove_copies(self) -> None:
+        for installer in self.installers.values():
+            try:
+                await installer.remove_copy()
+            except CliError as error:
+                self.session.say(f"warning: /var/cache/diegod-upgrade remains: {error.message}")
+
+    async def _upgrade(self, name: str, before: GetStatusReply) -> None:
+        installer, bbs = self.installers[name], before.bbs
+        if needs_for_quorum(bbs, name):
+            message = f"the BBS would lose its quorum while {name} restarts"
+            raise CliError(f"{message}. Start the other members first", FAILED)
+        units = await installer.running_units()
+        if not units:
+            self.session.say(f"warning: {name} has no active diegod unit. Restart diegod manually")
+        if bbs.leader_id == name and sum(not each.learner for each in bbs.members) > 1:
+            self.session.say(f"{name}: moved leadership to {await self.client.members.transfer()}")
+        self.session.say(f"{name}: installing {__version__}")
+        await installer.install()
+        del self._pending[name]
+        self.upgraded.append(name)
+        started = await installer.running_units()
+        member = next((each for each in bbs.members if each.member_id == name), None)
+        await self._wait(f"after the upgrade of {name}", before, self.stable_s, member)
+        running = await installer.running_units()
+        for unit in units:
+            if unit not in running or running[unit] != started.get(unit):
+                message = f"{name}: {unit} exited after the upgrade"
+                raise CliError(f"{message}. Read `journalctl -u {unit}` there", FAILED)
+        self.session.say(f"{name}: upgraded and healthy")
+
+    async def _wait(
+        self, when: str, before: GetStatusReply, stable_s: float, member: BbsMember | None = None
+    ) -> None:
+        async def check() -> list[UpgradeObstacle]:
+            found = obstacles(await read_health(self.client), before, self.ignored)
+            return found or (await self._lag_of(member, before) if member else [])
+
+        def report(obstacle: UpgradeObstacle) -> None:
+            self.session.say(f"waiting: {one_line(str(obstacle))}")
+
+        if found := await wait_until_stable(check, report, stable_s=stable_s, wait_s=self.wait_s):
+            raise CliError(f"the cluster is not healthy {when}", FAILED, [*map(str, found)])
+
+    async def _lag_of(self, member: BbsMember, before: GetStatusReply) -> list[UpgradeObstacle]:
+        own = await self.client.connection.member(member.address).call(
+            "diegod.v1.ClusterService/GetBbsStatus", GetBbsStatusRequest(), self.client.timeout_s
+        )
+        if own.leader_id and own.applied_index >= before.bbs.commit_index:
+            return []
+        return [UpgradeObstacle("member_behind", f"{member.member_id} has not caught up")]

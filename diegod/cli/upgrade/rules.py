@@ -1,0 +1,59 @@
+"""Decides which machine a rolling upgrade installs next, and whether it may continue. Pure."""
+
+from collections.abc import Collection, Iterable, Iterator
+from dataclasses import dataclass
+
+from diegod.cli.record.cluster_health import ClusterHealth
+from diegod.cli.remote.inventory import ClusterMachine
+from diegod.v1.cluster_pb2 import GetBbsStatusReply, GetStatusReply
+
+_REDUNDANT_VOTERS = 3
+
+
+@dataclass(frozen=True)
+class UpgradeObstacle:
+    kind: str  # for --ignore
+    text: str
+
+    def __str__(self) -> str:
+        return f"{self.text} [{self.kind}]"
+
+
+def in_order(machines: Iterable[ClusterMachine], leader_id: str) -> list[ClusterMachine]:
+    """Order: followers, the leader, brains, cells, routers. Servers go before their clients."""
+
+    def rank(machine: ClusterMachine) -> tuple[int, bool, str]:
+        roles = machine.roles or ["brain"]  # the cluster does not list standby brains
+        first = min(map(["bbs", "brain", "cell", "router"].index, roles))
+        return first, machine.node_id == leader_id, machine.node_id
+
+    return sorted(machines, key=rank)
+
+
+def needs_for_quorum(bbs: GetBbsStatusReply, node_id: str) -> bool:
+    """Whether a cluster that should survive this member's restart would lose its quorum."""
+    voters = {each.member_id: each.connected for each in bbs.members if not each.learner}
+    others = sum(connected for name, connected in voters.items() if name != node_id)
+    return len(voters) >= _REDUNDANT_VOTERS and node_id in voters and others <= len(voters) // 2
+
+
+def obstacles(
+    health: ClusterHealth, before: GetStatusReply, ignored: Collection[str]
+) -> list[UpgradeObstacle]:
+    """`before` is the status from before the last machine was upgraded."""
+    found = [UpgradeObstacle(each.kind, each.line) for each in health.problems]
+    found += _lost_instances(health.status, before)
+    return [each for each in found if each.kind not in ignored]
+
+
+def _lost_instances(now: GetStatusReply, before: GetStatusReply) -> Iterator[UpgradeObstacle]:
+    """An LRP that already lacked instances does not stop the upgrade."""
+    known = {each.process_guid for each in before.short_lrps}
+    is_truncated = before.short_lrps_total > len(known)
+    if not is_truncated:
+        for each in now.short_lrps:
+            if (name := each.process_guid) not in known:
+                text = f"LRP {name} has {each.running} of {each.desired} instances"
+                yield UpgradeObstacle("instances", f"{text}. Run: diegod explain {name}")
+    elif (more := now.short_lrps_total - before.short_lrps_total) > 0:
+        yield UpgradeObstacle("instances", f"{more} more LRPs have too few instances")

@@ -1,0 +1,155 @@
+"""`diegod upgrade run`: upgrades the machines of a cluster over SSH."""
+
+import sys
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from diegod import __version__
+from diegod.cli.record.cluster_health import ClusterHealth, read_health
+from diegod.cli.remote.inventory import ClusterMachine, machines_of
+from diegod.cli.remote.ssh_flags import SshFlags
+from diegod.cli.terminal.asking import YesOption, is_agreed
+from diegod.cli.terminal.errors import DONE, FAILED, NOT_FOUND, CliError, one_line
+from diegod.cli.terminal.render import Column, RecordView, print_rows
+from diegod.cli.terminal.session import Session
+from diegod.cli.terminal.verbs import verb
+from diegod.cli.upgrade.check import cluster_findings
+from diegod.cli.upgrade.findings import NOTE, REFUSES
+from diegod.cli.upgrade.group import app
+from diegod.cli.upgrade.packages import replacement_of_this_program, require_package, run_unpacked
+from diegod.cli.upgrade.rolling import RollingUpgrade
+from diegod.cli.upgrade.rules import obstacles
+
+
+@verb(app, "run")
+async def run(
+    session: Session,
+    packages: Annotated[
+        list[Path],
+        typer.Argument(
+            metavar="FILE...", help="Debian package of the new version, one for each architecture."
+        ),
+    ],
+    ssh: SshFlags,
+    skip: Annotated[
+        list[str] | None,
+        typer.Option("--skip", metavar="MACHINE", help="Do not upgrade this machine (repeatable)."),
+    ] = None,
+    ignore: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--ignore", metavar="KIND", help="Continue despite this kind of problem (repeatable)."
+        ),
+    ] = None,
+    stable_s: Annotated[
+        float,
+        typer.Option(
+            "--stable-s",
+            metavar="S",
+            min=0,
+            help="Seconds that the cluster must stay healthy after each machine.",
+        ),
+    ] = 30,
+    wait_s: Annotated[
+        float,
+        typer.Option(
+            "--wait-s", metavar="S", min=0, help="Seconds to wait for health after each machine."
+        ),
+    ] = 300,
+    dry_run: Annotated[
+        bool, typer.Option("--dry-run", help="Check all machines, but install nothing.")
+    ] = False,
+    yes: YesOption = False,
+) -> int:
+    """Upgrade all machines over SSH, one at a time.
+
+    Checks every machine first. Then upgrades the BBS followers, the leader, the cells and the
+    routers, and waits for health after each. Stops at the first problem; run it again to continue.
+    Containers keep running.
+
+    Examples:
+        diegod upgrade run diegod_0.3.0_amd64.deb
+        diegod upgrade run diegod_0.3.0_amd64.deb --user admin --host r1=10.0.0.9
+    """
+    ssh.named_machines()  # reports an invalid --host before anything else happens
+    for package in packages:
+        require_package(package)
+    if replacement := replacement_of_this_program(packages):
+        return run_unpacked(replacement, sys.argv[1:])
+    async with session.client() as client:
+        upgrade = RollingUpgrade(
+            session=session,
+            client=client,
+            packages=packages,
+            ssh=ssh,
+            skipped=skip or (),
+            ignored=ignore or (),
+            stable_s=stable_s,
+            wait_s=wait_s,
+        )
+        try:
+            pending = await upgrade.prepare(await _check_cluster(upgrade))
+            _print_plan(upgrade, pending)
+            if pending and not dry_run:
+                await _confirm_and_run(upgrade, yes=yes)
+        finally:
+            await upgrade.remove_copies()
+    return DONE
+
+
+async def _check_cluster(upgrade: RollingUpgrade) -> ClusterHealth:
+    health = await read_health(upgrade.client)
+    machines = machines_of(health)
+    if unknown := sorted(set(upgrade.skipped) - machines.keys()):
+        raise CliError(f"--skip {unknown[0]}: the cluster has no such machine", NOT_FOUND)
+    blocking = []
+    for each in await cluster_findings(upgrade.client):
+        line = one_line(f"{each.check}: {each.finding}" + (f"; {each.cure}" if each.cure else ""))
+        if each.state == REFUSES:
+            blocking.append(line)
+        elif each.state == NOTE:
+            upgrade.session.say(f"note: {line}")
+    if blocking:
+        raise CliError(f"the cluster cannot be upgraded to {__version__}", FAILED, blocking)
+    if found := obstacles(health, health.status, upgrade.ignored):
+        flags = " ".join(dict.fromkeys(f"--ignore {each.kind}" for each in found))
+        message = f"the cluster is not healthy. Fix the problems above, or add: {flags}"
+        raise CliError(message, FAILED, [*map(str, found)])
+    return health
+
+
+def _print_plan(upgrade: RollingUpgrade, pending: list[ClusterMachine]) -> None:
+    installers = upgrade.installers
+    view: RecordView[ClusterMachine] = RecordView(
+        columns=[
+            Column("MACHINE", lambda each: each.node_id),
+            Column("ROLES", lambda each: ",".join(each.roles)),
+            Column("VERSION", lambda each: installers[each.node_id].version),
+            Column("SSH", lambda each: installers[each.node_id].shell.destination),
+        ],
+        name=lambda each: each.node_id,
+        form=lambda each: {
+            "node_id": each.node_id,
+            "roles": each.roles,
+            "version": installers[each.node_id].version,
+            "ssh": installers[each.node_id].shell.destination,
+        },
+        nothing=f"nothing to upgrade: the checked machines already have {__version__}",
+    )
+    print_rows(upgrade.session, view, pending)
+    sys.stdout.flush()
+
+
+async def _confirm_and_run(upgrade: RollingUpgrade, *, yes: bool) -> None:
+    if not is_agreed(f"Upgrade these machines to {__version__}, in this order?", yes=yes):
+        raise CliError("nothing was changed", FAILED)
+    try:
+        await upgrade.run()
+    except BaseException:
+        done = ", ".join(upgrade.upgraded) or "none"
+        upgrade.session.say(f"the upgrade stopped (installed: {done}). Run it again to continue")
+        raise
+    skipped = f"; skipped: {', '.join(upgrade.skipped)}" if upgrade.skipped else ""
+    upgrade.session.say(f"upgraded to {__version__}: {', '.join(upgrade.upgraded)}{skipped}")
