@@ -11,8 +11,10 @@ from typing import TYPE_CHECKING
 from diegod.client.interfaces import Cluster
 from diegod.config.contexts import ClusterTarget, TlsFiles
 from diegod.config.credentials_variable import InlineTls
+from diegod.models.errors import DomainError, Reason
 from diegod.rpc.channel import GrpcDialer
 from diegod.rpc.client import ClusterClient
+from diegod.rpc.methods import method
 from diegod.security.credential_identity import expiry_warnings, load_credential
 from diegod.security.credentials import (
     Identity,
@@ -101,6 +103,19 @@ def connect(target: ClusterTarget) -> Connection:
         target.addresses,
         first.ca_pem,
     )
+
+
+async def is_accepted(identity: Identity, address: str, timeout_s: float = 5.0) -> bool:
+    """Return whether the member at this address answers a call with this identity."""
+    dialer = GrpcDialer(lambda: channel_credentials(identity))
+    called = method("diegod.v1.MachineService/ListEndpoints")
+    try:
+        await dialer.call(address, called, called.request(), timeout_s)
+    except DomainError as error:
+        return error.reason is Reason.PERMISSION_DENIED
+    finally:
+        await dialer.close()
+    return True
 
 
 def _identity_source(

@@ -68,18 +68,27 @@ class Machines:
         return reply.revision
 
     async def import_ca(
-        self, certificate: bytes, key: bytes, *, certificate_life_s: int = 0, cause: str = ""
+        self,
+        certificate: bytes,
+        key: bytes,
+        *,
+        certificate_life_s: int = 0,
+        revoke_previous: bool = False,
+        cause: str = "",
     ) -> int:
         """Store a CA's certificate and key (PEM) in the cluster, and return the revision.
 
         The cluster then issues and renews certificates itself. `certificate_life_s` is the lifetime
         of those certificates; 0 keeps the current setting, which is 90 days by default.
+        `revoke_previous` is the last step of an emergency rotation: use it only after all machines
+        have certificates from this CA and trust no other.
         """
         request = api.KeepAuthorityRequest(
             request_id=self._ids.new_id(),
             certificate=certificate,
             key=key,
             certificate_life_s=certificate_life_s,
+            revoke_previous=revoke_previous,
             cause=cause,
         )
         reply: api.KeepAuthorityReply = await self._call("KeepAuthority", request)

@@ -35,7 +35,9 @@ class RoleIdentity:
     def dialer(self) -> GrpcDialer:
         """Its channels are made anew when the certificate is."""
         source = self.source
-        return GrpcDialer(lambda: channel_credentials(source.current), source.latest)
+        return GrpcDialer(
+            lambda: channel_credentials(source.current), source.latest, source.latest_ca_removals
+        )
 
 
 def load(settings: Settings, role: Role, clock: Clock) -> RoleIdentity:

@@ -12,6 +12,8 @@ from typing import Any, Self
 
 import grpc
 
+from diegod.models.errors import DomainError, Reason
+from diegod.rpc import peer_trust
 from diegod.rpc.errors import error_of
 from diegod.rpc.headers import CALLER, FOLLOWS_LEADER
 from diegod.rpc.methods import BULK_BYTES_MAX, Method
@@ -58,12 +60,14 @@ class _Target:
     is_transfer: bool
 
 
-@dataclass
+@dataclass(eq=False)
 class _Open:
     """A channel, and whose it is; an old one ends with its last call."""
 
     channel: grpc.aio.Channel
     identity: object
+    ca_removals: int
+    is_distrusted: bool = False
     calls: int = 0
     replaced: bool = False
 
@@ -78,17 +82,23 @@ class GrpcDialer:
     `identity` says at each call who we are now. When that is another object than before, as after
     the renewal of a certificate, a new channel is made with `credentials`: gRPC would connect again
     with those that a channel began with, whether they have run out or not.
+
+    When `ca_removals` increases, all earlier channels are closed with their calls, because their
+    servers may have certificates from the removed CA.
     """
 
     def __init__(
         self,
         credentials: Callable[[], grpc.ChannelCredentials],
         identity: Callable[[], object] = _forever,
+        ca_removals: Callable[[], int] | None = None,
     ) -> None:
+        self._ca_removals = ca_removals
+        self._checking: asyncio.Task[None] | None = None
         self._credentials = credentials
         self._identity = identity
         self._channels: dict[_Target, _Open] = {}
-        self._replaced: set[grpc.aio.Channel] = set()
+        self._replaced: set[_Open] = set()
 
     async def call(
         self, address: str, method: Method, request: Any, timeout_s: float, caller: str = ""
@@ -145,7 +155,10 @@ class GrpcDialer:
                 sending.stop()
 
     async def close(self) -> None:
-        channels = [*self._replaced, *(each.channel for each in self._channels.values())]
+        if self._checking is not None:
+            self._checking.cancel()
+            self._checking = None
+        channels = [each.channel for each in (*self._replaced, *self._channels.values())]
         self._channels.clear()
         self._replaced.clear()
         for channel in channels:
@@ -173,19 +186,31 @@ class GrpcDialer:
 
     async def _close_if_over(self, each: _Open) -> None:
         if each.replaced and not each.calls:
-            self._replaced.discard(each.channel)
+            self._replaced.discard(each)
             await each.channel.close()
+
+    async def _close_distrusted(self, ca_removals: Callable[[], int]) -> None:
+        while True:
+            await asyncio.sleep(peer_trust.CHECK_EVERY_S)
+            removals = ca_removals()
+            for each in (*self._replaced, *self._channels.values()):
+                if each.ca_removals < removals and not each.is_distrusted:
+                    each.is_distrusted = True
+                    await each.channel.close()
 
     def _current(self, target: _Target) -> _Open:
         identity, known = self._identity(), self._channels.get(target)
-        if known is not None and known.identity is identity:
+        if known is not None and known.identity is identity and not known.is_distrusted:
             return known
         if known is not None:
             known.replaced = True
-            self._replaced.add(known.channel)
+            self._replaced.add(known)
+        removals = self._ca_removals() if self._ca_removals else 0
+        if self._ca_removals and self._checking is None:
+            self._checking = asyncio.create_task(self._close_distrusted(self._ca_removals))
         options = _options(is_transfer=target.is_transfer)
         channel = grpc.aio.secure_channel(target.address, self._credentials(), options=options)
-        self._channels[target] = _Open(channel, identity)
+        self._channels[target] = _Open(channel, identity, removals)
         return self._channels[target]
 
 
@@ -211,8 +236,15 @@ class _Use:
         error: BaseException | None,
         trace: TracebackType | None,
     ) -> None:
-        if self._used is not None:
-            await self._dialer.end_use(self._used)
+        if self._used is None:
+            return
+        await self._dialer.end_use(self._used)
+        # gRPC raises CancelledError in the calls of a channel that is closed.
+        if self._used.is_distrusted and isinstance(error, asyncio.CancelledError):
+            task = asyncio.current_task()
+            if task is not None and not task.cancelling():
+                message = f"the connection to {self._target.address} was closed: a CA was removed"
+                raise DomainError(Reason.UNKNOWN_OUTCOME, message)
 
 
 class _Requests:

@@ -22,8 +22,10 @@ from diegod.rpc.errors import code_of, details_of, text_of
 from diegod.rpc.forwarding import Headers, LeaderForwarding, spoken_for
 from diegod.rpc.handlers import Handler, Handlers
 from diegod.rpc.methods import BULK_BYTES_MAX, Method
+from diegod.rpc.peer_trust import PeerTrust
 from diegod.rpc.revocation import CallerRules
 from diegod.rpc.stream_age import StreamTooOldError, limited_to, max_age_s
+from diegod.security.credentials import IdentitySource
 from diegod.security.errors import SecurityError
 from diegod.security.expiry import ExpiryTracker
 from diegod.security.identity import (
@@ -69,6 +71,7 @@ class Served:
     forwarding: LeaderForwarding | None
     by_members_only: Callable[[], bool] | None
     caller_rules: CallerRules
+    trust: PeerTrust
 
 
 class Server:
@@ -86,8 +89,14 @@ class Server:
         by_members_only: Callable[[], bool] | None = None,
         caller_rules: CallerRules | None = None,
         endings: ExpiryTracker | None = None,
+        identity: IdentitySource | None = None,
     ) -> None:
-        """`by_members_only`: whether users must call a BBS member instead. None on a member."""
+        """`by_members_only`: whether users must call a BBS member instead. None on a member.
+
+        `identity`: the source of `credentials`. Callers are disconnected if it loses their CA.
+        """
+        self._trust = PeerTrust(identity)
+        self._checking: asyncio.Task[None] | None = None
         self._caller_rules = caller_rules or CallerRules()
         self._credentials = credentials
         self._cluster = cluster
@@ -115,6 +124,7 @@ class Server:
                 self._forwarding,
                 self._by_members_only,
                 self._caller_rules,
+                self._trust,
             )
             name = method.name.partition("/")[2]
             by_service.setdefault(method.service, {})[name] = _grpc_handler(served)
@@ -134,11 +144,14 @@ class Server:
         except RuntimeError as error:
             raise PortInUse(f"port {port} is in use") from error
         await self._server.start()
+        self._checking = asyncio.create_task(self._trust.keep_checking())
         for service in ["", *self._services]:
             await self._health.set(service, health_pb2.HealthCheckResponse.SERVING)
         return int(bound)
 
     async def stop(self, grace_s: float) -> None:
+        if self._checking is not None:
+            self._checking.cancel()
         await self._health.enter_graceful_shutdown()
         await self._server.stop(grace_s)
 
@@ -164,8 +177,11 @@ def _unary(served: Served) -> Any:
             forwarding, leader = served.forwarding, _leader_for(served, context)
             if forwarding and leader:
                 left_s = context.time_remaining()
-                return await forwarding.call(leader, served.method, request, caller, left_s)
-            return await served.handler(request, caller)
+                reply = await forwarding.call(leader, served.method, request, caller, left_s)
+            else:
+                reply = await served.handler(request, caller)
+            served.trust.require(context, Reason.UNKNOWN_OUTCOME)  # the call may have waited
+            return reply
         except DomainError as error:
             return await _refuse(context, served.method, error)
 
@@ -186,8 +202,12 @@ def _streaming(served: Served) -> Any:
                 else served.handler(request, caller)
             )
             age_s = max_age_s(served.method, CONNECTION_AGE_S, expires_in_s, context.peer())
-            with served.caller_rules.stream(speaker), limited_to(age_s):
-                await _write_all(replies, context)
+            with (
+                served.caller_rules.stream(speaker),
+                served.trust.stream(context),
+                limited_to(age_s),
+            ):
+                await _write_all(replies, context, served.trust)
         except StreamTooOldError:  # without details: callers handle it as a lost connection
             await context.abort(grpc.StatusCode.UNAVAILABLE, "the stream reached its maximum age")
         except DomainError as error:
@@ -196,10 +216,11 @@ def _streaming(served: Served) -> Any:
     return behaviour
 
 
-async def _write_all(replies: AsyncIterator[Any], context: _Context) -> None:
+async def _write_all(replies: AsyncIterator[Any], context: _Context, trust: PeerTrust) -> None:
     """If gRPC did the writing, a stream that is cancelled while its caller does not read would end
     without a status, and the caller would wait for ever."""
     async for reply in replies:
+        trust.require(context, Reason.UNAVAILABLE)
         try:
             await context.write(reply)
         except asyncio.CancelledError as cancelled:
@@ -232,6 +253,7 @@ def _speaker(served: Served, context: _Context) -> tuple[Principal, float]:
         raise DomainError(
             Reason.UNAUTHENTICATED, f'this is cluster "{cluster}", not "{caller.cluster}"'
         )
+    served.trust.require(context, Reason.UNAUTHENTICATED)
     served.caller_rules.require(caller)
     served.endings.note(caller, ends_s)
     return caller, ends_s - clock.wall()

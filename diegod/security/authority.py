@@ -59,14 +59,19 @@ class Authority:
         return fingerprint(self.certificate)
 
 
+def new_authority(cluster: str, now: float) -> Authority:
+    """Create a CA in memory."""
+    key = ec.generate_private_key(ec.SECP256R1())
+    return Authority(cluster, _own_certificate(cluster, key, now), key)
+
+
 def create_authority(cluster: str, directory: Path, now: float) -> Authority:
     """Makes `ca.crt` and `ca.key` in `directory`."""
     check_cluster(cluster)
     certificate_file, key_file = directory / CA_CERTIFICATE, directory / CA_KEY
     require_absent([certificate_file, key_file])
-    key = ec.generate_private_key(ec.SECP256R1())
-    authority = Authority(cluster, _own_certificate(cluster, key, now), key)
-    write_new(key_file, private_pem(key), SECRET)
+    authority = new_authority(cluster, now)
+    write_new(key_file, private_pem(authority.key), SECRET)
     write_new(certificate_file, authority.certificate_pem, PUBLIC)
     return authority
 

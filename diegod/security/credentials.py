@@ -37,7 +37,7 @@ from diegod.security.errors import CertificateDateError, SecurityError
 from diegod.security.expiry import authority_ends_soon, ending, ending_authority, ends_soon
 from diegod.security.files import CA_CERTIFICATE, PUBLIC, SECRET, read_file, write_over
 from diegod.security.identity import Principal, Role, principal_from_certificate
-from diegod.security.trust import trust
+from diegod.security.trust import has_lost_ca, is_from, trust
 from diegod.world import Clock
 from diegod.world.client_tls import verifying_context
 
@@ -189,6 +189,8 @@ class IdentitySource:
         self._reminds_at = -inf
         self._lock = threading.Lock()
         self._seen = _fingerprints(identity.folder)
+        #: How often a reload has removed a CA. Open connections must then be checked again.
+        self.ca_removals = 0
 
     @property
     def current(self) -> Identity:
@@ -198,6 +200,13 @@ class IdentitySource:
         """The identity after a look at the files."""
         self.refresh()
         return self._identity
+
+    def latest_ca_removals(self) -> int:
+        self.refresh()
+        return self.ca_removals
+
+    def trusts(self, certificate_pem: bytes) -> bool:
+        return is_from(self._identity.ca_pem, certificate_pem)
 
     def replace(self, certificate_pem: bytes, key_pem: bytes, ca_pem: bytes) -> None:
         """Put new files in place of ours. Raises SecurityError."""
@@ -238,6 +247,7 @@ class IdentitySource:
             self._on_problem(error.message)
             return False
         self._identity = new
+        self.ca_removals += has_lost_ca(old.ca_pem, new.ca_pem)
         self._reminds_at = -inf
         return new != old
 
@@ -246,8 +256,12 @@ def replace_identity(
     folder: TlsFolder, certificate_pem: bytes, key_pem: bytes, ca_pem: bytes
 ) -> None:
     """Whole at any moment: where a power cut came between, `finish_replacement` goes on."""
-    key_aside = _aside(folder)
     trust(folder.ca_file, ca_pem)
+    replace_key_pair(folder, certificate_pem, key_pem)
+
+
+def replace_key_pair(folder: TlsFolder, certificate_pem: bytes, key_pem: bytes) -> None:
+    key_aside = _aside(folder)
     write_over(key_aside, key_pem, SECRET, owned_as=folder.key_file)
     write_over(folder.certificate_file, certificate_pem, PUBLIC)
     key_aside.replace(folder.key_file)

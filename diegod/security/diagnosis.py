@@ -211,7 +211,8 @@ class _Probe:
             return (
                 f"{self.address} has a certificate from a different CA (not signed by "
                 f"{self.identity.folder.ca_file}). Check that it is your cluster. If the cluster "
-                "has a new CA, get its ca.crt and a certificate signed by it."
+                "has a new CA, get its ca.crt and a certificate signed by it: diegod ca issue user "
+                "NAME (run by an admin), or for a machine diegod join --replace-certificates"
             )
         shown = parse_certificate(certificate)
         called = _claimed_principal(certificate) or self.address

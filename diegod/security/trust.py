@@ -1,28 +1,69 @@
 """Updates the trusted CAs in `ca.crt`: those sent by the cluster, and those added by an operator.
 
 The CAs that the cluster sent last are also stored in a file next to `ca.crt`. So a CA that the
-cluster stops sending is removed, and a CA that it never sent is retained.
+cluster stops sending is removed, and a CA that it never sent is retained. The CAs that an
+emergency rotation removed are stored in a third file, so that no renewal can add them again.
 """
 
+from functools import lru_cache
 from pathlib import Path
 
 from cryptography import x509
 
-from diegod.security.certificate import parse_authorities, pem_of
+from diegod.security.certificate import is_issued_by, parse_authorities, parse_certificate, pem_of
 from diegod.security.errors import SecurityError
 from diegod.security.files import PUBLIC, as_meant, write_over
 
 _TOLD = "ca.cluster.crt"
+_REVOKED = "ca.revoked.crt"
 
 
 def trust(ca_file: Path, told_pem: bytes) -> None:
     """Write what the cluster tells into `ca.crt`, beside what others have put there."""
+    require_not_revoked(ca_file, told_pem)
     told = parse_authorities(told_pem, "the CA data sent by the cluster")
     told_file = ca_file.with_name(_TOLD)
     known = [*told, *_authorities(told_file)]
     others = [each for each in _authorities(ca_file) if each not in known]
     write_over(ca_file, told_pem + pem_of(others), PUBLIC)
     write_over(told_file, told_pem, PUBLIC)  # last: a CA of the cluster must not pass for another's
+
+
+def trust_also(ca_file: Path, ca_pem: bytes) -> None:
+    require_not_revoked(ca_file, ca_pem)
+    both = [*_authorities(ca_file), *parse_authorities(ca_pem, "the new CA")]
+    write_over(ca_file, pem_of(dict.fromkeys(both)), PUBLIC)
+
+
+def trust_only(ca_file: Path, ca_pem: bytes) -> None:
+    """Revoke all other CAs, even those that the cluster never sent: a thief can have added one."""
+    new, revoked_file = parse_authorities(ca_pem, "the new CA"), ca_file.with_name(_REVOKED)
+    known = dict.fromkeys([*_authorities(revoked_file), *_authorities(ca_file)])
+    write_over(revoked_file, pem_of(each for each in known if each not in new), PUBLIC)
+    write_over(ca_file, ca_pem, PUBLIC)
+    write_over(ca_file.with_name(_TOLD), ca_pem, PUBLIC)
+
+
+def require_not_revoked(ca_file: Path, ca_pem: bytes) -> None:
+    revoked_file = ca_file.with_name(_REVOKED)
+    revoked = [each.public_key() for each in _authorities(revoked_file)]
+    offered = parse_authorities(ca_pem, "the CA data sent by the cluster")
+    if any(each.public_key() in revoked for each in offered):
+        raise SecurityError(
+            f"the CA of the cluster or token was revoked (it is in {revoked_file}). Use a new "
+            "token, or after a restore or an interrupted rotation run: diegod ca rotate --emergency"
+        )
+
+
+def has_lost_ca(old_pem: bytes, new_pem: bytes) -> bool:
+    return not {*parse_authorities(old_pem, "ca.crt")} <= {*parse_authorities(new_pem, "ca.crt")}
+
+
+@lru_cache(4096)
+def is_from(ca_pem: bytes, certificate_pem: bytes) -> bool:
+    """Return whether one of these CAs signed the certificate."""
+    certificate = parse_certificate(certificate_pem)
+    return any(is_issued_by(certificate, each) for each in parse_authorities(ca_pem, "ca.crt"))
 
 
 def _authorities(file: Path) -> list[x509.Certificate]:

@@ -237,6 +237,7 @@ class KeepAuthorityRequest(_message.Message):
     KEY_FIELD_NUMBER: _builtins.int
     CERTIFICATE_LIFE_S_FIELD_NUMBER: _builtins.int
     CAUSE_FIELD_NUMBER: _builtins.int
+    REVOKE_PREVIOUS_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     certificate: _builtins.bytes
     """PEM"""
@@ -245,6 +246,10 @@ class KeepAuthorityRequest(_message.Message):
     certificate_life_s: _builtins.int
     """The lifetime of issued certificates. 0: unchanged, or initially 90 days"""
     cause: _builtins.str
+    revoke_previous: _builtins.bool
+    """Discards the previous CA immediately, with all join tokens and credentials. Set it only after all machines have
+    certificates from the new CA and trust no other, as `diegod ca rotate --emergency` does.
+    """
     def __init__(
         self,
         *,
@@ -253,10 +258,11 @@ class KeepAuthorityRequest(_message.Message):
         key: _builtins.bytes = ...,
         certificate_life_s: _builtins.int = ...,
         cause: _builtins.str = ...,
+        revoke_previous: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "certificate", b"certificate", "certificate_life_s", b"certificate_life_s", "key", b"key", "request_id", b"request_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "certificate", b"certificate", "certificate_life_s", b"certificate_life_s", "key", b"key", "request_id", b"request_id", "revoke_previous", b"revoke_previous"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

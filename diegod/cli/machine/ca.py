@@ -9,6 +9,9 @@ from typing import Annotated
 
 import typer
 
+from diegod.cli.machine.ca_steps import rotation_step
+from diegod.cli.remote.ssh_flags import SshFlags
+from diegod.cli.terminal.asking import YesOption
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.render import Column, RecordView, print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
@@ -246,15 +249,44 @@ async def import_(
 
 
 @verb(app, "rotate")
-async def rotate(session: Session) -> None:
+async def rotate(
+    session: Session,
+    ssh: SshFlags,
+    emergency: Annotated[
+        bool, typer.Option("--emergency", help="Revoke the old CA now, because its key was stolen.")
+    ] = False,
+    skip: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--skip",
+            metavar="MACHINE",
+            help="Give this machine no new certificates, which disconnects it (repeatable).",
+        ),
+    ] = None,
+    yes: YesOption = False,
+) -> None:
     """Rotate the cluster's CA.
 
     The new CA takes over automatically within two years. First it is distributed and trusted while
     the old CA still signs. Then it starts to sign, and the old CA's certificates expire. Users
     receive the new CA with their next certificate (diegod context renew).
+
+    After a BBS member was stolen, remove it, block its access to your backups, and use --emergency.
+    That replaces the certificates of all machines over SSH, and that of your context. All other
+    certificates, join tokens and CI credentials become invalid. Containers continue to run.
+
+    Examples:
+        # m4 is offline; reconnect it later with diegod join --replace-certificates
+        diegod ca rotate --emergency --skip m4
     """
+    from diegod.cli.machine.ca_emergency import rotate_now
     from diegod.client.connect import identity_of
 
+    if emergency:
+        await rotate_now(session, ssh, skip or (), yes=yes)
+        return
+    if skip or ssh.host or (ssh.user, ssh.ssh) != (SshFlags.user, SshFlags.ssh):
+        raise CliError("--skip and the SSH options require --emergency", USAGE)
     cluster = identity_of(session.require_tls_files(), session.clock.wall()).principal.cluster
     with TemporaryDirectory(prefix="diegod-ca-") as place:
         authority = create_authority(cluster, Path(place), session.clock.wall())
@@ -265,8 +297,11 @@ async def rotate(session: Session) -> None:
             )
     session.say(
         f"started the rotation to the new CA (sha256 {authority.sha256}). No further action is "
-        "needed"
+        "needed. The old CA stays valid for two years: if its key was stolen, add --emergency"
     )
+
+
+verb(app, "rotation-step")(rotation_step)
 
 
 def _row(file: Path) -> Row:

@@ -86,6 +86,14 @@ async def join(
     data_dir: DataOption = Path("/var/lib/diegod"),
     backend: BackendOption = "runc",
     wait_s: WaitOption = 120.0,
+    replace_certificates: Annotated[
+        bool,
+        typer.Option(
+            "--replace-certificates",
+            help="Reconnect a machine that missed an emergency CA rotation. It retains its "
+            "settings and data.",
+        ),
+    ] = False,
 ) -> None:
     """Join this machine to an existing cluster.
 
@@ -102,7 +110,7 @@ async def join(
         # Read the token from a file, and set the zone
         diegod join 10.0.0.1:8889 --token-file token.txt --zone z2
     """
-    from diegod.node.setup import joining, router_certificate
+    from diegod.node.setup import joining, new_certificates, router_certificate
     from diegod.node.setup.machine_files import Machine, own_host, own_name
     from diegod.process.statuses import StartError
     from diegod.security.tokens import decode
@@ -111,6 +119,13 @@ async def join(
     towards, port = split_address(address)
     token = decode(_read_token(token_file))
     try:
+        if replace_certificates:
+            known = await new_certificates.replace_certificates(
+                config, address, token, session.clock, RandomIds(), session.timeout_s
+            )
+            session.say(f"{known.node.id} has new certificates, and trusts only the cluster's CA")
+            await start(session, config.absolute(), known, wait_s)
+            return
         if router_certificate.is_meant(config, token):
             known = await router_certificate.add_router_certificate(
                 config, address, token, session.clock, RandomIds(), session.timeout_s

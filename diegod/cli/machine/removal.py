@@ -49,6 +49,10 @@ async def put_out(session: Session, client: "Client", name: str, *, yes: bool) -
     session.say(
         f"machine {name} removed. Its certificates are revoked, which takes effect within a minute"
     )
+    if is_member:
+        session.say(
+            "if it was stolen, replace the CA key that it has: diegod ca rotate --emergency"
+        )
     _tell_tokens(session, tokens)
     return 0
 

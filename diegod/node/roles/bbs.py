@@ -144,10 +144,14 @@ async def _serve(
     leader = lambda: "" if member.leadership.leads else member.leader_address  # noqa: E731
     forwarding = LeaderForwarding(dialer, leader)
     name, caller_rules = settings.cluster.name, assembled.caller_rules
-    api = Server(who.server(), name, clock, forwarding, caller_rules=caller_rules)
+    api = Server(
+        who.server(), name, clock, forwarding, caller_rules=caller_rules, identity=who.source
+    )
     api.add(served_by("bbs"), assembled.api)
     callers = api.endings  # of both servers: a new certificate may be shown to one of them alone
-    raft = Server(who.server(), name, clock, caller_rules=caller_rules, endings=callers)
+    raft = Server(
+        who.server(), name, clock, caller_rules=caller_rules, identity=who.source, endings=callers
+    )
     raft.add(served_by("raft"), assembled.raft)
     try:
         await _listen(raft, settings.node.bind, settings.bbs.raft_port)

@@ -56,6 +56,7 @@ async def run(live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready) -
         clock,
         by_members_only=lambda: caller_rules.has_users,
         caller_rules=caller_rules,
+        identity=who.source,
     )
     brain = Brain(
         bbs,

@@ -203,6 +203,7 @@ async def _serve(
         clock,
         by_members_only=lambda: agent.has_users,
         caller_rules=caller_rules,
+        identity=who.source,
     )
     inside = ContainerService(cell_id, agent)
     backups, refills = make_offsite_volumes(settings, data, agent, volumes, volumes_of_bbs, clock)

@@ -15,6 +15,7 @@ from diegod.raftbbs.api.cluster.settings_rollout import mesh_of_cells, stored_va
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid
 from diegod.raftbbs.core.cluster import membership
 from diegod.raftbbs.core.cluster.machines import LIFE_OF_PEOPLE_S, is_forgotten
+from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
 from diegod.rpc.revocation import refuse_removed
@@ -136,7 +137,10 @@ class MachineService:
         stored = c.StoredAuthority(
             certificate=authority.certificate_pem, key=request.key, certificate_life_s=life_s
         )
-        command = c.Command(save_authority=c.SaveAuthority(authority=stored))
+        if request.revoke_previous and not self._handle.has_format(FORMAT_4):
+            raise _refusal("revoking a CA needs cluster format 4: upgrade every BBS member first")
+        save = c.SaveAuthority(authority=stored, revoke_previous=request.revoke_previous)
+        command = c.Command(save_authority=save)
         outcome = await self._handle.write(caller, request, command)
         return api.KeepAuthorityReply(revision=outcome.revision)
 

@@ -10,7 +10,7 @@ from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
 from diegod.models.timestamps import stamp
 from diegod.raftbbs.core.decision import Decision, RecordRemoved, RecordsKept, Refused
-from diegod.raftbbs.core.formats import FORMAT_3
+from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.record_kind import (
     JOIN,
@@ -18,6 +18,7 @@ from diegod.raftbbs.core.record_kind import (
     CommandRule,
     RecordKind,
 )
+from diegod.raftbbs.core.resources.credentials import revoke_all
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.machine_pb2 import MachineToken, RemovedMachine
 
@@ -96,10 +97,14 @@ def remove_machine(view: View, command: c.RemoveMachine, context: CommandContext
 
 
 def save_authority(view: View, command: c.SaveAuthority, context: CommandContext) -> Decision:
-    """Another CA takes over by and by, and no second one meanwhile."""
+    """A new CA takes over gradually, one rotation at a time, unless it revokes the previous CA."""
     stored, known = command.authority, view.authority()
     if known is None:
         return RecordsKept((stored,), context.revision)
+    is_only_ca = known.certificate == stored.certificate and not known.former_certificate
+    if command.revoke_previous and view.cluster_format() >= FORMAT_4 and not is_only_ca:
+        revoked = revoke_all(view, None, context)
+        return RecordsKept((stored, *revoked), context.revision, forgotten=tuple(view.tokens()))
     if known.certificate == stored.certificate:
         stored.former_certificate, stored.former_key = known.former_certificate, known.former_key
         stored.changed_at_ns = known.changed_at_ns

@@ -62,9 +62,11 @@ def revoke(view: View, command: c.RevokeCredential, context: CommandContext) -> 
     return RecordsKept((_mark_revoked(credential, context),), context.revision)
 
 
-def revoke_all(view: View, user: str, context: CommandContext) -> tuple[Credential, ...]:
-    """Return the records to store when a user is removed."""
-    active = [each for each in view.scan(Credential) if each.user == user and not each.revoked_by]
+def revoke_all(view: View, user: str | None, context: CommandContext) -> tuple[Credential, ...]:
+    """Return the records to store when a user is removed. None: the credentials of all users."""
+    active = [
+        each for each in view.scan(Credential) if user in (None, each.user) and not each.revoked_by
+    ]
     return tuple(_mark_revoked(each, context) for each in active)
 
 

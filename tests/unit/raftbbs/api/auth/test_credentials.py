@@ -183,3 +183,10 @@ async def test_the_limit_includes_revoked_credentials(teams, monkeypatch):
     await revoke(teams)
     assert await reason_of(create(teams)) is Reason.RESOURCE_CONFLICT
     await create(teams, user=BLOG.id)
+
+
+async def test_an_emergency_rotation_revokes_all_credentials(teams, tmp_path):
+    await store_ca(teams, tmp_path / "old")
+    save = c.SaveAuthority(authority=c.StoredAuthority(certificate=b"new"), revoke_previous=True)
+    await teams.bbs.done(ADMIN, save_authority=save)
+    assert await states(teams) == {FIRST: Credential.REVOKED}

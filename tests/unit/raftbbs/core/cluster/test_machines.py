@@ -138,3 +138,16 @@ def test_one_change_of_the_authority_at_a_time(board: ReplicaBoard) -> None:
     assert "still in progress" in _keep(board, b"third").message
     board.later(2 * LIFE_OF_PEOPLE_S)
     assert not _keep(board, b"third").reason
+
+
+def test_an_emergency_rotation_discards_all_cas_and_tokens_once(board: ReplicaBoard) -> None:
+    for certificate in (b"old", b"new"):
+        assert not _keep(board, certificate).reason
+    save = {"authority": {"certificate": b"third", "key": b"k"}, "revoke_previous": True}
+    assert not board.say(ANN, save_authority=save).reason
+    assert _now(board)[-1] == (b"third",)
+    assert _use(board, "m1").reason == "PermissionDenied"
+
+    assert not board.say(ANN, save_token=TOKEN).reason
+    assert not board.say(ANN, save_authority=save).reason  # a retry
+    assert not _use(board, "m1").reason
