@@ -116,7 +116,10 @@ class SettingsFollower:
         values = dict(reply.values)
         changed = sorted({key for key, _ in values.items() ^ self._values.items()})
         inherited = self._inherit(values)
-        report = SyncSettingsRequest(version=reply.version, overridden=inherited.overridden)
+        # `config unset` also reports the machines that retain their own value.
+        own_keys = filter(cluster_key, map(".".join, self._process.own.origins))
+        overridden = sorted({*inherited.overridden, *own_keys})
+        report = SyncSettingsRequest(version=reply.version, overridden=overridden)
         if conflicts := start_problems(self._role, inherited.settings):
             # The machine's file depends on a value that was removed, so the last values remain.
             path, message = conflicts[0]
