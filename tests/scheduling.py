@@ -80,6 +80,7 @@ _LONG_TESTS_S = {
     "tests/cluster/test_upgrade_from_format_3.py": 100,
     "tests/cluster/test_volume_backups.py": 110,
     "tests/backups/test_capture.py": 12,
+    "tests/backups/test_domain_repository.py": 8,
     "tests/sim/test_refills.py": 15,
     "tests/cluster/test_volume_drivers.py": 50,
     "tests/fuzz/test_ignore_rules.py": 10,

@@ -326,6 +326,7 @@ class Agent:
                 container.definition.name if container.definition else "",
                 container.ports,
                 container.definition is None or uses_host_network(container.definition),
+                self._executor.pauses,
             )
             for handle, container in self.machine.containers.items()
             if container.state in MAY_RUN and not container.ended

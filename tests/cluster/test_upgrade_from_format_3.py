@@ -137,6 +137,8 @@ async def _check_newer_fields_are_rejected(client):
     task.volume_mounts.add(path="/data", volume="first", subpath="part")
     with pytest.raises(DomainError, match="subpaths need cluster format 4"):
         await client.schedules.desire(TaskScheduleDefinition(name="late", task=task))
+    with pytest.raises(DomainError, match="cluster format 4"):
+        await client.volumes.recover("first")
     build = task_definition("build", rootfs=BUSYBOX, argv=["true"])
     build.output_image.directory, build.output_image.oci_layout = "/out", True
     with pytest.raises(DomainError, match="output_image need cluster format 4"):

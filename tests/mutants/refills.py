@@ -49,7 +49,8 @@ REFILLS: tuple[Mutant, ...] = (
         (
             f"{_TESTS}test_only_the_current_attempt_can_finish",
             f"{_TESTS}test_a_cell_that_returns_in_time_cancels_the_refill",
-            "tests/sim/test_refills.py::test_a_service_never_starts_without_its_data",
+            "tests/sim/test_refills.py::test_a_service_never_starts_without_its_data"
+            "[cell_returns_during_the_refill]",
         ),
         command="report_refill",
     ),

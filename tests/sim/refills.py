@@ -77,8 +77,13 @@ class RefillStory:
         await self.expect("both restores start", lambda: self.restores >= 2)
 
     async def expect(self, what: str, condition) -> None:
-        if not await self.ring.until(lambda: bool(condition()), 120):
+        if not await self.ring.until(lambda: bool(condition()), 120, step_s=0.05):
             self.ring.complain(f"timed out: {what}")
+
+    def directory(self) -> VolumeFolder:
+        state = self.ring.members[0].state()
+        with state.transaction:
+            return state.volume(_VOLUMES[-1]).folders[0]
 
     def serving(self) -> list[SimCell]:
         names = {row.cell_id for row in self.ring.history.rows.instances.values() if row.routable}
@@ -120,25 +125,24 @@ async def refill_survives_faults(ring: "Ring", directory: Path) -> float:
 
 
 async def cell_returns_during_the_refill(ring: "Ring", directory: Path) -> float:
-    """The restores finish just after the cancellation, before their cell has seen it."""
+    """The reports of the finished restores are delayed until after the cancellation."""
     story = RefillStory(ring, directory)
     story.cut_off(home := await story.start())
-    story.can_finish = False
+    story.can_finish, original = False, story.directory()
     await story.recover()
     target = story.target()
     await asyncio.sleep(3)
     ring.network.heal()
-
-    def is_cancelled() -> bool:
-        state = ring.members[0].state()
-        with state.transaction:
-            return not state.volume("data").folders[0].HasField("refill")
-
-    await story.expect("the refill is cancelled", is_cancelled)
+    for member in ring.members:
+        ring.network.stall(target.name, member.name)
     story.can_finish = True
+    await story.expect("the refill is cancelled", lambda: not story.directory().HasField("refill"))
+    ring.network.heal()
     await asyncio.sleep(20)
     if story.serving() != [home] or story.served() != ["original"] * 2:
         ring.complain(f"db does not continue with its own data: {story.served()}")
+    if story.directory() != original:
+        ring.complain("a cancelled refill has replaced the directory")
     if any(target.volumes_directory.iterdir()):
         ring.complain("the files of the cancelled refill remain")
     return 0.0

@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Protocol
 
+from diegod.cellruntime.containers.pauses import ContainerPauses
 from diegod.cellruntime.core.keys import InstanceKey, Key, TaskKey
 from diegod.contracts.backend import ContainerBackend, PortSpec
 
@@ -20,6 +21,12 @@ class ReachableContainer:
     name: str = ""  # of its definition; empty: its guid
     ports: tuple[PortSpec, ...] = ()
     may_use_host_network: bool = True  # also while its definition is unknown
+    pauses: ContainerPauses | None = None
+
+    async def wait_until_resumed(self) -> None:
+        """A backend cannot start a command while a backup has paused the container."""
+        if self.pauses is not None:
+            await self.pauses.wait(self.handle)
 
 
 class ReachableContainers(Protocol):

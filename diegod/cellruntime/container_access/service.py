@@ -149,7 +149,7 @@ class ContainerService:
         else:
             container = self._container(begin)
             start = self._transfer(container, begin) or self._command(container, begin)
-            handle = container.handle
+            start, handle = _after_pause(container, start), container.handle
         program = ExecSession(begin, start, self._pace, self._reconnect_timeout_s)
         _log.info("exec.started", handle=handle, what=_describe(begin), by=str(caller))
         return program
@@ -225,6 +225,14 @@ class ContainerService:
         return DomainError(
             Reason.UNIMPLEMENTED, f"backend {name} on cell {self._cell_id} cannot {what}"
         )
+
+
+def _after_pause(container: ReachableContainer, start: Start) -> Start:
+    async def start_resumed(streams: StandardStreams) -> ExecProcess:
+        await container.wait_until_resumed()
+        return await start(streams)
+
+    return start_resumed
 
 
 async def _has_started(container: ReachableContainer) -> bool:

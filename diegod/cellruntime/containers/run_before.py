@@ -37,6 +37,7 @@ async def run_before(task: TaskDefinition, containers: ReachableContainers) -> N
     command, container = task.run_before, _container(containers, task)
     told = f"run_before: {command.path} in {_name(container)}"
     timeout_s = value_of(command, "timeout_ms") / 1000
+    await container.wait_until_resumed()
     try:
         done = await container.backend.exec(
             container.handle, [command.path, *command.args], {}, timeout_s

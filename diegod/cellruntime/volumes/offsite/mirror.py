@@ -111,6 +111,7 @@ class DirectoryMirror:
             _opened(_path_of(source), os.O_RDONLY | os.O_NONBLOCK) as reading,
             _opened(target, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW) as writing,
         ):
+            self._require_space(writing)
             os.ftruncate(writing, found.st_size)
             try:
                 fcntl.ioctl(writing, _FICLONE, reading)
@@ -128,10 +129,13 @@ class DirectoryMirror:
             if block == os.pread(target, len(block), offset):
                 offset += len(block)
                 continue
-            space = os.fstatvfs(target)
-            if space.f_bavail * space.f_frsize < self._reserve_bytes:
-                raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+            self._require_space(target)
             offset += os.pwrite(target, block, offset)
+
+    def _require_space(self, file: int) -> None:
+        space = os.fstatvfs(file)
+        if space.f_bavail * space.f_frsize < self._reserve_bytes:
+            raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
     def _remove_unless_reusable(self, target: str, wanted: os.stat_result) -> None:
         try:

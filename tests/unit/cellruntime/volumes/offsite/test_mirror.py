@@ -95,3 +95,9 @@ def test_a_sparse_file_stays_sparse(mirror):
     mirror.update(0)
     copy = (mirror.target / "disk").stat()
     assert (copy.st_size, copy.st_blocks < 2048) == ((64 << 20) + 3, True)
+
+
+def test_the_copy_does_not_use_the_reserved_disk_space(mirror):
+    (mirror.source / "file").write_text("data")
+    with pytest.raises(OSError, match="No space left"):
+        DirectoryMirror(mirror.source, mirror.target, reserve_bytes=1 << 60).update(0)

@@ -1,0 +1,73 @@
+"""Which cell gets which repository, and which volumes `status` reports as not covered."""
+
+import pytest
+
+from diegod.internal.v1 import command_pb2 as c
+from diegod.internal.v1.volume_backup_pb2 import OpenVolumeRepositoryRequest as Open
+from diegod.models.backups.volumes import destination_id
+from diegod.models.errors import Reason
+from diegod.raftbbs.api.resources.volume_coverage import coverage
+from diegod.raftbbs.api.resources.volume_repositories import VolumeRepositoryService
+from diegod.raftbbs.api.resources.volumes import VolumeService
+from diegod.security.identity import Principal, Role
+from diegod.v1.backup_pb2 import BackupDestination
+from diegod.v1.record_pb2 import Cell, Volume
+from diegod.v1.volume_pb2 import ListVolumesRequest
+from tests.unit.raftbbs.bbs import ANN, C1, CLUSTER, refused, running
+
+DESTINATION = BackupDestination(address="/backups", password="of the cluster")
+C2, C3 = Principal(CLUSTER, Role.CELL, "c2"), Principal(CLUSTER, Role.CELL, "c3")
+LATER = 4_000_000_000
+
+
+@pytest.fixture
+async def bbs(tmp_path):
+    """Each cell has one volume, with its own name."""
+    async with running(tmp_path / "m1") as bbs:
+        await bbs.in_latest_format()
+        await bbs.done(ANN, set_up_backups=c.SetUpBackups(destination=DESTINATION))
+        for cell, domain in ((C1, "shop"), (C2, "shop"), (C3, "blog")):
+            row = Cell(cell_id=cell.id, features=[] if cell == C3 else ["volume-refills"])
+            await bbs.done(cell, register_cell=c.RegisterCell(cell=row))
+            volume = Volume(name=cell.id, domain=domain)
+            await bbs.done(ANN, create_volume=c.CreateVolume(volume=volume))
+            use = c.UseVolume(name=cell.id, work_domain=domain, folder_id="f")
+            await bbs.done(cell, use_volume=use)
+        yield bbs
+
+
+async def test_a_cell_gets_only_the_repositories_of_its_volumes(bbs):
+    service = VolumeRepositoryService(bbs.handle, None, lambda: 1.0)
+    shop = await service.open(Open(domain="shop", claim=Open.CREATE), C1)
+    blog = await service.open(Open(domain="blog", claim=Open.CREATE), C3)
+    assert len({shop.repository.password, blog.repository.password, DESTINATION.password}) == 3
+    assert (await refused(service.open(Open(domain="blog"), C1))).reason is Reason.PERMISSION_DENIED
+    second = await service.open(Open(domain="shop", claim=Open.CREATE), C2)
+    assert [each.is_granted for each in (shop, blog, second)] == [True, True, False]
+
+
+async def test_volumes_without_a_current_backup_are_due_and_not_covered(bbs):
+    async def due() -> list[str]:
+        reply = await VolumeService(bbs.handle, None, lambda: LATER).list(ListVolumesRequest(), C1)
+        return [each.volume.name for each in reply.volumes if each.due_indexes]
+
+    at = {"seconds": LATER}
+    good = {"taken_at": at, "destination_id": destination_id(DESTINATION)}
+    for cell, state in ((C1, good), (C2, {"problem": "restic is not installed"})):
+        report = c.ReportVolumeBackup(
+            name=cell.id, folder_id="f", backup={"attempted_at": at, **state}
+        )
+        await bbs.done(cell, report_volume_backup=report)
+    await bbs.done(
+        ANN, create_volume=c.CreateVolume(volume=Volume(name="n", domain="d", driver="nfs"))
+    )
+    with bbs.handle.state() as state:
+        assert coverage(state, LATER) == [
+            "volume c2: its last backup failed on c2: restic is not installed",
+            "volume c3: it has no backup yet; its cell c3 runs an earlier release: upgrade it",
+            "volume n: the driver nfs stores its data",
+        ]
+        assert coverage(state, LATER + 86_400)[0] == "volume c1: its newest backup is 24.0 h old"
+    assert await due() == ["c3"]
+    await bbs.done(ANN, turn_off_backups=c.TurnOffBackups())
+    assert await due() == []
