@@ -24,7 +24,7 @@ PROGRAMS = (
                    "1.23", "1.45", "buildah version "),
     OutsideProgram("docker", "building images, if buildah is missing", "docker.io",
                    "20.10", "28.5", "Docker version "),
-    OutsideProgram("restic", "volume backups", "restic",
+    OutsideProgram("restic", "backups", "restic",
                    "0.14", "0.19", "restic ", ("version",)),
     OutsideProgram("haproxy", "services and routes", "haproxy",
                    "2.4", "3.4", "HA-?Proxy version ", ("-v",)),

@@ -89,6 +89,8 @@ class Member:
         "certificate of cell/c1"."""
         self.write_durations = Durations()
         self.backup_taken_at = 0.0  # wall time of the last automatic one that was verified
+        #: Returns the interval of off-site backups and the time of the last one, if they are on.
+        self.offsite_schedule: Callable[[], tuple[float, float] | None] = lambda: None
         self._beside = ThreadPoolExecutor(1, "beside")  # its thread is made when it is needed
         self._inbox = Inbox()
         self._submitted: dict[int, asyncio.Future[Sequence[Outcome]]] = {}

@@ -156,7 +156,7 @@ def restore(
     """Restore the cluster state from a backup.
 
     Creates a single-member cluster on this node. The command works offline, and the node's data
-    directory must not contain a store.
+    directory must not contain a store. On a new machine, use diegod init --restore instead.
 
     Examples:
         diegod bbs snapshot restore prod.backup
@@ -168,6 +168,12 @@ def restore(
     from diegod.raftbbs.offline.restore import restore as restored
     from diegod.world import RandomIds
 
+    if config is not None and not config.exists():
+        raise CliError(
+            f"{config} does not exist. On a new machine, run: diegod init --restore FILE "
+            "--key-file KEY --host ADDRESS",
+            USAGE,
+        )
     settings = load_settings(config, os.environ).settings
     try:
         reborn = restored(

@@ -103,6 +103,9 @@ async def set_setting(
     The key `base-image.NAME` replaces the official image NAME (python, node, nginx or buildah) in
     the builds of `diegod push`. {version} in its value is the version that the app needs.
 
+    The keys `backup.every_h` (default: 6), `backup.keep` (28) and `backup.keep_weekly` (8) are the
+    schedule and the retention of `diegod backup`.
+
     Examples:
         # Encrypt the traffic between machines
         diegod config set network.mesh wireguard

@@ -46,14 +46,17 @@ def _address_problem(destination: BackupDestination) -> str:
         is_plain = address.strip("/") and ".." not in address.split("/")
         return "" if is_plain else "must be a directory other than /, without .."
     forms = {
-        "sftp": (sftp_server, "sftp:USER@HOST:/PATH or sftp://USER@HOST:PORT//PATH"),
-        "s3": (_S3.fullmatch, "s3:HOST/BUCKET[/PATH] or s3:https://HOST:PORT/BUCKET[/PATH]"),
-        "rest": (_REST.fullmatch, "rest:https://HOST[:PORT][/PATH]"),
+        "sftp": (bool(sftp_server(address)), "sftp:USER@HOST:/PATH or sftp://USER@HOST:PORT//PATH"),
+        "s3": (
+            bool(_S3.fullmatch(address)),
+            "s3:HOST/BUCKET[/PATH] or s3:https://HOST:PORT/BUCKET[/PATH]",
+        ),
+        "rest": (bool(_REST.fullmatch(address)), "rest:https://HOST[:PORT][/PATH]"),
     }
     if (scheme := address.partition(":")[0]) not in forms:
         return "must be an absolute directory, or start with sftp:, s3: or rest:"
     matches, form = forms[scheme]
-    return "" if matches(address) else f"must have the form {form}"
+    return "" if matches else f"must have the form {form}"
 
 
 def _environment_problems(destination: BackupDestination) -> Iterator[Problem]:

@@ -101,12 +101,13 @@ def _lags(member: "Member") -> Iterator[Figure]:
 
 
 def _backups(member: "Member", backup: BackupSettings) -> Iterator[Figure]:
-    if backup.directory:
-        every_s = backup.every_h * _HOUR_S
+    local = (backup.every_h * _HOUR_S, member.backup_taken_at)
+    if schedule := local if backup.directory else member.offsite_schedule():
+        every_s, taken_at = schedule
         yield Figure("bbs_backup_interval_seconds", every_s, "interval between automatic backups")
         yield Figure(
             "bbs_backup_timestamp_seconds",
-            member.backup_taken_at,
+            taken_at,
             "Unix time of the last verified automatic backup, or 0 if there is none",
         )
 

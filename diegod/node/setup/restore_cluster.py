@@ -112,7 +112,7 @@ class ClusterRestore:
         for path in new:
             path.parent.mkdir(mode=0o700, exist_ok=True)
             write_over(path, files[path], SECRET if path.suffix == ".key" else PUBLIC)
-        flush_names({path.parent for path in (self._journal, *new)})
+        flush_names(sorted({path.parent for path in (self._journal, *new)}))
 
     def _undo_interrupted(self) -> None:
         """The store and its keys are only renamed, because a member may have used them since."""

@@ -36,7 +36,11 @@ from diegod.raftbbs.store.environment import (
 )
 from diegod.raftbbs.store.identity import StoreRefused
 from diegod.raftbbs.store.key_registry import KeysRefused
+from diegod.raftbbs.store.state import StateView
+from diegod.raftbbs.store.tables import Tables
 from diegod.security.at_rest import Keyring
+from diegod.security.certificate import parse_authorities
+from diegod.security.files import CA_CERTIFICATE
 from diegod.world import Clock, Ids
 
 ASIDE_FOLDER = "store.new"
@@ -79,6 +83,7 @@ def restore(
         if missing := lacking(manifest.key_names, settings.bbs.encryption.keys):
             raise StartError(f"{backup} cannot be restored: {missing}", NOT_CURABLE)
         _require_whole(aside, manifest, settings)
+        _require_same_ca(aside, keyring, settings)
         opened = epoch or _next_epoch(manifest, data, settings)
         cluster_id = ids.new_id() if new_cluster else ""
         return lambda copy: _begin(
@@ -201,6 +206,25 @@ def _require_cluster(name: str, settings: Settings, what: str) -> None:
         raise StartError(
             f'{what} belongs to cluster "{name}", but this node belongs to '
             f'"{settings.cluster.name}"',
+            NOT_CURABLE,
+        )
+
+
+def _require_same_ca(store: Path, keyring: Keyring, settings: Settings) -> None:
+    """Otherwise the cluster would start, but reject its users and every machine that joins."""
+    with opened_copy(store, keyring, to_write=True) as copy:
+        tables = Tables.open(copy)
+        with copy.begin_read() as transaction:
+            stored = StateView(tables, transaction).authority()
+    path = Path(settings.tls.dir) / CA_CERTIFICATE
+    if stored is None or not path.exists():
+        return
+    restored = parse_authorities(stored.certificate + stored.former_certificate, "the backup's CA")
+    if set(restored).isdisjoint(parse_authorities(path.read_bytes(), str(path))):
+        raise StartError(
+            f"the backup has a different CA than this node ({path}). To rebuild the cluster here, "
+            "move this node's settings and data directories away, and run: diegod init --restore "
+            "FILE --key-file KEY --host ADDRESS",
             NOT_CURABLE,
         )
 

@@ -60,6 +60,11 @@ class BackupScheduler:
                     found += volume_backup_alarms(state, self._clock.wall())
         return found
 
+    def schedule(self) -> tuple[float, float] | None:
+        stored = self._access.stored()
+        taken_at = stored.state.verified_backup_at.seconds
+        return (self._every_s(), taken_at) if stored.is_scheduled else None
+
     def _every_s(self) -> float:
         with self._access.handle.state() as state:
             return backup_policy(state).every_s

@@ -43,6 +43,7 @@ class OffsiteBackupService:
         refill = ImageRefill(access, dialer, clock)
         self.scheduler = BackupScheduler(access, self._jobs, refill, clock)
         handle.member.alarm_sources.append(self.scheduler.alarms)
+        handle.member.offsite_schedule = self.scheduler.schedule
 
     def handlers(self) -> Handlers:
         return {
