@@ -147,7 +147,7 @@ async def _output_of(
     output, errors = reading.result() if reading.done() else (b"", b"")
     if not in_time:
         why = summary_of(errors) or "check the network and the server"
-        raise ResticError(f"the repository did not respond within {timeout_s:.0f} s: {why}")
+        raise ResticError(f"restic did not succeed within {timeout_s:.0f} s: {why}")
     if process.returncode:
         raise failure_of(command, process.returncode, output, errors)
     return output
