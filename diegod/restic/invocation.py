@@ -40,7 +40,9 @@ def environment_for(repository: BackupDestination) -> dict[str, str]:
 
 def command_for(repository: BackupDestination, private: Path, cache: Path | None) -> list[str]:
     """Return restic with its global options, and write the files that they name into `private`."""
-    command = [_program("restic", "restic")]
+    # systemd does not stop the children of a killed cell agent. SIGINT makes restic unlock.
+    command = ["setpriv", "--pdeathsig", "INT"] if shutil.which("setpriv") else []
+    command.append(_program("restic", "restic"))
     command += ["--cache-dir", str(cache), "--cleanup-cache"] if cache else ["--no-cache"]
     if repository.ca_certificate:
         command += ["--cacert", _write(private / "ca.crt", repository.ca_certificate)]

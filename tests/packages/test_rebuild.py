@@ -113,7 +113,8 @@ def test_directories_in_the_sandbox_and_a_rebuild_from_a_snapshot(site):
         m1.run(rejected.stderr.partition("run as root: ")[2])
         output = m1.run(f"diegod backup setup {directory}").stderr
         assert "verified" in output
-        assert ("same disk" in output) == ("/srv" in directory)
+        devices = m1.run(f"stat -c %d /var/lib/diegod {directory}").stdout.split()
+        assert ("same disk" in output) == (devices[0] == devices[1])
 
     site.wipe("m1")
     n1, m1 = site.boot("n1", 11), site.boot("m1", 1)
