@@ -47,14 +47,14 @@ def inherit(
                 settings = _with_value(settings, path, decoded[key])
         return settings
 
-    while cause := _find_cause(result.used, lambda omitted: check(without(omitted))):
-        result.rejected |= cause
-        result.used = {key: path for key, path in result.used.items() if key not in cause}
+    while unusable := _find_unusable(result.used, lambda omitted: check(without(omitted))):
+        result.rejected |= unusable
+        result.used = {key: path for key, path in result.used.items() if key not in unusable}
     result.settings = without(())
     return result
 
 
-def _find_cause(
+def _find_unusable(
     keys: Collection[str], check_without: Callable[[Collection[str]], Sequence[tuple[KeyPath, str]]]
 ) -> dict[str, str]:
     """Return the keys of the smallest section whose omission resolves a problem."""
@@ -62,9 +62,9 @@ def _find_cause(
     sections = {key.rpartition(".")[0] for key in keys} if problems else set()
     for section in sorted(sections, key=lambda each: (-each.count("."), each)):
         omitted = [key for key in keys if is_within(key, section)]
-        remaining = check_without(omitted)
+        remaining = {path for path, _ in check_without(omitted)}
         for path, message in problems:
-            if (path, message) not in remaining:
+            if path not in remaining:
                 return dict.fromkeys(omitted, f"{'.'.join(path)} {message}")
     return {}
 

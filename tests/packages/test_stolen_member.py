@@ -59,13 +59,14 @@ def test_the_page(site):
     assert "nothing was changed" in m1.run("diegod ca rotate --emergency -y", check=False).stderr
 
     containers = m2.run("pidof httpd").stdout
-    m1.start("diegod events --context bob > events", stderr=subprocess.DEVNULL)
+    m1.start("diegod events --follow --context bob > events", stderr=subprocess.DEVNULL)
+    until("bob is connected", lambda: m1.run("cat events", check=False).stdout, 60)
     with no_request_fails(m2):
         m1.path("/root/failing-ssh").write_text(FAILING_SSH)
         interrupted = m1.run(f"{rotation.command} -y --ssh 'sh failing-ssh'", check=False)
         assert "the rotation is incomplete" in interrupted.stderr
         m1.run("diegod task run --guid before --on m2 -- true")
-        print(replace(rotation, command=f"time {rotation.command} -y").run(site))
+        replace(rotation, command=f"{rotation.command} -y").run(site)
     m1.run("diegod task run --guid afterwards --on m2 -- true")
 
     assert m2.run("pidof httpd").stdout == containers

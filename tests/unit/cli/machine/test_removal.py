@@ -57,6 +57,7 @@ def test_its_member_its_certificates_and_its_cell_go(machines: FakeCluster, run:
                 "machine cell-1 removed. Its certificates are revoked, which takes effect within "
                 "a minute"
             ),
+            "if it was stolen, replace the CA key that it has: diegod ca rotate --emergency",
             "the machine may still have a valid join token. To revoke it: diegod token revoke t1",
         ],
     )
