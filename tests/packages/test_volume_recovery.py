@@ -129,9 +129,9 @@ def test_postgres_under_load_is_recovered_as_the_manual_describes(site):
     assert all(each.exists() for each in snapshots)
 
     m2 = site.boot("m2", 2)
-    m1.run("diegod task run --rm --cell m2 -- sleep 6")  # longer than its cleanup interval
+    m1.run("diegod task run --rm --on m2 -- sleep 6")  # longer than its cleanup interval
     assert [each["cell_id"] for each in directories(m1, "data")] == ["m1"]
-    m2.run("ls /var/lib/diegod/cell/volumes/*/data/PG_VERSION")
+    m2.run("ls /var/lib/diegod/volumes/*/data/PG_VERSION")
 
 
 def test_all_volumes_are_refilled_after_a_total_loss(site):

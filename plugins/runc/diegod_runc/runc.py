@@ -40,6 +40,9 @@ _NOT_FOUND = (
 _NOT_EXECUTABLE = ("permission denied", "is a directory", "exec format error")
 _NO_PROGRAM = re.compile(r'^exec: "(?P<program>.*)": (stat .*: )?(?P<why>.*)$')
 
+#: If a backup has paused the container, the command starts when the container resumes.
+_EXEC = ("exec", "--ignore-paused")
+
 
 @dataclass(frozen=True)
 class Runc:
@@ -85,7 +88,7 @@ class Runc:
         self, handle: str, process: Path, log: Path, output: int
     ) -> "subprocess.Popen[bytes]":
         """Begin to run another process, described by a file, in a container."""
-        command = ["exec", "--process", str(process), handle]
+        command = [*_EXEC, "--process", str(process), handle]
         return processes.spawn([self.path, *self.options(log), *command], output=output)
 
     def spawn_beside(
@@ -99,7 +102,7 @@ class Runc:
         setpriv = shutil.which("setpriv", path=DEFAULT_PATH)
         command = [
             *([setpriv, "--pdeathsig", "TERM"] if setpriv else []),
-            *(self.path, *self.options(own / "runc.log"), "exec", "--cgroup", own.name),
+            *(self.path, *self.options(own / "runc.log"), *_EXEC, "--cgroup", own.name),
             *("--process", str(own / "process.json"), "--pid-file", str(own / "pid"), handle),
         ]
         return processes.spawn(

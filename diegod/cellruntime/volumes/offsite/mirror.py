@@ -5,7 +5,6 @@ link is followed. rsync and restic open files by path, and could be redirected t
 """
 
 import errno
-import fcntl
 import os
 import shutil
 import stat
@@ -113,9 +112,7 @@ class DirectoryMirror:
         ):
             self._require_space(writing)
             os.ftruncate(writing, found.st_size)
-            try:
-                fcntl.ioctl(writing, _FICLONE, reading)
-            except OSError:  # only file systems such as XFS and Btrfs can share blocks
+            if not _share_blocks(reading, writing):
                 self._copy_blocks(reading, writing, found.st_size)
 
     def _copy_blocks(self, source: int, target: int, size: int) -> None:
@@ -165,6 +162,17 @@ def _copy_attributes(source: int, target: str, found: os.stat_result) -> None:
         for name in set(os.listxattr(target)) - set(os.listxattr(_path_of(source))):
             os.removexattr(target, name)
     shutil.copystat(_path_of(source), target)
+
+
+def _share_blocks(source: int, target: int) -> bool:
+    """Return False unless the file system supports reflinks, as XFS and Btrfs do."""
+    import fcntl  # not on Windows, whose cells load this module
+
+    try:
+        fcntl.ioctl(target, _FICLONE, source)
+    except OSError:
+        return False
+    return True
 
 
 def _next_data(file: int, offset: int, size: int) -> int:

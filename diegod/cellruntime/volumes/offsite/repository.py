@@ -6,6 +6,7 @@ The agent runs restic itself, so no container, secret or task log contains the c
 import asyncio
 import os
 import stat
+import sys
 import tempfile
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
@@ -66,6 +67,7 @@ class DomainRepository:
         self._restic = Restic(access.repository, owner.cache)
 
     async def create_if_missing(self) -> None:
+        _require_linux()
         for _ in range(_CREATE_POLLS):
             try:
                 return await self._restic.open()
@@ -107,6 +109,7 @@ class DomainRepository:
 
     async def restore_for(self, volume: Volume, folder: VolumeFolder, scratch: Path) -> Path:
         """Restore the backup that `folder.refill` selects, and return the path of its files."""
+        _require_linux()
         try:
             backups = await self.backups(volume.name, folder.index)
         except ResticError as error:
@@ -144,6 +147,11 @@ class DomainRepository:
 
     async def _claim(self, claim: "Request.Claim.ValueType") -> bool:
         return (await self._owner.request(Request(domain=self._domain, claim=claim))).is_granted
+
+
+def _require_linux() -> None:
+    if sys.platform != "linux":
+        raise OffsiteVolumeError("only cells on Linux can use off-site backups")
 
 
 def _backup_of(snapshot: ResticSnapshot) -> VolumeBackup:

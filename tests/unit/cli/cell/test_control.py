@@ -18,6 +18,7 @@ from diegod.v1.imported_image_pb2 import ListImportedImagesReply
 from diegod.v1.lrp_pb2 import ListInstancesReply, ListInstancesRequest
 from diegod.v1.record_pb2 import ActualLrp, Cell, Task
 from diegod.v1.task_pb2 import ListTasksReply
+from diegod.v1.volume_pb2 import ListVolumesReply
 from tests.unit.cli.conftest import Run
 from tests.unit.cli.records import NOW, a_cell, ago, an_instance
 from tests.unit.client.fake_cluster import FakeCluster
@@ -125,6 +126,7 @@ def test_rm_is_for_missing_cells(cells: FakeCluster, run: Run) -> None:
     assert (result.status, cells.asked("CellService/Control")) == (4, [])
     assert "cell-1 is still present, and only a missing cell can be removed" in result.err
     cells.calls["CellService/Get"] = GetCellReply(cell=a_cell(state=Cell.MISSING))
+    cells.calls["VolumeService/List"] = ListVolumesReply()
     result = run("cell", "rm", "-y", "cell-1")
     assert (result.status, result.err) == (0, "cell-1 removed\n")
     assert cells.asked("CellService/Control")[0].verb == ControlCellRequest.REMOVE
@@ -137,7 +139,13 @@ def test_rm_asks_on_a_terminal(
     monkeypatch.setattr("sys.stdin.isatty", lambda: True, raising=False)
     monkeypatch.setattr("typer.confirm", lambda question, err: asked.append(question))
     cells.calls["CellService/Get"] = GetCellReply(cell=a_cell(state=Cell.MISSING))
-    assert run("cell", "rm", "cell-1").status == 1
+    volume = {"name": "data", "folders": [{"cell_id": "cell-2"}, {"index": 1, "cell_id": "cell-1"}]}
+    status = {"volume": volume, "lrps": ["db"], "absent_cells": ["cell-1"]}
+    cells.calls["VolumeService/List"] = ListVolumesReply(volumes=[status])
+    result = run("cell", "rm", "cell-1")
+    assert result.status == 1
+    assert result.err.startswith("warning: volume data/1 is on cell-1 (used by db; no off-site")
+    assert "diegod volume recover data --index 1" in result.err
     assert asked == ["Remove cell-1 (1 tasks will fail and 3 instances will be replaced)?"]
     assert cells.asked("CellService/Control") == []
 

@@ -70,6 +70,7 @@ cell:
   - standard-input
   - status-checks
   - subpaths
+  - volume-refills
   rootfs_paths: []
   exec_rootfs_providers: []
   exec_domains: []
