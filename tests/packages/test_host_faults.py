@@ -139,6 +139,9 @@ def test_named(web, timed, fault):
         assert "NOT HEALTHY" in shown
         assert problem["fix"] in shown
         assert problem["command"] in shown
+        if problem["source"] == "alarm":
+            metrics = web.run("m1", "curl -s localhost:8890/metrics localhost:8891/metrics")
+            assert f'host_alarms{{about="{problem["about"]}",kind="{fault.kind}"' in metrics
         assert not (fault.breaks_traffic and web.works())
         if fault.runs_fix:
             web.run(problem["node_id"], problem["command"])

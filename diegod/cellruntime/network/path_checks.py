@@ -23,6 +23,7 @@ from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.record_pb2 import PeerProblem
 
 PEERS_PER_ROUND = 4
+_CONNECT_S = 1.0
 _FORWARDING, _DNS, _TUNNEL = "forwarding", "dns", "tunnel"
 _NO_NAMES = "its containers cannot resolve names"
 _IP_FORWARD = Path("/proc/sys/net/ipv4/ip_forward")
@@ -150,7 +151,8 @@ class PathChecks:
             if each.subnet in path.subnets and not each.lacks_probe
             for address in addresses(each.subnet)[1:]
         ]
-        self._peers.note(path.node.cell_id, has_passed=all(await asyncio.gather(*probes)))
+        has_passed = all(await asyncio.gather(*probes)) or await _is_agent_down(path)
+        self._peers.note(path.node.cell_id, has_passed=has_passed)
 
     def _diagnose(self, targets: PathTargets, broken: Sequence[PeerProblem]) -> Iterator[Alarm]:
         """Blocking."""
@@ -166,6 +168,17 @@ class PathChecks:
             yield Alarm(kind=_TUNNEL, what=what, fix=fix, is_summary=True)
 
 
+async def _is_agent_down(path: PeerPath) -> bool:
+    """A peer has no endpoints while its agent restarts, although its containers are reachable."""
+    try:
+        async with asyncio.timeout(_CONNECT_S):
+            _, writer = await asyncio.open_connection(path.ip, path.node.cell_port)
+    except OSError as error:
+        return isinstance(error, ConnectionRefusedError)
+    writer.close()
+    return False
+
+
 def _forwarding_alarm(targets: PathTargets) -> Alarm:
     what = "its containers are unreachable"
     if _IP_FORWARD.read_text().strip() == "0":
@@ -179,7 +192,7 @@ def _peer_alarms(peers: Sequence[str], targets: PathTargets) -> Iterator[Alarm]:
     own = _firewall_alarm("peer", "", "forward", targets)
     for peer in peers:
         what = f"its containers cannot reach those of {peer}, although the tunnel works"
-        fix = f"accept forwarded packets from and to {targets.tunnels[0]} in the firewall of {peer}"
+        fix = f"accept forwarded packets of the tunnels (dx*, diegod-*) in the firewall of {peer}"
         if own.command:
             fix = f"{fix}, or in this one"
         yield Alarm(kind="peer", what=what, fix=fix, command=own.command, peer=peer)
