@@ -124,7 +124,7 @@ def test_directories_in_the_sandbox_and_a_rebuild_from_a_snapshot(site):
     n1.run("diegod init prod --host 10.0.0.11 --role bbs; systemctl stop diegod-control")
     n1.run("rm -r /var/lib/diegod/store; cp first.key /etc/diegod/keys")
     assert "different CA" in n1.run(restore, check=False).stderr
-    n1.run("rm -r /etc/diegod /var/lib/diegod")
+    n1.run("rm -r /etc/diegod")
     follow(site, PAGE, "### Rebuild from a snapshot file")
     m1.run("diegod join 10.0.0.11:8889 --token-file -", input=n1.run("diegod token create").stdout)
     m1.run("diegod context add prod --address 10.0.0.11:8889 --cert /mnt/shared/alice")

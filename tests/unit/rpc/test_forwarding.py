@@ -24,6 +24,7 @@ from diegod.security.credentials import (
     server_credentials,
 )
 from diegod.security.identity import Principal, Role
+from diegod.v1.backup_pb2 import BackupProgress, RunBackupRequest
 from diegod.v1.record_pb2 import Task
 from diegod.v1.task_pb2 import (
     CancelTaskReply,
@@ -35,12 +36,13 @@ from diegod.world import SystemClock
 
 CANCEL = METHODS["diegod.v1.TaskService/Cancel"]
 DESIRE_MANY = METHODS["diegod.v1.TaskService/DesireMany"]
+RUN_BACKUP = METHODS["diegod.v1.BackupService/Run"]
 NOW = time.time()
 
 
 @dataclass
 class Member:
-    """Serves two methods as a member does; `leader` is where it believes the leader to be."""
+    """Serves three methods as a member does; `leader` is where it believes the leader to be."""
 
     address: str = ""
     leader: str = ""
@@ -57,6 +59,10 @@ class Member:
         async for request in requests:
             yield DesireTaskReply(task=Task(task_guid=request.definition.task_guid))
 
+    async def run_backup(self, request, caller: Principal) -> AsyncIterator[BackupProgress]:
+        self.take(caller)
+        yield BackupProgress(text="done")
+
     def take(self, caller: Principal) -> None:
         self.callers.append(str(caller))
         if self.leader:
@@ -72,14 +78,15 @@ class Cluster:
     async def plainly(self, member: Member, method: Method, requests: Any, **more: Any) -> Any:
         """As a client that knows nothing but the .proto files."""
         async with grpc.aio.secure_channel(member.address, self.credentials) as channel:
-            kind = channel.stream_stream if method.request_stream else channel.unary_unary
+            single = channel.unary_stream if method.reply_stream else channel.unary_unary
+            kind = channel.stream_stream if method.request_stream else single
             stub: Any = kind(
                 method.path,
                 request_serializer=method.request.SerializeToString,
                 response_deserializer=method.reply.FromString,
             )
             call = stub(requests, timeout=10.0, **more)
-            return [reply async for reply in call] if method.request_stream else await call
+            return [reply async for reply in call] if method.reply_stream else await call
 
 
 @pytest.fixture
@@ -105,6 +112,7 @@ async def cluster(tmp_path: Path) -> AsyncIterator[Cluster]:
             server = Server(server_credentials(sources[Role.BBS]), "prod", clock, forwarding)
             handlers = {CANCEL.name: member.cancel, DESIRE_MANY.name: member.desire_many}
             server.add([CANCEL, DESIRE_MANY], handlers)
+            server.add([RUN_BACKUP], {RUN_BACKUP.name: member.run_backup})
             member.address = f"127.0.0.1:{await server.start('127.0.0.1', 0)}"
             stack.push_async_callback(server.stop, 0.0)
         members[1].leader = members[0].address
@@ -119,7 +127,8 @@ async def test_a_write_to_a_follower_reaches_the_leader_in_its_callers_name(
     assert reply.task.task_guid == "t1"
     many = [DesireTaskRequest() for _ in range(3)]
     assert len(await cluster.plainly(follower, DESIRE_MANY, iter(many))) == 3
-    assert leader.callers == ["user/alice", "user/alice"]
+    assert len(await cluster.plainly(follower, RUN_BACKUP, RunBackupRequest())) == 1
+    assert leader.callers == ["user/alice"] * 3
     assert follower.callers == []
 
 
