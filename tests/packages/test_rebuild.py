@@ -13,6 +13,12 @@ from tests.packages.pages import follow
 pytestmark = [pytest.mark.root, pytest.mark.cluster]
 
 PAGE = "docs/howto/back-up-and-restore.md"
+SCHEDULE = """\
+kind: task_schedule
+name: yearly
+cron: 0 3 1 1 *
+task: {rootfs: preloaded:busybox, action: {run: {path: /bin/true}}}
+"""
 PUSH = "PYTHONPATH=/mnt/shared/plugins diegod push /mnt/shared/shop"
 
 
@@ -67,6 +73,7 @@ def test_total_loss_and_a_rebuild_on_new_addresses(site):
     obtain_certificate(site, m1)
     m1.run("cd /mnt/shared; diegod user add alice --role operator; diegod ca issue user alice")
     credential = m1.run("diegod user credentials alice").stdout.strip()
+    m1.run("cat > yearly.yaml; diegod apply yearly.yaml", input=SCHEDULE)
     follow(site, PAGE, "## Set up off-site backups")
     postgres.sql(m1, "create table orders as select 'the last order' as name")
     follow(site, PAGE, "### Check the backups")
@@ -83,6 +90,7 @@ def test_total_loss_and_a_rebuild_on_new_addresses(site):
     until("the app is back", lambda: https_response(n1) == "one and a secret", 240)
     m2.run("diegod context add prod --address 10.0.0.11:8889 --cert /mnt/shared/alice")
     assert "shop" in m2.run("diegod app ls").stdout
+    assert "yearly" in m2.run("diegod task schedule ls").stdout
     assert "admin role" in m2.run("diegod backup recovery-file -", check=False).stderr
     # The credential has the address of m1, which n3 now has.
     rejected = m2.run("DIEGOD_CREDENTIALS=$(cat) diegod app ls", input=credential, check=False)

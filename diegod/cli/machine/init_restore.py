@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from diegod.cli.machine import join
 from diegod.cli.record.recovery_files import read_recovery
@@ -10,15 +11,14 @@ from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.quantities import age
 from diegod.cli.terminal.session import Session
 from diegod.models.backups.destinations import cluster_repository, without_password
-from diegod.node.setup.machine_files import Machine
-from diegod.node.setup.restore_cluster import ClusterRestore, RestoredCluster, SourceLoader
-from diegod.raftbbs.backup.file import BackupRefused, is_backup, read_manifest
-from diegod.raftbbs.offline.rebuild import RebuildSource
-from diegod.raftbbs.offsite.rehearsal import download_source, read_inventory
 from diegod.restic.errors import ResticError, ResticFault
 from diegod.restic.runner import Restic
 from diegod.security.certificate import utc_text
 from diegod.world import RandomIds
+
+if TYPE_CHECKING:
+    from diegod.node.setup.machine_files import Machine
+    from diegod.node.setup.restore_cluster import RestoredCluster, SourceLoader
 
 _NAMED_MAX = 10
 
@@ -32,7 +32,12 @@ class RestoreChoice:
     ca_directory: Path | None
 
 
-async def restore(session: Session, machine: Machine, choice: RestoreChoice, wait_s: float) -> None:
+async def restore(
+    session: Session, machine: "Machine", choice: RestoreChoice, wait_s: float
+) -> None:
+    from diegod.node.setup.restore_cluster import ClusterRestore
+    from diegod.raftbbs.backup.file import is_backup
+
     rebuild = ClusterRestore(machine, repr(choice), session.environ, session.clock, RandomIds())
     if rebuild.is_installed:
         session.say("the backup is already restored; starting this machine")
@@ -45,7 +50,11 @@ async def restore(session: Session, machine: Machine, choice: RestoreChoice, wai
     rebuild.finish()
 
 
-def _of_repository(session: Session, choice: RestoreChoice) -> SourceLoader:
+def _of_repository(session: Session, choice: RestoreChoice) -> "SourceLoader":
+    from diegod.raftbbs.backup.file import BackupRefused
+    from diegod.raftbbs.offline.rebuild import RebuildSource
+    from diegod.raftbbs.offsite.rehearsal import download_source, read_inventory
+
     recovery = read_recovery(choice.file)
     _require_cluster(choice, recovery.cluster_name)
     if choice.key_files:
@@ -67,7 +76,10 @@ def _of_repository(session: Session, choice: RestoreChoice) -> SourceLoader:
     return load
 
 
-def _of_snapshot(choice: RestoreChoice) -> SourceLoader:
+def _of_snapshot(choice: RestoreChoice) -> "SourceLoader":
+    from diegod.raftbbs.backup.file import read_manifest
+    from diegod.raftbbs.offline.rebuild import RebuildSource
+
     if choice.backup_id:
         raise CliError(f"--backup needs a recovery file, but {choice.file} is a snapshot", USAGE)
 
@@ -95,7 +107,7 @@ def _require_cluster(choice: RestoreChoice, name: str) -> None:
         )
 
 
-def _report(restored: RestoredCluster, now: float) -> Iterator[str]:
+def _report(restored: "RestoredCluster", now: float) -> Iterator[str]:
     store, taken_at_s = restored.store, restored.store.manifest.taken_at_s
     source = f"backup {restored.backup_id}" if restored.backup_id else "the snapshot"
     yield (

@@ -14,6 +14,9 @@ _BYTES_MAX = 1 << 20
 
 
 def read_recovery(path: Path) -> RecoveryData:
+    """Every use of the file needs the code of the store, which runs only on Linux."""
+    if sys.platform != "linux":
+        raise CliError("a recovery file can be used only on a Linux machine", USAGE)
     name = "standard input" if path == STANDARD_STREAM else str(path)
     try:
         if path == STANDARD_STREAM:

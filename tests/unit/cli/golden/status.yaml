@@ -80,6 +80,7 @@ standstills: []
 collisions: []
 maintenance: []
 loopback_lrps: []
+backups:
 healthy: false
 problems:
 - source: bbs

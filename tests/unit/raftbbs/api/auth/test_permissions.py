@@ -243,6 +243,14 @@ async def test_only_an_admin_gets_certificates_of_others(member: Guarded) -> Non
 
 #: What takes the whole cluster; all else is somebody's who looks, or who runs work.
 ADMINS = {
+    "BackupService/SetUp",
+    "BackupService/TurnOff",
+    "BackupService/Run",
+    "BackupService/Verify",
+    "BackupService/List",
+    "BackupService/Remove",
+    "BackupService/ExportRecovery",
+    "BackupService/ConfirmRecovery",
     *("CellService/Control", "DomainService/Remove", "RegistryService/Login"),
     *("RegistryService/Logout", "UserService/Set", "UserService/Remove"),
     *("ClusterService/AddMember", "ClusterService/RemoveMember", "ClusterService/Rekey"),
