@@ -28,9 +28,11 @@ class Namespace:
         with self.entered():
             return subprocess.check_output(["sh", "-ec", script], text=True)
 
-    def socket(self, kind: socket.SocketKind = socket.SOCK_DGRAM) -> socket.socket:
+    def socket(
+        self, kind: socket.SocketKind = socket.SOCK_DGRAM, family: int = socket.AF_INET
+    ) -> socket.socket:
         with self.entered():
-            opened = socket.socket(socket.AF_INET, kind)
+            opened = socket.socket(family, kind)
         opened.settimeout(_DROPPED_AFTER_S)
         return opened
 
@@ -60,7 +62,8 @@ def new_namespace() -> Iterator[Namespace]:
 
 def source_seen(client: Namespace, target: tuple[str, int], server: Namespace, port: int) -> str:
     """Exchange two datagrams. Return the source address at the server, or "" if one is lost."""
-    with client.socket() as sender, server.socket() as receiver:
+    family = socket.AF_INET6 if ":" in target[0] else socket.AF_INET
+    with client.socket(family=family) as sender, server.socket(family=family) as receiver:
         receiver.bind(("", port))
         try:
             sender.sendto(b"request", target)

@@ -79,14 +79,17 @@ async def forget_udp_flows(ranges: Sequence[PublishedRange], gateway: str) -> No
     udp = [each for each in ranges if each.udp]
     if udp and (conntrack := find_program("conntrack")) is not None:
         with suppress(OSError, subprocess.TimeoutExpired):  # the flows then expire as without it
-            await asyncio.to_thread(_forget_flows, conntrack, udp, gateway)
+            for family in ("ipv4", "ipv6"):
+                await asyncio.to_thread(_forget_flows, conntrack, family, udp, gateway)
 
 
-def _forget_flows(conntrack: str, ranges: Sequence[PublishedRange], gateway: str) -> None:
+def _forget_flows(
+    conntrack: str, family: str, ranges: Sequence[PublishedRange], gateway: str
+) -> None:
     """Queries to the cell's DNS server at `gateway` are not those of a published port 53."""
 
     def run(verb: str, *filters: str) -> str:
-        command = [conntrack, verb, "-f", "ipv4", "-p", "udp", *filters]  # ports must follow -p
+        command = [conntrack, verb, "-f", family, "-p", "udp", *filters]  # ports must follow -p
         return subprocess.run(
             command, capture_output=True, text=True, timeout=_TIMEOUT_S, check=False
         ).stdout

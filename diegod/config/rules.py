@@ -15,8 +15,10 @@ from urllib.parse import urlsplit
 from diegod.models import limits
 from diegod.models.definitions.image_reference import registry_image
 from diegod.models.hints.did_you_mean import closest, unknown
+from diegod.models.limits import FLOATING_ADDRESSES_MAX
 from diegod.models.network.container_ranges import container_network_problem
-from diegod.models.network.host_port import host_of, split_host_port
+from diegod.models.network.floating import parse_floating_address
+from diegod.models.network.host_port import canonical_host, host_of, split_host_port
 
 T = TypeVar("T")
 Rule = Callable[[Any], T]
@@ -26,6 +28,7 @@ AUTO = "auto"
 _CLUSTER = re.compile(r"[a-z]([a-z0-9-]{0,61}[a-z0-9])?")
 _ID = re.compile(r"[a-z0-9]([a-z0-9._-]{0,126}[a-z0-9])?")
 _ADDRESS = re.compile(r"(\[[0-9a-fA-F:.]+\]|[A-Za-z0-9_.-]+):([0-9]{1,5})")
+_INTERFACE = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,14}")
 _ALERT_ADDRESS = re.compile(r"mailto:[^\s/@]+@[^\s/@]+|[a-z][a-z0-9+]*://\S+")
 _LOG_TARGET = re.compile(
     r"stderr|journald|syslog|syslog://[\w.\[\]:-]+|file:/\S.*|https?://[^\s/@]+(/\S*)?"
@@ -143,6 +146,11 @@ def address(value: Any) -> str:
     found = _matching(value, _ADDRESS, "an address (HOST:PORT)")
     port(split_host_port(found)[1])
     return found
+
+
+def host(value: Any) -> str:
+    """A host name or an IP address."""
+    return canonical_host(text(value))
 
 
 def optional_address(value: Any) -> str:
@@ -286,6 +294,26 @@ def optional_domain(value: Any) -> str:
     return (
         _matching(value, _DOMAIN, "a domain name, such as apps.example.com") if value != "" else ""
     )
+
+
+def floating_addresses(value: Any) -> tuple[str, ...]:
+    found = list_of(_floating_address)(value)
+    if len(found) > FLOATING_ADDRESSES_MAX:
+        raise ValueError(f"{len(found)} addresses, at most {FLOATING_ADDRESSES_MAX} are allowed")
+    return found
+
+
+def _floating_address(value: Any) -> str:
+    given = text(value)
+    try:
+        return parse_floating_address(given)
+    except ValueError as error:
+        raise ValueError(f"{shown(value)} {error}") from None
+
+
+def optional_interface(value: Any) -> str:
+    """The name of a network interface, or "" for none."""
+    return _matching(value, _INTERFACE, "an interface name, such as eth0") if value != "" else ""
 
 
 def wildcard_name(value: Any) -> str:

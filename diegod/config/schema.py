@@ -69,12 +69,12 @@ class NodeSettings:
     )
     advertise: str = setting(
         "",
-        rules.text,
+        rules.host,
         "the host name or address that other machines connect to, and that this machine's "
         "certificates contain; empty: the value of `bind`",
     )
     bind: str = setting(
-        "127.0.0.1", rules.text, "the address that this machine's servers listen on"
+        "127.0.0.1", rules.host, "the address that this machine's servers listen on"
     )
     data_dir: str = setting(
         "/var/lib/diegod", rules.text, "the directory for state that must survive a restart"
@@ -526,6 +526,18 @@ class RouterSettings:
         "",
         rules.optional_path,
         "a directory of TLS certificates for HTTPS, each a NAME.pem with its key; empty: none",
+    )
+    floating_addresses: tuple[str, ...] = setting(
+        (),
+        rules.floating_addresses,
+        "unused IP addresses that the routers share through keepalived. One router holds each "
+        "address, and another takes over if it fails. The routers need a shared layer-2 network",
+    )
+    floating_interface: str = setting(
+        "",
+        rules.optional_interface,
+        "the network interface for `floating_addresses`; empty: the one whose network contains "
+        "the address",
     )
     acme: AcmeSettings = section(AcmeSettings)
 

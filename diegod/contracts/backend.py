@@ -154,7 +154,7 @@ class Destination(NamedTuple):
     """A set of allowed egress destinations. Each field is an inclusive (first, last) range."""
 
     protocols: tuple[int, int]  # IP protocol numbers: 1 is ICMP, 6 is TCP, 17 is UDP
-    addresses: tuple[int, int]  # IPv4 addresses as integers
+    addresses: tuple[int, int]  # as integers; IPv4, except in `egress_ipv6`
     ports: tuple[int, int]  # the full range for protocols other than TCP and UDP
 
 
@@ -221,6 +221,8 @@ class ContainerOptions:
     #: With SHARED: the handle of a running container of this backend. When that container is
     #: destroyed, this one must lose its connection to the bridge.
     network_owner: str = ""
+    #: If `egress` is set: the only IPv6 destinations, for a backend whose containers have IPv6.
+    egress_ipv6: Sequence[Destination] = ()
 
 
 @dataclass(frozen=True)

@@ -28,6 +28,9 @@ class BridgeNetwork:
     gateway: str  # the host's address on the bridge: the first one of the subnet
     is_fixed: bool = False  # the settings specify the subnet, so the backend cannot move
     name_servers: Sequence[str] = ()  # upstream DNS servers; empty means the host's own
+    #: Containers also have the address that `diegod.models.network.container_ipv6.ipv6_of` returns.
+    #: The backend masquerades it, and blocks IPv6 between containers.
+    has_ipv6: bool = False
 
 
 @dataclass(frozen=True)

@@ -8,11 +8,11 @@ Other private addresses depend on the kind of request.
 from collections.abc import Iterable
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address
 
+from diegod.models.network.container_ipv6 import NAT64
+
 Address = IPv4Address | IPv6Address
 Network = IPv4Network | IPv6Network
 
-#: NAT64: the last four bytes are an IPv4 address.
-NAT64 = IPv6Network("64:ff9b::/96")
 #: IPv6 addresses of cloud metadata services, which also listen on 169.254.169.254.
 _METADATA = (IPv6Address("fd00:ec2::254"),)
 

@@ -7,7 +7,8 @@ container never sees them. Pure; the callers check each resolved address, after 
 from collections.abc import Sequence
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, ip_address
 
-from diegod.http.addresses import NAT64, Address
+from diegod.http.addresses import Address
+from diegod.models.network.container_ipv6 import NAT64
 from diegod.models.validation.egress_rules import PROTOCOLS, addresses, ports
 from diegod.v1.definition_pb2 import EgressRule
 
@@ -34,8 +35,11 @@ def _allows(rule: EgressRule, address: Address, port: int) -> bool:
         return False
     if not rule.destinations:
         return not address.is_loopback
-    if isinstance(address, IPv6Address):  # rules can only name IPv4 addresses
-        return False
+    if isinstance(address, IPv6Address):
+        named = [addresses(each, 6) for each in rule.destinations]
+        if address.is_loopback:
+            return (int(address), int(address)) in named
+        return any(_within(int(address), each) for each in named)
     ranges = [each for each in map(addresses, rule.destinations) if each is not None]
     if address.is_loopback:
         # The node's own loopback is out of reach for containers, so 0.0.0.0/0 does not open it.

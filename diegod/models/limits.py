@@ -41,6 +41,7 @@ PORTS_MAX = 32  # ports of an LRP
 PUBLISHED_RANGES_MAX = 256  # entries in `published_ports`; a range is one entry
 PUBLISHED_PORTS_MAX = 20_000  # ports in all entries of `published_ports`
 PUBLISHED_IPV6_PORTS_MAX = 100  # those of them that are bound to an IPv6 address
+FLOATING_ADDRESSES_MAX = 8  # floating addresses of a router
 ALIASES_MAX = 32  # `aliases` of an LRP
 EXTRA_HOSTS_MAX = 64  # `extra_hosts`
 NETWORKS_MAX = 16  # `networks`

@@ -32,6 +32,8 @@ PROGRAMS = (
                    "2.85", "2.93", "Dnsmasq version "),
     OutsideProgram("lego", "ACME certificates", "lego",
                    "4.0", "5.3", "lego version v?"),
+    OutsideProgram("keepalived", "floating addresses of routers", "keepalived",
+                   "2.2.7", "2.2.7", "Keepalived v"),
     OutsideProgram("wg", "the WireGuard mesh", "wireguard-tools",
                    "1.0.20210223", "1.0.20260223", "wireguard-tools v"),
     OutsideProgram("wireguard-go", "the mesh, if the kernel has no WireGuard", "wireguard-go",

@@ -17,6 +17,7 @@ from diegod.internal.v1.ring_pb2 import RouterReport
 from diegod.models.network.traffic import RequestCounts
 from diegod.router.access_log.serving import access_log_of
 from diegod.router.emitter_support import options_of_emitter, restricted
+from diegod.router.floating.supervision import FloatingAddresses
 from diegod.router.https.served import ServedCertificates
 from diegod.router.instance_checks import InstanceChecks
 from diegod.router.registration import registration_of
@@ -85,6 +86,7 @@ class Router:
         self._call_max_s = call_max_s
         self._checks = InstanceChecks()
         self.registration = registration_of(domain, emitters.values())
+        self.floating: FloatingAddresses | None = None
         self.access_log = access_log_of(emitters.values())
 
     def status(self) -> RouterStatus:
@@ -117,13 +119,25 @@ class Router:
             report.counting = RouterReport.FAILING
         elif any(isinstance(each, CountsRequests) for each in emitters.values()):
             report.counting = RouterReport.COUNTING
+        if self.floating is not None:
+            report.floating_addresses.extend(self.floating.configured())
+            report.held_addresses.extend(self.floating.held())
         return report
+
+    def tcp_ports(self) -> frozenset[int]:
+        """Return the ports for HTTP, HTTPS and TCP routes, or none until the routes are known."""
+        if not all(each.told.is_set() for each in self._emitting.values()):
+            return frozenset()
+        of_routes = (each.external_port for each in self._table.tcp)
+        return frozenset((*self.registration.http_ports, *of_routes))
 
     async def run(self) -> None:
         """Run until cancelled. Emitters wait until services and certificates are known."""
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._feed.follow())
             tasks.create_task(self._checks.keep_checking(lambda: self._table, self._feed.directory))
+            if self.floating is not None:
+                tasks.create_task(self.floating.supervise())
             if self.access_log is not None:
                 tasks.create_task(self.access_log.collect())
             for name, emitting in self._emitting.items():

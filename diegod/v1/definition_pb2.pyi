@@ -779,7 +779,7 @@ class EgressRule(_message.Message):
     """The protocol: tcp, udp or icmp. Empty: all protocols"""
     @_builtins.property
     def destinations(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """Networks, addresses or ranges, such as 10.20.0.0/16, 10.20.0.7 or 10.20.0.7-10.20.0.9. Empty: any destination"""
+        """Networks, addresses or ranges, such as 10.20.0.0/16, 2001:db8::7 or 10.20.0.7-10.20.0.9. Empty: any destination"""
 
     @_builtins.property
     def ports(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:

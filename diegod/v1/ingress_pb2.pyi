@@ -43,6 +43,7 @@ class GetIngressReply(_message.Message):
     CERTIFICATES_FIELD_NUMBER: _builtins.int
     IS_PARTIAL_FIELD_NUMBER: _builtins.int
     EARLIER_ROUTER_IDS_FIELD_NUMBER: _builtins.int
+    FLOATING_ADDRESSES_FIELD_NUMBER: _builtins.int
     is_partial: _builtins.bool
     """The leader has just changed and a router has not reported yet, or the reply is too large"""
     @_builtins.property
@@ -57,6 +58,10 @@ class GetIngressReply(_message.Message):
     def earlier_router_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The routers of release 0.2 that have recently contacted the leader. They support no route options"""
 
+    @_builtins.property
+    def floating_addresses(self) -> _containers.RepeatedCompositeFieldContainer[Global___FloatingAddress]:
+        """By address. Empty for a user who is restricted to domains"""
+
     def __init__(
         self,
         *,
@@ -64,14 +69,48 @@ class GetIngressReply(_message.Message):
         certificates: _abc.Iterable[Global___IngressCertificate] | None = ...,
         is_partial: _builtins.bool = ...,
         earlier_router_ids: _abc.Iterable[_builtins.str] | None = ...,
+        floating_addresses: _abc.Iterable[Global___FloatingAddress] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["certificates", b"certificates", "earlier_router_ids", b"earlier_router_ids", "is_partial", b"is_partial", "routers", b"routers"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["certificates", b"certificates", "earlier_router_ids", b"earlier_router_ids", "floating_addresses", b"floating_addresses", "is_partial", b"is_partial", "routers", b"routers"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___GetIngressReply: _TypeAlias = GetIngressReply  # noqa: Y015
+
+@_typing.final
+class FloatingAddress(_message.Message):
+    """An IP address that routers share through keepalived."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ADDRESS_FIELD_NUMBER: _builtins.int
+    HOLDER_IDS_FIELD_NUMBER: _builtins.int
+    ROUTER_IDS_FIELD_NUMBER: _builtins.int
+    address: _builtins.str
+    @_builtins.property
+    def holder_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The routers whose machines have the address. Normally exactly one"""
+
+    @_builtins.property
+    def router_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The routers that are configured for it"""
+
+    def __init__(
+        self,
+        *,
+        address: _builtins.str = ...,
+        holder_ids: _abc.Iterable[_builtins.str] | None = ...,
+        router_ids: _abc.Iterable[_builtins.str] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "holder_ids", b"holder_ids", "router_ids", b"router_ids"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___FloatingAddress: _TypeAlias = FloatingAddress  # noqa: Y015
 
 @_typing.final
 class IngressRouter(_message.Message):

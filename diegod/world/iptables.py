@@ -1,4 +1,4 @@
-"""Maintains chains of diegod's own in the host's iptables tables (IPv4). All functions block.
+"""Maintains chains of diegod's own in the host's iptables tables. All functions block.
 
 A packet must pass every firewall on a host, so an accept rule in diegod's nftables tables does not
 override a drop in iptables. A host can use iptables-nft and iptables-legacy at the same time.
@@ -15,6 +15,7 @@ from diegod.world.background import find_program
 CHAIN_PREFIX = "DIEGOD-"
 NFT, LEGACY = "iptables-nft", "iptables-legacy"
 _LEGACY_TABLES = Path("/proc/thread-self/net/ip_tables_names")
+_LEGACY_TABLES_6 = Path("/proc/thread-self/net/ip6_tables_names")
 _LOCK_WAIT_S = 10
 _TIMEOUT_S = 30.0
 
@@ -27,17 +28,20 @@ class IptablesError(Exception):
 class IptablesTable:
     """The content of one table in one variant of iptables."""
 
-    variant: str  # iptables-nft or iptables-legacy
+    variant: str  # iptables-nft or iptables-legacy, or the same with ip6tables
     name: str
     policies: Mapping[str, str]  # by chain; "-" for a chain that is not built in
     rules: Mapping[str, Sequence[str]]  # by chain, as iptables-save prints them after `-A CHAIN`
 
 
-def read_tables(name: str) -> list[IptablesTable]:
+def read_tables(name: str, version: int = 4) -> list[IptablesTable]:
     """Return this table from each installed variant. Creates no table in the kernel."""
     # Reading a legacy table would create it.
-    has_legacy = _LEGACY_TABLES.exists() and name in _LEGACY_TABLES.read_text().split()
-    variants = (NFT, LEGACY) if has_legacy else (NFT,)
+    listing = _LEGACY_TABLES_6 if version == 6 else _LEGACY_TABLES
+    has_legacy = listing.exists() and name in listing.read_text().split()
+    variants = [NFT, LEGACY] if has_legacy else [NFT]
+    if version == 6:
+        variants = [each.replace("iptables", "ip6tables") for each in variants]
     return [read_table(each, name) for each in variants if find_program(f"{each}-save")]
 
 

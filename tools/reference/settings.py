@@ -47,6 +47,9 @@ _ALLOWED = {
     rules.optional_dns_provider: "the code of a lego DNS provider",
     rules.wildcard_name: "a wildcard name",
     rules.boolean: "true or false",
+    rules.floating_addresses: "list of IPv4 or IPv6 addresses",
+    rules.optional_interface: "interface name, or empty",
+    rules.host: "host name or IP address",
     rules.optional_domain: "domain name, or empty",
 }
 

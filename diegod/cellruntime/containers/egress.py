@@ -9,25 +9,28 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import reduce
 
 from diegod.contracts.backend import Destination
-from diegod.models.validation.egress_rules import PROTOCOLS, addresses, ports
+from diegod.models.validation.egress_rules import PROTOCOLS, addresses, ipv6_addresses, ports
 from diegod.v1.definition_pb2 import EgressRule
 
-_ANY_ADDRESS, _ANY_PORT = (0, 2**32 - 1), (0, 2**16 - 1)
+_ANY_ADDRESS = {4: (0, 2**32 - 1), 6: (0, 2**128 - 1)}
+_ANY_PORT = (0, 2**16 - 1)
+_PROTOCOLS = {4: PROTOCOLS, 6: PROTOCOLS | {"icmp": (58, 58)}}
 
 
-def reachable(*each: Sequence[EgressRule]) -> Sequence[Destination] | None:
+def reachable(*each: Sequence[EgressRule], version: int = 4) -> Sequence[Destination] | None:
     """What all of these allow; None where none of them has a rule."""
     unions: list[Iterable[Destination]] = [
-        _disjoint([*_destinations(some)]) for some in each if some
+        _disjoint([*_destinations(some, version)]) for some in each if some
     ]
     return sorted(reduce(_common, unions)) if unions else None
 
 
-def _destinations(given: Sequence[EgressRule]) -> Iterator[Destination]:
+def _destinations(given: Sequence[EgressRule], version: int) -> Iterator[Destination]:
     """Of rules that were admitted."""
     for rule in given:
-        protocol = PROTOCOLS[rule.protocol]
-        for to in [addresses(text) for text in rule.destinations] or [_ANY_ADDRESS]:
+        protocol = _PROTOCOLS[version][rule.protocol]
+        listed = [ipv6_addresses(e) if version == 6 else addresses(e) for e in rule.destinations]
+        for to in listed or [_ANY_ADDRESS[version]]:
             for at in [ports(text) for text in rule.ports] or [_ANY_PORT]:
                 if to is not None and at is not None:
                     yield Destination(protocol, to, at)

@@ -69,6 +69,7 @@ def container_options(
         sysctls=dict(said.sysctls),
         user_namespace=said.user_namespace,
         egress=reachable(definition.egress_rules, domain_egress),
+        egress_ipv6=reachable(definition.egress_rules, domain_egress, version=6) or (),
         cpu_percent=said.cpu_percent,
         swap_mb=said.swap_mb,
         hard_ulimits=dict(said.hard_ulimits),

@@ -111,6 +111,10 @@ class CellNetwork:
         return bool(self.membership.backends)
 
     @property
+    def _has_ipv6(self) -> bool:
+        return any(each.has_ipv6 for each in self.bridges())
+
+    @property
     def is_pending(self) -> bool:
         """Whether the rules of an earlier agent or release still apply."""
         return self.is_active and not self._has_written
@@ -127,7 +131,16 @@ class CellNetwork:
 
     def alarms(self, dns_problem: str) -> Iterator[Alarm]:
         """`dns_problem`: why a DNS server is not running, or ""."""
-        return self._path_checks.alarms(dns_problem)
+        yield from self._path_checks.alarms(dns_problem)
+        for name, backend in self.membership.backends.items():
+            if self.membership.host.is_ipv6_only and not backend.bridge_network().has_ipv6:
+                yield Alarm(
+                    kind="ipv6",
+                    what=f"its {name} containers cannot connect to the internet, because they "
+                    "have only IPv4, and the machine's only default route is IPv6",
+                    fix="use the backend runc with ipv6 = true, or add an IPv4 default route",
+                    is_warning=True,
+                )
 
     def _path_targets(self) -> PathTargets | None:
         if not self._has_written:
@@ -205,7 +218,7 @@ class CellNetwork:
     ) -> None:
         reaches, directory = self._probes.reaches(), self._feed.directory
         own_host = self.membership.description.host
-        topology = Topology(own_host, self._paths, reaches, self._feed.ips())
+        topology = Topology(own_host, self._paths, reaches, self._feed.ips(), self._has_ipv6)
         self._plan.update(directory, topology, containers, resolvers)
         self._probes.used = self._plan.used_cells() if containers else ()
         self._admit_probes(containers)
@@ -304,6 +317,7 @@ class CellNetwork:
         """A failure is reported, but the rest of the network does not depend on it."""
         if not self._settings.manages_firewall:
             return
+        self._firewall.ipv6_bridges = [each.bridge for each in self.bridges() if each.has_ipv6]
         machines = sorted({ip for p in self._paths.values() for ip in (p.ip, p.ports_ip) if ip})
         bridges = [each.bridge for each in self.bridges()]
         try:

@@ -60,7 +60,8 @@ def list_flows(subnets: Iterable[str]) -> set[TrackedFlow]:
     """Return the connections from these subnets. Blocking. Raises NetworkError."""
     found: set[TrackedFlow] = set()
     for subnet in subnets:
-        listing = programs.run_blocking("conntrack", ["-L", "-f", "ipv4", "--orig-src", subnet])
+        family = "ipv6" if ":" in subnet else "ipv4"
+        listing = programs.run_blocking("conntrack", ["-L", "-f", family, "--orig-src", subnet])
         found.update(parse_flows(listing))
     return found
 

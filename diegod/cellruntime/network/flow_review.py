@@ -11,6 +11,7 @@ from diegod.cellruntime.network.conntrack import FlowAction, TrackedFlow
 from diegod.cellruntime.network.forwarding_plan import ForwardingPlan
 from diegod.cellruntime.network.programs import NetworkError
 from diegod.contracts.network import BridgeNetwork
+from diegod.models.network.container_ipv6 import ipv6_subnet_of
 
 #: Between two reviews, so that a rollout does not keep one running.
 _PAUSE_S = 0.2
@@ -60,8 +61,10 @@ class FlowReview:
         if not self._plan.has_containers:
             return
         bridges = self._bridges()
+        subnets = [each.subnet for each in bridges]
+        subnets += [ipv6_subnet_of(b.subnet) for b in bridges if b.has_ipv6 and checks_access]
         try:
-            flows = await asyncio.to_thread(conntrack.list_flows, [b.subnet for b in bridges])
+            flows = await asyncio.to_thread(conntrack.list_flows, subnets)
         except NetworkError:
             self._checks_access |= checks_access
             raise

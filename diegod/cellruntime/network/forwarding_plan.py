@@ -6,7 +6,7 @@ A service is computed again only if it, its callers, the policy or the way to a 
 import itertools
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
-from ipaddress import IPv4Address, IPv4Network, collapse_addresses
+from ipaddress import IPv4Address, IPv4Network, collapse_addresses, ip_address
 
 from diegod.cellruntime.network import permissions, ruleset
 from diegod.cellruntime.network.conntrack import FlowAction, TrackedFlow
@@ -17,6 +17,7 @@ from diegod.cellruntime.network.paths import PeerPath, Tunnel
 from diegod.cellruntime.network.rotation import CellWay, FlowTarget, Rotation, place, rotation_of
 from diegod.contracts.network import DOCKER_RESOLVER
 from diegod.internal.v1.ring_pb2 import Service, ServiceInstance
+from diegod.models.network.container_ipv6 import ipv4_of, ipv6_of
 from diegod.models.network.feed_rows import task_callee
 from diegod.models.network.reachability import UDP, AccessPolicy, Callee, NetworkPort, Scope
 from diegod.models.network.service_directory import ServiceDirectory
@@ -35,6 +36,7 @@ class Topology:
     paths: Mapping[str, PeerPath]  # by cell id
     reaches: Mapping[str, Reach]  # of the other cells
     ips: Mapping[str, str]  # host -> the address of its host ports, also for cells without a path
+    has_ipv6: bool = False  # the containers of this cell do
 
 
 @dataclass
@@ -115,6 +117,8 @@ class ForwardingPlan:
         lost += [IPv4Network(ip) for path in paths for ip in _ipv4([path.ports_ip])]
 
         def judge(flow: TrackedFlow) -> FlowAction:
+            if ":" in flow.destination:  # services and DNS servers have only IPv4
+                return FlowAction.KEEP
             is_movable = flow.protocol == UDP or flow.is_unanswered
             if IPv4Address(flow.destination) not in SERVICE_RANGE:
                 is_stale = is_movable and self._has_other_resolver(flow, gateways)
@@ -129,7 +133,7 @@ class ForwardingPlan:
 
     def judge_access(self, flow: TrackedFlow) -> FlowAction:
         """Cut a connection that the policy forbids, and release one that it permits again."""
-        container = self._containers.get(flow.source)
+        container = self._containers.get(ipv4_of(flow.source))
         if container is None or not self._is_checked(flow):
             is_permitted = True
         else:
@@ -141,15 +145,15 @@ class ForwardingPlan:
 
     def _is_checked(self, flow: TrackedFlow) -> bool:
         """Whether the chain `from_container` sends this connection to `check`."""
-        if flow.port == _DNS_PORT and IPv4Address(flow.target).is_loopback:
+        if flow.port == _DNS_PORT and ip_address(flow.target).is_loopback:
             return False  # a query to the cell's DNS server
-        if Element(ruleset.HOSTS, flow.destination) in self.elements:
-            fixed = Element(ruleset.GUARDED_HOST_PORTS, f"{flow.destination} . {flow.port}")
+        if _host(flow.destination) in self.elements:
+            fixed = _guarded_host_port(flow.destination, flow.port)
             port = NetworkPort(flow.protocol, flow.port)
             published = permissions.guarded_published(flow.destination, port)
             is_listed = fixed in self.elements or published in self.elements
             return is_listed or any(flow.port in ports for ports in self._guarded)
-        address = IPv4Address(flow.destination)
+        address = ip_address(flow.destination)
         return any(address in each for each in (SERVICE_RANGE, *self._subnets))
 
     def _has_other_resolver(self, flow: TrackedFlow, gateways: Collection[str]) -> bool:
@@ -189,7 +193,10 @@ class ForwardingPlan:
 
     def _update_ways(self, topology: Topology) -> None:
         """A cell without a path counts as changed, because the address of its host may have."""
-        ways = {c: _way(path, topology.reaches.get(c)) for c, path in topology.paths.items()}
+        ways = {
+            c: _way(path, topology.reaches.get(c), has_ipv6=topology.has_ipv6)
+            for c, path in topology.paths.items()
+        }
         same = {cell_id for cell_id, way in ways.items() if self._ways.get(cell_id) == way}
         for planned in self._services.values():
             if not planned.cells <= same:
@@ -203,9 +210,9 @@ class ForwardingPlan:
             yield Element(ruleset.GUARDED_PORTS, text)
         for closed in self._policy_message.closed_host_ports:
             for host in self._ways[closed.cell_id].hosts if closed.cell_id in self._ways else ():
-                yield Element(ruleset.GUARDED_HOST_PORTS, f"{host} . {closed.port}")
+                yield _guarded_host_port(host, closed.port)
         for way in self._ways.values():
-            yield from (Element(ruleset.HOSTS, host) for host in way.hosts)
+            yield from map(_host, way.hosts)
         for path in self._topology.paths.values():
             if path.accepts_vxlan:
                 peers = ruleset.VXLAN_PEERS_6 if ":" in path.ip else ruleset.VXLAN_PEERS
@@ -261,10 +268,11 @@ class ForwardingPlan:
     def _of_containers(self) -> Iterator[Element]:
         for address, container in self._containers.items():
             scope = container.scope
-            yield Element(ruleset.SCOPES, address, str(self._numbers[scope]))
             yield Element(ruleset.HAIRPINS, f"{address} . {address}")
-            if container.is_internal:
-                yield Element(ruleset.INTERNAL, address)
+            for ip in (address, ipv6_of(address)) if self._topology.has_ipv6 else (address,):
+                yield Element(ruleset.set_for(ruleset.SCOPES, ip), ip, str(self._numbers[scope]))
+                if container.is_internal:
+                    yield Element(ruleset.set_for(ruleset.INTERNAL, ip), ip)
             if resolver := self._resolvers[scope]:
                 yield Element(ruleset.RESOLVERS, address, resolver)
             yield from self._of_address(Callee(scope), address)
@@ -279,21 +287,29 @@ class ForwardingPlan:
         return permissions.of_addresses(self._policy, callers, callee, [address])
 
 
-def _way(path: PeerPath, reach: Reach | None) -> CellWay:
+def _host(address: str) -> Element:
+    return Element(ruleset.set_for(ruleset.HOSTS, address), address)
+
+
+def _guarded_host_port(address: str, port: int) -> Element:
+    return Element(ruleset.set_for(ruleset.GUARDED_HOST_PORTS, address), f"{address} . {port}")
+
+
+def _way(path: PeerPath, reach: Reach | None, *, has_ipv6: bool) -> CellWay:
     is_local = path.tunnel is Tunnel.SAME_MACHINE
     gateways = [str(IPv4Network(each)[1]) for each in path.subnets] if is_local else []
-    hosts = _ipv4({path.ip, path.ports_ip, *path.node.host_addresses, *gateways})
+    hosts = {path.ip, path.ports_ip, *path.node.host_addresses, *gateways} - {""}
     return CellWay(
         reach or Reach.DIRECT,  # this cell does not probe itself
         next(_ipv4([path.ports_ip]), ""),
         tuple(map(IPv4Network, path.subnets)) if path.tunnel is not Tunnel.NONE else (),
-        hosts=tuple(sorted(hosts)),
+        hosts=tuple(sorted(hosts if has_ipv6 else _ipv4(hosts))),
         is_probed=not is_local,
     )
 
 
 def _ipv4(addresses: Iterable[str]) -> Iterator[str]:
-    """Containers have only IPv4."""
+    """A virtual IP can be translated only to an IPv4 address."""
     return (each for each in addresses if each and ":" not in each)
 
 

@@ -19,7 +19,7 @@ _TRANSLATED = "-m conntrack --ctstate DNAT"
 _PING = "-p icmp -m icmp --icmp-type 8"
 _DROPS_ALL = re.compile(r'(-m comment --comment ("[^"]*"|\S+) )?-j (DROP|REJECT)( .*)?')
 #: From this rule on, ufw logs packets as blocked and applies its default policy.
-_UFW_DEFAULT = "-j ufw-after-logging-"
+_UFW_DEFAULT = ("-j ufw-after-logging-", "-j ufw6-after-logging-")
 _FIX = "Repair iptables, or set manage_firewall = false under [network] and add the rules yourself"
 
 Rules = Mapping[str, Sequence[str]]  # by built-in chain
@@ -30,7 +30,8 @@ class HostFirewall:
 
     def __init__(self, short_id: str) -> None:
         self._chains = _chains(short_id)
-        self._rules: Rules | None = None
+        self._rules: Mapping[int, Rules] | None = None  # by IP version
+        self.ipv6_bridges: Sequence[str] = ()  # for the next `apply`
         self._is_applied = False
         self._lock = asyncio.Lock()
 
@@ -41,7 +42,9 @@ class HostFirewall:
 
         `tunnels` includes the bridges of other cells on this host. Raises BackendError.
         """
-        rules = accept_rules(bridges, tunnels, machines)
+        rules = {4: accept_rules(bridges, tunnels, machines)}
+        if self.ipv6_bridges:
+            rules[6] = _ipv6_rules(self.ipv6_bridges, machines)
         async with self._lock:
             if self._is_applied and rules == self._rules:
                 return
@@ -66,11 +69,12 @@ class HostFirewall:
             " for container traffic"
         )
 
-    def _write(self, rules: Rules) -> bool:
+    def _write(self, rules: Mapping[int, Rules]) -> bool:
         try:
             changes = [
-                chain.write(table, rules[chain.parent])
-                for table in iptables.read_tables("filter")
+                chain.write(table, rules[version][chain.parent])
+                for version in rules
+                for table in iptables.read_tables("filter", version)
                 for chain in self._chains
                 # An existing chain stays, because `ufw reload` accepts everything for a moment.
                 if drops_by_default(table, chain.parent) or chain.name in table.rules
@@ -85,7 +89,7 @@ class HostFirewall:
 def remove(short_id: str) -> None:
     """Remove a cell's chains, if it has any. Blocking. Raises BackendError."""
     try:
-        for table in iptables.read_tables("filter"):
+        for table in (*iptables.read_tables("filter"), *iptables.read_tables("filter", 6)):
             for chain in _chains(short_id):
                 chain.remove(table)
     except iptables.IptablesError as error:
@@ -103,7 +107,7 @@ def drops_by_default(table: iptables.IptablesTable, chain: str) -> bool:
 def accept_rules(bridges: Sequence[str], tunnels: Sequence[str], machines: Sequence[str]) -> Rules:
     """Return the rules of the cell's chains. Pure."""
     bridges, tunnels = sorted(set(bridges)), sorted(set(tunnels))
-    sources = sorted({each for each in machines if _is_ipv4(each)})
+    sources = sorted({each for each in machines if _version(each) == 4})
     matches = {
         "INPUT": [
             *(f"-i {each} {_REPLY}" for each in (*bridges, *tunnels)),
@@ -124,6 +128,17 @@ def accept_rules(bridges: Sequence[str], tunnels: Sequence[str], machines: Seque
     return {chain: [f"{match} -j ACCEPT" for match in each] for chain, each in matches.items()}
 
 
+def _ipv6_rules(bridges: Sequence[str], machines: Sequence[str]) -> Rules:
+    """TCP connections to host ports end on the host, so the operator's rules for ports apply."""
+    sources = sorted({each for each in machines if _version(each) == 6})
+    matches = [
+        *(f"-i {bridge}" for bridge in bridges),
+        *(f"-o {bridge} {_REPLY}" for bridge in bridges),
+        *(f"-s {each} -o {bridge} {_TRANSLATED}" for each in sources for bridge in bridges),
+    ]
+    return {"INPUT": [], "FORWARD": [f"{match} -j ACCEPT" for match in matches], "OUTPUT": []}
+
+
 def _chains(short_id: str) -> list[iptables.OwnChain]:
     return [
         iptables.OwnChain(f"{iptables.CHAIN_PREFIX}{short}-{short_id}", parent, _is_default_action)
@@ -135,8 +150,8 @@ def _is_default_action(rule: str) -> bool:
     return rule.startswith(_UFW_DEFAULT) or _DROPS_ALL.fullmatch(rule) is not None
 
 
-def _is_ipv4(address: str) -> bool:
+def _version(address: str) -> int:
     try:
-        return ip_address(address).version == 4
+        return ip_address(address).version
     except ValueError:
-        return False
+        return 0

@@ -10,6 +10,7 @@ from ipaddress import IPv4Network
 from pathlib import Path
 
 from diegod.cellruntime.network.programs import run_blocking
+from diegod.models.network.floating import is_floating
 
 #: A shorter prefix is a default route in halves, as VPN clients add it.
 _PREFIX_MIN = 8
@@ -24,6 +25,7 @@ _CLOSE_WAIT_S = 3600
 class HostView:
     addresses: tuple[str, ...] = ()
     networks: tuple[str, ...] = ()
+    is_ipv6_only: bool = False  # it has a default route for IPv6, but none for IPv4
 
 
 def read_host(own_interfaces: Collection[str]) -> HostView:
@@ -33,17 +35,25 @@ def read_host(own_interfaces: Collection[str]) -> HostView:
         for link in json.loads(run_blocking("ip", ["-j", "address", "show"]))
         if link["ifname"] not in own_interfaces
         for address in link.get("addr_info", ())
-        if address.get("scope") == "global"
+        if address.get("scope") == "global" and not is_floating(address)
     }
+    routes = json.loads(run_blocking("ip", ["-j", "-4", "route", "show"]) or "[]")
+    has_ipv4 = any(route["dst"] == "default" for route in routes)
     networks = {
         IPv4Network(route["dst"], strict=False)
-        for route in json.loads(run_blocking("ip", ["-j", "-4", "route", "show"]) or "[]")
+        for route in routes
         if route["dst"] != "default" and route.get("dev") not in own_interfaces
     }
     kept = sorted(each for each in networks if each.prefixlen >= _PREFIX_MIN)
     return HostView(
-        tuple(sorted(addresses)[:_ADDRESSES_MAX]), tuple(map(str, kept[:_NETWORKS_MAX]))
+        tuple(sorted(addresses)[:_ADDRESSES_MAX]),
+        tuple(map(str, kept[:_NETWORKS_MAX])),
+        is_ipv6_only=not has_ipv4 and any(":" in each for each in addresses) and _has_ipv6_route(),
     )
+
+
+def _has_ipv6_route() -> bool:
+    return bool(run_blocking("ip", ["-6", "route", "show", "default"]).strip())
 
 
 def machine_id(boot_id: str) -> str:

@@ -107,7 +107,8 @@ class PeerLiveness:
         # A firewall may drop all probes and still let the host ports pass.
         is_unknown = not self._has_answered and not self.path.is_meshed
         works = self._is_up(Lane.HOST_PORTS) or (self.path.ports_ip and is_unknown)
-        return Reach.HOST_PORTS if works else Reach.NONE
+        # A connection to a virtual IP cannot be translated to IPv6.
+        return Reach.HOST_PORTS if works and ":" not in self.path.ports_ip else Reach.NONE
 
     def problem(self) -> PeerProblem | None:
         cause = self._cause()

@@ -61,14 +61,19 @@ def of_published(
     """A published port of an isolated domain is open only to that domain's containers."""
     claim = claim_of(closed.port)
     numbers = [number for scope, number in scopes.items() if scope.domain == closed.domain]
-    for host in (each for each in hosts if claim.host_ip in ("", each)):
+    for host in (
+        each for each in hosts if claim.host_ip in ("", each, "::" if ":" in each else "")
+    ):
         for port in (NetworkPort(UDP if claim.udp else TCP, each) for each in claim.numbers):
             yield guarded_published(host, port)
             yield from (_open(number, host, port) for number in numbers)
 
 
 def guarded_published(address: str, port: NetworkPort) -> Element:
-    return Element(ruleset.GUARDED_PUBLISHED, f"{address} . {port.protocol} . {port.number}")
+    return Element(
+        ruleset.set_for(ruleset.GUARDED_PUBLISHED, address),
+        f"{address} . {port.protocol} . {port.number}",
+    )
 
 
 def is_permitted(elements: Elements, number: int, address: str, port: NetworkPort) -> bool:
@@ -100,8 +105,14 @@ def _of_host_ports(
 
 
 def _public(address: str, port: NetworkPort) -> Element:
-    return Element(ruleset.PUBLIC_PORTS, f"{address} . {port.protocol} . {port.number}")
+    return Element(
+        ruleset.set_for(ruleset.PUBLIC_PORTS, address),
+        f"{address} . {port.protocol} . {port.number}",
+    )
 
 
 def _open(number: int, address: str, port: NetworkPort) -> Element:
-    return Element(ruleset.OPEN_PORTS, f"{number} . {address} . {port.protocol} . {port.number}")
+    return Element(
+        ruleset.set_for(ruleset.OPEN_PORTS, address),
+        f"{number} . {address} . {port.protocol} . {port.number}",
+    )

@@ -16,6 +16,8 @@ from dataclasses import dataclass
 from diegod.cellruntime.network.elements import Element
 from diegod.contracts.backend import DNS_QUERIES_PER_S_MAX
 from diegod.contracts.network import DOCKER_RESOLVER, BridgeNetwork
+from diegod.models.network.container_ipv6 import CONTAINER_RANGE_6
+from diegod.models.network.floating import FLOATING_MARK
 from diegod.models.network.services import NETWORK as SERVICE_RANGE
 from diegod.wireguard.addresses import NETWORK as MESH_RANGE
 
@@ -81,6 +83,17 @@ _SETS = {
     REFUSALS: "set type ipv4_addr; flags dynamic, timeout; timeout 1m",
     "dns_clients": "set type ipv4_addr; flags dynamic, timeout; timeout 10s",
 }
+#: These sets also exist for IPv6, in which containers reach only host ports and the outside.
+_DUAL_STACK = (
+    SCOPES,
+    INTERNAL,
+    HOSTS,
+    GUARDED_HOST_PORTS,
+    GUARDED_PUBLISHED,
+    OPEN_PORTS,
+    PUBLIC_PORTS,
+)
+_SETS |= {f"{name}6": _SETS[name].replace("ipv4", "ipv6") for name in _DUAL_STACK}
 _TCP_OR_UDP = "meta l4proto { tcp, udp }"
 _DESTINATION = "ip daddr . meta l4proto . th dport"
 
@@ -105,6 +118,11 @@ class RuleFrame:
     dns_port: int
     #: The bridge table is installed, so all packets between containers pass this table.
     routes_bridges: bool = True
+
+
+def set_for(name: str, address: str) -> str:
+    """Return the name of a dual-stack set for the IP version of this address."""
+    return f"{name}6" if ":" in address else name
 
 
 def pick_chain(count: int) -> Element:
@@ -241,6 +259,7 @@ def _nat_chains(frame: RuleFrame) -> Iterator[tuple[str, list[str]]]:
         [
             f"ip daddr {SERVICE_RANGE} goto to_service",
             f"ip daddr {{ {resolvers} }} {_TCP_OR_UDP} th dport 53 goto to_dns",
+            f"meta mark {FLOATING_MARK} ip saddr @{INTERNAL} goto refuse",
             "fib daddr type local goto to_host",
             f"ip saddr @{PROBES} tcp dport {PROBE_PORT} return",
             f"ip daddr @{SUBNETS} goto to_container",
@@ -248,14 +267,49 @@ def _nat_chains(frame: RuleFrame) -> Iterator[tuple[str, list[str]]]:
             f"ip daddr @{HOSTS} goto to_host",
         ],
     )
+    yield from _ipv6_chains()
     yield (
         "arriving",
         [
             "type nat hook prerouting priority -120;",
             f"{_from_container(frame)} meta nfproto ipv4 jump from_container",
+            f"{_from_container(frame)} meta nfproto ipv6 jump from_container6",
         ],
     )
     yield "leaving", ["type nat hook postrouting priority 90;", *_source_rules(frame)]
+
+
+def _ipv6_chains() -> Iterator[tuple[str, list[str]]]:
+    destination = "ip6 daddr . meta l4proto . th dport"
+    yield (
+        "check6",
+        [
+            f"{destination} @{PUBLIC_PORTS}6 return",
+            "ct mark set 0",
+            f"ct mark set ip6 saddr map @{SCOPES}6",
+            f"ct mark . {destination} @{OPEN_PORTS}6 ct mark set 0 return",
+            "goto refuse",
+        ],
+    )
+    yield (
+        "to_host6",
+        [
+            f"{_TCP_OR_UDP} th dport @{GUARDED_PORTS} goto check6",
+            f"{_TCP_OR_UDP} ip6 daddr . th dport @{GUARDED_HOST_PORTS}6 goto check6",
+            f"{destination} @{GUARDED_PUBLISHED}6 goto check6",
+        ],
+    )
+    yield (
+        "from_container6",
+        [
+            # The host's addresses in these ranges are not in the sets.
+            f"ip6 daddr {{ fe80::/10, {CONTAINER_RANGE_6} }} goto refuse",
+            f"meta mark {FLOATING_MARK} ip6 saddr @{INTERNAL}6 goto refuse",
+            "fib daddr type local goto to_host6",
+            f"ip6 saddr @{INTERNAL}6 goto refuse",
+            f"ip6 daddr @{HOSTS}6 goto to_host6",
+        ],
+    )
 
 
 def _source_rules(frame: RuleFrame) -> Iterator[str]:

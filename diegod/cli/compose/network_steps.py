@@ -114,7 +114,7 @@ def _place_at_addresses(
 ) -> None:
     """A port that is bound to one machine's address restricts the service to that machine."""
     bound = (claim_of(each).host_ip for each in lrp.published_ports)
-    wanted = {each for each in bound if each and not is_loopback(each) and ":" not in each}
+    wanted = {each for each in bound if each not in ("", "::") and not is_loopback(each)}
     if not wanted or not any(node.host_addresses for node in network.nodes):
         return  # a user who is restricted to domains does not see the addresses
     cell_ids = [n.cell_id for n in network.nodes if wanted <= {n.host, *n.host_addresses}]

@@ -4,6 +4,7 @@ Each backend's plugin reports its own requirements. If a cluster is configured, 
 network follow. The command changes nothing.
 """
 
+import os
 import platform
 import sys
 from collections.abc import Iterator, Sequence
@@ -58,7 +59,7 @@ def doctor(session: Session) -> int:
 
     system = Row("system", "ok", f"{platform.system()} {platform.release()}")
     checked = [system, *_backends(), *_images(), *_services(), *_firewall(), *_kernel()]
-    checked += _versions(PROGRAMS)
+    checked += [*_floating(), *_versions(PROGRAMS)]
     rows = list(dict.fromkeys(checked))  # two backends may declare the same program
     rows += _network(session)
     print_rows(session, _VIEW, rows)
@@ -208,6 +209,25 @@ def _kernel() -> Iterator[Row]:
 
     for finding in kernel_problems():
         yield Row("network", "note", finding.what, finding.why, finding.cure)
+
+
+def _floating() -> Iterator[Row]:
+    """Only a router that has floating addresses needs keepalived."""
+    from diegod.config.errors import ConfigError
+    from diegod.config.load import load_settings
+    from diegod.node.settings.checks import runs_router
+    from diegod.world.background import find_program
+
+    try:
+        settings = load_settings(None, os.environ).settings
+    except ConfigError:  # `config check` reports that
+        return
+    is_router = any(runs_router(role, settings) for role in settings.roles)
+    if is_router and settings.router.floating_addresses and not find_program("keepalived"):
+        why = "without it, this router cannot hold a floating address"
+        yield Row(
+            "floating", "LACKING", "not in PATH: keepalived", why, "apt-get install keepalived"
+        )
 
 
 def _services() -> Iterator[Row]:

@@ -176,6 +176,8 @@ def _ingress_fields(
         silent = [each.node_id for each in ingress.routers if not each.is_reporting]
         missing = f", no report from {listed(silent)}" if silent else ""
         yield "routers", f"{len(ingress.routers) - len(silent)} reporting{missing}"
+    for floating in ingress.floating_addresses:
+        yield "floating", f"{floating.address} on {listed(floating.holder_ids) or 'no router'}"
     issued = [each for each in ingress.certificates if each.HasField("not_after")]
     issued.sort(key=lambda each: each.not_after.seconds)
     ordered = [*issued, *(each for each in ingress.certificates if not each.HasField("not_after"))]

@@ -102,6 +102,8 @@ class RouterReport(_message.Message):
     ROUTER_FIELD_NUMBER: _builtins.int
     CERTIFICATES_FIELD_NUMBER: _builtins.int
     COUNTING_FIELD_NUMBER: _builtins.int
+    FLOATING_ADDRESSES_FIELD_NUMBER: _builtins.int
+    HELD_ADDRESSES_FIELD_NUMBER: _builtins.int
     counting: Global___RouterReport.Counting.ValueType
     """Whether its emitters count requests"""
     @_builtins.property
@@ -112,16 +114,26 @@ class RouterReport(_message.Message):
     def certificates(self) -> _containers.RepeatedCompositeFieldContainer[_ingress_pb2.IngressCertificate]:
         """The BBS sets `state` and `router_ids`"""
 
+    @_builtins.property
+    def floating_addresses(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Its `[router] floating_addresses`"""
+
+    @_builtins.property
+    def held_addresses(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Those that its machine holds"""
+
     def __init__(
         self,
         *,
         router: _ingress_pb2.IngressRouter | None = ...,
         certificates: _abc.Iterable[_ingress_pb2.IngressCertificate] | None = ...,
         counting: Global___RouterReport.Counting.ValueType = ...,
+        floating_addresses: _abc.Iterable[_builtins.str] | None = ...,
+        held_addresses: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["router", b"router"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["certificates", b"certificates", "counting", b"counting", "router", b"router"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["certificates", b"certificates", "counting", b"counting", "floating_addresses", b"floating_addresses", "held_addresses", b"held_addresses", "router", b"router"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

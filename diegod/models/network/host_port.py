@@ -1,6 +1,7 @@
 """Joins and splits HOST:PORT. An IPv6 address has brackets there, and nowhere else."""
 
 import re
+from ipaddress import IPv6Address
 
 _HOST_PORT = re.compile(r"(?:\[([^\[\]]+)\]|([^\[\]:]+)):([0-9]{1,5})")
 
@@ -25,6 +26,14 @@ def host_of(address: str) -> str:
         return split_host_port(address)[0]
     except ValueError:
         return _without_brackets(address)
+
+
+def canonical_host(host: str) -> str:
+    """Return an IPv6 address as the kernel prints it, so that it can be compared as text."""
+    try:
+        return str(IPv6Address(_without_brackets(host)))
+    except ValueError:
+        return host
 
 
 def _without_brackets(host: str) -> str:

@@ -5,11 +5,12 @@
 
 import re
 from collections.abc import Iterator, Sequence
-from ipaddress import IPv4Address, IPv4Network
+from ipaddress import ip_address, ip_network
 
 from diegod.models import limits
 from diegod.models.errors import Problem
 from diegod.models.hints.did_you_mean import unknown
+from diegod.models.network.container_ipv6 import NAT64
 from diegod.models.validation import field_rules as rules
 from diegod.v1.definition_pb2 import EgressRule
 
@@ -39,9 +40,9 @@ def _rule(path: str, rule: EgressRule) -> Iterator[Problem]:
             )
             return
     for number, text in enumerate(rule.destinations):
-        if addresses(text) is None:
+        if addresses(text) is None and addresses(text, 6) is None:
             shown = rules.shortened(text)
-            found = f'"{shown}" is not an IPv4 address, network or range, like 10.20.0.0/16'
+            found = f'"{shown}" is not an IP address, network or range, like 10.20.0.0/16'
             yield Problem(f"{path}.destinations[{number}]", found)
     if rule.ports and rule.protocol not in _WITH_PORTS:
         yield Problem(f"{path}.ports", "can only be used with protocol tcp or udp")
@@ -53,17 +54,23 @@ def _rule(path: str, rule: EgressRule) -> Iterator[Problem]:
             yield Problem(f"{path}.ports[{number}]", found)
 
 
-def addresses(text: str) -> tuple[int, int] | None:
-    """The first and the last, as numbers; None: it means none."""
+def addresses(text: str, version: int = 4) -> tuple[int, int] | None:
+    """Return the first and the last address, or None unless the text is valid in this version."""
     first, dash, last = (part.strip() for part in text.partition("-"))
     try:
-        if dash:
-            found = int(IPv4Address(first)), int(IPv4Address(last))
-            return found if found[0] <= found[1] else None
-        network = IPv4Network(first, strict=False)
+        network = ip_network(first, strict=False)
+        low, high = (ip_address(first), ip_address(last)) if dash else (network[0], network[-1])
     except ValueError:
         return None
-    return int(network.network_address), int(network.broadcast_address)
+    is_valid = low.version == high.version == version and int(low) <= int(high) and "%" not in text
+    return (int(low), int(high)) if is_valid else None
+
+
+def ipv6_addresses(text: str) -> tuple[int, int] | None:
+    """An IPv4 destination is also allowed through a NAT64 gateway."""
+    if found := addresses(text):
+        return int(NAT64[found[0]]), int(NAT64[found[1]])
+    return addresses(text, 6)
 
 
 def ports(text: str) -> tuple[int, int] | None:

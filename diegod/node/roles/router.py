@@ -17,6 +17,7 @@ from diegod.contracts.routes import RouteEmitter
 from diegod.haproxy.proxy import PROGRAM
 from diegod.node.metrics.health import Ready, of_router
 from diegod.node.plugins import load_all_plugins
+from diegod.node.roles.floating import add_floating_addresses, remove_floating_addresses
 from diegod.node.roles.host_faults import ProgramWatch, source_address
 from diegod.node.roles.mesh import feed_of, make_mesh
 from diegod.process import identity
@@ -62,6 +63,7 @@ async def run(live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready) -
     alarms = NodeAlarms(bbs)
     mesh = make_mesh(settings, bbs)
     router = make_router(settings, feed_of(bbs, mesh), bbs, clock)
+    add_floating_addresses(router, settings, router_folder(settings), alarms)
     (router_folder(settings) / _IN_CELL).unlink(missing_ok=True)
     _add_alarms(alarms, router, settings)
     ip = await asyncio.to_thread(source_address, settings)
@@ -142,6 +144,7 @@ async def router_beside(
         sharing = RingClient(cluster)
         keeping.append(keep_certificate(who.source, cluster, clock, ids))
     router = make_router(settings, feed_of(bbs, mesh), sharing, clock)
+    add_floating_addresses(router, settings, router_folder(settings), alarms)
     (router_folder(settings) / _IN_CELL).touch()
     _add_alarms(alarms, router, settings)
     keeping.append(TrafficReports(bbs, router.requests, from_outside=True).keep())
@@ -218,6 +221,7 @@ def router_folder(settings: Settings) -> Path:
 
 def remove(settings: Settings) -> None:
     """End what serves by the files of this router. Blocking."""
+    remove_floating_addresses(router_folder(settings))
     background.end(PROGRAM, router_folder(settings) / PROGRAM / "haproxy.cfg")
 
 

@@ -33,6 +33,8 @@ def missing_programs(role: str, settings: Settings) -> dict[str, str]:
         needed[MESH] = ("wg", "wireguard-tools wireguard-go")
     if runs_router(role, settings) and settings.router.acme.email:
         needed["router.acme.email"] = ("lego", "lego")
+    if runs_router(role, settings) and settings.router.floating_addresses:
+        needed["router.floating_addresses"] = ("keepalived", "keepalived")
     return {
         key: f"{program} is not installed. Run apt-get install {packages}"
         for key, (program, packages) in needed.items()

@@ -4,14 +4,18 @@ import base64
 import json
 import os
 import socket
+import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from diegod.models.network.host_port import canonical_host
 from diegod.process.statuses import WRONG_USAGE, StartError
 from diegod.security.files import SECRET, require_absent, write_new
+from diegod.security.hosts import parse_host
 from diegod.security.identity import SERVER_ROLES, Role
 
+_IPV6_ADDR_PREFERENCES, _IPV6_PREFER_SRC_PUBLIC = 72, 2
 _EVERY_ADDRESS = {False: "0.0.0.0", True: "::"}  # noqa: S104 - others are to reach it
 
 
@@ -26,6 +30,9 @@ class Machine:
     zone: str
     data_dir: Path
     backend: str
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "host", canonical_host(self.host))
 
     @property
     def tls(self) -> Path:
@@ -42,6 +49,13 @@ class Machine:
 
     def require_new(self) -> None:
         """Nothing of it may be there: neither is a machine in two clusters, nor a key lost."""
+        if self.host.lower().startswith("fe80:"):
+            raise StartError(
+                f"--host {self.host} is a link-local address. Use one that `ip -6 address` lists "
+                "with scope global.",
+                WRONG_USAGE,
+            )
+        parse_host(self.host)
         if self.config.exists():
             raise StartError(
                 f"this machine is already set up: {self.config} exists. To start over, stop "
@@ -74,6 +88,8 @@ def own_host(towards: str, port: int) -> str:
     """The address that this machine has on the way there. No packet is sent."""
     family, kind, _, _, address = socket.getaddrinfo(towards, port, type=socket.SOCK_DGRAM)[0]
     with socket.socket(family, kind) as probe:
+        if family == socket.AF_INET6 and sys.platform == "linux":  # a temporary address expires
+            probe.setsockopt(socket.IPPROTO_IPV6, _IPV6_ADDR_PREFERENCES, _IPV6_PREFER_SRC_PUBLIC)
         probe.connect(address)
         return str(probe.getsockname()[0])
 

@@ -7,16 +7,17 @@ from diegod.contracts.backend import BackendError
 
 from diegod_docker.host_commands import run
 
-#: An address for documentation, which has the same route as the internet. Nothing is sent to it.
-_OUTSIDE = "203.0.113.1"
+#: Addresses for documentation, which have the same route as the internet. Nothing is sent to them.
+_OUTSIDE = ("203.0.113.1", "2001:db8::1")
 
 
 async def uplink_mtu() -> int | None:
     """Return the MTU of the host's route to the internet, or None if it has no such route."""
-    with suppress(BackendError):
-        [route] = json.loads(await run("ip", "-j", "route", "get", _OUTSIDE))
-        [link] = json.loads(await run("ip", "-j", "link", "show", "dev", route["dev"]))
-        return int(link["mtu"])
+    for address in _OUTSIDE:
+        with suppress(BackendError):
+            [route] = json.loads(await run("ip", "-j", "route", "get", address))
+            [link] = json.loads(await run("ip", "-j", "link", "show", "dev", route["dev"]))
+            return int(link["mtu"])
     return None
 
 

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network
 
 from diegod.contracts.backend import BackendError
+from diegod.models.network.container_ipv6 import CONTAINER_RANGE_6
 
 _POOLS = (IPv4Network("10.0.0.0/8"), IPv4Network("172.16.0.0/12"))
 _PREFIX_LENGTH = 23
@@ -18,6 +19,7 @@ _FIRST_SLOT = 2  # 0 is the network, 1 the bridge
 @dataclass(frozen=True)
 class Subnet:
     network: IPv4Network
+    has_ipv6: bool = False
 
     @property
     def gateway(self) -> str:
@@ -27,6 +29,10 @@ class Subnet:
     @property
     def prefix_length(self) -> int:
         return self.network.prefixlen
+
+    @property
+    def ipv6_prefix_length(self) -> int:
+        return CONTAINER_RANGE_6.prefixlen + self.prefix_length
 
     @property
     def slots(self) -> range:

@@ -35,6 +35,7 @@ from diegod.contracts.backend import (
 from diegod.contracts.exec import ExecOverrides, FileAccess, StandardStreams, Usage
 from diegod.contracts.log_format import LOG_FILE
 from diegod.contracts.network import BridgeNetwork, ClusterNetwork
+from diegod.models.network.container_ipv6 import ipv6_of
 from diegod.rootfs import within
 from diegod.rootfs.identity import identify
 from diegod.rootfs.program import check_program
@@ -154,9 +155,13 @@ class RuncBackend:
     def _limits(self) -> nat.Limits:
         records = (self._records.load(handle) for handle in self._records.handles())
         return {
-            record.address: [Destination._make(each) for each in record.egress]
+            address: [Destination._make(each) for each in destinations]
             for record in records
-            if record is not None and record.egress is not None
+            if record is not None and record.egress is not None and record.address
+            for address, destinations in (
+                (record.address, record.egress),
+                (ipv6_of(record.address), record.egress_ipv6),
+            )
         }
 
     @property
@@ -233,7 +238,7 @@ class RuncBackend:
         network = self._network
         restores = [network.restore_bridge, network.restore_forwarding, network.restore_ports]
         updates = [network.follow_uplinks, network.follow_mtu, self._renew_name_servers]
-        await guard([*restores, *updates], report)
+        await guard([*restores, network.restore_ipv6, *updates], report)
 
     async def _renew_name_servers(self) -> str:
         """The host has moved to another network, say. A file that a program has changed stays."""
@@ -289,7 +294,7 @@ class RuncBackend:
             slot = await self._network.acquire(spec.handle, is_new=is_new)
         await asyncio.to_thread(self._furnish, spec, lower, self._attachment(spec, slot), ids)
         if spec.options.egress is not None:
-            await self._network.limit(slot, spec.options.egress)
+            await self._network.limit(slot, spec.options.egress, spec.options.egress_ipv6)
         if spec.ports:
             await self._network.map_ports(slot, spec.ports)
         if spec.options.published_ports:
@@ -361,6 +366,7 @@ class RuncBackend:
             address,
             {str(port.host_port): port.container_port for port in spec.ports},
             egress=spec.options.egress,
+            egress_ipv6=spec.options.egress_ipv6,
             published=[astuple(each) for each in spec.options.published_ports],
             network_owner=spec.options.network_owner,
         )

@@ -7,6 +7,8 @@ from contextlib import suppress
 from ipaddress import IPv4Network
 from pathlib import Path
 
+from diegod.models.network.container_ipv6 import ipv6_of
+
 from diegod_runc import addresses, netlink
 from diegod_runc.addresses import Subnet
 from diegod_runc.names import BRIDGE_PREFIX, Names
@@ -54,8 +56,23 @@ def make(names: Names, subnet: Subnet) -> None:
         with suppress(FileExistsError):
             kernel.do(netlink.address(*wanted))
     (_CONF4 / names.bridge / "route_localnet").write_text("1")
+    if subnet.has_ipv6:
+        _set_ipv6_address(names, subnet, index)
+        return
     with suppress(FileNotFoundError):  # a kernel without IPv6
         (_CONF6 / names.bridge / "disable_ipv6").write_text("1")
+
+
+def _set_ipv6_address(names: Names, subnet: Subnet, index: int) -> None:
+    for setting in ("accept_ra", "disable_ipv6"):
+        (_CONF6 / names.bridge / setting).write_text("0")
+    wanted = netlink.LinkAddress(index, ipv6_of(subnet.gateway), subnet.ipv6_prefix_length)
+    with netlink.Netlink() as kernel:
+        for each in kernel.addresses(socket.AF_INET6):
+            if each.link_index == index and each != wanted:
+                kernel.do(netlink.delete_address(*each))
+        with suppress(FileExistsError):
+            kernel.do(netlink.address(*wanted))
 
 
 def is_whole(names: Names, subnet: Subnet) -> bool:
@@ -63,6 +80,8 @@ def is_whole(names: Names, subnet: Subnet) -> bool:
     if not exists(names.short):
         return False
     with netlink.Netlink() as kernel:
+        if subnet.has_ipv6 and not kernel.link_with(ipv6_of(subnet.gateway)):
+            return False
         return subnet.network in kernel.routes()
 
 

@@ -1,4 +1,4 @@
-"""Enables `net.ipv4.ip_forward` for containers, and restores it when the last cell is done.
+"""Enables IP forwarding for containers, and restores it when the last cell is done.
 
 All cells on a host need the setting, even those with their own run directories, so they share one
 directory. Each cell leaves a marker file next to a record of the original value, and the last one
@@ -21,10 +21,10 @@ _SETTING = Path("/proc/sys/net/ipv4/ip_forward")
 _HOST_ONLY_SETTING = Path("/proc/sys/net/core/netdev_max_backlog")
 
 
-def _directory_of_namespace() -> Path:
+def directory_of_namespace(name: str = _FOLDER.name) -> Path:
     if _HOST_ONLY_SETTING.exists():
-        return _FOLDER
-    return _FOLDER.with_name(f"{_FOLDER.name}-{os.stat('/proc/self/ns/net').st_ino}")
+        return _FOLDER.with_name(name)
+    return _FOLDER.with_name(f"{name}-{os.stat('/proc/self/ns/net').st_ino}")
 
 
 class Forwarding:
@@ -34,7 +34,8 @@ class Forwarding:
         self, lives: Callable[[str], bool], folder: Path | None = None, setting: Path = _SETTING
     ) -> None:
         self._lives = lives
-        self._folder = folder or _directory_of_namespace()
+        self._folder = folder or directory_of_namespace()
+        self._name = self._folder.name.partition("-")[0]  # without the namespace
         self._setting = setting
 
     def need(self, owner: str) -> bool:
@@ -52,9 +53,13 @@ class Forwarding:
     def is_on(self) -> bool:
         return self._setting.read_text().strip() != "0"
 
+    def is_needed_by(self, owner: str) -> bool:
+        """In any network namespace."""
+        return any(self._folder.parent.glob(f"{self._name}*/owner-{owner}"))
+
     def leave(self, owner: str) -> None:
         """The owner doesn't need it any more. With the last one the folder goes."""
-        for mark in list(self._folder.parent.glob(f"{_FOLDER.name}-*/owner-{owner}")):
+        for mark in list(self._folder.parent.glob(f"{self._name}-*/owner-{owner}")):
             if mark.parent != self._folder:
                 Forwarding(self._lives, mark.parent)._forget(owner)
         with self._locked():
@@ -69,7 +74,7 @@ class Forwarding:
 
     def _adopt_mark_of_host_directory(self, owner: str) -> None:
         """Older releases used the host's directory in every namespace."""
-        host = Forwarding(self._lives, self._folder.with_name(_FOLDER.name))
+        host = Forwarding(self._lives, self._folder.with_name(self._name))
         if host._folder != self._folder and host._mark(owner).exists():
             if (host._folder / "was-0").exists():
                 (self._folder / "was-0").touch()

@@ -1,6 +1,6 @@
 """Serves host ports on IPv6 addresses, such as ::1, to which `localhost` often resolves first.
 
-The firewall maps only IPv4, because containers have no IPv6 addresses. The agent proxies
+The kernel cannot translate them to a container's IPv4 address. The agent proxies
 IPv6 connections itself. That is enough for a user on this machine, but it is unavailable while
 the agent restarts.
 """

@@ -11,6 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from diegod.contracts.network import DOCKER_RESOLVER
+from diegod.models.network.container_ipv6 import ipv6_of
 
 from diegod_runc import netlink, small_files, syscalls
 from diegod_runc.addresses import Subnet
@@ -63,9 +64,11 @@ class Namespaces:
         which that failed. The calling thread stays in the last namespace."""
         failed = []
         with netlink.Netlink() as host:
+            bridges = (each for each in host.links() if each.name == self._names.bridge)
+            bridge_index = next((each.link_index for each in bridges), 0)
             for slot in slots:
                 try:
-                    self._update(host, slot, mtu)
+                    self._update(host, bridge_index, slot, mtu)
                 except OSError:  # it was just removed, or its container has reconfigured it
                     failed.append(slot)
         return failed
@@ -91,11 +94,13 @@ class Namespaces:
                 netlink.default_route(self._subnet.gateway),
             )
             self._route_docker_resolver(inside, slot)
+            if self._subnet.has_ipv6:
+                self._add_ipv6(host, inside, bridge_index, slot)
         name = self.path(slot)
         os.close(os.open(name, os.O_WRONLY | os.O_CREAT, 0o644))
         syscalls.bind(_THIS, name)
 
-    def _update(self, host: netlink.Netlink, slot: int, mtu: int) -> None:
+    def _update(self, host: netlink.Netlink, bridge_index: int, slot: int, mtu: int) -> None:
         with open(self.path(slot), "rb", buffering=0) as netns:
             syscalls.enter_network(netns.fileno())
         outer = self._names.veth(slot)
@@ -104,6 +109,27 @@ class Namespaces:
                 inside.do(netlink.set_mtu("eth0", mtu))
                 host.do(netlink.set_mtu(outer, mtu))
             self._route_docker_resolver(inside, slot)
+            if self._subnet.has_ipv6:
+                self._add_ipv6(host, inside, bridge_index, slot)
+            elif inside.link_with(ipv6_of(self._subnet.address(slot))):
+                _write("ipv6/conf/eth0/disable_ipv6", "1")
+
+    def _add_ipv6(
+        self, host: netlink.Netlink, inside: netlink.Netlink, bridge_index: int, slot: int
+    ) -> None:
+        """Permanent entries replace neighbour discovery, which a container could forge."""
+        subnet, eth0 = self._subnet, socket.if_nametoindex("eth0")
+        own, gateway = ipv6_of(subnet.address(slot)), ipv6_of(subnet.gateway)
+        _write("ipv6/conf/eth0/accept_ra", "0")
+        _write("ipv6/conf/eth0/addr_gen_mode", "1")  # no link-local address
+        _write("ipv6/conf/eth0/disable_ipv6", "0")
+        host.do(netlink.permanent_neighbour(bridge_index, own, subnet.mac(slot)))
+        with suppress(FileExistsError):
+            inside.do(
+                netlink.address(eth0, own, subnet.ipv6_prefix_length),
+                netlink.permanent_neighbour(eth0, gateway, self._names.bridge_mac),
+                netlink.default_route(gateway),
+            )
 
     def _route_docker_resolver(self, inside: netlink.Netlink, slot: int) -> None:
         """Send packets for 127.0.0.11 to the host.

@@ -10,7 +10,7 @@ import asyncio
 import json
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from ipaddress import IPv4Address, IPv4Network
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from textwrap import dedent
 
 from diegod.backends import published_ports as published
@@ -22,8 +22,11 @@ from diegod.contracts.backend import (
     UdpPort,
 )
 from diegod.contracts.network import DOCKER_RESOLVER, ClusterNetwork
+from diegod.models.network.container_ipv6 import ipv6_of
+from diegod.models.network.floating import FLOATING_MARK
 
 from diegod_runc import processes
+from diegod_runc.ipv6_rules import Ipv6Rules
 
 Target = tuple[str, int]  # address and port of a container
 #: By the address of a container, for those that have any: all that it reaches outside.
@@ -58,9 +61,32 @@ class Rules:
     #: The traffic that the cell filters itself. It replaces `services` and `datagrams`.
     cluster: ClusterNetwork | None = None
     published_ports: published.Published = field(default_factory=dict)
+    ipv6: Ipv6Rules | None = None
 
     def text(self, ports: Mapping[int, Target], limits: Limits = _NO_LIMITS) -> str:
-        """The whole table, replacing what is there in one transaction.
+        """Return the commands that replace the table in one transaction."""
+        text = self._ipv4_text(ports, _of_version(limits, 4))
+        if self.ipv6 is not None:
+            text += self.ipv6.text(self.table, self.bridge, self.uplinks, self.published_ports)
+        return text + self.ipv6_changes(({}, ports), ({}, limits))
+
+    def ipv6_changes(
+        self,
+        ports: tuple[Mapping[int, Target], Mapping[int, Target]],
+        limits: tuple[Limits, Limits],
+    ) -> str:
+        """Return the commands that update the IPv6 sets. Each argument is (before, after)."""
+        if self.ipv6 is None:
+            return ""
+        before, after = ({p: (ipv6_of(ip), to) for p, (ip, to) in each.items()} for each in ports)
+        text = changes(self.table, before, after, "ports6")
+        for verb, some in (("delete", before.keys() - after), ("add", after.keys() - before)):
+            if some:
+                text += f"{verb} element inet {self.table} relayed6 {{ {_listed(sorted(some))} }}\n"
+        return text + limit_changes(self.table, *limits, self.ipv6.unless_named, version=6)
+
+    def _ipv4_text(self, ports: Mapping[int, Target], limits: Limits) -> str:
+        """Return the table without its IPv6 parts.
 
         `early` comes before everything: what a container sends to 127.0.0.1 must never get
         through, as the bridge has route_localnet (that is how the host's own 127.0.0.1:PORT
@@ -242,6 +268,7 @@ class Rules:
         bridge = f'iifname "{self.bridge}"'
         return (
             f"{bridge} ct state established,related accept; "
+            f"{bridge} meta mark {FLOATING_MARK} accept; "
             f"{bridge} ip protocol icmp accept; "
             f"{bridge} meta l4proto {{ tcp, udp }} th dport 53 accept; "
             f"{bridge} drop"
@@ -260,18 +287,26 @@ def _set_of(elements: Iterable[str]) -> str:
     return f"elements = {{ {listed_there} }}" if listed_there else ""
 
 
-def _listed(networks: Sequence[IPv4Network]) -> str:
-    return ", ".join(map(str, networks))
+def _listed(values: Sequence[object]) -> str:
+    return ", ".join(map(str, values))
 
 
-def _ranges(limits: Limits, inside: Sequence[IPv4Network] = ()) -> list[str]:
+def _of_version(limits: Limits, version: int) -> Limits:
+    return {ip: each for ip, each in limits.items() if (":" in ip) == (version == 6)}
+
+
+def _ranges(limits: Limits, inside: Sequence[IPv4Network | IPv6Network] = ()) -> list[str]:
     """What containers reach; `inside`: of that, what names nothing else than one of these."""
     return [
-        f"{address} . {_range(*protocols)} . {_range(*map(IPv4Address, to))} . {_range(*at)}"
+        f"{address} . {_range(*protocols)} . {_addresses(address, to)} . {_range(*at)}"
         for address, destinations in limits.items()
         for protocols, to, at in destinations
         if not inside or any(_is_inside(to, network) for network in inside)
     ]
+
+
+def _addresses(source: str, bounds: tuple[int, int]) -> str:
+    return _range(*map(IPv6Address if ":" in source else IPv4Address, bounds))
 
 
 def _range(first: object, last: object) -> str:
@@ -279,18 +314,24 @@ def _range(first: object, last: object) -> str:
     return str(first) if first == last else f"{first}-{last}"
 
 
-def _is_inside(addresses: tuple[int, int], network: IPv4Network) -> bool:
+def _is_inside(addresses: tuple[int, int], network: IPv4Network | IPv6Network) -> bool:
     return int(network[0]) <= addresses[0] and addresses[1] <= int(network[-1])
 
 
 def limit_changes(
-    table: str, before: Limits, after: Limits, unless_named: Sequence[IPv4Network] = ()
+    table: str,
+    before: Limits,
+    after: Limits,
+    unless_named: Sequence[IPv4Network | IPv6Network] = (),
+    version: int = 4,
 ) -> str:
     """Commands that make the limits `after` from `before`. A container's never change."""
+    before, after = _of_version(before, version), _of_version(after, version)
+    suffix = "6" if version == 6 else ""
     gone = {address: each for address, each in before.items() if address not in after}
     new = {address: each for address, each in after.items() if address not in before}
     lines = [
-        f"{verb} element inet {table} {name} {{ {', '.join(elements)} }}\n"
+        f"{verb} element inet {table} {name}{suffix} {{ {', '.join(elements)} }}\n"
         for verb, some in (("delete", gone), ("add", new))
         for name, elements in (
             ("limited", list(some)),
@@ -302,16 +343,18 @@ def limit_changes(
     return "".join(lines)
 
 
-def changes(table: str, before: Mapping[int, Target], after: Mapping[int, Target]) -> str:
+def changes(
+    table: str, before: Mapping[int, Target], after: Mapping[int, Target], name: str = "ports"
+) -> str:
     """Commands that make the map `after` from `before`: deletions first, a port may move."""
     gone = [port for port in sorted(before) if after.get(port) != before[port]]
     new = [port for port in sorted(after) if after[port] != before.get(port)]
     lines = []
     if gone:
-        lines.append(f"delete element inet {table} ports {{ {', '.join(map(str, gone))} }}")
+        lines.append(f"delete element inet {table} {name} {{ {', '.join(map(str, gone))} }}")
     if new:
         pairs = (f"{port} : {after[port][0]} . {after[port][1]}" for port in new)
-        lines.append(f"add element inet {table} ports {{ {', '.join(pairs)} }}")
+        lines.append(f"add element inet {table} {name} {{ {', '.join(pairs)} }}")
     return "".join(f"{line}\n" for line in lines)
 
 
@@ -338,14 +381,15 @@ class MappedPorts:
         self._wanted.update(ports)
         await self._apply()
 
-    async def limit(self, address: str, destinations: Sequence[Destination]) -> None:
-        """From now on the container with this address reaches nothing else outside."""
-        self._limits[address] = destinations
+    async def limit(self, limits: Limits) -> None:
+        """From now on, these addresses of a container reach nothing else outside."""
+        self._limits.update(limits)
         await self._apply()
 
     async def unmap(self, target_address: str) -> list[int]:
         """Forget an address: its limits, and every port that leads to it; returns those."""
         self._limits.pop(target_address, None)
+        self._limits.pop(ipv6_of(target_address), None)
         ports = [port for port, (to, _) in self._wanted.items() if to == target_address]
         for port in ports:
             del self._wanted[port]
@@ -390,6 +434,9 @@ class MappedPorts:
             after, limits, table = dict(self._wanted), dict(self._limits), self._rules.table
             commands = changes(table, self._applied, after)
             commands += limit_changes(table, self._limits_applied, limits, self._rules.unless_named)
+            commands += self._rules.ipv6_changes(
+                (self._applied, after), (self._limits_applied, limits)
+            )
             if not commands:
                 return
             if (await processes.run([self._nft, "-f", "-"], commands)).status == 0:
@@ -412,6 +459,7 @@ def listed(text: str) -> tuple[int, dict[int, Target]]:
     """From `nft -j list table`: the number of rules, and the map of ports."""
     entries = json.loads(text)["nftables"]
     maps = (entry["map"] for entry in entries if "map" in entry)
+    maps = (each for each in maps if each.get("name") != "ports6")
     ports = {
         int(port): (str(target["concat"][0]), int(target["concat"][1]))
         for found in maps

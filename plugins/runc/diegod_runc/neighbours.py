@@ -9,6 +9,8 @@ addresses, which `route_localnet` would expose.
 import json
 from textwrap import dedent
 
+from diegod.models.network.container_ipv6 import ipv6_of
+
 from diegod_runc import processes
 from diegod_runc.addresses import Subnet
 from diegod_runc.names import Names
@@ -21,7 +23,7 @@ def table(names: Names, subnet: Subnet) -> str:
         f'"{names.veth(slot)}" . {subnet.mac(slot)} . {subnet.address(slot)}'
         for slot in subnet.slots
     )
-    return dedent(f"""\
+    ipv4 = dedent(f"""\
         add table bridge {names.table}
         delete table bridge {names.table}
         table bridge {names.table} {{
@@ -39,6 +41,21 @@ def table(names: Names, subnet: Subnet) -> str:
           }}
         }}
         """)
+    return ipv4 + _ipv6_rules(names, subnet) if subnet.has_ipv6 else ipv4
+
+
+def _ipv6_rules(names: Names, subnet: Subnet) -> str:
+    """A container sends IPv6 packets only to the host, and only from its own address."""
+    own = ", ".join(
+        f'"{names.veth(slot)}" . {subnet.mac(slot)} . {ipv6_of(subnet.address(slot))}'
+        for slot in subnet.slots
+    )
+    at = f"bridge {names.table}"
+    return (
+        f"add set {at} own6 {{ type ifname . ether_addr . ipv6_addr; elements = {{ {own} }}; }}\n"
+        f"insert rule {at} from_container ether type ip6 ether daddr {names.bridge_mac} "
+        "iifname . ether saddr . ip6 saddr @own6 accept\n"
+    )
 
 
 class Neighbours:

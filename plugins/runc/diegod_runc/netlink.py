@@ -12,7 +12,7 @@ from ipaddress import IPv4Network
 from typing import NamedTuple
 
 _NEWLINK, _DELLINK, _NEWADDR, _GETADDR, _NEWROUTE, _GETROUTE = 16, 17, 20, 22, 24, 26
-_GETLINK, _DELADDR = 18, 21
+_GETLINK, _DELADDR, _NEWNEIGH = 18, 21, 28
 _REQUEST, _ACK, _DUMP, _REPLACE, _EXCL, _CREATE = 0x1, 0x4, 0x300, 0x100, 0x200, 0x400
 _ERROR, _DONE = 2, 3
 _UP, _LOOPBACK = 1, 8
@@ -23,6 +23,7 @@ _ATTRIBUTE = struct.Struct("=HH")  # length, type
 _LINK = struct.Struct("=4xiII")  # index, flags, which flags change
 _ADDRESS = struct.Struct("=BB2xI")  # family, prefix length, index
 _ROUTE = struct.Struct("=BB2xBBxB4x")  # family, prefix length, table, protocol, type
+_NEIGHBOUR = struct.Struct("=B3xiH2x")  # family, index, state
 _NUMBER = struct.Struct("=I")
 
 # Types of attributes, named as in the kernel's headers.
@@ -30,7 +31,8 @@ _IFLA_ADDRESS, _IFLA_IFNAME, _IFLA_MTU, _IFLA_MASTER = 1, 3, 4, 10
 _IFLA_LINKINFO, _IFLA_NET_NS_FD, _IFLA_PARENT_DEV_NAME = 18, 28, 56
 _IFLA_INFO_KIND, _IFLA_INFO_DATA, _IFLA_INFO_SLAVE_KIND, _IFLA_INFO_SLAVE_DATA = 1, 2, 4, 5
 _VETH_INFO_PEER, _IFLA_BRPORT_MODE = 1, 4
-_IFA_ADDRESS, _IFA_LOCAL = 1, 2
+_IFA_ADDRESS, _IFA_LOCAL, _IFA_FLAGS, _IFA_F_NODAD = 1, 2, 8, 2
+_NDA_DST, _NDA_LLADDR, _NUD_PERMANENT = 1, 2, 0x80
 _RTA_DST, _RTA_OIF, _RTA_GATEWAY, _RTA_PREFSRC = 1, 4, 5, 7
 
 
@@ -103,14 +105,22 @@ def hairpin(name: str) -> NetlinkRequest:
 
 
 def address(index: int, ip: str, prefix_length: int) -> NetlinkRequest:
-    head = _ADDRESS.pack(socket.AF_INET, prefix_length, index)
+    head = _ADDRESS.pack(_family(ip), prefix_length, index)
     body = head + _ip(_IFA_LOCAL, ip) + _ip(_IFA_ADDRESS, ip)
+    if ":" in ip:  # duplicate address detection would delay its use by a second
+        body += _number(_IFA_FLAGS, _IFA_F_NODAD)
     return NetlinkRequest(_NEWADDR, _CREATE | _EXCL, body)
 
 
 def default_route(gateway: str) -> NetlinkRequest:
-    head = _ROUTE.pack(socket.AF_INET, 0, _MAIN_TABLE, _STATIC_ROUTE, _UNICAST_ROUTE)
+    head = _ROUTE.pack(_family(gateway), 0, _MAIN_TABLE, _STATIC_ROUTE, _UNICAST_ROUTE)
     return NetlinkRequest(_NEWROUTE, _CREATE | _EXCL, head + _ip(_RTA_GATEWAY, gateway))
+
+
+def permanent_neighbour(index: int, ip: str, mac: str) -> NetlinkRequest:
+    head = _NEIGHBOUR.pack(_family(ip), index, _NUD_PERMANENT)
+    body = head + _ip(_NDA_DST, ip) + _mac(mac, _NDA_LLADDR)
+    return NetlinkRequest(_NEWNEIGH, _CREATE | _REPLACE, body)
 
 
 def local_table_route(target: str, gateway: str, source: str) -> NetlinkRequest:
@@ -192,7 +202,8 @@ class Netlink:
 
     def way_to(self, address: str) -> str:
         """The interface by which a packet to this address leaves; empty: there is no way."""
-        question = _ROUTE.pack(socket.AF_INET, 32, 0, 0, 0) + _ip(_RTA_DST, address)
+        bits = 128 if ":" in address else 32
+        question = _ROUTE.pack(_family(address), bits, 0, 0, 0) + _ip(_RTA_DST, address)
         self._socket.send(NetlinkRequest(_GETROUTE, 0, question).packed())
         for kind, body in self._received():
             if kind == _NEWROUTE:
@@ -201,16 +212,20 @@ class Netlink:
 
     def link_with(self, address: str) -> str:
         """The interface that has this address; empty: none."""
-        indexes = [each.link_index for each in self.addresses() if each.ip == address]
+        indexes = [
+            each.link_index for each in self.addresses(_family(address)) if each.ip == address
+        ]
         return socket.if_indextoname(indexes[-1]) if indexes else ""
 
-    def addresses(self) -> list[LinkAddress]:
-        """The IPv4 addresses of all interfaces."""
+    def addresses(self, family: int = socket.AF_INET) -> list[LinkAddress]:
+        """The addresses of all interfaces."""
+        kind = _IFA_LOCAL if family == socket.AF_INET else _IFA_ADDRESS
         found = []
-        for body in self._dump(_GETADDR, _ADDRESS.pack(socket.AF_INET, 0, 0)):
-            _, prefix_length, index = _ADDRESS.unpack_from(body)
-            if (local := _attributes(body, _ADDRESS).get(_IFA_LOCAL)) is not None:
-                found.append(LinkAddress(index, socket.inet_ntoa(local), prefix_length))
+        for body in self._dump(_GETADDR, _ADDRESS.pack(family, 0, 0)):
+            listed, prefix_length, index = _ADDRESS.unpack_from(body)
+            # A kernel without IPv6 lists the other families instead.
+            if listed == family and (local := _attributes(body, _ADDRESS).get(kind)):
+                found.append(LinkAddress(index, socket.inet_ntop(family, local), prefix_length))
         return found
 
     def _dump(self, what: int, question: bytes) -> Iterator[bytes]:
@@ -265,8 +280,12 @@ def _number(kind: int, value: int) -> bytes:
 
 
 def _ip(kind: int, value: str) -> bytes:
-    return _attribute(kind, socket.inet_aton(value))
+    return _attribute(kind, socket.inet_pton(_family(value), value))
 
 
-def _mac(value: str) -> bytes:
-    return _attribute(_IFLA_ADDRESS, bytes.fromhex(value.replace(":", "")))
+def _family(ip: str) -> int:
+    return socket.AF_INET6 if ":" in ip else socket.AF_INET
+
+
+def _mac(value: str, kind: int = _IFLA_ADDRESS) -> bytes:
+    return _attribute(kind, bytes.fromhex(value.replace(":", "")))

@@ -27,11 +27,13 @@ from diegod.contracts.backend import (
     UdpPort,
 )
 from diegod.contracts.network import BridgeNetwork, ClusterNetwork
+from diegod.models.network.container_ipv6 import ipv6_of
 from diegod.models.network.published_ports import fixed_claims
 
 from diegod_runc import bridge, host, namespaces, nat, processes, uplinks
 from diegod_runc.addresses import Subnet
 from diegod_runc.forwarding import Forwarding
+from diegod_runc.ipv6_host import Ipv6Host
 from diegod_runc.leases import Leases
 from diegod_runc.localhost import Localhost
 from diegod_runc.names import Names
@@ -69,6 +71,7 @@ class Network:
         self._cluster: ClusterNetwork | None = None
         self._datagrams: Sequence[UdpPort] = ()
         self._forwarding = Forwarding(bridge.exists)
+        self._ipv6 = Ipv6Host(names, settings)
         self._localhost = Localhost()
         self._published: dict[str, Sequence[PublishedRange]] = {}  # by container address
         self._spare: deque[int] = deque()
@@ -93,9 +96,12 @@ class Network:
         self._names.netns.mkdir(parents=True, exist_ok=True)
         self._leases.open()
         self._nft = nft
+        await asyncio.to_thread(self._ipv6.decide)
         await self._use_subnet(await asyncio.to_thread(self._settle_subnet, servers))
         was_no_router = self._forwarding.need(self._names.short)
         self._closed_links = host.links() if was_no_router else []
+        if self._ipv6.is_enabled:
+            await asyncio.to_thread(self._ipv6.enable_forwarding)
         self._uplinks = await asyncio.to_thread(self._find_uplinks)
         self._services = self._kept_services()
         self._datagrams = self._kept_datagrams()
@@ -107,7 +113,7 @@ class Network:
         await self._follow_mtu()
 
     async def _use_subnet(self, subnet: Subnet) -> None:
-        self._subnet = subnet
+        self._subnet = subnet = Subnet(subnet.network, self._ipv6.is_enabled)
         self._namespaces = Namespaces(self._names, subnet)
         self._neighbours = Neighbours(self._nft, self._names, subnet)
         await self._neighbours.open()
@@ -138,6 +144,7 @@ class Network:
             self.gateway,
             is_fixed=self._settings.subnet is not None,
             name_servers=self._settings.name_servers,
+            has_ipv6=self._subnet.has_ipv6,
         )
 
     async def move_to_subnet(self, text: str) -> bool:
@@ -234,6 +241,10 @@ class Network:
                 return ""
             await asyncio.to_thread(bridge.make, self._names, self._subnet)
             await asyncio.to_thread(bridge.plug_cables, self._names)
+            if self._subnet.has_ipv6:  # the bridge has lost its neighbour entries
+                await _in_own_thread(
+                    partial(self._namespaces.update, self._namespaces.all(), self._mtu)
+                )
         return "the container bridge or its address was removed; restored it"
 
     async def restore_forwarding(self) -> str:
@@ -241,6 +252,12 @@ class Network:
             return ""
         self._forwarding.need(self._names.short)
         return "net.ipv4.ip_forward, which containers need, was disabled; enabled it again"
+
+    async def restore_ipv6(self) -> str:
+        repaired = await asyncio.to_thread(self._ipv6.restore) if self._ipv6.is_enabled else ""
+        if repaired:
+            await self._ports.change(self._rules())
+        return repaired
 
     async def follow_uplinks(self) -> str:
         """The host may have moved to another network, or joined a VPN."""
@@ -253,7 +270,9 @@ class Network:
         return f"the host's outbound interfaces changed; container traffic uses {uplinks}"
 
     def _find_uplinks(self) -> list[str]:
-        return uplinks.find(self._settings.address, self._settings.uplinks)
+        return uplinks.find(
+            self._settings.address, self._settings.uplinks, ipv6=self._ipv6.is_enabled
+        )
 
     async def follow_mtu(self) -> str:
         self._mtu_links = await asyncio.to_thread(self._find_mtu_links)
@@ -262,7 +281,9 @@ class Network:
         return f"the host's MTU changed; containers now use {self._mtu}"
 
     def _find_mtu_links(self) -> list[str]:
-        return uplinks.for_mtu(self._settings.address, self._settings.uplinks)
+        return uplinks.for_mtu(
+            self._settings.address, self._settings.uplinks, ipv6=self._ipv6.is_enabled
+        )
 
     async def _follow_mtu(self) -> bool:
         """Update all namespaces if the MTU has changed, or is not known yet. True: it did."""
@@ -359,8 +380,11 @@ class Network:
         for slot in self._leases.slots_of(handle):
             await asyncio.to_thread(bridge.remove_veth, self._names, slot)
 
-    async def limit(self, slot: int, destinations: Sequence[Destination]) -> None:
-        await self._ports.limit(self.address(slot), destinations)
+    async def limit(
+        self, slot: int, ipv4: Sequence[Destination], ipv6: Sequence[Destination] = ()
+    ) -> None:
+        address = self.address(slot)
+        await self._ports.limit({address: ipv4, ipv6_of(address): ipv6})
 
     async def release(self, handle: str) -> None:
         """Give up what a container has here."""
@@ -390,6 +414,7 @@ class Network:
         await self._neighbours.remove()
         await self._remove_links()
         self._forwarding.leave(self._names.short)
+        await asyncio.to_thread(self._ipv6.remove)
         self._leases.clear()
         self._subnet_file.unlink(missing_ok=True)
         self._cluster_file.unlink(missing_ok=True)
@@ -415,7 +440,7 @@ class Network:
             table=self._names.table,
             bridge=self._names.bridge,
             subnet=self._subnet.network,
-            deny=self._settings.deny or (),
+            deny=[each for each in self._settings.deny or () if isinstance(each, IPv4Network)],
             unless_named=(METADATA,) if self._settings.deny is None else (),
             host_access=self._settings.host_access,
             closed_links=self._closed_links,
@@ -425,6 +450,7 @@ class Network:
             datagrams=self._datagrams,
             cluster=self._cluster,
             published_ports=dict(self._published),
+            ipv6=self._ipv6.rules(self._subnet),
         )
 
     def _settle_subnet(self, servers: Sequence[str]) -> Subnet:

@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, fields
 from difflib import get_close_matches
-from ipaddress import IPv4Network, ip_address
+from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 from pathlib import Path
 
 from diegod.contracts.backend import BackendError
@@ -31,7 +31,7 @@ class RuncSettings:
     spare_networks: int = 4
     #: Networks that no container reaches, whatever its definition says. None: `METADATA`, unless
     #: it names an address there.
-    deny: tuple[IPv4Network, ...] | None = None
+    deny: tuple[IPv4Network | IPv6Network, ...] | None = None
     #: Whether containers reach what listens on this host (DNS and mapped ports they always reach).
     host_access: bool = False
     #: Whom containers ask for names; empty: whom the host asks.
@@ -46,6 +46,8 @@ class RuncSettings:
     seccomp: str = DEFAULT
     #: Interfaces by which containers reach others; empty: found out; "*": all.
     uplinks: tuple[str, ...] = ()
+    #: Whether containers and host ports also have IPv6. None: if the host depends on IPv6.
+    ipv6: bool | None = None
     #: Where other machines reach this one.
     address: str = ""
 
@@ -161,6 +163,13 @@ SCHEMA: Mapping[str, object] = {
                 ' of the default route and of `address`; "*" allows all'
             ),
         },
+        "ipv6": {
+            "type": "boolean",
+            "description": (
+                "whether containers can connect to IPv6 servers, and host ports accept IPv6"
+                " clients; if unset, true where `address` or the only default route is IPv6"
+            ),
+        },
         "address": {
             "type": "string",
             "default": "the node's address",
@@ -197,10 +206,10 @@ def parse_subnet(text: str) -> IPv4Network:
     return subnet
 
 
-def _deny(value: object) -> tuple[IPv4Network, ...]:
+def _deny(value: object) -> tuple[IPv4Network | IPv6Network, ...]:
     if isinstance(value, str) or not isinstance(value, list | tuple):
         raise TypeError("expected a list of networks")
-    return tuple(IPv4Network(str(one)) for one in value)
+    return tuple(ip_network(str(one)) for one in value)
 
 
 def _servers(value: object) -> tuple[str, ...]:
@@ -268,4 +277,5 @@ _READERS: Mapping[str, Callable[[object], object]] = {
     "seccomp": _seccomp,
     "uplinks": _links,
     "address": str,
+    "ipv6": _yes_or_no,
 }

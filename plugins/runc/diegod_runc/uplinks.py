@@ -12,11 +12,11 @@ from diegod_runc import netlink
 
 EVERY = "*"
 #: An address for documentation: nobody has it, so it is reached as everything outside is.
-_OUTSIDE = "203.0.113.1"
+_OUTSIDE, _OUTSIDE_6 = "203.0.113.1", "2001:db8::1"
 _DEFAULT_MTU = 1500
 
 
-def find(own_address: str, wanted: Sequence[str] = ()) -> list[str]:
+def find(own_address: str, wanted: Sequence[str] = (), *, ipv6: bool = False) -> list[str]:
     """Those that are `wanted`, or else the way outside, and the one where other machines of the
     cluster reach this one. Empty: all of them."""
     if wanted:
@@ -24,10 +24,26 @@ def find(own_address: str, wanted: Sequence[str] = ()) -> list[str]:
     with netlink.Netlink() as kernel:
         outside = kernel.way_to(_OUTSIDE)
         cluster = kernel.link_with(_ipv4(own_address))
-    return sorted({outside, cluster} - {""}) if outside else []
+        has_default_route = outside or (ipv6 and kernel.way_to(_OUTSIDE_6))
+    found = {outside, cluster, *(of_ipv6(own_address) if ipv6 else ())}
+    return sorted(found - {""}) if has_default_route else []
 
 
-def for_mtu(own_address: str, wanted: Sequence[str] = ()) -> list[str]:
+def of_ipv6(own_address: str) -> set[str]:
+    """Return the interfaces of the IPv6 default route and of the host's IPv6 address."""
+    with netlink.Netlink() as kernel:
+        return {kernel.way_to(_OUTSIDE_6), kernel.link_with(_ipv6(own_address))} - {""}
+
+
+def needs_ipv6(own_address: str) -> bool:
+    """Whether only IPv6 connects the host to the cluster, or to the internet."""
+    if not _ipv4(own_address) and _ipv6(own_address):
+        return True
+    with netlink.Netlink() as kernel:
+        return not kernel.way_to(_OUTSIDE) and bool(kernel.way_to(_OUTSIDE_6))
+
+
+def for_mtu(own_address: str, wanted: Sequence[str] = (), *, ipv6: bool = False) -> list[str]:
     """Return the interfaces whose MTU limits that of containers.
 
     These are the ones in `wanted`, the one to the internet and the one to the cluster. A host
@@ -35,6 +51,7 @@ def for_mtu(own_address: str, wanted: Sequence[str] = ()) -> list[str]:
     """
     with netlink.Netlink() as kernel:
         found = {*wanted, kernel.way_to(_OUTSIDE), kernel.link_with(_ipv4(own_address))}
+        found.update(of_ipv6(own_address) if ipv6 else ())
         links = [link for link in kernel.links() if link.is_up and link.name != "lo"]
         addressed = {each.link_index for each in kernel.addresses()}
     known = [link.name for link in links if link.name in found]
@@ -46,6 +63,13 @@ def for_mtu(own_address: str, wanted: Sequence[str] = ()) -> list[str]:
 def smallest_mtu(links: Sequence[str]) -> int:
     with netlink.Netlink() as kernel:
         return min(filter(None, map(kernel.mtu, links)), default=_DEFAULT_MTU)
+
+
+def _ipv6(host: str) -> str:
+    with suppress(OSError, UnicodeError):
+        address = str(socket.getaddrinfo(host, None, socket.AF_INET6, socket.SOCK_STREAM)[0][4][0])
+        return "" if address.startswith("::") else address
+    return ""
 
 
 def _ipv4(host: str) -> str:

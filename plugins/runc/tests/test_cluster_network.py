@@ -10,15 +10,22 @@ import subprocess
 from collections.abc import AsyncIterator, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
-from ipaddress import IPv4Address, IPv4Network
+from ipaddress import IPv4Address, IPv4Network, IPv6Address
 from itertools import count
 from pathlib import Path
 from typing import Any
 
 import pytest
 import pytest_asyncio
-from diegod.contracts.backend import BackendError, ContainerOptions, Destination, ServicePorts
+from diegod.contracts.backend import (
+    BackendError,
+    ContainerOptions,
+    Destination,
+    PortSpec,
+    ServicePorts,
+)
 from diegod.contracts.network import DOCKER_RESOLVER, ClusterNetwork, SupportsClusterNetwork
+from diegod.models.network.container_ipv6 import ipv6_of
 from diegod.testing.backend_bench import OWNER, Bench, killer, output
 from tests.namespaces import Namespace, new_namespace, source_seen
 
@@ -408,3 +415,41 @@ async def test_containers_and_spares_follow_a_change_of_the_mtu(
     assert mtu_of(first) == 9000
     with netlink.Netlink() as kernel:
         assert kernel.mtu(backend.bridge_network().bridge) == 9000
+
+
+async def test_ipv6_traffic_is_filtered_like_ipv4_traffic(
+    cell: Cell, host: Namespace, machines: dict[str, Namespace]
+) -> None:
+    outside, office = machines[OUTSIDE], machines[OFFICE]
+    for link, machine, prefix in (("uplink", outside, "fd01::"), ("office", office, "fd03::")):
+        for end, name, number in ((host, link, 1), (machine, "eth0", 2)):
+            end.run(f"ip address add {prefix}{number}/64 dev {name} nodad")
+            end.run(f"ip address add fe80::{number}/64 dev {name} nodad")
+        machine.run(f"ip route add default via {prefix}1")
+    await cell.open(address="fd01::1")
+    free, address = await cell.start(
+        ports=[PortSpec(name="http", container_port=8080, host_port=61000)]
+    )
+    allowed = int(IPv6Address("fd03::2"))
+    egress = [Destination((17, 17), (allowed, allowed), (7, 7))]
+    limited, other = await cell.start(options=ContainerOptions(egress=[], egress_ipv6=egress))
+    await cell.open(address="fd01::1")
+
+    assert source_seen(free, ("fd01::2", 7), outside, 7) == "fd01::1"
+    assert source_seen(limited, ("fd03::2", 7), office, 7) == "fd03::1"
+    assert source_seen(outside, ("fd01::1", 61000), free, 8080) == "fd01::2"
+    for client, target, server in (
+        (free, "fd03::2", office),
+        (free, "fd01::1", host),
+        (free, ipv6_of(other), limited),
+        (limited, "fd01::2", outside),
+        (outside, ipv6_of(address), free),
+    ):
+        assert not source_seen(client, (target, 7), server, 7), target
+    with free.entered():
+        listener = socket.create_server(("0.0.0.0", 8080))
+    with listener, outside.entered(), socket.create_connection(("fd01::1", 61000), 30) as sender:
+        listener.settimeout(30)
+        sender.sendall(b"request")
+        with listener.accept()[0] as accepted:
+            assert accepted.recv(16) == b"request"

@@ -12,10 +12,16 @@ from diegod.internal.v1 import ring_pb2 as ring
 from diegod.models.network.certificate_states import ALARMING, certificate_state
 from diegod.models.timestamps import NS_PER_S, stamp
 from diegod.raftbbs.api.cluster.earlier_routers import EarlierRouters
+from diegod.raftbbs.api.cluster.floating_holders import (
+    AgedReports,
+    HolderAlarms,
+    floating_addresses,
+)
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
 from diegod.v1 import ingress_pb2 as api
+from diegod.v1.cluster_pb2 import Alarm
 from diegod.world import Clock
 
 #: A router reports every 2 s.
@@ -25,6 +31,7 @@ FORGOTTEN_AFTER_S = 86_400.0
 #: A silent router must be noticed before its last request counts expire.
 _COUNTING_WITHIN_S = 6.0
 _NEW_LEADER_WAITS_S = 3.0
+_HOLDER_CHECK_S = 1.0
 _POLL_S = 0.1
 #: Most gRPC clients accept 4 MiB.
 _CERTIFICATE_BYTES_MAX = 3 << 20
@@ -52,6 +59,8 @@ class IngressService:
         self._reports: dict[str, _Report] = {}  # the latest of each router
         self._term = 0
         self._leads_since_s = 0.0
+        self._holder_alarms = HolderAlarms()
+        handle.member.alarm_sources.append(self._floating_alarms)
 
     def handlers(self) -> Handlers:
         return {
@@ -70,6 +79,8 @@ class IngressService:
         if known is None or known.digest != request.digest:
             return ring.ReportRouterReply(needs_report=True)
         known.received_s = self._clock.monotonic()
+        if known.received_s - self._holder_alarms.checked_s >= _HOLDER_CHECK_S:
+            self._floating_alarms()  # records since when a fault exists
         return ring.ReportRouterReply()
 
     async def get(self, request: api.GetIngressRequest, caller: Principal) -> api.GetIngressReply:
@@ -83,6 +94,7 @@ class IngressService:
         reply = api.GetIngressReply(
             routers=map(self._router, sorted({*registered, *self._reports})),
             is_partial=self._awaits_reports(registered, REPORTING_WITHIN_S),
+            floating_addresses=floating_addresses(self._aged_reports()),
         )
         if self._earlier is not None:  # one that reports has been upgraded since
             reply.earlier_router_ids.extend(sorted(self._earlier.node_ids() - self._reports.keys()))
@@ -117,6 +129,15 @@ class IngressService:
             and self._age_s(each) < _COUNTING_WITHIN_S
             for each in self._reports.values()
         )
+
+    def _floating_alarms(self) -> list[Alarm]:
+        leadership = self._handle.member.leadership
+        is_current = leadership.leads and leadership.term == self._term
+        reports = self._aged_reports() if is_current else {}
+        return self._holder_alarms.check(reports, self._clock.monotonic())
+
+    def _aged_reports(self) -> AgedReports:
+        return {key: (each.content, self._age_s(each)) for key, each in self._reports.items()}
 
     def _awaits_reports(self, registered: Collection[str], within_s: float) -> bool:
         is_new = self._clock.monotonic() < self._leads_since_s + within_s
@@ -167,6 +188,7 @@ class IngressService:
         if leadership.term != self._term:
             self._term, self._leads_since_s = leadership.term, self._clock.monotonic()
             self._reports.clear()
+            self._holder_alarms = HolderAlarms()
 
 
 def _is_fine(certificate: api.IngressCertificate) -> bool:

@@ -1,11 +1,14 @@
 """SettingService: validates, changes and lists cluster-wide settings."""
 
+import json
 from collections.abc import Callable, Iterable
 
 from diegod.config.cluster_changes import change_problems, key_problems
 from diegod.config.cluster_keys import HIDDEN, cluster_key, is_secret
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Problem
+from diegod.models.network.floating import parse_floating_address
+from diegod.models.network.host_port import host_of
 from diegod.models.settings.keys import declared_key
 from diegod.models.settings.table import setting_key
 from diegod.models.validation.field_rules import shortened
@@ -15,7 +18,7 @@ from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal, Role
 from diegod.v1 import setting_pb2 as api
-from diegod.v1.record_pb2 import Setting
+from diegod.v1.record_pb2 import NetworkNode, Setting
 from diegod.v1.user_pb2 import User
 
 _SERVICE = "diegod.v1.SettingService"
@@ -41,6 +44,8 @@ class SettingService:
         _prepare(request)
         if self._check and (problem := self._check(request.key, request.values[0])):
             raise invalid([Problem("", problem)])
+        if request.key == "router.floating_addresses":
+            self._require_unused(json.loads(request.values[0]))
         declared = declared_key(request.key)
         change = c.SetSetting(
             key=request.key,
@@ -54,6 +59,19 @@ class SettingService:
         with self._handle.state() as state:
             rows = [row for key in keys if (row := state.get(Setting, key)) is not None]
         return api.SetSettingReply(settings=map(hide_setting, rows), unchanged=outcome.unchanged)
+
+    def _require_unused(self, addresses: Iterable[str]) -> None:
+        """The routers would take the address away from the machine that has it."""
+        members = self._handle.member.members.members
+        owners = {host_of(each.address): each.member_id for each in members}
+        with self._handle.state() as state:
+            for node in state.scan(NetworkNode):
+                if not node.HasField("removed_at"):
+                    owners |= dict.fromkeys((node.host, *node.host_addresses), node.cell_id)
+        for address in map(parse_floating_address, addresses):
+            if owner := owners.get(address):
+                why = f"{address} is an address of the machine {owner}: use an unused address"
+                raise invalid([Problem("", why)])
 
     async def unset(
         self, request: api.UnsetSettingRequest, caller: Principal

@@ -1,6 +1,6 @@
 """Rules about what containers reach, and the ranges that they come to."""
 
-from ipaddress import IPv4Address
+from ipaddress import IPv4Address, ip_address
 
 import pytest
 from hypothesis import given, settings
@@ -93,8 +93,9 @@ def test_ranges_are_the_rules(own, of_domain, at) -> None:
     ("rule", "place", "why"),
     [
         ({"protocol": "tpc"}, "protocol", "did you mean tcp"),
-        ({"destinations": ["db.example.com"]}, "destinations[0]", "not an IPv4 address"),
-        ({"destinations": ["10.0.0.9-10.0.0.1"]}, "destinations[0]", "not an IPv4 address"),
+        ({"destinations": ["db.example.com"]}, "destinations[0]", "not an IP address"),
+        ({"destinations": ["10.0.0.9-10.0.0.1"]}, "destinations[0]", "not an IP address"),
+        ({"destinations": ["10.0.0.9-fd00::1"]}, "destinations[0]", "not an IP address"),
         ({"ports": ["80"]}, "ports", "only be used with protocol tcp or udp"),
         ({"protocol": "tcp", "ports": ["http"]}, "ports[0]", "not a port or a port range"),
         ({"protocol": "udp", "ports": ["9-1"]}, "ports[0]", "not a port or a port range"),
@@ -113,3 +114,18 @@ def test_the_rules_of_the_domain_outlast_the_answer_to_a_command() -> None:
     note_row(container, Task(definition=a_task(), domain_egress_rules=[rule]), 1, "c")
     note_row(container, Task(state=Task.RUNNING), 2, "c")
     assert container.work().domain_egress == (rule,)
+
+
+def test_each_ip_version_gets_its_own_destinations() -> None:
+    given = [EgressRule(protocol="icmp", destinations=["10.0.0.1", "fd00::1-fd00::9"])]
+    assert not admission.problems(a_task(egress_rules=given))
+    found = [
+        (each.protocols[0], *(str(ip_address(end)) for end in each.addresses))
+        for version in (4, 6)
+        for each in reachable(given, version=version)
+    ]
+    assert found == [
+        (1, "10.0.0.1", "10.0.0.1"),
+        (58, "64:ff9b::a00:1", "64:ff9b::a00:1"),
+        (58, "fd00::1", "fd00::9"),
+    ]

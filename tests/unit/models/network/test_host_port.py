@@ -6,7 +6,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from diegod.models.network.host_port import host_of, join_host_port, split_host_port
+from diegod.models.network.host_port import canonical_host, host_of, join_host_port, split_host_port
 
 
 @pytest.mark.parametrize("host", ["10.0.0.1", "m1.test", "fd00::2", "::", "::ffff:10.0.0.1"])
@@ -15,6 +15,11 @@ def test_a_joined_address_splits_like_a_url(host):
     url = urlsplit(f"//{address}")
     assert split_host_port(address) == (url.hostname, url.port) == (host, 8889)
     assert host_of(address) == host_of(host) == host
+
+
+def test_an_ipv6_address_has_one_canonical_form():
+    assert canonical_host("[FD00:0::02]") == "fd00::2"
+    assert canonical_host("M1.test") == "M1.test"
 
 
 def test_brackets_are_not_doubled():

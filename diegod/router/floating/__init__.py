@@ -1,0 +1,1 @@
+"""Floating addresses: IP addresses that the routers share through keepalived (VRRP)."""
