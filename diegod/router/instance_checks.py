@@ -87,10 +87,11 @@ def _targets_by_cell(
 
 
 def _alarm(host: str) -> Alarm:
+    packets = "incoming" if ":" in host else "forwarded"  # a relay accepts IPv6 connections
     return Alarm(
         kind="host_ports",
         what=f"it cannot connect to the instances on {host}",
         fix=f"allow TCP from this router to the host ports of {host} (by default 61000-62999) "
-        f"in each firewall between them. On {host}, these are forwarded packets",
+        f"in each firewall between them. On {host}, these are {packets} packets",
         peer=host,
     )

@@ -46,10 +46,10 @@ class RuncSettings:
     seccomp: str = DEFAULT
     #: Interfaces by which containers reach others; empty: found out; "*": all.
     uplinks: tuple[str, ...] = ()
-    #: Whether containers and host ports also have IPv6. None: if the host depends on IPv6.
-    ipv6: bool | None = None
     #: Where other machines reach this one.
     address: str = ""
+    #: Whether containers and host ports also have IPv6. None: if the host depends on IPv6.
+    ipv6: bool | None = None
 
     @classmethod
     def parse(cls, given: Mapping[str, object]) -> "RuncSettings":
@@ -163,17 +163,17 @@ SCHEMA: Mapping[str, object] = {
                 ' of the default route and of `address`; "*" allows all'
             ),
         },
+        "address": {
+            "type": "string",
+            "default": "the node's address",
+            "description": "the address at which other machines reach this host",
+        },
         "ipv6": {
             "type": "boolean",
             "description": (
                 "whether containers can connect to IPv6 servers, and host ports accept IPv6"
                 " clients; if unset, true where `address` or the only default route is IPv6"
             ),
-        },
-        "address": {
-            "type": "string",
-            "default": "the node's address",
-            "description": "the address at which other machines reach this host",
         },
     },
 }

@@ -448,8 +448,10 @@ async def test_ipv6_traffic_is_filtered_like_ipv4_traffic(
         assert not source_seen(client, (target, 7), server, 7), target
     with free.entered():
         listener = socket.create_server(("0.0.0.0", 8080))
-    with listener, outside.entered(), socket.create_connection(("fd01::1", 61000), 30) as sender:
+    with listener:
         listener.settimeout(30)
-        sender.sendall(b"request")
-        with listener.accept()[0] as accepted:
-            assert accepted.recv(16) == b"request"
+        for client in (outside, host):
+            with client.entered(), socket.create_connection(("fd01::1", 61000), 30) as sender:
+                sender.sendall(b"request")
+                with listener.accept()[0] as accepted:
+                    assert accepted.recv(16) == b"request"

@@ -195,3 +195,4 @@ ingress:
   certificates: []
   is_partial: false
   earlier_router_ids: []
+  floating_addresses: []
