@@ -173,8 +173,15 @@ def _report_state(s: CellState, container: Container, row: ActualLrp, now: float
         steps.submit(s, container, commands.report_address(container, s.facts))
     elif row.state == ActualLrp.CLAIMED and (why := _take_why_starting(container, monitor, now)):
         steps.submit(s, container, commands.report_address(container, s.facts, why))
-    elif row.state == ActualLrp.RUNNING and _should_report(container, row, monitor, now):
+    elif row.state == ActualLrp.RUNNING and (
+        _has_cell_moved(s, row) or _should_report(container, row, monitor, now)
+    ):
         steps.submit(s, container, commands.report_health(container, s.facts, monitor))
+
+
+def _has_cell_moved(s: CellState, row: ActualLrp) -> bool:
+    """A container outlives a change of its cell's address, and routers connect to that address."""
+    return row.net_info.address not in ("", s.facts.address)
 
 
 def _is_address(pending: PendingCommand) -> bool:

@@ -140,6 +140,15 @@ def test_an_adopted_instance_changes_nothing_at_the_bbs() -> None:
     assert play.commands == []
 
 
+def test_an_adopted_instance_gets_the_new_address_of_its_cell() -> None:
+    play = Play()
+    play.feed(recovered(lrp_record(Phase.STARTED)))
+    play.feed(e.Inspected(L, status(L, ContainerState.RUNNING)))
+    play.list_rows(instance("RUNNING", revision=11, net_info={"address": "192.0.2.1"}))
+    (report,) = play.commands
+    assert report.start_instance.net_info.address == play.machine.state.facts.address
+
+
 def test_an_adopted_instance_that_was_not_running_yet_must_get_healthy() -> None:
     play = Play()
     play.feed(recovered(lrp_record(Phase.STARTING)))
