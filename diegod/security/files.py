@@ -6,6 +6,7 @@ Keys are never readable by other users, and creating a file never overwrites an 
 import codecs
 import os
 from collections.abc import Iterable
+from contextlib import suppress
 from pathlib import Path
 
 from diegod.security.errors import SecurityError
@@ -70,6 +71,7 @@ def write_new(path: Path, content: bytes, mode: int) -> None:
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
         with os.fdopen(descriptor, "wb") as file:
+            _set_mode(descriptor, mode)
             file.write(content)
     except OSError as error:
         raise SecurityError(
@@ -84,6 +86,7 @@ def write_over(path: Path, content: bytes, mode: int, owned_as: Path | None = No
     try:
         descriptor = os.open(aside, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, mode)
         with os.fdopen(descriptor, "wb") as file:
+            _set_mode(descriptor, mode)
             file.write(content)
             file.flush()
             os.fsync(file.fileno())
@@ -96,6 +99,13 @@ def write_over(path: Path, content: bytes, mode: int, owned_as: Path | None = No
         raise SecurityError(
             f"{path} cannot be written ({_why(error)}). Make it writable."
         ) from None
+
+
+def _set_mode(descriptor: int, mode: int) -> None:
+    """Override the umask, because the roles of a machine run as different users."""
+    if hasattr(os, "fchmod"):
+        with suppress(OSError):  # some file systems have no modes
+            os.fchmod(descriptor, mode)
 
 
 def _why(error: OSError) -> str:
