@@ -6,7 +6,7 @@ process (`diegod.node.roles.bbs`).
 """
 
 from collections.abc import Callable, Coroutine, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 from diegod.config.schema import BackupSettings, BbsSettings
@@ -67,6 +67,11 @@ from diegod.raftbbs.isolation_loops import report_isolation_setting, review_cell
 from diegod.raftbbs.links import EXCHANGE, LinkEvents, Links
 from diegod.raftbbs.loops import end_silent_watches, look_at_disk
 from diegod.raftbbs.member import Member
+from diegod.raftbbs.monitor.alarm_log import log_new_alarms
+from diegod.raftbbs.monitor.handover import keep_best_leader, transfer_target
+from diegod.raftbbs.monitor.moving import record_move
+from diegod.raftbbs.monitor.probes import PROBE, RAFT_PROBE, MemberHost, MemberProbes
+from diegod.raftbbs.monitor.raft_gate import RaftGate
 from diegod.raftbbs.offsite.service import OffsiteBackupService
 from diegod.raftbbs.raft.api import LogLimits, Timing
 from diegod.raftbbs.raft.engine import Engine
@@ -106,6 +111,7 @@ class Outside:
     dialer: Dialer
     driver: Callable[[Ticking], Driver]
     background: Background
+    host: MemberHost = field(default_factory=MemberHost)
 
 
 @dataclass(frozen=True)
@@ -128,7 +134,7 @@ class BbsMember:
     raft: Handlers
     caller_rules: CallerRules  # for its servers
     loops: Callable[[], list[Coroutine[Any, Any, None]]]
-    """The loops that must run for the member's lifetime. None of them returns."""
+    """The loops that must run for the member's lifetime."""
 
 
 def assemble(
@@ -180,7 +186,11 @@ def assemble(
     )
     member.send = links.send
     member.refuse = links.refuse
-    member.follow = lambda members: links.set_peers(raft_addresses(members, identity.member_id))
+    probes = MemberProbes(member, links, dialer, clock, outside.host, outside.ids.new_id())
+    gate = RaftGate(probes, links, clock)
+    member.follow = lambda members: probes.update_peers()
+    member.transfer_target = lambda requested: transfer_target(member, probes, requested)
+    member.alarm_sources.append(probes.alarms)
     member.rekey_progress = lambda: log.rekeying.progress
 
     permissions, caller_rules = Permissions(MemberHandle(member)), CallerRules()
@@ -189,7 +199,11 @@ def assemble(
     def loops() -> list[Coroutine[Any, Any, None]]:
         return [
             driver.run(member),
-            links.run(),
+            gate.run(),
+            probes.run(),
+            keep_best_leader(member, probes),
+            record_move(member, probes, dialer),
+            log_new_alarms(probes),
             end_silent_watches(member, clock),
             look_at_disk(member),
             address_earlier_services(member),
@@ -216,6 +230,7 @@ def assemble(
             **NodeAlarmService(MemberHandle(member), clock.monotonic).handlers(),
             **SettingsRollout(MemberHandle(member), clock.monotonic).handlers(),
             **offsite.handlers(),
+            PROBE: probes.on_probe,
             **traffic.handlers(),
             **ingress.handlers(),
             **LoadService(MemberHandle(member), dialer, traffic, ingress).handlers(),
@@ -223,7 +238,8 @@ def assemble(
             **NetworkStatusService(MemberHandle(member), clock.monotonic).handlers(),
         }
     )
-    return BbsMember(member, log, tables, api, {EXCHANGE: links.exchange}, caller_rules, loops)
+    raft: Handlers = {EXCHANGE: gate.exchange, RAFT_PROBE: probes.on_raft_probe}
+    return BbsMember(member, log, tables, api, raft, caller_rules, loops)
 
 
 def handlers(

@@ -8,7 +8,7 @@ both sides start again on the next connection.
 
 import asyncio
 from collections import deque
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping
 from dataclasses import dataclass
 
 import structlog
@@ -86,12 +86,15 @@ class Links:
         if said != reason or now - at > _SAID_AGAIN_S:
             self._refused[peer] = reason, now
             _log.error("link.refused", peer=peer, why=reason)
+        self.disconnect(peer)
+
+    def disconnect(self, peer: str) -> None:
         if peer in self._wires:
             self._ended(self._wires[peer])
 
     async def exchange(
         self, requests: AsyncIterator[RaftFrame], caller: Principal
-    ) -> AsyncIterator[RaftFrame]:
+    ) -> AsyncGenerator[RaftFrame, None]:
         """The handler of a peer that dials this member, perhaps before this one knows of it."""
         if caller.id == self._member_id:
             raise DomainError(Reason.PERMISSION_DENIED, f"{caller.id} cannot connect to itself")

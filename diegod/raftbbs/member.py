@@ -79,6 +79,7 @@ class Member:
         self.note: Callable[[str], None] = lambda notice: None
         self.follow: Callable[[Members], None] = lambda members: None
         self.rekey_progress: Callable[[], RekeyingProgress] = RekeyingProgress
+        self.transfer_target: Callable[[str], str] = lambda requested: requested
         self._wake = wake
         self._limits = limits or LoadLimits()
         self._queued_bytes = 0
@@ -147,6 +148,11 @@ class Member:
         return short_of_disk(self.load, self._limits)
 
     @property
+    def is_short_of_space(self) -> bool:
+        """Whether its disk or its store is too full for new workloads."""
+        return self.is_short_of_disk or short_of_room(self.load, self._limits)
+
+    @property
     def alarms(self) -> list[str]:
         """What an operator should know of this member: one sentence each."""
         return [each.what for each in self.own_alarms if not each.is_host_fault]
@@ -167,7 +173,8 @@ class Member:
                 f"{self.identity.member_id} has {free_mb} MB of free disk space, and rejects new "
                 f"workloads until {needed_mb} MB are free"
             )
-            noted.insert(0, Alarm(kind="disk", what=what))
+            fix = f"free disk space in the data directory of {self.identity.member_id}"
+            noted.insert(0, Alarm(kind="disk", what=what, fix=fix))
         return [*noted, *(alarm for source in self.alarm_sources for alarm in source())]
 
     def counters(self) -> Counters:
@@ -226,6 +233,10 @@ class Member:
         """Work that reads the store and takes long, one at a time in a thread beside the ticks."""
         running = asyncio.get_running_loop().run_in_executor(self._beside, work)
         return await asyncio.shield(running)
+
+    def delay_campaigns(self, delay_s: float) -> None:
+        """Leave elections to other members for this long. It applies with the next input."""
+        self._inbox.campaign_delay_s = delay_s
 
     def shrink_store(self) -> None:
         """Have the store replaced by a compact copy with the next tick: this process then ends."""

@@ -91,6 +91,7 @@ class Inbox:
     renewals: list[Renewal] = field(default_factory=list)
     transfers: list[TransferRequest] = field(default_factory=list)
     shrink: bool = False  # replace the store by a compact copy of itself
+    campaign_delay_s: float | None = None  # None: unchanged
 
     def __bool__(self) -> bool:
         """Whether anything has come in."""
@@ -181,6 +182,8 @@ class Ticking:
         result = TickResult(self._log.leadership(), links_seen=self._links_seen)
         leader_id, members = result.leadership.leader_id, self._log.members
         self._clock.hear(inbox.frames, leader_id, members, monotonic_s, int(wall_s * NS_PER_S))
+        if inbox.campaign_delay_s is not None:
+            self._log.delay_campaigns(inbox.campaign_delay_s)
         if inbox.shrink:
             self._log.request_shrinking()
         self._take(inbox, result)

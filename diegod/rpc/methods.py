@@ -13,6 +13,7 @@ from diegod.internal.v1 import (
     backup_member_pb2,
     blob_pb2,
     command_pb2,
+    member_probe_pb2,
     raft_pb2,
     ring_pb2,
     volume_backup_pb2,
@@ -740,6 +741,14 @@ _ROWS: Iterable[Method] = (
         "diegod.internal.v1.RaftService/Exchange", raft_pb2.RaftFrame, raft_pb2.RaftFrame, MEMBERS,
         None, repeatable=True, request_stream=True, reply_stream=True,
         request_bytes_max=8 * MIB, served_by="raft",
+    ),
+    Method(
+        "diegod.internal.v1.RaftProbeService/Probe", member_probe_pb2.RaftProbe,
+        member_probe_pb2.RaftProbe, MEMBERS, 5.0, repeatable=True, served_by="raft",
+    ),
+    Method(
+        "diegod.internal.v1.MemberProbeService/Probe", member_probe_pb2.MemberReport,
+        member_probe_pb2.MemberReport, MEMBERS, 5.0, repeatable=True,
     ),
 )  # fmt: skip
 

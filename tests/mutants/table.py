@@ -15,6 +15,7 @@ from tests.mutants.isolation import ISOLATION
 from tests.mutants.leases import LEASES
 from tests.mutants.machines import MACHINES
 from tests.mutants.maintenance import MAINTENANCE
+from tests.mutants.member_hosts import MEMBER_HOSTS
 from tests.mutants.members import MEMBERS
 from tests.mutants.messages import MESSAGES
 from tests.mutants.mutant import Mutant
@@ -43,6 +44,7 @@ MUTANTS = _by_name(
     MAINTENANCE,
     REFILLS,
     *(LEASES, GUARDS, ISOLATION, MACHINES, OWNERS, SHARED_VOLUMES, SPEAKERS, STANDBYS, LIVES),
+    MEMBER_HOSTS,
     ROUTE_MOVES,
     AUTOSCALING,
     APPS,

@@ -1,4 +1,4 @@
-"""`python -m tests.sim [bbs|ring] [A..B] [--story]`: the seeds from A to B, or new ones.
+"""`python -m tests.sim [bbs|hosts|ring] [A..B] [--story]`: the seeds from A to B, or new ones.
 
 Without a name, both simulations run, one after the other. Prints for each block of seeds what went
 wrong how often, and a digest of its traces; and the seeds that broke a promise, with the command
@@ -18,10 +18,10 @@ from hashlib import blake2b
 from itertools import islice
 from multiprocessing import get_context
 
-from tests.sim import bbs, bbs_faults, ring, ring_faults
+from tests.sim import bbs, bbs_faults, bbs_hosts, ring, ring_faults
 from tests.sim.simulation import Report
 
-USAGE = "usage: python -m tests.sim [bbs|ring] [A..B] [--story]"
+USAGE = "usage: python -m tests.sim [bbs|hosts|ring] [A..B] [--story]"
 
 
 @dataclass(frozen=True)
@@ -34,6 +34,7 @@ class Simulation:
 
 SIMULATIONS = {
     "bbs": Simulation("bbs", bbs.simulate, (*bbs_faults.KINDS, *bbs.COUNTS), 100),
+    "hosts": Simulation("hosts", bbs_hosts.simulate, bbs_hosts.KINDS, 3 * len(bbs_hosts.KINDS)),
     "ring": Simulation("ring", ring.simulate, (*ring_faults.KINDS, *ring.COUNTS), 50),
 }
 

@@ -111,6 +111,7 @@ def chosen_build(chance: random.Random, build: Build) -> Build:
 
 
 class Bbs(SimulatedSystem):
+    member_class = BbsMember
     think_s = 0.3
     read_every_s = 0.4
 
@@ -127,7 +128,7 @@ class Bbs(SimulatedSystem):
         )
         names = [f"bbs-{letter}" for letter in ("abcde" if chance.random() < _FIVE else "abc")]
         self.voters = [voter(name) for name in names]
-        self.members = [BbsMember(self, name, folder / name, self.build) for name in names]
+        self.members = [self.member_class(self, name, folder / name, self.build) for name in names]
         self.roles = [*self.members]
         self.machines: dict[str, Machine] = {}
         self.watches: list[WatchChecks] = []

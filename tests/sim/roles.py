@@ -19,10 +19,12 @@ from diegod.cellruntime.volumes.offsite.refills import RestoreBackup, VolumeRefi
 from diegod.config.schema import BbsSettings
 from diegod.contracts.backend import Owner
 from diegod.node.cell_parts.volumes import VolumesOfBbs
+from diegod.raftbbs import assembly
 from diegod.raftbbs.assembly import MemberParts, Outside, assemble
 from diegod.raftbbs.driver import LoopDriver
 from diegod.raftbbs.loops import until_one_fails
 from diegod.raftbbs.member import Member
+from diegod.raftbbs.monitor.probes import MemberHost
 from diegod.raftbbs.raft.api import Fatal, LogLimits, Replaced, Timing
 from diegod.raftbbs.raft.engine import Engine
 from diegod.raftbbs.raft.snapshot import Background, inline
@@ -218,6 +220,7 @@ class SimMember(SimRole):
             self.dialer(process, Role.BBS),
             lambda ticking: self.driver(self._observed(ticking)),
             self.background(process),
+            self.member_host(),
         )
         assembled = assemble(
             environment,
@@ -231,6 +234,12 @@ class SimMember(SimRole):
         )
         self.log, self.tables, self.member = assembled.log, assembled.tables, assembled.member
         self.member.refuse = self._refused(self.member.refuse)
+        self.serve(process, assembled)
+
+    def member_host(self) -> MemberHost:
+        return MemberHost()
+
+    def serve(self, process: Process, assembled: assembly.BbsMember) -> None:
         own = voter(self.name)
         self.ring.network.listen(own.api_address, process, assembled.api)
         self.ring.network.listen(own.raft_address, process, assembled.raft)

@@ -10,6 +10,8 @@ import structlog
 
 from diegod.config.schema import Settings
 from diegod.models.network.host_port import join_host_port
+from diegod.node.member_parts import failures
+from diegod.node.member_parts.host import keep_members_saved, member_host, probe_dialer
 from diegod.node.metrics.health import Ready, of_member
 from diegod.node.roles.quotas import default_quota
 from diegod.node.settings.checks import plugin_problem
@@ -27,6 +29,7 @@ from diegod.raftbbs.backup.automatic import sweep_copies
 from diegod.raftbbs.cell_checks import CellChecks
 from diegod.raftbbs.driver import ThreadDriver
 from diegod.raftbbs.loops import until_one_fails
+from diegod.raftbbs.monitor.probes import ClonedStoreError
 from diegod.raftbbs.raft.api import Fatal, Quarantined, Replaced
 from diegod.raftbbs.store import opening, quarantine
 from diegod.raftbbs.store.environment import STORE_FOLDER, Environment, StoreFailed
@@ -48,6 +51,20 @@ async def run(live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready) -
     settings = live.current
     _arm_failpoint()
     who = identity.load(settings, Role.BBS, clock)
+    if not failures.is_marked_as_clone(settings):
+        try:
+            await _run_member(live, clock, ids, ready, who)
+        except ClonedStoreError as error:
+            failures.mark_as_clone(settings, str(error))
+        except StartError as error:
+            raise await failures.report_failure(settings, who, error) from None
+    await failures.keep_reporting_clone(settings, who, ready)
+
+
+async def _run_member(
+    live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready, who: identity.RoleIdentity
+) -> None:
+    settings = live.current
     held = folder.hold(Path(settings.node.data_dir))
     try:
         environment, store_identity = _open_store(held.path / STORE_FOLDER, settings)
@@ -116,13 +133,18 @@ async def _serve(
     settings = live.current
     sweep_copies(environment.path)
     copying = ThreadPoolExecutor(1, "snapshot")
-    dialer = who.dialer()
+    dialer, probing = who.dialer(), probe_dialer(who, clock)
 
     def fail(error: BaseException) -> None:
         _end_process(error, environment, clock)
 
     outside = Outside(
-        clock, ids, dialer, lambda ticking: ThreadDriver(ticking, clock, fail), copying.submit
+        clock,
+        ids,
+        dialer,
+        lambda ticking: ThreadDriver(ticking, clock, fail),
+        copying.submit,
+        member_host(settings, probing),
     )
     try:
         assembled = assemble(
@@ -163,10 +185,12 @@ async def _serve(
         cluster = ClusterClient(dialer, [own, *settings.cluster.endpoints], clock, ids)
         renewing = keep_certificate(who.source, cluster, clock, ids)
         cells = CellChecks(MemberHandle(member), dialer, clock).keep_checking()
-        await until_one_fails(*assembled.loops(), cells, alarms, renewing)
+        on_host = keep_members_saved(settings, member), failures.require_writable_disk(settings)
+        await until_one_fails(*assembled.loops(), *on_host, cells, alarms, renewing)
     finally:
         await asyncio.gather(api.stop(0.5), raft.stop(0.0))
         await dialer.close()
+        await probing.close()
         # Nobody may close the store under a copy that is being made.
         await asyncio.to_thread(copying.shutdown, cancel_futures=True)
         await member.close()

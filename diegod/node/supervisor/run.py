@@ -7,7 +7,7 @@ import signal
 import sys
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -35,6 +35,8 @@ _log = structlog.get_logger("node")
 _GARBAGE = 2_000
 #: The role that is run beside the supervision of the others.
 _HOSTED = "brain"
+#: Long enough for the member to start and report the fault.
+_CHECK_MOUNT_EVERY_S = 15.0
 
 
 def run_roles(roles: Sequence[str], config: Path | None) -> int:
@@ -162,7 +164,10 @@ async def _run_children(
         raise StartError(
             "running several roles needs a settings file. Pass --config FILE.", WRONG_USAGE
         )
-    with tempfile.TemporaryDirectory(prefix="diegod-") as run_dir:
+    settings = process.own.settings
+    in_memory = os.environ.get("RUNTIME_DIRECTORY", "").partition(":")[0]  # /tmp may be full
+    usable = in_memory if os.access(in_memory, os.W_OK) else None
+    with tempfile.TemporaryDirectory(prefix="diegod-", dir=usable) as run_dir:
         supervisor = Supervisor(
             [
                 RoleProcess(role, config, role, None, Path(run_dir))
@@ -182,13 +187,17 @@ async def _run_children(
         announcing = asyncio.create_task(_announce(supervisor, hosted))
         ending = asyncio.create_task(_wait_ended(supervisor, hosted))
         stopping = asyncio.create_task(stop.wait())
-        await asyncio.wait([ending, stopping], return_when=asyncio.FIRST_COMPLETED)
+        read_only = asyncio.create_task(_wait_for_read_only_mount(settings))
+        await asyncio.wait([ending, stopping, read_only], return_when=asyncio.FIRST_COMPLETED)
+        needs_new_mounts = not read_only.cancel()
         announcing.cancel()
         for role in hosted:  # before its member, through which it gives back its lock
             await role.stop()
         await supervisor.stop()
         if stop.is_set():
             return DONE
+        if needs_new_mounts:
+            raise StartError(f"{settings.node.data_dir} is read-only. Make it writable.")
         ended: list[HostedRole | RoleProcess] = [*supervisor.ended_for_good(), *hosted]
         return next((each.last_exit or FAILED for each in ended), NOT_CURABLE)
 
@@ -198,6 +207,16 @@ def _with_cluster_settings(role: str, process: ProcessSettings) -> Main:
         await SettingsFollower(role, process, SystemClock(), RandomIds()).run(_main_of(role), ready)
 
     return main
+
+
+async def _wait_for_read_only_mount(settings: Settings) -> None:
+    """A systemd unit has its own mounts, so it sees a remount on the host only after a restart."""
+    while True:
+        await asyncio.sleep(_CHECK_MOUNT_EVERY_S)
+        with suppress(OSError):
+            is_unit = notify.VARIABLE in os.environ
+            if is_unit and os.statvfs(settings.node.data_dir).f_flag & os.ST_RDONLY:
+                return
 
 
 async def _wait_ended(supervisor: Supervisor, hosted: Sequence[HostedRole]) -> None:

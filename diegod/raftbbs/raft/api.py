@@ -245,6 +245,9 @@ class ReplicatedLog(Protocol):
     def members(self) -> Members:
         """The record of members that this member goes by."""
 
+    def delay_campaigns(self, delay_s: float) -> None:
+        """Campaign only after this long without contact with a leader."""
+
     def request_shrinking(self) -> None:
         """Replace the store by a compact copy of itself at the beginning of the next step, which
         then raises `Replaced`; where that fails, a notice says why."""

@@ -70,6 +70,8 @@ class Elections:
         self._voters: set[str] = set()  # whose vote of that term was counted
         self._called: tuple[int, float] | None = None  # to campaign: in which term, until when
         self._transfer_term = 0
+        #: How long this member leaves an election to the others. It still votes meanwhile.
+        self.campaign_delay_s = 0.0
 
     def leader_id(self, now: float) -> str:
         """The leader, if it was heard lately or is this member; else ""."""
@@ -152,6 +154,8 @@ class Elections:
                 self._campaign(now)
         elif self._has_support(now):
             self._campaign(now)
+        elif now - self._heard_leader_at < self.campaign_delay_s:
+            self._put_off(now)
         elif library.election_deadline <= now:
             self._ask(now)
 

@@ -231,6 +231,10 @@ class Engine:
         """The record of members that this member goes by."""
         return self._membership.members
 
+    def delay_campaigns(self, delay_s: float) -> None:
+        """Campaign only after this long without contact with a leader."""
+        self._elections.campaign_delay_s = delay_s
+
     def request_shrinking(self) -> None:
         """Replace the store by a compact copy of itself with the next step."""
         self._shrinking = self._is_due = True

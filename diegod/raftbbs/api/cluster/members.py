@@ -106,7 +106,7 @@ class MemberService:
             raise member.not_leader()
         own_id = member.identity.member_id
         if request.member_id != own_id:
-            await member.transfer(request.member_id)
+            await member.transfer(member.transfer_target(request.member_id))
             await self._led_by_another(own_id)
         return api.TransferLeadershipReply(leader_id=member.leadership.leader_id)
 

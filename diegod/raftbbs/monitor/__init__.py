@@ -1,0 +1,1 @@
+"""Monitors the BBS members, and acts on the rules of `raftbbs.core.members`."""

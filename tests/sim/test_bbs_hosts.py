@@ -1,0 +1,12 @@
+"""One seed for each fault of a member's machine. `make sim SIM=hosts` runs more."""
+
+import pytest
+
+from tests.sim.bbs_hosts import KINDS, simulate
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_the_cluster_handles(kind: str) -> None:
+    report = simulate(KINDS.index(kind))
+    assert report.violations == []
+    assert report.faults[kind] == 1
