@@ -59,6 +59,7 @@ _LONG_TESTS_S = {
     "tests/cluster/test_image_configs.py": 70,
     "tests/cluster/test_images.py": 110,
     "tests/cluster/test_join.py": 180,
+    "tests/cluster/test_set_address.py": 10,
     "tests/cluster/test_settings.py": 30,
     "tests/cluster/test_lost_quorum.py": 30,
     "tests/cluster/test_members.py": 70,

@@ -1,6 +1,6 @@
 """Opens the connection to a cluster: loads certificates, creates channels, diagnoses failures.
 
-This is the only module of the package that depends on gRPC and TLS.
+Only this module and `discovery` depend on gRPC and TLS.
 """
 
 import asyncio
@@ -8,6 +8,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from diegod.client.discovery import DiscoveringClient
 from diegod.client.interfaces import Cluster
 from diegod.config.contexts import ClusterTarget, TlsFiles
 from diegod.config.credentials_variable import InlineTls
@@ -54,6 +55,8 @@ class Connection:
     addresses: tuple[str, ...] = ()
     #: The CA certificates that the client trusts.
     ca_pem: bytes = b""
+    #: Returns the address of a member that has responded, or "" if that is not known.
+    responding: Callable[[], str] = str
 
     def member(self, address: str) -> Cluster:
         """Return a connection to the member at `address`, for requests about that member."""
@@ -73,6 +76,8 @@ def connect(target: ClusterTarget) -> Connection:
     latest = _identity_source(target, clock)
     dialer = GrpcDialer(lambda: channel_credentials(latest()), latest)
     cluster = ClusterClient(dialer, target.addresses, clock, RandomIds())
+    if cache := target.member_cache:
+        cluster = DiscoveringClient(dialer, target.addresses, clock, RandomIds(), cache)
 
     def at(address: str) -> Cluster:
         return ClusterClient(dialer, (address,), clock, RandomIds())
@@ -82,7 +87,7 @@ def connect(target: ClusterTarget) -> Connection:
 
         probes = (
             diagnose(address, latest(), timeout_s, context=target.context)
-            for address in target.addresses
+            for address in dict.fromkeys([*target.addresses, *cluster.addresses])
         )
         return await asyncio.gather(*probes)
 
@@ -102,6 +107,7 @@ def connect(target: ClusterTarget) -> Connection:
         first.principal.id,
         target.addresses,
         first.ca_pem,
+        lambda: cluster.reader_address,
     )
 
 

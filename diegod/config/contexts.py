@@ -9,18 +9,17 @@ import os
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from diegod.config import rules
 from diegod.config.credentials_variable import VARIABLE, InlineTls, decode_credentials
 from diegod.config.errors import ContextError
+from diegod.config.member_cache import MemberCache
 from diegod.config.toml_lines import Path as KeyPath
 from diegod.config.toml_lines import key_lines, line_of, read_toml
+from diegod.config.user_files import home_directory, replace_file, sudo_user
 from diegod.models.hints.did_you_mean import closest, unknown
 from diegod.world.text_files import TextError
-
-if TYPE_CHECKING:
-    import pwd
 
 NO_CLUSTER = (
     "no cluster is configured. Start a local one with: diegod dev. "
@@ -89,6 +88,14 @@ class ClusterTarget:
     cluster: str
     domain: str
     context: str  # its name; empty when the environment alone said where
+    #: If set, the client also uses the other members, and remembers them there.
+    member_cache: MemberCache | None = field(default=None, compare=False)
+
+
+def no_cluster(environ: Mapping[str, str]) -> ContextError:
+    from diegod.config.this_machine import missing_context_hint  # it loads the settings schema
+
+    return ContextError(missing_context_hint(environ) or NO_CLUSTER)
 
 
 def resolve(environ: Mapping[str, str], flag: str | None = None) -> ClusterTarget:
@@ -103,7 +110,7 @@ def resolve(environ: Mapping[str, str], flag: str | None = None) -> ClusterTarge
     if not name and not addresses:
         name = contexts.current
     if not name and not addresses:
-        raise ContextError(NO_CLUSTER)
+        raise no_cluster(environ)
     context = contexts.named(name) if name else None
     return ClusterTarget(
         addresses=addresses if addresses and not flag else _addresses(context, name),
@@ -111,7 +118,13 @@ def resolve(environ: Mapping[str, str], flag: str | None = None) -> ClusterTarge
         cluster=context.cluster if context else "",
         domain=environ.get("DIEGOD_DOMAIN", "") or (context.domain if context else ""),
         context=name,
+        member_cache=_cache(context, environ) if context and (flag or not addresses) else None,
     )
+
+
+def _cache(context: ClusterContext, environ: Mapping[str, str]) -> MemberCache:
+    key = json.dumps([context.cluster, str(context.tls.ca_cert), *context.addresses])
+    return MemberCache(key, environ)
 
 
 def _addresses(context: ClusterContext | None, name: str) -> tuple[str, ...]:
@@ -144,20 +157,7 @@ def contexts_file(environ: Mapping[str, str]) -> Path:
     """Where the contexts of this person are; under sudo, of the person who said sudo."""
     if environ.get("XDG_CONFIG_HOME"):
         return Path(environ["XDG_CONFIG_HOME"]) / "diegod" / "config.toml"
-    owner = _sudo_user(environ)
-    home = Path(owner.pw_dir) if owner else Path(environ.get("HOME") or Path.home())
-    return home / ".config" / "diegod" / "config.toml"
-
-
-def _sudo_user(environ: Mapping[str, str]) -> "pwd.struct_passwd | None":
-    if not environ.get("SUDO_UID", "").isdigit() or not hasattr(os, "geteuid") or os.geteuid():
-        return None
-    import pwd  # not on Windows
-
-    try:
-        return pwd.getpwuid(int(environ["SUDO_UID"]))
-    except KeyError:
-        return None
+    return home_directory(environ) / ".config" / "diegod" / "config.toml"
 
 
 def read_contexts(path: Path) -> Contexts:
@@ -264,14 +264,14 @@ def write_contexts(
     """
     path = contexts_file(environ)
     try:
-        _replace(path, _as_toml(contexts), _sudo_user(environ))
+        replace_file(path, _as_toml(contexts), sudo_user(environ))
     except OSError as error:
         why = (error.strerror or str(error)).lower()
         if fallback is None:
             raise ContextError(
                 f"cannot write {path} ({why}). Set XDG_CONFIG_HOME to a writable directory"
             ) from None
-        _replace(fallback / "diegod" / "config.toml", _as_toml(contexts), None)
+        replace_file(fallback / "diegod" / "config.toml", _as_toml(contexts), None)
         return (
             f"cannot write {path} ({why}), so the context was saved elsewhere. "
             f"To use it, run: export XDG_CONFIG_HOME={fallback}"
@@ -281,27 +281,9 @@ def write_contexts(
 
 def own_by_person(paths: Iterable[Path], environ: Mapping[str, str]) -> None:
     """Under sudo, what was made for the person who said sudo is theirs."""
-    owner = _sudo_user(environ)
+    owner = sudo_user(environ)
     for path in paths if owner else ():
         os.chown(path, owner.pw_uid, owner.pw_gid)  # type: ignore[union-attr]
-
-
-def _replace(path: Path, content: str, owner: "pwd.struct_passwd | None") -> None:
-    """Written aside, then renamed: a reader sees the old file or the new one."""
-    made = [each for each in (path.parent, path.parent.parent) if not each.exists()]
-    path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    aside = path.with_name(f".{path.name}.{os.getpid()}")
-    try:
-        descriptor = os.open(aside, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-        with os.fdopen(descriptor, "w", encoding="utf-8") as file:
-            file.write(content)
-            file.flush()
-            os.fsync(file.fileno())
-        for each in [*made, aside] if owner else []:
-            os.chown(each, owner.pw_uid, owner.pw_gid)  # type: ignore[union-attr]
-        aside.replace(path)
-    finally:
-        aside.unlink(missing_ok=True)
 
 
 def _as_toml(contexts: Contexts) -> str:

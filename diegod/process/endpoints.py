@@ -4,6 +4,7 @@ The role polls for the members and saves them for its next start.
 """
 
 import asyncio
+import math
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -22,15 +23,20 @@ _log = structlog.get_logger("endpoints")
 _LIST = "diegod.v1.MachineService/ListEndpoints"
 _FILE = "endpoints"
 _ASK_EVERY_S = 30.0
+_CHECK_LEADER_EVERY_S = 2.0
 
 
 def known_endpoints(said: Sequence[str], folder: Path) -> list[str]:
-    """What the settings say, and what was heard since."""
+    """Return the saved members first, because the configured ones may have been replaced."""
     try:
         heard = (folder / _FILE).read_text("utf-8").split()
     except (OSError, UnicodeDecodeError):
         heard = []
-    return list(dict.fromkeys([*said, *heard]))
+    return list(dict.fromkeys([*(each for each in said if each in heard), *heard, *said]))
+
+
+def forget_endpoints(folder: Path) -> None:
+    (folder / _FILE).unlink(missing_ok=True)
 
 
 async def keep_endpoints(
@@ -56,4 +62,14 @@ async def keep_endpoints(
             _log.debug("endpoints.unknown", why=error.message)
         except SecurityError as error:
             _log.warning("endpoints.save_failed", why=error.message)
-        await asyncio.sleep(_ASK_EVERY_S)
+        await _wait_for_next_poll(cluster)
+
+
+async def _wait_for_next_poll(cluster: ClusterClient) -> None:
+    """Return early after a redirect to an unknown leader: the known members may be gone soon."""
+    before = cluster.leader_address
+    for _ in range(math.ceil(_ASK_EVERY_S / _CHECK_LEADER_EVERY_S)):
+        await asyncio.sleep(min(_ASK_EVERY_S, _CHECK_LEADER_EVERY_S))
+        if cluster.leader_address not in (before, *cluster.addresses):
+            cluster.know([cluster.leader_address, *cluster.addresses])
+            return

@@ -97,6 +97,8 @@ class GrpcDialer:
         self._checking: asyncio.Task[None] | None = None
         self._credentials = credentials
         self._identity = identity
+        #: If False, a member forwards writes to the leader instead of redirecting them.
+        self.follows_leader = True
         self._channels: dict[_Target, _Open] = {}
         self._replaced: set[_Open] = set()
 
@@ -113,7 +115,7 @@ class GrpcDialer:
                 response_deserializer=method.reply.FromString,
             )
             try:
-                return await stub(request, timeout=timeout_s, metadata=_headers(caller))
+                return await stub(request, timeout=timeout_s, metadata=self._metadata(caller))
             except grpc.aio.AioRpcError as error:
                 raise error_of(error, address) from None
 
@@ -148,7 +150,7 @@ class GrpcDialer:
             sending = _Requests(requests)
             try:
                 async for reply in _replies(
-                    stub(sending, timeout=timeout_s, metadata=_headers(caller)), address
+                    stub(sending, timeout=timeout_s, metadata=self._metadata(caller)), address
                 ):
                     yield reply
             finally:
@@ -163,6 +165,9 @@ class GrpcDialer:
         self._replaced.clear()
         for channel in channels:
             await channel.close()
+
+    def _metadata(self, caller: str) -> tuple[tuple[str, str], ...]:
+        return _headers(caller) if caller or self.follows_leader else ()
 
     def _channel(self, address: str, method: Method) -> "_Use":
         return _Use(self, _Target(address, method.is_transfer))

@@ -26,6 +26,8 @@ _SAME_EACH_TIME = (
 )
 #: How long one member may take over a call that another could answer as well.
 _TRY_S = 3.0
+#: A former member probably times out, so an election must not be enough to try one.
+_ROUNDS_BEFORE_FORMER = 4
 _PAUSE_S = 0.05
 _PAUSE_S_MAX = 0.5
 #: A member sends a progress mark every 2 s; after three missed ones it is not worth waiting for.
@@ -39,7 +41,9 @@ class ClusterClient:
         if not addresses:
             raise ValueError("a client needs the address of at least one member")
         self._dialer = dialer
-        self._addresses = list(addresses)
+        self._addresses = list(dict.fromkeys(addresses))
+        self._former: list[str] = []
+        self._failed_rounds = 0
         self._clock = clock
         self._ids = ids
         self._leader = ""
@@ -49,9 +53,21 @@ class ClusterClient:
     def dialer(self) -> Dialer:
         return self._dialer
 
+    @property
+    def addresses(self) -> Sequence[str]:
+        return self._addresses
+
+    @property
+    def reader_address(self) -> str:
+        """The address at which reads last succeeded."""
+        return self._reader
+
     def know(self, addresses: Sequence[str]) -> None:
-        """Members besides those that were known. None is forgotten: it may come back."""
-        self._addresses += [each for each in addresses if each not in self._addresses]
+        """Set the current members. Other known addresses are tried only when these keep failing."""
+        if addresses:
+            self._former = [a for a in (*self._addresses, *self._former) if a not in addresses]
+            self._addresses = list(dict.fromkeys(addresses))
+            self._failed_rounds = 0
 
     @property
     def leader_address(self) -> str:
@@ -181,7 +197,13 @@ class ClusterClient:
     def _after(self, address: str) -> str:
         if address not in self._addresses:
             return self._addresses[0]
-        return self._addresses[(self._addresses.index(address) + 1) % len(self._addresses)]
+        if address != self._addresses[-1]:
+            return self._addresses[self._addresses.index(address) + 1]
+        self._failed_rounds += 1
+        if not self._former or self._failed_rounds < _ROUNDS_BEFORE_FORMER:
+            return self._addresses[0]
+        self._former.append(self._former.pop(0))
+        return self._former[-1]
 
 
 async def _whole_beginning(replies: AsyncIterator[Any], begun: bool) -> AsyncIterator[Any]:

@@ -135,7 +135,7 @@ async def _of_leader(session: Session) -> GetBbsStatusReply:
         status = await client.bbs_status()
     if status.leader_id in ("", status.member_id):
         return status
-    target = replace(session.target, addresses=(status.leader_address,))
+    target = replace(session.target, addresses=(status.leader_address,), member_cache=None)
     direct = sessions.open_client(target, session.timeout_s)
     try:
         return await direct.bbs_status()

@@ -1,6 +1,7 @@
 """`diegod context …`: manages the saved clusters and credentials that commands connect with."""
 
 import os
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Annotated
@@ -13,21 +14,23 @@ from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import command_group, verb
 from diegod.config import rules
 from diegod.config.contexts import (
-    NO_CLUSTER,
     ClusterContext,
     Contexts,
     TlsFiles,
     contexts_file,
+    no_cluster,
     read_contexts,
     write_contexts,
 )
 from diegod.config.credentials_variable import VARIABLE, InlineTls
-from diegod.config.errors import ContextError
+from diegod.models.errors import DomainError
 
 app = command_group("""Manage contexts: saved cluster addresses and credentials.
 
     Commands connect to the cluster of the current context.
     """)
+
+_LEARN_S = 2.0
 
 NameArgument = Annotated[str, typer.Argument(metavar="NAME", help="Context name.")]
 
@@ -111,7 +114,7 @@ def _context_form(session: Session, name: str) -> dict[str, object]:
     known = _read()
     wanted = name or session.context or os.environ.get("DIEGOD_CONTEXT", "") or known.current
     if not wanted:
-        raise ContextError(NO_CLUSTER)
+        raise no_cluster(session.environ)
     return _form(wanted, known.named(wanted), wanted == known.current)
 
 
@@ -134,7 +137,7 @@ def _credential_form(session: Session) -> dict[str, object]:
 
 
 @verb(app, "add")
-def add(
+async def add(
     session: Session,
     name: NameArgument,
     address: Annotated[
@@ -180,7 +183,8 @@ def add(
 ) -> None:
     """Add or replace a context.
 
-    The first context that you add becomes the current context.
+    The first context that you add becomes the current context. One address is enough: the
+    other members are learned automatically.
 
     Examples:
         diegod context add prod --address 10.0.0.1:8889 --cert alice --use
@@ -202,6 +206,14 @@ def add(
         else f"was added. To switch to it: diegod context use {name}"
     )
     session.say(f'context "{name}" ({who.principal} of cluster {context.cluster}) {state}')
+    await _learn_members(replace(session, context=name, timeout_s=_LEARN_S))
+
+
+async def _learn_members(session: Session) -> None:
+    """Any call fills the member cache. If the cluster is unreachable now, a later command does."""
+    async with session.client() as client:
+        with suppress(DomainError):
+            await client.machines.endpoints()
 
 
 def _tls(
@@ -221,7 +233,13 @@ def _tls(
 
 @verb(app, "refresh")
 async def refresh(session: Session) -> None:
-    """Update the context with the current BBS member addresses."""
+    """Update the context with the current BBS member addresses.
+
+    Commands learn the members automatically. This also writes them to the contexts file, and
+    removes former members from it. The address of a local tunnel is retained.
+    """
+    from diegod.client.discovery import is_tunnel
+
     session.require_tls_files()
     name = session.target.context
     if not name:
@@ -230,8 +248,11 @@ async def refresh(session: Session) -> None:
             "one with --context NAME"
         )
     async with session.client() as client:
-        addresses = await client.machines.endpoints()
+        members = await client.machines.endpoints()
     known = _read()
+    addresses = [
+        each for each in known.named(name).addresses if is_tunnel(each, members)
+    ] or members
     context = replace(known.named(name), addresses=tuple(addresses))
     write_contexts(known.with_context(name, context, current=False), os.environ)
     session.say(f'context "{name}" now has the addresses {", ".join(addresses)}')

@@ -9,6 +9,7 @@ from typing import Annotated
 import typer
 
 from diegod.cli.machine.removal import put_out
+from diegod.cli.machine.set_address import set_address
 from diegod.cli.machine.token import RoleOption, roles_of
 from diegod.cli.terminal.asking import YesOption
 from diegod.cli.terminal.errors import FAILED, NO_ANSWER, USAGE, CliError
@@ -80,7 +81,8 @@ async def add(
     if is_loopback(split_address(address)[0]):
         raise CliError(
             f"the cluster's address {address} is a loopback address, which the new machine cannot "
-            "reach. The members need a reachable address; load it with: diegod context refresh",
+            "reach. Use a context with a member's own address. If the member has none, run "
+            "diegod machine set-address on its machine",
             USAGE,
         )
     if package is not None:
@@ -89,6 +91,7 @@ async def add(
         token, made = await client.machines.create_token(
             roles_of(role), ttl_s=_TTL_S, zone=zone, cause=f"diegod machine add {target}"
         )
+        address = client.connection.responding() or address
         command = ["diegod", "join", address, "--token-file", "-"]
         command += ["--id", id_] if id_ else []
         status = _run(way, [*command, *shlex.split(join_options)], token.encode())
@@ -114,6 +117,9 @@ async def rm(
     """
     async with session.client() as client:
         return await put_out(session, client, name, yes=yes)
+
+
+verb(app, "set-address")(set_address)
 
 
 def _install(session: Session, way: Sequence[str], package: Path) -> None:

@@ -103,7 +103,7 @@ async def create(
         text, made = await client.machines.create_token(
             roles_of(role), uses=uses, ttl_s=ttl_s, zone=zone, cause="diegod token create"
         )
-    address = session.target.addresses[0]
+    address = client.connection.responding() or session.target.addresses[0]
     session.say(
         f"on the new machine, run this and paste the token: diegod join {address} --token-file -"
     )

@@ -113,7 +113,8 @@ class Session:
     @asynccontextmanager
     async def client_at(self, address: str) -> AsyncIterator["Client"]:
         """One member, and no other that could answer in its place."""
-        async with self._client_of(replace(self.target, addresses=(address,))) as client:
+        target = replace(self.target, addresses=(address,), member_cache=None)
+        async with self._client_of(target) as client:
             yield client
 
     @asynccontextmanager
@@ -127,7 +128,7 @@ class Session:
             yield client
         except DomainError as error:
             if error.reason in (Reason.UNAVAILABLE, Reason.UNKNOWN_OUTCOME):
-                raise await _explained(client, error) from error
+                raise await _explained(client, error, self.environ) from error
             raise
         finally:
             await client.close()
@@ -145,14 +146,19 @@ def open_client(target: "ClusterTarget", timeout_s: float) -> "Client":
     return Client.over(connection, domain=target.domain, timeout_s=timeout_s)
 
 
-async def _explained(client: "Client", error: DomainError) -> DomainError | CliError:
+async def _explained(
+    client: "Client", error: DomainError, environ: Mapping[str, str]
+) -> DomainError | CliError:
     """Probe each address with TLS to find out why the call failed, which gRPC does not report."""
+    from diegod.config.this_machine import moved_machine_hint
     from diegod.security.diagnosis import Kind
 
     silent = (Kind.NOTHING_LISTENS, Kind.UNREACHABLE, Kind.TIMED_OUT)
     found = await client.connection.diagnose(_PROBE_S)
     if not found or any(each.kind is Kind.WORKS for each in found):
         return error
+    if moved := moved_machine_hint(environ, client.connection.addresses):
+        return CliError(moved, NO_ANSWER)
     for each in found:
         if each.kind not in silent:
             return CliError(each.line, NO_ANSWER)

@@ -23,7 +23,7 @@ from diegod.node.roles.mesh import feed_of, make_mesh
 from diegod.process import identity
 from diegod.process.endpoints import known_endpoints
 from diegod.process.live_value import LiveValue
-from diegod.process.renewal import keep_certificate, keep_in_touch, kept_in_touch
+from diegod.process.renewal import keep_in_touch, kept_in_touch
 from diegod.process.statuses import HOST_FAULT, NOT_CURABLE, StartError
 from diegod.router.access_log.serving import serve_access_log
 from diegod.router.acme import AcmeCertificates, SharedCertificates
@@ -140,9 +140,11 @@ async def router_beside(
     if settings.router.acme.email:
         who = identity.load(settings, Role.ROUTER, clock)
         dialer = who.dialer()
-        cluster = ClusterClient(dialer, settings.cluster.endpoints, clock, ids)
+        data = Path(settings.node.data_dir)
+        endpoints = known_endpoints(settings.cluster.endpoints, data)
+        cluster = ClusterClient(dialer, endpoints, clock, ids)
         sharing = RingClient(cluster)
-        keeping.append(keep_certificate(who.source, cluster, clock, ids))
+        keeping.append(keep_in_touch(who.source, cluster, clock, ids, data))
     router = make_router(settings, feed_of(bbs, mesh), sharing, clock)
     add_floating_addresses(router, settings, router_folder(settings), alarms)
     (router_folder(settings) / _IN_CELL).touch()

@@ -12,6 +12,7 @@ from diegod.config.cluster_keys import values_for
 from diegod.config.load import load_settings
 from diegod.config.schema import Settings
 from diegod.models.errors import DomainError
+from diegod.models.network.host_port import host_of
 from diegod.node.settings.saving import save_values
 from diegod.node.setup.machine_files import Machine, write_settings
 from diegod.process import identity
@@ -67,7 +68,7 @@ def _inherit_settings(machine: Machine, reply: JoinReply) -> None:
         save_values(settings, role, values_for(role, reply.settings))
 
 
-async def until_at_work(settings: Settings, clock: Clock, ids: Ids, wait_s: float) -> bool:
+async def until_at_work(settings: Settings, clock: Clock, ids: Ids, wait_s: float | None) -> bool:
     """Whether the cluster knows the cell of this machine as present, in time."""
     dialer = identity.load(settings, Role.CELL, clock).dialer()
     cluster = ClusterClient(dialer, settings.cluster.endpoints, clock, ids)
@@ -77,7 +78,10 @@ async def until_at_work(settings: Settings, clock: Clock, ids: Ids, wait_s: floa
             async for reply in cluster.watch(request):
                 for change in (*reply.rows, *reply.changes):
                     cell = change.cell
-                    if cell.cell_id == settings.node.id and cell.state == Cell.PRESENT:
+                    is_here = host_of(cell.address) == (
+                        settings.node.advertise or settings.node.bind
+                    )
+                    if cell.cell_id == settings.node.id and is_here and cell.state == Cell.PRESENT:
                         return True
     except TimeoutError:
         pass

@@ -3,7 +3,8 @@
 import re
 import subprocess
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 
 from diegod.config.load import DEFAULT_FILE
@@ -35,11 +36,26 @@ def start(roles: Sequence[str]) -> list[str]:
             unit = (_SHIPPED / name).read_text("utf-8")
             program = Path(sys.prefix) / "bin/diegod"
             (_OWN / name).write_text(re.sub("/usr/bin/env diegod", str(program), unit))
-    for command in (["daemon-reload"], ["enable", "--now", *names]):
-        done = subprocess.run(["systemctl", *command], capture_output=True, text=True)
-        if done.returncode:
-            said = done.stderr.strip().splitlines() or ["failed without a message"]
-            raise StartError(
-                f"systemctl {command[0]}: {said[-1]}. See journalctl -u {names[0]}", FAILED
-            )
+    _systemctl(["daemon-reload"], names[0])
+    _systemctl(["enable", "--now", *names], names[0])
     return names
+
+
+@contextmanager
+def stopped(roles: Sequence[str]) -> Iterator[list[str]]:
+    """Stop the units of these roles, and start them again even if the block fails."""
+    names = units_of(roles)
+    for name in reversed(names):
+        _systemctl(["stop", name], name)
+    try:
+        yield names
+    finally:
+        for name in names:  # a router is not ready until the cluster has a leader
+            _systemctl(["start", "--no-block", name], name)
+
+
+def _systemctl(command: Sequence[str], unit: str) -> None:
+    done = subprocess.run(["systemctl", *command], capture_output=True, text=True)
+    if done.returncode:
+        lines = done.stderr.strip().splitlines() or ["failed without a message"]
+        raise StartError(f"systemctl {command[0]}: {lines[-1]}. See journalctl -u {unit}", FAILED)

@@ -18,17 +18,27 @@ def alice(run: Run, home: Path) -> Path:
 
 
 def test_contexts_from_add_to_rm(run: Run, alice: Path, home: Path) -> None:
-    added = run("context", "add", "prod", "--address", "a:1", "--address", "b:2", "--cert", "alice")
+    added = run(
+        "context",
+        "add",
+        "prod",
+        "--address",
+        "127.0.0.1:1",
+        "--address",
+        "127.0.0.1:2",
+        "--cert",
+        "alice",
+    )
     assert added.err == 'context "prod" (user/alice of cluster prod) is current\n'
-    run("context", "add", "other", "--address", "c:3", "--cert", "alice", "-d", "shop")
+    run("context", "add", "other", "--address", "127.0.0.1:3", "--cert", "alice", "-d", "shop")
     rows = [json.loads(line) for line in run("context", "ls", "-o", "json").text.splitlines()]
     assert [(row["name"], row["current"], row["addresses"]) for row in rows] == [
-        ("other", False, ["c:3"]),
-        ("prod", True, ["a:1", "b:2"]),
+        ("other", False, ["127.0.0.1:3"]),
+        ("prod", True, ["127.0.0.1:1", "127.0.0.1:2"]),
     ]
     assert rows[1]["client_key"] == str(alice / "user.key")
     assert run("context", "use", "other").status == 0
-    assert "c:3" in run("context", "show").text
+    assert "127.0.0.1:3" in run("context", "show").text
     assert run("context", "rm", "other").status == 0
     known = read_contexts(home / ".config" / "diegod" / "config.toml")
     assert (known.current, list(known.contexts)) == ("", ["prod"])
@@ -43,7 +53,7 @@ def test_contexts_from_add_to_rm(run: Run, alice: Path, home: Path) -> None:
     ("arguments", "line"),
     [
         (["--address", "a", "--cert", "alice"], '--address: "a" is not an address (HOST:PORT)'),
-        (["--address", "a:1"], (
+        (["--address", "127.0.0.1:1"], (
 "no client certificate specified. Use --cert DIR, or --cacert, --client-cert and "
 "--client-key"
 )),

@@ -1,0 +1,133 @@
+"""Obtains this machine's server certificates for its new address.
+
+A member signs them with the CA in its own store, because the cluster may have no leader until the
+members can verify one another again. Other machines request them from the cluster.
+"""
+
+from dataclasses import dataclass
+from pathlib import Path
+
+from diegod.config.schema import Settings
+from diegod.internal.v1.command_pb2 import StoredAuthority
+from diegod.models.errors import DomainError, Reason
+from diegod.node.address_change.plan import AddressChange
+from diegod.process import folder, identity
+from diegod.process.encryption_keys import keyring_of
+from diegod.process.statuses import StartError
+from diegod.raftbbs.core.cluster.machines import authorities
+from diegod.raftbbs.store.environment import STORE_FOLDER, StoreFailed
+from diegod.raftbbs.store.identity import StoreRefused
+from diegod.raftbbs.store.opening import open_verified
+from diegod.raftbbs.store.state import StateView
+from diegod.raftbbs.store.tables import Tables
+from diegod.rpc.client import ClusterClient
+from diegod.security.authority import parse_authority, sign_request
+from diegod.security.certificate import (
+    CLOCK_SKEW_S,
+    alternative_names,
+    hosts_of,
+    parse_certificate,
+)
+from diegod.security.hosts import is_loopback
+from diegod.security.identity import SERVER_ROLES
+from diegod.security.request import new_request, parse_request
+from diegod.v1.machine_pb2 import RenewCertificateRequest
+from diegod.world import Clock, Ids
+
+_RENEW = "diegod.v1.MachineService/RenewCertificate"
+_TIMEOUT_S = 20.0
+
+
+@dataclass(frozen=True)
+class Reissue:
+    who: identity.RoleIdentity
+    key: bytes
+    csr: bytes
+
+
+def needed_reissues(change: AddressChange, clock: Clock) -> list[Reissue]:
+    """The old address is removed, because another machine may get it."""
+    needed = []
+    for role in (each for each in change.roles if each in SERVER_ROLES):
+        who = identity.load(change.settings, role, clock)
+        hosts = hosts_of(alternative_names(parse_certificate(who.source.current.certificate_pem)))
+        if change.host not in hosts:
+            kept = [each for each in hosts if each != change.old_host or is_loopback(each)]
+            key, csr = new_request(role, change.settings.node.id, [change.host, *kept])
+            needed.append(Reissue(who, key, csr))
+    return needed
+
+
+def reissue_from_store(change: AddressChange, needed: list[Reissue], clock: Clock) -> None:
+    """The certificates keep their dates, so those of a removed machine stay revoked."""
+    stored = _stored_authority(change.settings)
+    if stored is None:
+        raise _external_ca(change)
+    current = authorities(stored, int(clock.wall() * 1e9))
+    authority = parse_authority(current.certificate, current.key)
+    for each in needed:
+        old = each.who.source.current
+        issued_s = old.not_before_s + CLOCK_SKEW_S
+        request = parse_request(each.csr, authority.cluster)
+        certificate = sign_request(authority, request, issued_s, old.not_after_s - issued_s)
+        each.who.source.replace(certificate, each.key, b"".join(current.trusted))
+
+
+def _stored_authority(settings: Settings) -> StoredAuthority | None:
+    held = folder.hold(Path(settings.node.data_dir))
+    try:
+        environment, _ = open_verified(
+            held.path / STORE_FOLDER,
+            member_id=settings.node.id,
+            keyring=keyring_of(settings),
+            map_size=settings.bbs.max_store_mb << 20,
+        )
+        try:
+            tables = Tables.open(environment)
+            with environment.begin_read() as transaction:
+                return StateView(tables, transaction).authority()
+        finally:
+            environment.close()
+    except (StoreRefused, StoreFailed) as error:
+        raise StartError(str(error)) from None
+    finally:
+        held.release()
+
+
+async def reissue_from_cluster(
+    change: AddressChange, needed: list[Reissue], clock: Clock, ids: Ids
+) -> None:
+    for each in needed:
+        dialer = each.who.dialer()
+        try:
+            cluster = ClusterClient(dialer, change.endpoints, clock, ids)
+            reply = await cluster.call(_RENEW, RenewCertificateRequest(csr=each.csr), _TIMEOUT_S)
+        except DomainError as error:
+            raise _explained(change, error) from None
+        finally:
+            await dialer.close()
+        each.who.source.replace(reply.certificate, each.key, reply.authority)
+
+
+def _explained(change: AddressChange, error: DomainError) -> StartError:
+    match error.reason:
+        case Reason.INVALID_STATE_TRANSITION:
+            return _external_ca(change)
+        case Reason.PERMISSION_DENIED:
+            return StartError(
+                f"the cluster has recorded {change.host} for another machine. Set that machine's "
+                "address first. If it no longer exists, remove it with diegod machine rm"
+            )
+        case Reason.UNAVAILABLE | Reason.UNKNOWN_OUTCOME:
+            return StartError(
+                f"cannot get a certificate for {change.host}: {error.message}. If the BBS members "
+                "have moved too, set their addresses first, and add --member HOST:PORT here"
+            )
+    return StartError(error.message)
+
+
+def _external_ca(change: AddressChange) -> StartError:
+    return StartError(
+        f"the cluster does not store its CA key. Put certificates for {change.host} into "
+        f"{change.settings.tls.dir} (diegod ca csr, diegod ca sign), then run this command again"
+    )
