@@ -1,10 +1,8 @@
-"""docs/howto/lost-quorum.md, word for word: three members, two of them killed for ever."""
+"""Recovery after two of three members are lost. tests/packages runs the manual's page."""
 
 import asyncio
 import re
-import shlex
 from collections.abc import Iterator
-from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
@@ -17,33 +15,14 @@ from diegod.process.statuses import REPLACED
 from diegod.v1.record_pb2 import Task
 from tests.cluster.roles import Processes, Site, new_site
 from tests.cluster.terminal import Terminal, new_terminal
-from tests.repo import tree
 
 pytestmark = pytest.mark.timeout(240)
-PAGE = tree.ROOT / "docs" / "howto" / "lost-quorum.md"
 MEMBERS = ("bbs-1", "bbs-2", "bbs-3")
 WRITES = 20
-_BLOCK = re.compile(r"^```recovery\n(.*?)^```", re.MULTILINE | re.DOTALL)
-_LINE = re.compile(r"(?P<host>[a-z0-9-]+)\$ (?P<command>.+)")
-
-
-@dataclass(frozen=True)
-class Line:
-    host: str
-    command: str
-
-
-def lines_of_the_page() -> list[Line]:
-    """Every command of the page, in order, with the host that it is typed on."""
-    blocks = _BLOCK.findall(PAGE.read_text(encoding="utf-8"))
-    typed = [line for block in blocks for line in block.splitlines()]
-    matches = [_LINE.fullmatch(line) for line in typed]
-    assert all(matches), typed
-    return [Line(each["host"], each["command"]) for each in matches if each is not None]
 
 
 class Hosts:
-    """The machines of the page: an init system of three commands, and shells."""
+    """The machines of the members."""
 
     def __init__(self, site: Site, processes: Processes, user: Terminal) -> None:
         self._site = site
@@ -66,36 +45,13 @@ class Hosts:
                 assert self._processes.ended(id_) == REPLACED
                 self._processes.start(id_)
 
-    def type(self, line: Line) -> str:
-        """What a command says; one that fails ends the test."""
-        if line.command.startswith("systemctl "):
-            self._systemctl(line.host, shlex.split(line.command)[1:])
-            return ""
-        shell = self._user
-        if line.host in self._site.nodes:
-            node = self._site.nodes[line.host]
-            shell = Terminal(self._user.home, {"DIEGOD_CONFIG": str(node.config)})
-        return shell.shell(self._here(line)).succeeded().out
+    def stop(self, id_: str) -> None:
+        self._processes.stop(id_)
+        self.running.discard(id_)
 
-    def _here(self, line: Line) -> str:
-        """The page's folder and names, as this test has them."""
-        command = line.command
-        if line.host in self._site.nodes:
-            command = command.replace("/var/lib/diegod", str(self._site.nodes[line.host].data))
-        for id_, node in self._site.nodes.items():
-            command = command.replace(f"{id_}.example.com:8889", node.address)
-        return command
-
-    def _systemctl(self, host: str, words: list[str]) -> None:
-        match words:
-            case ["stop", "diegod-control"] | ["disable", "--now", "diegod-control"]:
-                if host in self.running:
-                    self._processes.stop(host)
-                    self.running.discard(host)
-            case ["start", "diegod-control"] | ["enable", "--now", "diegod-control"]:
-                self.start(host)
-            case _:
-                raise AssertionError(f"no such systemctl here: {words}")
+    def run(self, id_: str, *arguments: str) -> str:
+        shell = Terminal(self._user.home, {"DIEGOD_CONFIG": str(self._site.nodes[id_].config)})
+        return shell.run(*arguments).succeeded().out
 
 
 @pytest.fixture
@@ -138,19 +94,20 @@ async def three_voters(client: Client, hosts: Hosts) -> None:
             await asyncio.sleep(0.2)
 
 
-async def test_the_page(site: tuple[Site, Processes]) -> None:
+async def test_the_survivor_recovers_and_two_members_rejoin(site: tuple[Site, Processes]) -> None:
     lost = MEMBERS[1:]
-    page = lines_of_the_page()
     hosts = Hosts(*site, site[0].user())
     hosts.start(*MEMBERS)
     async with site[0].client() as client:
         before = {guid: await written(client, guid) for guid in (f"t{n}" for n in range(WRITES))}
     hosts.kill(*lost)
 
-    joining = next(n for n, line in enumerate(page) if line.command.startswith("mv "))
-    said = {line.command: hosts.type(line) for line in page[:joining]}
-    assert "of epoch 2" in said["diegod bbs status"]
-    assert re.search("^leader +bbs-1", said["diegod bbs status"], re.MULTILINE)
+    hosts.stop("bbs-1")
+    hosts.run("bbs-1", "bbs", "recover")
+    hosts.start("bbs-1")
+    status = hosts.run("bbs-1", "bbs", "status")
+    assert "of epoch 2" in status
+    assert re.search("^leader +bbs-1", status, re.MULTILINE)
     async with site[0].client(site[0].nodes["bbs-1"].address) as client:
         after = {task.task_guid: task for task in await client.tasks.list()}
         assert set(after) == set(before)
@@ -166,8 +123,11 @@ async def test_the_page(site: tuple[Site, Processes]) -> None:
     old = site[0].nodes["bbs-1"].data / "store.before-epoch-2"
     assert (old / "data.mdb").exists()
 
-    for line in page[joining:]:
-        hosts.type(line)
+    for id_ in lost:
+        store = site[0].nodes[id_].data / "store"
+        store.rename(store.with_suffix(".lost"))
+        hosts.run(id_, "bbs", "join", site[0].nodes["bbs-1"].address, "--replace")
+        hosts.start(id_)
     async with site[0].client() as client:
         await three_voters(client, hosts)
         await written(client, "with-three")
@@ -187,7 +147,7 @@ async def test_an_old_member_is_not_let_in(site: tuple[Site, Processes]) -> None
     async with site[0].client() as client:
         await written(client, "before")
     hosts.kill(*MEMBERS)
-    hosts.type(Line("bbs-1", "diegod bbs recover"))
+    hosts.run("bbs-1", "bbs", "recover")
     hosts.start("bbs-1", "bbs-2")
     async with site[0].client(site[0].nodes["bbs-1"].address) as client:
         await written(client, "after")
