@@ -39,6 +39,7 @@ def join(first, host, role):
 
 def test_the_page(site):
     m1, m2, m3 = site.cluster(3)
+    m1.run("diegod config set network.mesh offered")
     join(m1, m2, "router")
     m2.run("systemctl start diegod-router")
     m3.run("cp -r /etc/diegod/tls /mnt/shared")
@@ -60,7 +61,7 @@ def test_the_page(site):
 
     containers = m2.run("pidof httpd").stdout
     m1.start("diegod events --follow --context bob > events", stderr=subprocess.DEVNULL)
-    until("bob is connected", lambda: m1.run("cat events", check=False).stdout, 60)
+    until("bob is connected", lambda: m1.run("diegod task run -- true; cat events").stdout, 60)
     with no_request_fails(m2):
         m1.path("/root/failing-ssh").write_text(FAILING_SSH)
         interrupted = m1.run(f"{rotation.command} -y --ssh 'sh failing-ssh'", check=False)
@@ -78,6 +79,8 @@ def test_the_page(site):
     m1.run(f"diegod lrp run new {WEB.replace('web.test', 'new.test')}")
     request = "curl -s -H 'Host: new.test' 127.0.0.1"
     until("the router has a new route", lambda: "<h1>new/" in m2.run(request).stdout, 30)
+
+    until("m1 is the only peer", lambda: m2.run("wg").stdout.count("peer:") == 1, 30)
 
     m4 = site.boot("m4", 4)
     rejoin = "diegod join 10.0.0.1:8889 --token-file - --replace-certificates"
