@@ -380,6 +380,7 @@ class CellNetwork:
 def remove(settings: CellNetworkSettings) -> None:
     """Remove everything that the cell created for the cluster network. Blocking."""
     table.remove(settings.table)
+    probe_endpoint.remove_veths(probe_endpoint.veth_prefix(settings.short_id))
     tunnels.remove(settings.tunnels)
     host_firewall.remove(settings.short_id)
 

@@ -14,7 +14,7 @@ import structlog
 
 from diegod.cellruntime.network.firewall_check import firewall_fix
 from diegod.cellruntime.network.paths import PeerPath, Tunnel
-from diegod.cellruntime.network.probe_endpoint import ProbeEndpoint, addresses
+from diegod.cellruntime.network.probe_endpoint import ProbeEndpoint, addresses, veth_prefix
 from diegod.cellruntime.network.programs import NetworkError
 from diegod.cellruntime.services.dnsmasq import checksum_query
 from diegod.contracts.network import BridgeNetwork
@@ -105,7 +105,8 @@ class PathChecks:
             self.unprobed_bridges.add(bridge.bridge)
 
     def _open(self, number: int, bridge: BridgeNetwork) -> _Endpoints:
-        name, (client_ip, server_ip) = f"dp{self._short_id}{number}", addresses(bridge.subnet)
+        name = f"{veth_prefix(self._short_id)}{number}"
+        client_ip, server_ip = addresses(bridge.subnet)
         client = ProbeEndpoint(f"{name}c", bridge, client_ip)
         try:
             return _Endpoints(bridge, client, ProbeEndpoint(f"{name}s", bridge, server_ip))

@@ -18,7 +18,6 @@ from diegod.cellruntime.network.programs import NetworkError, run_blocking
 from diegod.cellruntime.network.ruleset import PROBE_PORT
 from diegod.contracts.network import BridgeNetwork
 from diegod.world import linux
-from diegod.world.host_sockets import has_interface
 
 #: A smaller subnet has no addresses to spare.
 _PREFIX_MAX = 24
@@ -35,6 +34,18 @@ def addresses(subnet: str) -> tuple[str, ...]:
     """Return the addresses of the endpoint that connects and of the one that listens, or none."""
     network = IPv4Network(subnet)
     return (str(network[-3]), str(network[-2])) if network.prefixlen <= _PREFIX_MAX else ()
+
+
+def veth_prefix(short_id: str) -> str:
+    return f"dp{short_id}"
+
+
+def remove_veths(prefix: str) -> None:
+    """The kernel removes those of an agent that has exited, but only after a delay. Blocking."""
+    for _, name in socket.if_nameindex():
+        if name.startswith(prefix):
+            with suppress(NetworkError):  # the kernel was faster
+                run_blocking("ip", ["link", "delete", name])
 
 
 class ProbeEndpoint:
@@ -86,9 +97,7 @@ class ProbeEndpoint:
 
     def _create_veth(self) -> None:
         """The MAC address is constant, so that neighbour entries stay valid after a restart."""
-        if has_interface(self._veth):
-            with suppress(NetworkError):  # the kernel was already removing it
-                run_blocking("ip", ["link", "delete", self._veth])
+        remove_veths(self._veth)
         namespace = f"/proc/{os.readlink('/proc/self')}/fd/{self._namespace}"
         mac = f"02:64:{socket.inet_aton(self.address).hex(':')}"
         _ip(
