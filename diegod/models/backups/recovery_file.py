@@ -1,6 +1,6 @@
 """Encodes and decodes the recovery file. Pure.
 
-The data is JSON in base64, between two markers, and followed by a checksum. Text outside the markers
+The data is JSON in base64, between two markers, followed by a checksum. Text outside the markers
 and all white space are ignored, because password managers and editors change both.
 """
 

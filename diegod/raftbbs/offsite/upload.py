@@ -1,4 +1,4 @@
-"""Takes one off-site backup: copies the store, uploads the new images and the copy, and verifies."""
+"""Takes one off-site backup: copies the store, uploads it with the new images, and verifies."""
 
 import asyncio
 import threading
