@@ -160,7 +160,7 @@ class RuncBackend:
             if record is not None and record.egress is not None and record.address
             for address, destinations in (
                 (record.address, record.egress),
-                (ipv6_of(record.address), record.egress_ipv6),
+                (ipv6_of(record.address), record.egress_ipv6 or ()),
             )
         }
 

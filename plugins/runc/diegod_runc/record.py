@@ -53,7 +53,7 @@ class Record:
     start_called: bool = False  # set before the program is run: from then on it may have run
     published: Sequence[Sequence[Any]] = ()  # the fields of each `PublishedRange`
     network_owner: str = ""  # the handle of the container whose network it shares
-    egress_ipv6: Sequence[Destination] = ()  # applies only if `egress` is set
+    egress_ipv6: Sequence[Destination] | None = None  # applies only if `egress` is set
 
     def process(self, boot_id: str) -> Process | None:
         """The container's first process; None when it can't be there any more."""
