@@ -191,5 +191,5 @@ def test_a_changed_address(web, timed):
     web.site.boot("m2", 22)
     problem = timed("named", lambda: web.problem("address"))
     assert "10.0.0.22" in problem["what"]
-    web.run("m2", "ip address add 10.0.0.2/24 dev eth0")
+    web.run(problem["node_id"], problem["command"])
     web.wait_until_working()
