@@ -131,13 +131,12 @@ def test_a_killed_keepalived_leaves_no_address_and_a_missing_one_is_reported(rou
 
 
 def test_only_a_router_whose_proxy_responds_holds_the_address(routers):
-    frozen = {host: pids(host, "haproxy .*router-") for host in routers.hosts.values()}
-    for host, proxies in frozen.items():
-        host.run(f"kill -STOP {proxies}")
+    for host in routers.hosts.values():  # without the program, the router cannot replace it
+        host.run(f"mv /usr/sbin/haproxy /root; kill -STOP {pids(host, 'haproxy .*router-')}")
     until("an alarm", lambda: f"no router holds the floating address {IPV4}" in status(routers), 90)
     assert not holders(routers)
-    for host, proxies in frozen.items():
-        host.run(f"kill -CONT {proxies}")
+    for host in routers.hosts.values():
+        host.run("mv /root/haproxy /usr/sbin")
         assert settled_holder(routers).name == "m1"
 
 

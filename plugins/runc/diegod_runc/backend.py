@@ -366,7 +366,7 @@ class RuncBackend:
             address,
             {str(port.host_port): port.container_port for port in spec.ports},
             egress=spec.options.egress,
-            egress_ipv6=spec.options.egress_ipv6,
+            egress_ipv6=spec.options.egress_ipv6 if self.bridge_network().has_ipv6 else None,
             published=[astuple(each) for each in spec.options.published_ports],
             network_owner=spec.options.network_owner,
         )

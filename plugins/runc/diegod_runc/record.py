@@ -23,7 +23,7 @@ from diegod_runc.procfs import Process
 #: Longer than nearly every record: a file that stays as it is costs least.
 _LENGTH_MIN = 1024
 #: An earlier release cannot read a record that has these.
-_OMITTED_IF_EMPTY = ("published", "network_owner")
+_OMITTED_IF_EMPTY = ("published", "network_owner", "egress_ipv6")
 _BUNDLE, _FILE = "bundle", "container.json"
 _HANDLE = re.compile(r"(?!\.+$)[A-Za-z0-9_.-]{1,128}")  # never `.` or `..`: it becomes a file name
 
