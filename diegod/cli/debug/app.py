@@ -2,9 +2,9 @@
 
 import os
 import platform
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated, BinaryIO
 
@@ -54,7 +54,7 @@ async def bundle(
     """
     named = ssh.named_machines()
     now = session.clock.wall()
-    name = time.strftime("diegod-debug-%Y%m%d-%H%M%S", time.gmtime(now))
+    name = f"diegod-debug-{datetime.fromtimestamp(now, UTC):%Y%m%d-%H%M%S}"
     file = file or Path(f"{name}.tar.gz")
     contents = DebugBundle()
     with _new_private_file(file) as target:
@@ -100,8 +100,7 @@ def _recording_failure(contents: DebugBundle, part: str) -> Iterator[None]:
     except EXPECTED as error:
         failure = as_cli_error(error)
         cause = f" ({failure.details[-1]})" if failure.details else ""
-        message = failure.message.removeprefix(f"{part}: ")
-        contents.missing.append(one_line(f"{part}: {message}{cause}"))
+        contents.missing.append(one_line(f"{part}: {failure.message}{cause}"))
 
 
 @contextmanager

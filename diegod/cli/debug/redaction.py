@@ -16,6 +16,8 @@ _FREE_FORM = (
 #: A shorter value would match ordinary words in the logs.
 _LITERAL_MIN = 8
 _SENSITIVE_NAME = r"(?:pass(?:word|wd|phrase)|secret|token|(?:api|access|private)[_-]?key(?:_id)?)"
+#: The reason for a crash or a failed check ends with a line that the container printed.
+_CONTAINER_OUTPUT = re.compile(r"(; last output: |exited with status -?\d+: )(?:[^\"\\]|\\.)*")
 _PATTERNS = (
     (r"-----BEGIN [A-Z ]{0,20}PRIVATE KEY-----.*?(?:-----END [A-Z ]{0,40}-----|\Z)", HIDDEN),
     (r"\b(DG[A-Z]\d-)[\w.-]+", rf"\1{HIDDEN}"),  # join tokens and credentials
@@ -35,7 +37,15 @@ def redact_text(text: str, literals: Iterable[str] = ()) -> str:
         text = text.replace(literal, HIDDEN)
     for pattern, replacement in _PATTERNS:
         text = re.sub(pattern, replacement, text, flags=re.DOTALL)
-    return text
+    return "\n".join(map(_without_container_output, text.split("\n")))
+
+
+def _without_container_output(line: str) -> str:
+    """The output ends with its string in a line of JSON, and otherwise with the line."""
+    found = _CONTAINER_OUTPUT.search(line)
+    if found is None or '{"' in line[: found.start()]:
+        return _CONTAINER_OUTPUT.sub(rf"\1{HIDDEN}", line)
+    return line[: found.end(1)] + HIDDEN
 
 
 def redact_setting(key: str, value: Any) -> Any:

@@ -19,6 +19,8 @@ from diegod.cli.debug.redaction import HIDDEN, literals_of, redact_setting, reda
         "POST https://example.com/services/T0/CANARY failed",
         "GET /reset?user=1&code=CANARY 200",
         "Authorization: Bearer CANARY.abc",
+        'exited with status 1; last output: invalid key "CANARY"',
+        "pg_isready exited with status 2: CANARY",
         "AWS_SECRET_ACCESS_KEY=CANARY",
         'password = "two CANARY words"',
         "{'api_key': 'CANARY'}",
