@@ -1,8 +1,7 @@
 """Requests without a pause: what was lost, and when.
 
-`python steady_client.py HOST PORT` goes on until its input ends, and then says in JSON of each
-request that was answered when it began and how long that took, and of each other one when it began
-and what became of it.
+`python steady_client.py HOST PORT [PAUSE_S]` runs until its input ends. It then prints JSON with the
+start and the duration of each answered request, and the start and the error of each lost one.
 """
 
 import json
@@ -22,7 +21,7 @@ _METHODS = ("GET", "GET", "GET", "POST")
 _ANSWERS = {"GET": 200, "POST": 501}
 
 
-def main(host: str, port: int) -> None:
+def main(host: str, port: int, pause_s: float = 0.002) -> None:
     ended = threading.Event()
     answered: list[tuple[float, float]] = []
     lost: list[tuple[float, str]] = []
@@ -52,7 +51,7 @@ def main(host: str, port: int) -> None:
                 connection.close()
             if number:
                 connection.close()
-            time.sleep(0.002)
+            time.sleep(pause_s)
         connection.close()
 
     asking = [threading.Thread(target=keep_asking, args=(n,)) for n in range(CLIENTS)]
@@ -66,4 +65,4 @@ def main(host: str, port: int) -> None:
 
 
 if __name__ == "__main__":
-    main(sys.argv[1], int(sys.argv[2]))
+    main(sys.argv[1], int(sys.argv[2]), *map(float, sys.argv[3:]))

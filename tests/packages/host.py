@@ -93,7 +93,8 @@ class SystemdHost:
     def _command(self, line: str) -> list[str]:
         assert self.is_on, f"{self.name} is off"
         enter = ["nsenter", f"--target={self.pid}", "--mount", "--net", "--pid", "--uts", "--ipc"]
-        return [*enter, "env", "-i", "--chdir=/root", *_ENVIRONMENT, "bash", "-ec", line]
+        clean = ["env", "-i", "--default-signal", "--chdir=/root", *_ENVIRONMENT]
+        return [*enter, *clean, "bash", "-ec", line]
 
     def journal(self, lines: int = 60) -> str:
         command = f"journalctl --no-pager --no-hostname -n {lines} -u 'diegod*'"

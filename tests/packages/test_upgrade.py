@@ -1,0 +1,174 @@
+"""Follows docs/howto/upgrade.md with real packages, apt, sshd and systemd."""
+
+import json
+import os
+import shutil
+import signal
+import subprocess
+from collections import Counter
+from pathlib import Path
+
+import pytest
+
+from diegod import __version__
+from tests.cluster import steady_client
+from tests.cluster.waiting import until
+from tests.packages.installed import layers_with
+from tests.packages.pages import follow
+from tests.packages.releases import FORMAT_3_COMMIT, package_of, with_version
+
+pytestmark = [pytest.mark.root, pytest.mark.cluster]
+
+PAGE = "docs/howto/upgrade.md"
+NEXT = "99.0.0"
+RUN = "diegod upgrade run diegod_*.deb"
+WEB = "diegod lrp run web -n 3 --port 8080 --check http:8080 {} -- httpd -f -p 8080 -h /www"
+
+
+@pytest.fixture(scope="module")
+def old_layers(tmp_path_factory):
+    old = package_of(FORMAT_3_COMMIT, tmp_path_factory.mktemp("source"))
+    return layers_with(old, tmp_path_factory.mktemp("old"))
+
+
+@pytest.fixture(scope="module")
+def next_package(package, tmp_path_factory):
+    return with_version(package, NEXT, tmp_path_factory.mktemp("next"))
+
+
+def versions(*hosts):
+    return [host.run("diegod --version").stdout.split()[1] for host in hosts]
+
+
+def servers(*hosts):
+    return [host.run("pgrep -x httpd --oldest", check=False).stdout for host in hosts]
+
+
+def wait_for_health(host):
+    until("health", lambda: not host.run("diegod status --check", check=False).returncode, 90)
+
+
+def join(first, host, role):
+    token = first.run(f"diegod token create --role {role}").stdout
+    host.run(f"diegod join {first.address}:8889 --token-file -", input=token)
+
+
+def test_an_upgrade_from_format_3_under_load_loses_no_request(site, old_layers, package):
+    site.layers = old_layers
+    m1, m2, m3 = site.cluster(3)
+    r1, visitor = site.boot("r1", 9), site.boot("visitor", 100)
+    join(m1, r1, "router")
+    site.allow_ssh(m1, m2, m3, r1)
+    shutil.copy(package, m1.path("/root"))
+    m1.run(WEB.format("--publish 80:8080"))
+    until("the route", lambda: not visitor.run("curl -f 10.0.0.9", check=False).returncode, 30)
+    before = servers(m1, m2, m3)
+    visitor.run("cat > client.py", input=Path(steady_client.__file__).read_text())
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    requests = visitor.start("python3 client.py 10.0.0.9 80 0.05", **pipes)
+    m1.run("diegod ca issue user load --out /mnt/shared/load")
+    members = " ".join(f"--address {host.address}:8889" for host in (m1, m2, m3))
+    visitor.run(f"diegod context add prod {members} --cert /mnt/shared/load --use")
+    task = "diegod task run -q -- echo ran 2>&1 || echo failed"
+    tasks = visitor.start(f"until [ -e stop ]; do {task}; sleep 3; done", **pipes)
+
+    printed = follow(site, PAGE, "### Upgrade from 0.2")[2]
+
+    visitor.run("touch stop")
+    result, outcomes = json.loads(requests.communicate()[0]), tasks.communicate()[0].splitlines()
+    print(printed, len(result["answered"]), "requests;", Counter(outcomes))
+    assert printed.endswith(f"upgraded to {__version__}: m2, m3, m1, r1\n")
+    assert versions(m1, m2, m3, r1) == [__version__] * 4
+    assert json.loads(m1.run("diegod status -o json").stdout)["bbs"]["cluster_format"] == 4
+    assert all(before)
+    assert servers(m1, m2, m3) == before
+    assert result["answered"]
+    assert result["lost"] == []
+    assert set(outcomes) == {"ran"}
+
+
+def test_a_slowly_upgraded_cell_works_under_an_old_leader(site, old_layers, package):
+    site.layers = old_layers
+    (m1,), m2 = site.cluster(1), site.boot("m2", 2)
+    join(m1, m2, "cell")
+    shutil.copy(package, m2.path("/root"))
+    m1.run("diegod lrp run web -n 2 -- httpd -f")
+    before = servers(m2)
+    drop_ins = "/etc/systemd/system/diegod-cell.service.d"
+    longer_than_the_lease = "[Service]\nExecStartPre=sleep 15\n"
+    m2.run(f"mkdir -p {drop_ins}; cat > {drop_ins}/slow.conf", input=longer_than_the_lease)
+    assert "lease" not in follow(site, PAGE, "## Upgrade one machine manually")[0]
+    for _ in range(3):
+        done = m1.run("time diegod task run --on m2 -- echo ran; sleep 5")
+        print(done.stderr)
+        assert done.stdout == "ran\n"
+    assert all(before)
+    assert servers(m2) == before
+    lines = m2.run("journalctl -o cat -u diegod-cell").stdout.splitlines()
+    events = [json.loads(line) for line in lines if line.startswith("{")]
+    warnings = Counter(each["event"] for each in events if each["level"] != "info")
+    print(len(lines), warnings)
+    assert max(warnings.values(), default=0) <= 2
+
+
+def test_problems_that_can_be_foreseen_change_no_machine(site, next_package):
+    m1, m2, m3 = site.cluster(3)
+    shutil.copy(next_package, m1.path("/root"))
+    site.allow_ssh(m1, m2)
+    wait_for_health(m1)
+
+    def rejected(options, status, *texts):
+        done = m1.run(f"{RUN} {options}", check=False)
+        assert done.returncode == status, done.stderr
+        assert all(text in done.stderr for text in texts), done.stderr
+
+    rejected("", 5, "Connection refused", "--host m3=USER@HOST")
+    rejected("--host m3=10.0.0.2", 4, "is m2 of cluster prod, not m3")
+    site.allow_ssh(m1, m3)
+    m3.run("dpkg --remove --force-depends conntrack")
+    rejected("--ignore program", 1, "conntrack", "m3: 99.0.0 cannot be installed")
+    m3.run("systemctl stop diegod-control")
+    rejected("--skip m3 --ignore member_disconnected", 1, "quorum")
+
+    assert versions(m1, m2, m3) == [__version__] * 3
+    for host in (m1, m2, m3):
+        assert "diegod" not in host.run("ls /var/cache").stdout
+
+
+def test_the_upgrade_stops_at_a_problem_and_continues_later(site, next_package, package):
+    m1, m2, m3 = site.cluster(3)
+    shutil.copy(next_package, m1.path("/root"))
+    site.allow_ssh(m1, m2, m3)
+    for host in (m2, m3):
+        host.run("useradd -m admin; cp -r .ssh ~admin; chown -R admin ~admin")
+        host.run("echo 'admin ALL=NOPASSWD: ALL' > /etc/sudoers.d/admin")
+        host.run("sed -i '1i echo Welcome' /etc/bash.bashrc .bashrc")
+    wait_for_health(m1)
+    assert m1.run(f"{RUN} --user admin --dry-run -o name").stdout.split() == ["m2", "m3", "m1"]
+
+    # The installation on m2 succeeds, but its cell does not stay up.
+    hook = "/etc/apt/apt.conf.d/99fault"
+    m2.run(f"""echo 'DPkg::Post-Invoke {{"systemctl stop diegod-cell"}};' > {hook}""")
+    done = m1.run(f"{RUN} --user admin --wait-s 20", check=False)
+    assert done.returncode == 1
+    assert "not healthy after the upgrade of m2" in done.stderr
+    assert versions(m1, m2, m3) == [__version__, NEXT, __version__]
+    assert "--ignore cell_missing" in m1.run(RUN, check=False).stderr
+    m2.run("systemctl start diegod-cell")
+    wait_for_health(m1)
+
+    # Ctrl-C during the installation on m3 lets it finish.
+    m3.run(f"""echo 'DPkg::Pre-Invoke {{"touch /root/started; sleep 3"}};' > {hook}""")
+    upgrade = m1.start(RUN, stderr=subprocess.PIPE, start_new_session=True)
+    until("m3 installs", m3.path("/root/started").exists, 240)
+    os.killpg(upgrade.pid, signal.SIGINT)
+    interrupted = upgrade.communicate()[1]
+    assert "Run it again to continue" in interrupted
+    assert "Traceback" not in interrupted
+    assert versions(m1, m3) == [__version__, NEXT]
+    wait_for_health(m1)
+
+    assert follow(site, PAGE, "## Upgrade all machines")[-1].endswith(f"to {NEXT}: m1\n")
+    assert versions(m1) == [NEXT]
+    shutil.copy(package, m1.path("/root/older.deb"))
+    assert m1.run("diegod upgrade run older.deb", check=False).returncode == 4
