@@ -1,6 +1,6 @@
 """Requests without a pause: what was lost, and when.
 
-`python steady_client.py HOST PORT [PAUSE_S]` runs until its input ends. It then prints JSON with the
+`python steady_client.py HOST PORT [PAUSE_S]` runs until its input ends. It prints JSON with the
 start and the duration of each answered request, and the start and the error of each lost one.
 """
 
