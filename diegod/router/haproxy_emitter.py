@@ -3,7 +3,7 @@
 import asyncio
 import os
 from collections.abc import Mapping
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -255,7 +255,8 @@ class HaproxyEmitter:
     async def _apply(self, wanted: RouterProxy) -> bool:
         needs_reload = self._proxy.needs_reload(wanted.state)
         if needs_reload and self._has_started:
-            await self.requests()  # the new process counts from zero
+            with suppress(ConnectionError):  # a dead process must still be replaced
+                await self.requests()  # the new process counts from zero
         async with nullcontext() if self._has_started else taking_over(self._proxy.control):
             await self._proxy.apply(wanted.state)
         self._has_started, self._owners = True, wanted.owners
