@@ -19,7 +19,7 @@ def test_a_secret_is_its_owners_alone_whatever_the_umask(tmp_path: Path, umask: 
     finally:
         os.umask(before)
     assert stat.S_IMODE((tmp_path / "tls" / "ca.key").stat().st_mode) == 0o600
-    assert stat.S_IMODE((tmp_path / "tls" / "ca.crt").stat().st_mode) == 0o644 & ~umask
+    assert stat.S_IMODE((tmp_path / "tls" / "ca.crt").stat().st_mode) == 0o644
     assert stat.S_IMODE((tmp_path / "tls").stat().st_mode) & 0o077 == 0
 
 
