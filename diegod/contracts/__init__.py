@@ -17,4 +17,5 @@ INTERFACE_VERSION = 1
 #: It also added `published_ports`, `network_mode` and `network_owner`.
 #: Version 1.5 added `HttpRoute.options`.
 #: Version 1.6 added `builder`.
-INTERFACE_MINOR = 6
+#: Version 1.7 added `RouteTarget.host_port`.
+INTERFACE_MINOR = 7

@@ -12,6 +12,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, fields
 from typing import TYPE_CHECKING, Literal, Protocol, runtime_checkable
 
+from diegod.models.network.host_port import join_host_port
 from diegod.models.network.traffic import RequestCounts
 
 
@@ -32,6 +33,11 @@ class RouteTarget:
     #: With 0, only clients that already stick to the target may reach it. Since interface 1.5.
     weight: int = 1
     is_canary: bool = False  # one of the canaries that have a share. Since interface 1.5
+
+    @property
+    def host_port(self) -> str:
+        """`10.0.0.1:61000` or `[fd00::1]:61000`, as URLs need it. Since interface 1.7."""
+        return join_host_port(self.address, self.port)
 
 
 @dataclass(frozen=True)

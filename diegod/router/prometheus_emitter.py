@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from diegod.contracts.routes import ALL_OPTIONS, RouteEmitterError, RouteTable
-from diegod.models.network.host_port import join_host_port
 from diegod.router.emitter_settings import SettingsReader
 from diegod.security.errors import SecurityError
 from diegod.security.hosts import split_address
@@ -74,7 +73,7 @@ def targets(table: RouteTable) -> list[dict[str, Any]]:
     """One group an instance and port, so that each has labels of its own."""
     return [
         {
-            "targets": [join_host_port(e.address, e.port)],
+            "targets": [e.host_port],
             "labels": {
                 "__meta_diegod_process_guid": port.process_guid,
                 "__meta_diegod_domain": port.domain,
