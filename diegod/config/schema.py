@@ -622,7 +622,7 @@ def contradictions(settings: Settings) -> list[tuple[tuple[str, ...], str]]:
     bind, advertise = settings.node.bind, settings.node.advertise
     if rules.is_wildcard(bind) and not advertise:
         message = (
-            f"is required because bind is {bind}: set the address that other machines connect to"
+            f'is required because bind is "{bind}": set the address that other machines connect to'
         )
         found.append((("node", "advertise"), message))
     if rules.is_wildcard(advertise):

@@ -167,7 +167,7 @@ def test_settings_that_contradict_one_another(tmp_path: Path) -> None:
     text = '[cluster]\nname="p"\n[node]\nid="a"\nbind="0.0.0.0"\ndata_dir="here"\n'
     assert problems(written(tmp_path, f'roles = ["cell"]\n{text}')) == [
         "2 [cluster] endpoints: is required for cell: list the addresses of the BBS members",
-        "4 [node] advertise: is required because bind is 0.0.0.0: set the address that other "
+        '4 [node] advertise: is required because bind is "0.0.0.0": set the address that other '
         "machines connect to",
         '7 [node] data_dir: "here" is not an absolute path',
     ]

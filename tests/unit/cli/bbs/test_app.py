@@ -39,7 +39,7 @@ def test_the_first_members_are_born_with_one_cluster_id(run: Run, home: Path) ->
     [
         (
             'bind = "::0"',
-            "advertise: is required because bind is ::0: set the address that "
+            'advertise: is required because bind is "::": set the address that '
             "other machines connect to",
         ),
         ('advertise = "0.0.0.0"', "0.0.0.0 is a wildcard address: set the address"),
