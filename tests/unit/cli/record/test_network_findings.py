@@ -162,6 +162,8 @@ def test_the_commands_work_without_the_network_state(split: FakeCluster, run: Ru
     assert run("cell", "show", "cell-1").status == 0
     split.calls["ClusterService/GetNetwork"] = DomainError(Reason.UNAVAILABLE, "no leader")
     result = run("status")
-    assert (result.status, "no leader" in result.err) == (0, True)
+    assert result.status == 0
+    assert "NOT HEALTHY" in result.text
+    assert "could not read the state of the network: no leader" in result.text
     _, [row] = network_rows(run)
     assert row["state"] == "unknown"
