@@ -10,7 +10,8 @@ from diegod.cli.terminal.errors import FAILED, USAGE, CliError
 from diegod.cli.terminal.render import Column, RecordView, print_rows
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import command_group, verb
-from diegod.config.load import DEFAULT_FILE, load_own_settings, load_settings
+from diegod.config.default_file import DEFAULT_FILE
+from diegod.config.load import load_own_settings, load_settings
 from diegod.models.hints.did_you_mean import closest
 from diegod.node.roles.alerts import NamedAddresses, addresses_of
 from diegod.telemetry import alerts

@@ -93,7 +93,7 @@ class ClusterTarget:
 
 
 def no_cluster(environ: Mapping[str, str]) -> ContextError:
-    from diegod.config.this_machine import missing_context_hint  # it loads the settings schema
+    from diegod.config.this_machine import missing_context_hint  # only this error needs it
 
     return ContextError(missing_context_hint(environ) or NO_CLUSTER)
 

@@ -11,6 +11,7 @@ from dataclasses import MISSING, dataclass, field, fields
 from pathlib import Path
 from typing import Any
 
+from diegod.config.default_file import DEFAULT_FILE
 from diegod.config.errors import ConfigError
 from diegod.config.inheritance import inherit
 from diegod.config.saved_values import read_saved
@@ -22,7 +23,6 @@ from diegod.models.hints.units import number_for
 from diegod.models.limits import DOCUMENT_DEPTH_MAX
 from diegod.world.text_files import TextError
 
-DEFAULT_FILE = Path("/etc/diegod/diegod.toml")
 DROP_INS = "conf.d"
 ENV_PREFIX = "DIEGOD_"
 DEFAULT_ORIGIN = "default"

@@ -4,12 +4,15 @@ import os
 import shlex
 from collections.abc import Mapping, Sequence
 from pathlib import Path
+from typing import TYPE_CHECKING
 
+from diegod.config.default_file import DEFAULT_FILE
 from diegod.config.errors import ConfigError
-from diegod.config.load import DEFAULT_FILE, load_settings
-from diegod.config.schema import Settings
 from diegod.models.network.host_port import host_of, join_host_port
 from diegod.world.own_address import replacement_of
+
+if TYPE_CHECKING:
+    from diegod.config.schema import Settings
 
 
 def missing_context_hint(environ: Mapping[str, str]) -> str:
@@ -46,9 +49,13 @@ def moved_machine_hint(environ: Mapping[str, str], addresses: Sequence[str]) -> 
     )
 
 
-def _own_settings(environ: Mapping[str, str]) -> tuple[Path, Settings | None]:
+def _own_settings(environ: Mapping[str, str]) -> tuple[Path, "Settings | None"]:
     config = Path(environ.get("DIEGOD_CONFIG") or DEFAULT_FILE)
+    if not os.path.exists(config):
+        return config, None
+    from diegod.config.load import load_settings  # the settings schema is slow to import
+
     try:
-        return config, load_settings(config, environ).settings if os.path.exists(config) else None
+        return config, load_settings(config, environ).settings
     except ConfigError:
         return config, None

@@ -10,8 +10,9 @@ import os
 import sys
 from contextlib import suppress
 
+from diegod.config.default_file import DEFAULT_FILE
 from diegod.config.errors import ConfigError
-from diegod.config.load import DEFAULT_FILE, load_settings
+from diegod.config.load import load_settings
 from diegod.config.schema import Settings
 from diegod.internal.v1.ring_pb2 import RenewRequest
 from diegod.models.errors import DomainError

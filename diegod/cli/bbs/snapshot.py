@@ -116,7 +116,8 @@ def verify(session: Session, file: FileArgument, config: ConfigOption = None) ->
 
 def _key_files(config: Path | None) -> Mapping[str, str]:
     """None where there are no settings: a backup may be looked at anywhere."""
-    from diegod.config.load import DEFAULT_FILE, load_settings
+    from diegod.config.default_file import DEFAULT_FILE
+    from diegod.config.load import load_settings
 
     if config is None and not DEFAULT_FILE.exists():
         return {}

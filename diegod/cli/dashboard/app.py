@@ -17,7 +17,8 @@ from diegod.cli.dashboard.following import ClusterFollower
 from diegod.cli.terminal.errors import FAILED, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import single, verb
-from diegod.config.load import DEFAULT_FILE, load_settings
+from diegod.config.default_file import DEFAULT_FILE
+from diegod.config.load import load_settings
 from diegod.models.network.host_port import join_host_port, split_host_port
 from diegod.world import RandomIds
 

@@ -20,7 +20,7 @@ from diegod.cli.remote.ssh_flags import SshFlags, local_node
 from diegod.cli.terminal.errors import EXPECTED, REFUSED, CliError, as_cli_error, one_line
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import command_group, verb
-from diegod.config.load import DEFAULT_FILE
+from diegod.config.default_file import DEFAULT_FILE
 
 app = command_group("Collect diagnostic information for a bug report.")
 

@@ -12,8 +12,9 @@ from diegod.cli.terminal.errors import FAILED, USAGE, CliError
 from diegod.cli.terminal.render import Column, RecordView, print_rows
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import command_group, verb
+from diegod.config.default_file import DEFAULT_FILE
 from diegod.config.effective import Effective, effective
-from diegod.config.load import DEFAULT_FILE, load_settings
+from diegod.config.load import load_settings
 
 app = command_group("Manage cluster-wide and machine settings.")
 add_cluster_commands(app)

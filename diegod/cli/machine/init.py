@@ -11,7 +11,7 @@ from diegod.cli.machine.token import roles_of
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import single, verb
-from diegod.config.load import DEFAULT_FILE
+from diegod.config.default_file import DEFAULT_FILE
 from diegod.security.identity import check_cluster
 
 if TYPE_CHECKING:

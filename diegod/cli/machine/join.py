@@ -10,7 +10,7 @@ import typer
 from diegod.cli.terminal.errors import FAILED, USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import single, verb
-from diegod.config.load import DEFAULT_FILE
+from diegod.config.default_file import DEFAULT_FILE
 from diegod.security.errors import SecurityError
 from diegod.security.hosts import split_address
 from diegod.world.text_files import TextError, bounded, pasted, read_bytes

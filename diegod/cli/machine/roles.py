@@ -6,7 +6,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from diegod.cli.terminal.errors import FAILED, USAGE, CliError
-from diegod.config.load import DEFAULT_FILE, load_settings
+from diegod.config.default_file import DEFAULT_FILE
+from diegod.config.load import load_settings
 from diegod.config.schema import ROLES, Settings
 from diegod.models.hints.did_you_mean import closest
 from diegod.models.network.host_port import join_host_port

@@ -11,8 +11,9 @@ import typer
 from diegod.cli.terminal.errors import FAILED, USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.config import rules
+from diegod.config.default_file import DEFAULT_FILE
 from diegod.config.errors import ContextError
-from diegod.config.load import DEFAULT_FILE, load_settings
+from diegod.config.load import load_settings
 from diegod.world import RandomIds
 
 if TYPE_CHECKING:

@@ -11,8 +11,9 @@ import typer
 from diegod.cli.remote.inventory import ClusterMachine
 from diegod.cli.remote.shell import MachineShell
 from diegod.cli.terminal.errors import FAILED, USAGE, CliError
+from diegod.config.default_file import DEFAULT_FILE
 from diegod.config.errors import ConfigError
-from diegod.config.load import DEFAULT_FILE, load_settings
+from diegod.config.load import load_settings
 
 #: ssh uses the first value of an option, so those in --ssh override these.
 _TIMEOUTS = ("-o", "ConnectTimeout=15", "-o", "ServerAliveInterval=15")

@@ -20,8 +20,9 @@ from diegod.cli.upgrade import findings
 from diegod.cli.upgrade.findings import REFUSES, Known, Own, UpgradeFinding
 from diegod.cli.upgrade.group import app
 from diegod.cli.upgrade.packages import run_unpacked
+from diegod.config.default_file import DEFAULT_FILE
 from diegod.config.errors import ConfigError
-from diegod.config.load import DEFAULT_FILE, load_settings
+from diegod.config.load import load_settings
 from diegod.models.errors import DomainError, Problem
 
 if TYPE_CHECKING:

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from diegod.config.load import DEFAULT_FILE
+from diegod.config.default_file import DEFAULT_FILE
 from diegod.config.schema import NodeSettings, Settings
 
 #: The Docker Engine has the files and the processes of the containers that a cell runs with it.

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-from diegod.config.load import DEFAULT_FILE
+from diegod.config.default_file import DEFAULT_FILE
 from diegod.process.statuses import FAILED, StartError
 
 _RUNS = Path("/run/systemd/system")
