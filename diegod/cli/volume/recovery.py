@@ -201,10 +201,22 @@ async def _discard(
     return True
 
 
+async def _wait_for_other_refills(session: Session, client: "Client", status: VolumeStatus) -> bool:
+    """Return False at once if a lost directory needs another command."""
+    intact = intact_folders(status)
+    lost = [each for each in status.volume.folders if status.absent_cells and each not in intact]
+    for folder in lost:
+        if not await _is_running(client, folder):
+            return False
+    for folder in lost:
+        await _follow(session, client, status.volume.name, folder)
+    return True
+
+
 async def _wait_for_lrp(session: Session, client: "Client", guid: str) -> bool:
     """Return False if the LRP should start, but does not."""
     for other in await client.volumes.list():
-        if guid in other.lrps and other.absent_cells:
+        if guid in other.lrps and not await _wait_for_other_refills(session, client, other):
             session.say(f"{guid} needs more lost data. Run: {_CAUSE} {other.volume.name}")
             return True
     deadline = session.clock.monotonic() + _START_WITHIN_S
