@@ -22,6 +22,7 @@ from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
 from diegod.v1 import setting_pb2 as api
 from diegod.v1.cluster_pb2 import Alarm
+from diegod.v1.machine_pb2 import RemovedMachine
 from diegod.v1.record_pb2 import Cell, NetworkNode, Setting
 
 _SERVICE = "diegod.v1.SettingService"
@@ -41,6 +42,7 @@ _ALARMS_MAX = 20
 class _RoleReport:
     request: api.SyncSettingsRequest
     wake: asyncio.Event
+    removal: RemovedMachine | None  # an earlier one of its machine, which has joined again
     expires_at: float = math.inf
 
 
@@ -82,7 +84,9 @@ class SettingsRollout:
     ) -> api.SyncSettingsReply:
         self._require_leader()
         name = (caller.id, str(caller.role))
-        report = self._reports[name] = _RoleReport(request, asyncio.Event())
+        with self._handle.state() as state:
+            removal = state.removed_machine(caller.id)
+        report = self._reports[name] = _RoleReport(request, asyncio.Event(), removal)
         if request.is_ready and not request.needs_restart:
             self._restarting.pop(name, None)
         try:
@@ -107,8 +111,13 @@ class SettingsRollout:
         self._expire()
         with self._handle.state() as state:
             names = {(each.cell_id, "cell") for each in state.scan(Cell)}
+            names |= {
+                name
+                for name, report in self._reports.items()
+                if state.removed_machine(name[0]) == report.removal  # not removed since the report
+            }
         names |= {(each.member_id, "bbs") for each in self._handle.member.members.members}
-        return api.GetRolloutReply(roles=map(self._status, sorted({*names, *self._reports})))
+        return api.GetRolloutReply(roles=map(self._status, sorted(names)))
 
     def _status(self, name: tuple[str, str]) -> api.RoleSettings:
         status = api.RoleSettings(node_id=name[0], role=name[1])
