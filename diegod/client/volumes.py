@@ -3,7 +3,9 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from diegod.client.cluster_format import require_format_4
 from diegod.client.interfaces import Cluster
+from diegod.models.errors import DomainError, Reason
 from diegod.v1 import record_pb2, volume_pb2
 from diegod.world import Ids
 
@@ -29,6 +31,8 @@ class Volumes:
         driver_options: Mapping[str, str] | None = None,
         origin: "record_pb2.Volume.Origin.ValueType" = record_pb2.Volume.NAMED,
         placed_with: str = "",
+        replicas: int = 0,
+        max_loss_ms: int = 0,
         cause: str = "",
     ) -> record_pb2.Volume:
         """Create a volume and return it. Creating an identical volume again is not an error.
@@ -37,7 +41,13 @@ class Volumes:
         selects a volume driver; by default the data is stored in a directory on the cell. `origin`
         records why the volume exists; it replaces the origin NAMED of an existing volume.
         `placed_with` names a volume that belongs on the same cell, also for an existing volume.
+
+        `replicas` is the number of copies, including the primary. With 2 or more, `size_mb` is
+        enforced, and the volume fails over automatically if it would lose at most `max_loss_ms`
+        of writes (default: 30 s).
         """
+        if replicas > 1:
+            await require_format_4(self._cluster, "replicated volumes", self._timeout_s)
         request = volume_pb2.CreateVolumeRequest(
             request_id=self._ids.new_id(),
             name=name,
@@ -49,17 +59,74 @@ class Volumes:
             driver_options=driver_options or {},
             origin=origin,
             placed_with=placed_with,
+            replicas=replicas,
+            max_loss_ms=max_loss_ms,
         )
         reply: volume_pb2.CreateVolumeReply = await self._call("Create", request)
+        if replicas > 1 and reply.volume.replicas != replicas:
+            raise DomainError(
+                Reason.UNIMPLEMENTED,
+                f"volume {name} was created without replicas, because the BBS does not support "
+                f"them. Upgrade it, then run: diegod volume update {name} --replicas {replicas}",
+            )
         return reply.volume
 
-    async def list(self, *, with_moves: bool = False) -> list[volume_pb2.VolumeStatus]:
+    async def update(
+        self,
+        name: str,
+        *,
+        size_mb: int = 0,
+        replicas: int = 0,
+        max_loss_ms: int = 0,
+        cause: str = "",
+    ) -> record_pb2.Volume:
+        """Change the options that are not 0, and return the volume.
+
+        Adding replicas to a plain volume starts a conversion, which restarts its instances. When
+        it has finished, each directory has `replication.active` or `replication.problem`.
+        """
+        request = volume_pb2.UpdateVolumeRequest(
+            request_id=self._ids.new_id(),
+            name=name,
+            size_mb=size_mb,
+            replicas=replicas,
+            max_loss_ms=max_loss_ms,
+            cause=cause,
+        )
+        reply: volume_pb2.UpdateVolumeReply = await self._call("Update", request)
+        return reply.volume
+
+    async def accept_loss(
+        self, name: str, loss_ms: int, *, index: int = 0, cause: str = ""
+    ) -> record_pb2.Volume:
+        """Let a waiting failover lose up to `loss_ms` of writes, and return the volume.
+
+        The `offer` of each replica has the loss that its promotion could cause.
+        """
+        request = volume_pb2.AcceptVolumeLossRequest(
+            request_id=self._ids.new_id(), name=name, index=index, loss_ms=loss_ms, cause=cause
+        )
+        reply: volume_pb2.AcceptVolumeLossReply = await self._call("AcceptLoss", request)
+        return reply.volume
+
+    async def discard(self, name: str, aside_id: str, *, cause: str = "") -> record_pb2.Volume:
+        """Request the deletion of one entry of the volume's `set_aside`, and return the volume."""
+        request = volume_pb2.DiscardSetAsideRequest(
+            request_id=self._ids.new_id(), name=name, id=aside_id, cause=cause
+        )
+        reply: volume_pb2.DiscardSetAsideReply = await self._call("Discard", request)
+        return reply.volume
+
+    async def list(
+        self, *, with_moves: bool = False, with_lag: bool = False
+    ) -> list[volume_pb2.VolumeStatus]:
         """Return all volumes and the workloads that use them, from one revision.
 
-        With `with_moves`, include the copy progress of volumes that are being moved.
+        With `with_moves`, include the copy progress of volumes that are being moved. With
+        `with_lag`, include the lag of replicas.
         """
         reply: volume_pb2.ListVolumesReply = await self._call(
-            "List", volume_pb2.ListVolumesRequest(with_moves=with_moves)
+            "List", volume_pb2.ListVolumesRequest(with_moves=with_moves, with_lag=with_lag)
         )
         return list(reply.volumes)
 
@@ -69,7 +136,8 @@ class Volumes:
         """Request a move to another cell, and return the volume.
 
         The target cell copies the data once no container uses it. Until then the volume stays where
-        it is. `index` selects one directory of a per-instance volume.
+        it is. A replicated volume is copied while it is in use, and its instances then restart on
+        the target. `index` selects one directory of a per-instance volume.
         """
         request = volume_pb2.MoveVolumeRequest(
             request_id=self._ids.new_id(), name=name, index=index, cell_id=cell_id, cause=cause

@@ -8,13 +8,16 @@ import typer
 from diegod.cli.cell.drain_progress import Drain, Look
 from diegod.cli.cell.group import app, find
 from diegod.cli.record.cell_volumes import volume_warnings
+from diegod.cli.record.replica_cells import cells_for_copies
 from diegod.cli.record.views import cell_view
 from diegod.cli.terminal.asking import YesOption, is_agreed
 from diegod.cli.terminal.errors import FAILED, REFUSED, CliError
 from diegod.cli.terminal.render import print_row
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
+from diegod.models.definitions.features import REPLICATED_VOLUMES
 from diegod.models.errors import DomainError, Reason
+from diegod.models.replication.directories import is_replicated
 from diegod.v1.cell_pb2 import CellStatus, ControlCellReply, ControlCellRequest
 from diegod.v1.imported_image_pb2 import ListImportedImagesReply
 from diegod.v1.record_pb2 import Cell, Task
@@ -78,7 +81,8 @@ async def drain(
     """Move all containers off a cell for maintenance.
 
     An LRP instance is stopped only after its replacement is running on another cell. Tasks can run
-    until the deadline.
+    until the deadline. A replicated volume moves without loss, and its instances restart on the
+    new cell.
 
     Exits with status 0 when the cell is empty, and 1 if the deadline passes or the drain is
     cancelled.
@@ -140,9 +144,22 @@ async def _look(client: "Client", cell_id: str) -> Look:
         others += [row for row in rows if cell_id not in (row.cell_id, row.placed_cell_id)]
     instances.sort(key=lambda row: (row.process_guid, row.index, row.presence))
     going_on = [task for task in tasks if task.state in (Task.PENDING, Task.RUNNING)]
-    volumes = await client.volumes.list() if any(row.needs.volumes for row in instances) else ()
+    has_pool = REPLICATED_VOLUMES in status.cell.features
+    has_volumes = has_pool or any(row.needs.volumes for row in instances)
+    volumes = await client.volumes.list() if has_volumes else ()
+    replicated = [s.volume for s in volumes if is_replicated(s.volume) and not s.volume.removing]
+    targets = await cells_for_copies(client) if replicated else []
     shared = [each.volume.name for each in volumes if each.volume.shared]
-    return Look(status, instances, others, going_on, shared, await _imported_images(client))
+    return Look(
+        status,
+        instances,
+        others,
+        going_on,
+        shared,
+        await _imported_images(client),
+        replicated,
+        targets,
+    )
 
 
 async def _imported_images(client: "Client") -> ListImportedImagesReply:

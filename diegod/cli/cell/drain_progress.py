@@ -10,11 +10,13 @@ from diegod.cli.record.views import instance_ref
 from diegod.cli.terminal.errors import DONE, FAILED
 from diegod.cli.terminal.quantities import age
 from diegod.cli.terminal.verdict import WaitResult
+from diegod.models.definitions.volume_places import volume_needs
 from diegod.models.settings.grants import TIME_ZONE_FILES
 from diegod.models.timestamps import seconds
+from diegod.specs.volume_backups import name_of
 from diegod.v1.cell_pb2 import CellStatus
 from diegod.v1.imported_image_pb2 import ListImportedImagesReply
-from diegod.v1.record_pb2 import ActualLrp, Cell, Task
+from diegod.v1.record_pb2 import ActualLrp, Cell, Task, Volume, VolumeFolder
 
 
 @dataclass(frozen=True)
@@ -27,6 +29,20 @@ class Look:
     tasks: Sequence[Task]  # on the cell, and not ended
     shared: Collection[str] = ()  # volumes whose data other cells reach as well
     imported: ListImportedImagesReply = field(default_factory=ListImportedImagesReply)
+    replicated: Sequence[Volume] = ()
+    volume_targets: Collection[str] = ()  # the cells that accept replicated volumes
+
+    @property
+    def primaries(self) -> dict[str, VolumeFolder]:
+        """The replicated directories whose primary is on this cell, by their label."""
+        return {
+            _volume_label(volume.name, folder.index): folder
+            for volume in self.replicated
+            for folder in volume.folders
+            if folder.cell_id == self.status.cell.cell_id
+            and folder.replication.active
+            and not folder.lost
+        }
 
     @property
     def takers(self) -> set[str]:
@@ -62,12 +78,11 @@ class Drain:
     told: dict[str, str] = field(default_factory=dict)  # by what is there: the line said last
     before: list[str] = field(default_factory=list)  # what was there a look ago
     images: list[str] = field(default_factory=list)  # that were reported as waiting
+    volumes: dict[str, str] = field(default_factory=dict)  # the last line of each primary
 
     def observe(self, look: Look, now: float) -> list[str]:
         """Lines to show: what has changed since the last look."""
-        lines = {
-            instance_ref(row): blocker(row, look.others, look.shared) for row in look.instances
-        }
+        lines = {instance_ref(row): _instance_line(row, look) for row in look.instances}
         lines |= {f"task {task.task_guid}": _task_line(task, now) for task in look.tasks}
         gone = [what for what in self.told if what not in lines]
         new = [what for what, line in lines.items() if self.told.get(what) != line]
@@ -75,9 +90,16 @@ class Drain:
         shown = [f"  {what}  has left the cell" for what in gone] + [
             f"  {w}  {lines[w]}" for w in new
         ]
+        shown += self._observe_volumes(look)
         images = [each for each in look.last_copies if look.takers and each not in self.images]
         self.images += images
         return shown + [f"  {image}  waiting for a copy on another cell" for image in images]
+
+    def _observe_volumes(self, look: Look) -> list[str]:
+        lines = {label: _primary_line(folder, look) for label, folder in look.primaries.items()}
+        before, self.volumes = self.volumes, lines
+        lines = dict.fromkeys(before, "has left the cell") | lines
+        return [f"  {label}  {line}" for label, line in lines.items() if before.get(label) != line]
 
     def verdict(self, look: Look, now: float) -> WaitResult | None:
         """None while something is left and there is time."""
@@ -86,15 +108,16 @@ class Drain:
         if is_over and (stopped := look.left or self.before):
             what = f"was not empty at the drain deadline; stopped: {', '.join(stopped)}"
             return WaitResult(FAILED, f"{cell.cell_id} {what}")
-        images = look.last_copies
-        if not look.left and not images:
+        images, volumes = look.last_copies, list(look.primaries)
+        if not look.left and not images and not volumes:
             return WaitResult(DONE, f"{cell.cell_id} is empty")
-        if not look.left and (is_over or not look.takers):
-            message = (
-                f"{cell.cell_id} has no containers, but stores the only copy of {', '.join(images)}"
-            )
-            return WaitResult(FAILED if look.takers else DONE, message)
-        left = f"remaining: {', '.join(look.left + images)}"
+        can_move = (images and look.takers) or (volumes and look.volume_targets)
+        if not look.left and (is_over or not can_move):
+            stored = (("the only copy", images), ("the primary", volumes))
+            what = " and ".join(f"{kind} of {', '.join(names)}" for kind, names in stored if names)
+            message = f"{cell.cell_id} has no containers, but stores {what}"
+            return WaitResult(FAILED if can_move else DONE, message)
+        left = f"remaining: {', '.join(look.left + images + volumes)}"
         if not cell.HasField("drain"):
             return WaitResult(FAILED, f"the drain of {cell.cell_id} was cancelled; {left}")
         if cell.state == Cell.MISSING:
@@ -107,6 +130,28 @@ class Drain:
         if not look.status.cell.HasField("drain"):
             return longest_s
         return max(0.0, min(longest_s, seconds(look.status.cell.drain.deadline_at) - now))
+
+
+def _volume_label(name: str, index: int) -> str:
+    return f"volume {name_of(name, index)}"
+
+
+def _primary_line(folder: VolumeFolder, look: Look) -> str:
+    if folder.moving_to and folder.move_problem:
+        return f"its move to {folder.moving_to} is waiting: {folder.move_problem}"
+    if folder.moving_to:
+        step = "sending the last changes" if folder.replication.quiescing else "copying"
+        return f"{step} to {folder.moving_to}"
+    if not look.volume_targets:
+        return "cannot move, because no other cell accepts replicated volumes"
+    return "queued to be moved to a cell that can run its workloads"
+
+
+def _instance_line(row: ActualLrp, look: Look) -> str:
+    for need in () if row.stopping else volume_needs(row.needs, row.index):
+        if (label := _volume_label(need.volume, need.index)) in look.primaries:
+            return f"moves with {label}"
+    return blocker(row, look.others, look.shared)
 
 
 def blocker(row: ActualLrp, others: Sequence[ActualLrp], shared: Collection[str] = ()) -> str:

@@ -18,7 +18,7 @@ app = command_group(
 
     A volume stores data that outlives its containers. A local volume is placed on the cell of the
     first container that mounts it. After that, every container that mounts it is scheduled on that
-    cell.
+    cell. A replicated volume also has copies on other cells, and fails over if its cell is lost.
     """
 )
 
@@ -34,9 +34,13 @@ IndexOption = Annotated[
 ]
 
 
-async def find(client: "Client", ref: str, command: str = "") -> VolumeStatus:
+async def find(
+    client: "Client", ref: str, command: str = "", *, with_lag: bool = False
+) -> VolumeStatus:
     """The volume that is meant; `command` is what will change it."""
-    by_name = {status.volume.name: status for status in await client.volumes.list()}
+    by_name = {
+        status.volume.name: status for status in await client.volumes.list(with_lag=with_lag)
+    }
     if command:
         return by_name[named(ref, by_name, "volume", command)]
     return by_name[chosen(ref, by_name, "volume")]

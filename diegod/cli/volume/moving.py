@@ -14,6 +14,7 @@ from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.cli.volume.group import IndexOption, NameArgument, app, find
 from diegod.client.lrps import Verb
+from diegod.status.replicas import lag_of, measurement_of, promotion_text
 from diegod.v1.record_pb2 import VolumeFolder
 from diegod.v1.volume_pb2 import VolumeMoveProgress, VolumeStatus
 
@@ -38,18 +39,27 @@ async def move(
     LRPs that use the volume are stopped during the move. On a terminal, the command asks for
     confirmation first. It shows its progress, and an interrupted copy resumes automatically. To
     cancel a move, run the command with the cell that currently has the data.
+
+    A replicated volume is copied while its instances run. They stop only for the last changes, and
+    then start on the destination automatically. No write is lost.
     """
     async with session.client() as client:
         status = await find(client, name, _CAUSE)
         stays = _cell_id(status, index) == cell
         users = () if stays or status.volume.shared else status.lrps  # the cluster refuses those
         running = [each for each in users if not await _is_stopped(client, each)]
-        if running and not is_agreed(
-            f"Stop {', '.join(running)} for the duration of the move?", yes=yes
-        ):
+        folder = _folder(status.volume.folders, index)
+        is_live = folder is not None and folder.replication.active
+        question = f"Stop {', '.join(running)} for the duration of the move?"
+        if is_live:
+            question = f"Restart {', '.join(running)} on {cell} when the data has been copied?"
+        if running and not is_agreed(question, yes=yes):
             session.say("nothing was moved")
             return FAILED
         await client.volumes.move(name, cell, index=index, cause=_CAUSE)
+        if is_live:
+            await _follow_replicated(session, client, name, cell, index)
+            return 0
         try:
             for guid in running:
                 await client.lrps.control(guid, Verb.STOP, cause=_CAUSE)
@@ -94,7 +104,45 @@ async def _until_moved(
                 elif tenths != before:  # a log gets ten lines
                     session.say(line)
             await asyncio.sleep(_LOOK_EVERY_S)
-    where = _cell_id(status, index)
+    _report_result(session, status, cell, index)
+
+
+async def _follow_replicated(
+    session: Session, client: "Client", name: str, cell: str, index: int
+) -> None:
+    reported, first = "", None
+    with Meter(session) as meter:
+        while True:
+            status = await _status(client, name, with_lag=True)
+            folder = _folder(status.volume.folders, index)
+            if folder is None or not folder.moving_to:
+                break
+            first = first or folder
+            if (step := _replicated_step(status, folder)) != reported:
+                reported = step
+                meter.show("")
+                session.say(f"volume {name}: {step}")
+            copied_mb = lag_of(measurement_of(status, index), cell).received_bytes // _MB
+            meter.show(f"volume {name}: {copied_mb} MB copied" if copied_mb else "")
+            await asyncio.sleep(_LOOK_EVERY_S)
+    if first and folder and folder.replication.last_failover != first.replication.last_failover:
+        result = promotion_text(folder.replication.last_failover)
+        raise CliError(f"the move was interrupted, and volume {name} {result}", FAILED)
+    _report_result(session, status, cell, index)
+
+
+def _replicated_step(status: VolumeStatus, folder: VolumeFolder) -> str:
+    if folder.move_problem:
+        return f"the move is waiting: {folder.move_problem}"
+    if status.tasks:
+        return f"copying to {folder.moving_to}, and waiting for task {status.tasks[0]} to finish"
+    if folder.replication.quiescing:
+        return "stopping its instances, and sending the last changes"
+    return f"copying to {folder.moving_to}. The move continues if you press Ctrl-C"
+
+
+def _report_result(session: Session, status: VolumeStatus, cell: str, index: int) -> None:
+    name, where = status.volume.name, _cell_id(status, index)
     if where != cell:
         raise CliError(f"volume {name} stays on {where}: the move was cancelled", FAILED)
     session.say(f"volume {name} is on {cell}")
@@ -107,8 +155,8 @@ def _copied(progress: VolumeMoveProgress) -> str:
     return f"{done // _MB} of {max(1, total // _MB)} MB copied ({done * 100 // total} %)"
 
 
-async def _status(client: "Client", name: str) -> VolumeStatus:
-    listed = await client.volumes.list(with_moves=True)
+async def _status(client: "Client", name: str, *, with_lag: bool = False) -> VolumeStatus:
+    listed = await client.volumes.list(with_moves=not with_lag, with_lag=with_lag)
     found = [each for each in listed if each.volume.name == name]
     if not found:
         raise CliError(f"volume {name} was removed during the move", FAILED)

@@ -1,12 +1,14 @@
 """`diegod volume create|ls|show`: creates, lists and shows volumes."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import Annotated, Any
 
 import typer
 
 from diegod.cli.definition.flags import memory_of
+from diegod.cli.record.replica_cells import read_presence
+from diegod.cli.record.replication_fields import directory_fields, option_fields, set_aside_fields
 from diegod.cli.record.views import since
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.quantities import amount_mb
@@ -14,14 +16,23 @@ from diegod.cli.terminal.render import Column, RecordView, print_fields, print_r
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import WorkDomainOption, verb
 from diegod.cli.volume.group import NameArgument, app, find
+from diegod.cli.volume.replication_flags import (
+    MaxLossOption,
+    ReplicasOption,
+    parse_max_loss_ms,
+    report_replication,
+)
 from diegod.models.definitions.volume_places import (
     LOCAL,
     generation_of,
     intact_folders,
     refill_state,
 )
+from diegod.models.replication.directories import is_replicated
+from diegod.models.validation.volume_options import DEFAULT_VOLUME_MB
 from diegod.specs.json_form import json_form
 from diegod.specs.volume_backups import schedule_name
+from diegod.status.replicas import IsPresent, copies_text, lag_summary, measurement_of
 from diegod.v1.record_pb2 import TaskSchedule, Volume, VolumeFolder
 from diegod.v1.volume_pb2 import VolumeStatus
 
@@ -74,9 +85,12 @@ def _driver(volume: Volume) -> str:
     return volume.driver or LOCAL
 
 
-def _size(volume: Volume) -> str:
+def _size(status: VolumeStatus) -> str:
     """What it is meant for, and how much of that is used, where it is known."""
-    used_mb = sum(folder.used_mb for folder in volume.folders)
+    volume = status.volume
+    used_mb = sum(
+        measurement_of(status, folder.index).used_mb or folder.used_mb for folder in volume.folders
+    )
     meant = amount_mb(volume.size_mb)
     return f"{amount_mb(used_mb)} of {meant}" if used_mb else meant
 
@@ -85,13 +99,24 @@ def _users(status: VolumeStatus) -> str:
     return ", ".join([*status.lrps, *(f"task {guid}" for guid in status.tasks)])
 
 
-def volume_view() -> RecordView[VolumeStatus]:
+def _copies(volume: Volume, is_present: IsPresent) -> str:
+    copies = copies_text(volume, is_present) if is_replicated(volume) else ""
+    return f"{copies}, {len(volume.set_aside)} set aside" if copies and volume.set_aside else copies
+
+
+def _replication_column(title: str, text: Callable[[VolumeStatus], str]) -> Column[VolumeStatus]:
+    return Column(title, text, needed_by=lambda v: is_replicated(v.volume), only_if_needed=True)
+
+
+def volume_view(is_present: IsPresent = lambda _: True) -> RecordView[VolumeStatus]:
     return RecordView(
         columns=[
             Column("VOLUME", lambda v: v.volume.name),
-            Column("SIZE", lambda v: _size(v.volume)),
+            Column("SIZE", _size),
             Column("DRIVER", lambda v: _driver(v.volume)),
             Column("CELL", _where),
+            _replication_column("COPIES", lambda v: _copies(v.volume, is_present)),
+            _replication_column("LAG", lag_summary),
             Column("USED BY", _users),
             Column("ORIGIN", lambda v: _ORIGINS.get(v.volume.origin, "unknown"), wide=True),
             Column("DOMAIN", lambda v: v.volume.domain, wide=True),
@@ -104,8 +129,10 @@ def volume_view() -> RecordView[VolumeStatus]:
     )
 
 
-def _row_view() -> RecordView[Volume]:
-    return RecordView(columns=[], name=lambda v: v.name, form=json_form)
+def print_volume(session: Session, volume: Volume) -> None:
+    """Print the result of a change, if the output is for a script."""
+    if session.output not in (Output.TABLE, Output.WIDE):
+        print_row(session, RecordView[Volume]([], name=lambda v: v.name, form=json_form), volume)
 
 
 @verb(app, "create")
@@ -117,9 +144,12 @@ async def create(
         typer.Option(
             "--size-mb",
             metavar="MB",
-            help="Expected size, in MB or with a unit, such as 10g. Required, but not enforced.",
+            help="Size, in MB or with a unit, such as 10g. For a replicated volume, it is enforced "
+            f"(default: {DEFAULT_VOLUME_MB}). For other volumes, it is required but not enforced.",
         ),
     ] = "",
+    replicas: ReplicasOption = None,
+    max_loss: MaxLossOption = "",
     cell: Annotated[
         str,
         typer.Option(
@@ -153,8 +183,13 @@ async def create(
         diegod lrp run cache --image redis:7 -v data:/data
         # Store the data on a specific cell
         diegod volume create data --size-mb 1024 --cell cell-2
+        # Store a second copy, and fail over to it if the first cell is lost
+        diegod volume create data --size-mb 10g --replicas 2
     """
-    if not size_mb:
+    max_loss_ms, has_replicas = parse_max_loss_ms(max_loss), (replicas or 1) > 1
+    if max_loss_ms and not has_replicas:
+        raise CliError("--max-loss requires --replicas 2 or more", USAGE)
+    if not size_mb and not has_replicas:
         raise CliError(
             "the volume's size is required. Specify it with --size-mb, such as --size-mb 1024",
             USAGE,
@@ -163,21 +198,27 @@ async def create(
     async with session.client() as client:
         volume = await client.volumes.create(
             name,
-            memory_of(size_mb),
+            memory_of(size_mb, "--size-mb") if size_mb else DEFAULT_VOLUME_MB,
             cell_id=cell,
             domain=session.domain(domain),
             driver=driver,
             driver_options=options,
+            replicas=replicas or 0,
+            max_loss_ms=max_loss_ms,
             cause="diegod volume create",
         )
-    where = (
+        session.say(f"volume {name} created; {_first_place(volume)}")
+        if volume.replicas > 1:
+            await report_replication(session, client, volume)
+    print_volume(session, volume)
+
+
+def _first_place(volume: Volume) -> str:
+    if volume.shared:
+        return f"it is available on every cell with {volume.driver}"
+    return (
         f"it is stored on {volume.cell_id}" if volume.cell_id else "its cell is chosen on first use"
     )
-    if volume.shared:
-        where = f"it is available on every cell with {volume.driver}"
-    session.say(f"volume {name} created; {where}")
-    if session.output not in (Output.TABLE, Output.WIDE):
-        print_row(session, _row_view(), volume)
 
 
 def _option(text: str) -> tuple[str, str]:
@@ -189,10 +230,15 @@ def _option(text: str) -> tuple[str, str]:
 
 @verb(app, "ls", aliases=["list"])
 async def ls(session: Session) -> None:
-    """List volumes, their cells and the workloads that use them."""
+    """List volumes, their cells and the workloads that use them.
+
+    For a replicated volume, COPIES shows the current and the desired number of copies, and LAG
+    shows how far its slowest replica is behind the primary.
+    """
     async with session.client() as client:
-        volumes = await client.volumes.list()
-    print_rows(session, volume_view(), volumes)
+        volumes = await client.volumes.list(with_lag=True)
+        is_present = await read_presence(client, volumes)
+    print_rows(session, volume_view(is_present), volumes)
 
 
 @verb(app, "show")
@@ -200,17 +246,19 @@ async def show(session: Session, name: NameArgument) -> None:
     """Show a volume's details and directories."""
     now = session.clock.wall()
     async with session.client() as client:
-        status = await find(client, name)
+        status = await find(client, name, with_lag=True)
         if session.output not in (Output.TABLE, Output.WIDE):
             print_row(session, replace(volume_view(), form=_whole), status)
             return
         schedules = await client.schedules.list(domain=status.volume.domain)
+        is_present = await read_presence(client, [status])
     volume = status.volume
     fields = [
         ("volume", volume.name),
         ("domain", volume.domain),
         ("origin", _ORIGINS.get(volume.origin, "unknown")),
-        ("size", _size(volume)),
+        ("size", _size(status) + (" (enforced)" if is_replicated(volume) else "")),
+        *option_fields(volume, is_present),
         ("driver", " ".join([_driver(volume), *_options(volume)])),
         ("cell", _where(status)),
         ("used by", _users(status)),
@@ -219,11 +267,15 @@ async def show(session: Session, name: NameArgument) -> None:
     for folder in sorted(volume.folders, key=lambda each: each.index):
         where = "" if volume.shared else f"on {folder.cell_id} "
         about = f"{where}for {since(folder.since, now)}"
-        if folder.folder_id:  # hidden from users of other domains
+        if folder.folder_id and folder.replication.active:
+            about += f", backup generation {generation_of(folder)}"
+        elif folder.folder_id:  # hidden from users of other domains
             place = folder.folder_id if volume.driver else f"volumes/{folder.folder_id}"
             about += f": {place}, generation {generation_of(folder)}"
         fields.append((f"directory {folder.index}", about))
+        fields += directory_fields(status, folder, is_present, now)
         fields += _offsite_fields(folder, now)
+    fields += set_aside_fields(volume, now)
     names = {schedule_name(volume.name, folder.index) for folder in volume.folders}
     fields += [("backups", _backups(each, now)) for each in schedules if each.name in names]
     print_fields(fields)

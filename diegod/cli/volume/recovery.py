@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from diegod.cli.record.replica_cells import read_presence
 from diegod.cli.record.workloads import or_none
 from diegod.cli.terminal.asking import YesOption, is_agreed
 from diegod.cli.terminal.errors import FAILED, REFUSED, USAGE, CliError
@@ -22,6 +23,7 @@ from diegod.cli.volume.repository import FolderOption, unique_guid
 from diegod.models.definitions.volume_places import intact_folders
 from diegod.specs import volume_backups
 from diegod.specs.volume_backups import name_of
+from diegod.status.replicas import complete_replicas, failover_command
 from diegod.v1.record_pb2 import ActualLrp, Cell, Volume, VolumeFolder, VolumeRefill
 from diegod.v1.volume_pb2 import VolumeStatus
 
@@ -78,6 +80,9 @@ async def recover(
     another cell. The volume's workloads start when the restore is complete. No backup and no file
     on the lost machine is deleted.
 
+    If a replica is available, use `diegod volume failover` instead. This command then requires
+    --snapshot or --empty, unless the newest off-site backup is newer than the replica.
+
     Examples:
         diegod volume recover data
         # Let one replica rebuild its data from its peers
@@ -94,6 +99,7 @@ async def recover(
             raise CliError(
                 "--snapshot requires --index, because several directories are lost", USAGE
             )
+        await _check_replicas(session, client, status, lost, is_explicit=empty or bool(wanted_id))
         if empty:
             is_done = await _discard(session, client, status.volume, lost, yes=yes)
         else:
@@ -126,6 +132,33 @@ def _lost_directories(status: VolumeStatus, index: int | None) -> list[VolumeFol
         "diegod volume restore",
         REFUSED,
     )
+
+
+async def _check_replicas(
+    session: Session,
+    client: "Client",
+    status: VolumeStatus,
+    lost: Sequence[VolumeFolder],
+    *,
+    is_explicit: bool,
+) -> None:
+    """Raise CliError if the default backup would replace the newer data of an available replica."""
+    volume, is_present = status.volume, await read_presence(client, [status])
+    for folder in (each for each in lost if not each.HasField("refill")):
+        for replica in complete_replicas(folder):
+            if 0 < replica.offer.complete_until.seconds < folder.backup.taken_at.seconds:
+                continue
+            found = (
+                f"volume {name_of(volume.name, folder.index)} has a replica on {replica.cell_id}, "
+                "which is probably newer than its backups"
+            )
+            fix = f"To use it: {failover_command(volume, folder.index)}"
+            if not is_present(replica.cell_id):
+                session.say(f"warning: {found}. To use it, start that machine instead")
+            elif is_explicit:
+                session.say(f"warning: {found}. {fix}")
+            else:
+                raise CliError(f"{found}. {fix}. To restore a backup, add --snapshot ID", REFUSED)
 
 
 async def _is_running(client: "Client", folder: VolumeFolder) -> bool:

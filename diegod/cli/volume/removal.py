@@ -12,6 +12,7 @@ from diegod.cli.terminal.verbs import verb
 from diegod.cli.volume.group import NameArgument, app, find, paused_backups
 from diegod.cli.volume.records import volume_view
 from diegod.models.definitions.volume_places import intact_folders
+from diegod.status.replicas import complete_replicas, failover_command
 from diegod.v1.volume_pb2 import VolumeStatus
 
 if TYPE_CHECKING:
@@ -84,19 +85,33 @@ async def _remove(
             fix += (
                 f" --index {lost}. Without --index, that also deletes the intact data on {intact}"
             )
+        rescue = f"To restore a backup: diegod volume recover {name}"
+        for each in status.volume.folders:
+            if each not in folders and complete_replicas(each):
+                rescue = f"To use its replica: {failover_command(status.volume, each.index)}"
         raise CliError(
             f"volume {name} has data on {', '.join(status.absent_cells)}, which is missing or has "
-            f"lost the data. To restore a backup: diegod volume recover {name}. To accept the "
-            f"loss: {fix}",
+            f"lost the data. {rescue}. To accept the loss: {fix}",
             REFUSED,
         )
     what = f"volume {name} and its data" if status.volume.folders else f"volume {name}"
+    what += _other_copies(status)
     also = f", including the intact data on {intact}" if intact and status.absent_cells else ""
     if not is_agreed(f"Delete {what}{also}?", yes=yes):
         return False
     await client.volumes.remove(name, accept_loss=accept_loss, cause=_CAUSE)
     session.say(f"removed {what}")
     return True
+
+
+def _other_copies(status: VolumeStatus) -> str:
+    volume = status.volume
+    cells = {
+        "replicas": {r.cell_id for each in volume.folders for r in each.replication.replicas},
+        "set-aside data": {each.cell_id for each in volume.set_aside},
+    }
+    parts = [f"its {what} on {', '.join(sorted(ids))}" for what, ids in cells.items() if ids]
+    return f", with {' and '.join(parts)}" if parts else ""
 
 
 async def _give_up(session: Session, client: "Client", name: str, index: int, *, yes: bool) -> bool:

@@ -1,0 +1,64 @@
+"""Waits while cells convert a plain volume to a replicated one."""
+
+import asyncio
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+from diegod.cli.terminal.errors import FAILED, CliError
+from diegod.models.definitions.volume_places import intact_folders
+from diegod.v1.record_pb2 import Volume, VolumeFolder
+from diegod.v1.volume_pb2 import VolumeStatus
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+_POLL_S = 0.5
+
+
+def plain_directories(volume: Volume) -> list[VolumeFolder]:
+    return [each for each in volume.folders if not each.replication.active]
+
+
+async def wait_for_conversion(client: "Client", name: str, say: Callable[[str], None]) -> Volume:
+    """Return the converted volume. Raises CliError if the conversion fails or cannot start."""
+    reported = ""
+    while True:
+        listed = await client.volumes.list()
+        status = next((each for each in listed if each.volume.name == name), VolumeStatus())
+        if status.volume.replicas < 2 or status.volume.removing:
+            raise CliError(f"the conversion of volume {name} was cancelled", FAILED)
+        plain = plain_directories(status.volume)
+        if not plain:
+            return status.volume
+        for folder in plain:
+            _check(status, folder)
+        if (step := _step(status, plain[0])) != reported:
+            reported = step
+            say(f"converting volume {name}: {step}")
+        await asyncio.sleep(_POLL_S)
+
+
+def _check(status: VolumeStatus, folder: VolumeFolder) -> None:
+    name = status.volume.name
+    if problem := folder.replication.problem:
+        raise CliError(
+            f"volume {name} could not be converted on {folder.cell_id}: {problem}. Its data is "
+            f"unchanged. To retry: diegod volume update {name} --replicas {status.volume.replicas}",
+            FAILED,
+        )
+    if folder not in intact_folders(status):
+        raise CliError(
+            f"volume {name} is not converted yet, because its data on {folder.cell_id} is "
+            "unavailable. The conversion starts automatically when the data returns",
+            FAILED,
+        )
+
+
+def _step(status: VolumeStatus, folder: VolumeFolder) -> str:
+    if folder.moving_to or folder.HasField("refill"):
+        return f"waiting for its {'move' if folder.moving_to else 'restore'} to finish"
+    if status.tasks:
+        return f"waiting for task {status.tasks[0]} to finish"
+    if folder.replication.quiescing and status.lrps:
+        return f"restarting {', '.join(status.lrps)} on {folder.cell_id}"
+    return f"copying its data into the pool on {folder.cell_id}"

@@ -1,0 +1,52 @@
+"""`diegod volume discard`: deletes data that was set aside after a failover."""
+
+from typing import Annotated
+
+import typer
+
+from diegod.cli.terminal.asking import YesOption, is_agreed
+from diegod.cli.terminal.errors import FAILED
+from diegod.cli.terminal.session import Session
+from diegod.cli.terminal.verbs import verb
+from diegod.cli.volume.group import NameArgument, app, find
+from diegod.cli.volume.records import print_volume
+from diegod.models.errors import DomainError, Reason
+
+_CAUSE = "diegod volume discard"
+
+
+@verb(app, "discard")
+async def discard(
+    session: Session,
+    name: NameArgument,
+    aside_id: Annotated[
+        str, typer.Argument(metavar="ID", help="ID of the set-aside data, from `volume show`.")
+    ],
+    yes: YesOption = False,
+) -> int:
+    """Delete data that was set aside after a failover.
+
+    When a machine returns after a failover, its copy may have writes that the volume lacks. The
+    cell retains that copy read-only until you discard it, and `diegod volume show` lists its path.
+    The volume's current data is not changed. On a terminal, the command asks for confirmation.
+    """
+    async with session.client() as client:
+        entries = {each.id: each for each in (await find(client, name, _CAUSE)).volume.set_aside}
+        entry = entries.get(aside_id)
+        if entry is None:
+            raise DomainError(
+                Reason.RESOURCE_NOT_FOUND,
+                f"volume {name} has no set-aside data {aside_id} "
+                f"(available: {', '.join(entries) or 'none'})",
+            )
+        question = f"Delete {entry.path} on {entry.cell_id}, with writes that volume {name} lacks?"
+        if not is_agreed(question, yes=yes):
+            session.say("nothing was discarded")
+            return FAILED
+        volume = await client.volumes.discard(name, aside_id, cause=_CAUSE)
+    if any(each.id == aside_id for each in volume.set_aside):
+        session.say(f"discarded {aside_id}. It is listed until {entry.cell_id} has deleted it")
+    else:
+        session.say(f"discarded {aside_id}. Its files remain on {entry.cell_id}, which was removed")
+    print_volume(session, volume)
+    return 0
