@@ -41,6 +41,11 @@ def measurement_of(status: VolumeStatus, index: int) -> ReplicationStatus:
     return next((each for each in status.replication if each.index == index), ReplicationStatus())
 
 
+def used_mb(status: VolumeStatus, folder: VolumeFolder) -> int:
+    """The primary's measurement is newer than the stored one."""
+    return measurement_of(status, folder.index).used_mb or folder.used_mb
+
+
 def lag_of(measured: ReplicationStatus, cell_id: str) -> ReplicaLag:
     return next((each for each in measured.replicas if each.cell_id == cell_id), ReplicaLag())
 

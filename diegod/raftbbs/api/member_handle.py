@@ -16,6 +16,7 @@ from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.validation import admission
 from diegod.models.validation.constraint_rules import asks_of_cells
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
+from diegod.models.validation.volume_combinations import combination_problems, combines_volumes
 from diegod.raftbbs.api.resources.built_image_admission import (
     built_image_problems,
     involves_built_images,
@@ -125,6 +126,10 @@ class MemberHandle:
             await self.read(stale=False)  # it may have been built a moment ago
             with self.state() as state:
                 found += built_image_problems(state, definition)
+        if not found and combines_volumes(definition):
+            await self.read(stale=False)  # one of them may have got replicas a moment ago
+            with self.state() as state:
+                found += combination_problems(definition, state.volume)
         if found:
             raise invalid(found)
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from diegod.client import route_support
+from diegod.client import cluster_format
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.cluster_pb2 import GetBbsStatusReply
 from diegod.v1.definition_pb2 import HttpRoute, LrpDefinition, Routes
@@ -13,7 +13,7 @@ from tests.unit.client.test_tasks import a_client
 
 @pytest.fixture(autouse=True)
 def _no_pauses(monkeypatch) -> None:
-    monkeypatch.setattr(route_support, "_PAUSES_S", (0, 0))
+    monkeypatch.setattr(cluster_format, "_PAUSES_S", (0, 0))
 
 
 def cluster_with(*formats: int) -> FakeCluster:

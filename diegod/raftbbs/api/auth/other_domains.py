@@ -62,7 +62,8 @@ VISIBLE: Mapping[type[Message], frozenset[str]] = {
         "stopping placement_obstacle finished health provenance"
     ),
     r.Volume: _fields(
-        "name domain size_mb cell_id folders removing created_at driver shared provenance origin"
+        "name domain size_mb cell_id folders removing created_at driver shared provenance origin "
+        "replicas max_loss_ms"
     ),
     r.Domain: _fields("domain ttl_s fresh_until hostnames isolated maintenance provenance"),
     r.RouteMaintenance: _fields("hostname path since"),
@@ -75,7 +76,10 @@ VISIBLE: Mapping[type[Message], frozenset[str]] = {
     UpdatePolicy: _fields("allow_standbys"),
     r.WaitingVersion: _fields("since"),
     r.Rollout: _fields("state began_at finished_at"),
-    r.VolumeFolder: _fields("index cell_id since lost moving_to used_mb"),
+    r.VolumeFolder: _fields("index cell_id since lost moving_to used_mb replication"),
+    r.VolumeReplication: _fields("active replicas quiescing failover"),
+    r.VolumeReplica: _fields("cell_id state"),
+    r.VolumeFailover: _fields("since"),
     r.Provenance: _fields("revision by"),
     r.Change: _fields(
         "revision at verb by left_cell_id task desired_lrp actual_lrp domain task_schedule volume "

@@ -7,7 +7,7 @@ import diegod
 from diegod.contracts import INTERFACE_VERSION
 from diegod.models.cluster.alarms import alarm_text
 from diegod.models.errors import DomainError
-from diegod.models.timestamps import stamp
+from diegod.models.timestamps import NS_PER_S, stamp
 from diegod.raftbbs.api.cluster.overview import overview
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.api.resources.volume_alarms import volume_alarms
@@ -106,7 +106,7 @@ class ClusterService:
         await self._handle.read(request.stale)
         async with self._handle.snapshot() as state:
             reply = await overview(state)
-            of_volumes = volume_alarms(state, caller)
+            of_volumes = volume_alarms(state, caller, state.counters().at_ns / NS_PER_S)
         reply.bbs.CopyFrom(await self.get_bbs_status(api.GetBbsStatusRequest(), caller))
         if not request.stale:
             for other in await asyncio.gather(*map(self._status_of, self._other_addresses())):

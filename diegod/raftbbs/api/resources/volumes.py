@@ -1,5 +1,6 @@
 """VolumeService: creates, lists, moves and removes volumes, whose data outlives containers."""
 
+import asyncio
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from diegod.internal.v1 import command_pb2 as c
@@ -8,9 +9,12 @@ from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.limits import DISK_MB_MAX
 from diegod.models.validation import field_rules as rules
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
+from diegod.models.validation.volume_options import option_problems
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid, unhurried
+from diegod.raftbbs.api.resources.replica_admission import admit_creation, admit_update
 from diegod.raftbbs.api.resources.volume_backups import stop_backups
 from diegod.raftbbs.api.resources.volume_drivers import remover, settle_driver
+from diegod.raftbbs.api.resources.volume_lag import add_lag
 from diegod.raftbbs.api.resources.volume_moves import add_progress
 from diegod.raftbbs.api.resources.volume_refills import add_refill_tasks, refill_problems
 from diegod.raftbbs.api.resources.volume_repositories import add_backup_plan
@@ -24,6 +28,7 @@ from diegod.v1.record_pb2 import Cell, PlacementNeeds, Task, Volume
 _SERVICE = "diegod.v1.VolumeService"
 _USERS_MAX = 100  # of one volume that are named
 _OPTIONS_MAX, _OPTION_CHARACTERS_MAX = 32, 1024
+_ASIDE_ID_CHARACTERS_MAX = 256
 
 
 class VolumeService:
@@ -33,7 +38,7 @@ class VolumeService:
         dialer: Dialer | None = None,
         wall: Callable[[], float] = lambda: 0.0,
     ) -> None:
-        """`dialer`: queries cells for the progress of moves."""
+        """`dialer`: queries cells for the progress of moves and the lag of replicas."""
         self._handle = handle
         self._dialer = dialer
         self._wall = wall
@@ -46,6 +51,9 @@ class VolumeService:
             f"{_SERVICE}/Move": self.move,
             f"{_SERVICE}/GiveUpFolder": self.give_up_folder,
             f"{_SERVICE}/Recover": self.recover,
+            f"{_SERVICE}/Update": self.update,
+            f"{_SERVICE}/AcceptLoss": self.accept_loss,
+            f"{_SERVICE}/Discard": self.discard,
         }
 
     async def create(
@@ -62,11 +70,14 @@ class VolumeService:
             driver_options=request.driver_options,
             origin=request.origin,
             placed_with=request.placed_with,
+            replicas=request.replicas,
+            max_loss_ms=request.max_loss_ms,
         )
         if volume.driver or volume.driver_options:
             await self._handle.read(stale=False)
             async with self._handle.snapshot() as state:
                 settle_driver(state, volume)
+        await admit_creation(self._handle, volume)
         command = c.Command(create_volume=c.CreateVolume(volume=volume))
         outcome = await self._handle.write(caller, request, command)
         return api.CreateVolumeReply(volume=outcome.volume)
@@ -82,8 +93,11 @@ class VolumeService:
                 _tell_addresses(state, found)
                 add_refill_tasks(state, found, caller.id)
             revision = state.counters().revision
-        if request.with_moves and self._dialer is not None:
-            await add_progress(self._handle, self._dialer, found)
+        if self._dialer is not None and (request.with_moves or request.with_lag):
+            await asyncio.gather(
+                add_progress(self._handle, self._dialer, found if request.with_moves else ()),
+                add_lag(self._handle, self._dialer, found if request.with_lag else ()),
+            )
         return api.ListVolumesReply(volumes=found, revision=revision)
 
     async def remove(
@@ -128,6 +142,43 @@ class VolumeService:
         outcome = await self._handle.write(caller, request, c.Command(recover_volume=recover))
         return api.RecoverVolumeReply(volume=outcome.volume)
 
+    async def update(
+        self, request: api.UpdateVolumeRequest, caller: Principal
+    ) -> api.UpdateVolumeReply:
+        problems = [*rules.guid("name", request.name)]
+        problems += option_problems(request.size_mb, request.replicas, request.max_loss_ms)
+        if problems:
+            raise invalid(problems)
+        await admit_update(self._handle, request.name, request.replicas, request.size_mb)
+        update = c.UpdateVolume(
+            name=request.name,
+            size_mb=request.size_mb,
+            replicas=request.replicas,
+            max_loss_ms=request.max_loss_ms,
+        )
+        outcome = await self._handle.write(caller, request, c.Command(update_volume=update))
+        return api.UpdateVolumeReply(volume=outcome.volume)
+
+    async def accept_loss(
+        self, request: api.AcceptVolumeLossRequest, caller: Principal
+    ) -> api.AcceptVolumeLossReply:
+        if not request.loss_ms:
+            raise invalid(
+                [Problem("loss_ms", "is required: use that of the newest replica's offer")]
+            )
+        accept = c.AcceptVolumeLoss(name=request.name, index=request.index, loss_ms=request.loss_ms)
+        outcome = await self._handle.write(caller, request, c.Command(accept_volume_loss=accept))
+        return api.AcceptVolumeLossReply(volume=outcome.volume)
+
+    async def discard(
+        self, request: api.DiscardSetAsideRequest, caller: Principal
+    ) -> api.DiscardSetAsideReply:
+        if not 0 < len(request.id) <= _ASIDE_ID_CHARACTERS_MAX:
+            raise invalid([Problem("id", "must be the id of an entry of the volume's set_aside")])
+        discard = c.DiscardSetAside(name=request.name, id=request.id)
+        outcome = await self._handle.write(caller, request, c.Command(discard_set_aside=discard))
+        return api.DiscardSetAsideReply(volume=outcome.volume)
+
 
 def _tell_addresses(state: StateView, statuses: Iterable[api.VolumeStatus]) -> None:
     for status in statuses:
@@ -141,6 +192,7 @@ def _problems(request: api.CreateVolumeRequest) -> list[Problem]:
         *rules.guid("name", request.name),
         *rules.domain("domain", request.domain),
         *rules.between("size_mb", request.size_mb, 1, DISK_MB_MAX),
+        *option_problems(0, request.replicas, request.max_loss_ms),
         *rules.domain("cell_id", request.cell_id),
         *rules.plugin_name("driver", request.driver),
         *_option_problems(request.driver_options),

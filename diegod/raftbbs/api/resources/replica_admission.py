@@ -1,0 +1,62 @@
+"""Checks that a volume can get replicas, given its data and the workloads that already mount it."""
+
+from collections.abc import AsyncIterator
+
+from diegod.models.errors import DomainError, Problem, Reason
+from diegod.models.replication.mounts import combination_problem
+from diegod.models.validation.volume_options import conversion_size_problem
+from diegod.raftbbs.api.member_handle import MemberHandle, invalid, unhurried
+from diegod.raftbbs.core.formats import FORMAT_4
+from diegod.raftbbs.store.state import StateView
+from diegod.v1.record_pb2 import PlacementNeeds, Task, Volume
+
+
+async def admit_creation(handle: MemberHandle, volume: Volume) -> None:
+    """Raises DomainError. A member of an earlier release would create a plain volume."""
+    if volume.replicas < 2 and not volume.max_loss_ms:
+        return
+    if not handle.has_format(FORMAT_4):
+        why = "need cluster format 4: upgrade every BBS member first"
+        raise invalid([Problem("replicas", why)])
+    await handle.read(stale=False)
+    async with handle.snapshot() as state:
+        if state.volume(volume.name) is None:
+            await _check_mounts(state, volume)
+
+
+async def admit_update(handle: MemberHandle, name: str, replicas: int, size_mb: int) -> None:
+    """Raises DomainError."""
+    if replicas < 2:
+        return
+    await handle.read(stale=False)
+    async with handle.snapshot() as state:
+        volume = state.volume(name)
+        if volume is None or volume.replicas > 1 or volume.driver:
+            return
+        volume.replicas, volume.size_mb = replicas, size_mb or volume.size_mb
+        if problem := conversion_size_problem(volume):
+            raise DomainError(Reason.RESOURCE_CONFLICT, f"{problem}: set a larger --size-mb")
+        await _check_mounts(state, volume)
+
+
+async def _check_mounts(state: StateView, volume: Volume) -> None:
+    def volume_of(name: str) -> Volume | None:
+        return volume if name == volume.name else state.volume(name)
+
+    async for workload, needs in _workloads(state):
+        is_user = any((u.volume, u.domain) == (volume.name, volume.domain) for u in needs.volumes)
+        if is_user and (problem := combination_problem(needs.volumes, volume_of)):
+            raise DomainError(Reason.RESOURCE_CONFLICT, f"change {workload} first: {problem}")
+
+
+async def _workloads(state: StateView) -> AsyncIterator[tuple[str, PlacementNeeds]]:
+    async for _, lrp in unhurried(state.tables.desired_lrps.scan(state.transaction)):
+        if not lrp.removing:
+            yield f"LRP {lrp.process_guid}", lrp.needs
+            yield f"LRP {lrp.process_guid}", lrp.waiting.desired.needs
+    async for _, task in unhurried(state.tables.tasks.scan(state.transaction)):
+        if task.state in (Task.PENDING, Task.RUNNING):
+            yield f"task {task.task_guid}", task.needs
+    async for schedule in unhurried(state.tables.task_schedules.scan(state.transaction)):
+        for task in (schedule.task, *schedule.steps):
+            yield f"schedule {schedule.name}", task.needs

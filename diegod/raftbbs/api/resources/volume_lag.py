@@ -1,0 +1,37 @@
+"""The lag of replicas. It is not stored: a member queries the cells that have the primaries."""
+
+import asyncio
+from collections.abc import Collection
+from contextlib import suppress
+
+from diegod.internal.v1.volume_replication_pb2 import GetReplicaLagReply, GetReplicaLagRequest
+from diegod.models.errors import DomainError
+from diegod.raftbbs.api.member_handle import MemberHandle
+from diegod.rpc.dialer import Dialer
+from diegod.rpc.methods import method
+from diegod.v1.record_pb2 import Cell
+from diegod.v1.volume_pb2 import VolumeStatus
+
+_GET_LAG = "diegod.internal.v1.VolumeReplicaService/GetLag"
+_TIMEOUT_S = 1.0  # shorter than a client waits for one member
+
+
+async def add_lag(handle: MemberHandle, dialer: Dialer, statuses: Collection[VolumeStatus]) -> None:
+    """Fill in `replication`. A cell that does not respond, or is a former primary, adds nothing."""
+    active = [(s, each) for s in statuses for each in s.volume.folders if each.replication.active]
+    with handle.state() as state:
+        cells = [state.cell(each) for each in sorted({folder.cell_id for _, folder in active})]
+    replies: dict[str, GetReplicaLagReply] = {}
+
+    async def query(cell: Cell) -> None:
+        with suppress(DomainError):
+            replies[cell.cell_id] = await dialer.call(
+                cell.address, method(_GET_LAG), GetReplicaLagRequest(), _TIMEOUT_S
+            )
+
+    await asyncio.gather(*(query(cell) for cell in cells if cell and cell.state == Cell.PRESENT))
+    for status, folder in active:
+        measured = replies.get(folder.cell_id, GetReplicaLagReply()).directories
+        if folder.folder_id in measured:
+            status.replication.append(measured[folder.folder_id])
+            status.replication[-1].index = folder.index

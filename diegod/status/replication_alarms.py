@@ -1,0 +1,141 @@
+"""Finds the problems of a replicated volume, for `diegod status`, notifications and metrics."""
+
+from collections.abc import Iterator
+from enum import StrEnum
+
+from diegod.models.definitions.volume_places import recover_command
+from diegod.models.replication.directories import is_failing_over
+from diegod.models.replication.promotion import FailoverStage, judge_promotion
+from diegod.models.replication.text import seconds_text
+from diegod.models.timestamps import seconds
+from diegod.status.replicas import (
+    IsPresent,
+    complete_replicas,
+    current_copies,
+    failover_command,
+    failover_text,
+    promotion_text,
+)
+from diegod.v1.cluster_pb2 import Alarm
+from diegod.v1.record_pb2 import Volume, VolumeFolder, VolumeReplica
+
+#: How long `status` reports a completed failover.
+RECENT_FAILOVER_S = 24 * 3600.0
+
+
+class ReplicationAlarm(StrEnum):
+    """The values of `Alarm.kind`. Scripts depend on them."""
+
+    FAILING_OVER = "volume_failing_over"
+    FAILOVER_WAITING = "volume_failover_waiting"
+    LAG = "volume_lag"
+    COPIES = "volume_copies"
+    CONVERSION = "volume_conversion"
+    COPYING = "volume_copying"
+    FAILED_OVER = "volume_failed_over"
+    SET_ASIDE = "volume_set_aside"
+
+
+WARNING_KINDS = (ReplicationAlarm.COPYING, ReplicationAlarm.FAILED_OVER, ReplicationAlarm.SET_ASIDE)
+
+
+def directory_alarms(
+    volume: Volume, folder: VolumeFolder, is_present: IsPresent, now: float
+) -> Iterator[Alarm]:
+    if volume.removing or folder.HasField("refill"):
+        return
+    about = f"volume {volume.name}/{folder.index}" if folder.index else f"volume {volume.name}"
+    for alarm in _without_subject(volume, folder, is_present, now):
+        alarm.about, alarm.what = about, f"{about} {alarm.what}"
+        alarm.is_warning = alarm.kind in WARNING_KINDS
+        yield alarm
+
+
+def set_aside_alarms(volume: Volume) -> Iterator[Alarm]:
+    about = f"volume {volume.name}"
+    for each in volume.set_aside:
+        if not (each.discarding or volume.removing):
+            yield Alarm(
+                kind=ReplicationAlarm.SET_ASIDE,
+                about=about,
+                what=f"{about} has set-aside data with unreplicated writes on {each.cell_id}",
+                fix=f"copy what you need from {each.path}, then delete it",
+                command=f"diegod volume discard {volume.name} {each.id}",
+                is_warning=True,
+            )
+
+
+def lacks_primary(folder: VolumeFolder, is_present: IsPresent) -> bool:
+    return is_failing_over(folder) or folder.lost or not is_present(folder.cell_id)
+
+
+def _without_subject(
+    volume: Volume, folder: VolumeFolder, is_present: IsPresent, now: float
+) -> Iterator[Alarm]:
+    state = folder.replication
+    if not state.active:
+        if state.problem and volume.replicas > 1:
+            yield Alarm(
+                kind=ReplicationAlarm.CONVERSION,
+                what=f"has no replicas: its conversion on {folder.cell_id} failed: {state.problem}",
+                fix="remove the cause, then retry",
+                command=f"diegod volume update {volume.name} --replicas {volume.replicas}",
+            )
+        return
+    if lacks_primary(folder, is_present):
+        yield _of_failover(volume, folder, is_present, now)
+    elif volume.replicas > 1:
+        yield from _of_replicas(volume, folder, is_present)
+    last = state.last_failover
+    if last.HasField("at") and now - seconds(last.at) < RECENT_FAILOVER_S:
+        yield Alarm(kind=ReplicationAlarm.FAILED_OVER, what=promotion_text(last))
+
+
+def _of_failover(volume: Volume, folder: VolumeFolder, is_present: IsPresent, now: float) -> Alarm:
+    verdict = judge_promotion(volume, folder, is_present, now)
+    alarm = Alarm(kind=ReplicationAlarm.FAILING_OVER, what=failover_text(volume, folder, verdict))
+    revive = f"mount the disk of {folder.cell_id}" if folder.lost else f"start {folder.cell_id}"
+    if verdict.stage is FailoverStage.NO_REPLICA:
+        others = "".join(f", or start {each.cell_id}" for each in complete_replicas(folder))
+        alarm.kind = ReplicationAlarm.FAILOVER_WAITING
+        alarm.fix = f"{revive}{others}, or restore a backup"
+        alarm.command = recover_command(volume, folder.index)
+    elif verdict.stage is FailoverStage.LOSS_TOO_HIGH:
+        alarm.kind, alarm.fix = ReplicationAlarm.FAILOVER_WAITING, f"{revive}, or accept the loss"
+        alarm.command = f"{failover_command(volume, folder.index)} --accept-loss"
+    elif not is_failing_over(folder):
+        alarm.what = f"is waiting for the brain to start its failover from {folder.cell_id}"
+    return alarm
+
+
+def _of_replicas(volume: Volume, folder: VolumeFolder, is_present: IsPresent) -> Iterator[Alarm]:
+    replicas = folder.replication.replicas
+    present = [each for each in replicas if is_present(each.cell_id)]
+    lagging = [each for each in present if each.state == VolumeReplica.LAGGING]
+    new = [each for each in present if each.state == VolumeReplica.COPYING]
+    for each in lagging:
+        limit = f"its maximum loss of {seconds_text(volume.max_loss_ms)}"
+        why = f": {each.problem}" if each.problem else ""
+        yield Alarm(
+            kind=ReplicationAlarm.LAG,
+            what=f"has a replica on {each.cell_id} whose lag exceeds {limit}{why}",
+            fix=f"check the disk of {each.cell_id} and its connection to {folder.cell_id}",
+        )
+    current = current_copies(folder, is_present)
+    lacking = volume.replicas - current - len(lagging)
+    if lacking <= 0:
+        return
+    count = f"has {current} of {volume.replicas} copies"
+    copying = [each.cell_id for each in new if not each.problem]
+    if len(copying) >= lacking:
+        what = f"{count}: it is being copied to {', '.join(copying)}"
+        yield Alarm(kind=ReplicationAlarm.COPYING, what=what)
+        return
+    reasons = [f"cell {each.cell_id} is missing" for each in replicas if each not in present]
+    reasons += [f"the copy to {each.cell_id} fails: {each.problem}" for each in new if each.problem]
+    add = "add a cell that has btrfs and can run the volume's workloads"
+    yield Alarm(
+        kind=ReplicationAlarm.COPIES,
+        what=f"{count}: {'; '.join(reasons) or 'no other cell can store a replica'}",
+        fix=f"repair that cell, or {add}" if reasons else add,
+    )
