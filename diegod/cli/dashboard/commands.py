@@ -101,6 +101,12 @@ def of_volume(volume: Volume, schedules: Sequence[TaskSchedule]) -> Iterator[Com
     if volume.removing:
         return
     yield "show its details", ("volume", "show", name)
+    for folder in volume.folders:
+        if folder.replication.HasField("failover"):
+            index = ("--index", str(folder.index)) if len(volume.folders) > 1 else ()
+            yield "show what its failover would lose", ("volume", "failover", name, *index)
+    for aside in volume.set_aside:
+        yield f"delete set-aside data on {aside.cell_id}", ("volume", "discard", name, aside.id)
     for each in schedules:
         yield "run the scheduled backup now", ("task", "dispatch", each.name)
     if not schedules:

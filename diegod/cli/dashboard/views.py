@@ -11,8 +11,10 @@ from diegod.cli.dashboard import commands
 from diegod.cli.dashboard.board import Board
 from diegod.cli.dashboard.chart_sampler import ChartSampler
 from diegod.cli.dashboard.projects import ProjectFinder
+from diegod.cli.dashboard.replication_rows import replication_row
 from diegod.cli.dashboard.route_rows import RouteRows, certificate_rows, router_rows
 from diegod.cli.dashboard.volume_rows import backed_up_volume, volume_row
+from diegod.cli.record.replica_cells import read_presence
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.record_pb2 import Task, TaskSchedule
@@ -111,13 +113,16 @@ class PageViews:
         for task in self._board.backups:
             backups.setdefault((task.domain, backed_up_volume(task)), []).append(task)
         rows, now = [], self._clock.wall()
-        for status in await self._client.volumes.list():
+        statuses = await self._client.volumes.list(with_lag=True)
+        is_present = await read_presence(self._client, statuses)
+        for status in statuses:
             key = (status.volume.domain, status.volume.name)
             if is_own(status.volume.domain):
                 scheduled = schedules.get(key, [])
                 row = volume_row(status, scheduled, backups.get(key, ()), now)
                 suggested = self._commands(commands.of_volume(status.volume, scheduled))
-                rows.append({**row, "commands": suggested})
+                replication = replication_row(status, is_present, now)
+                rows.append({**row, "replication": replication, "commands": suggested})
         return {"volumes": rows}
 
     def _commands(self, suggested: Iterable[commands.Command]) -> list[_View]:

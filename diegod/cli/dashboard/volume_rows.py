@@ -12,6 +12,7 @@ from diegod.cli.record.views import task_result
 from diegod.models.definitions.volume_places import LOCAL
 from diegod.models.timestamps import seconds
 from diegod.specs.volume_backups import folder_of
+from diegod.status.replicas import used_mb
 from diegod.v1.record_pb2 import Task, TaskSchedule, VolumeFolder
 from diegod.v1.volume_pb2 import VolumeStatus
 
@@ -40,7 +41,7 @@ def volume_row(
         "driver": volume.driver or LOCAL,
         "shared": volume.shared,
         "size_mb": volume.size_mb,
-        "used_mb": sum(folder.used_mb for folder in volume.folders),
+        "used_mb": sum(used_mb(status, folder) for folder in volume.folders),
         "cell": volume.cell_id,
         "directories": [
             _directory(folder, status) for folder in sorted(volume.folders, key=lambda f: f.index)
@@ -71,7 +72,7 @@ def _directory(folder: VolumeFolder, status: VolumeStatus) -> _Row:
     return {
         "index": folder.index,
         "cell": folder.cell_id,
-        "used_mb": folder.used_mb,
+        "used_mb": used_mb(status, folder),
         "since": seconds(folder.since),
         "problem": problem,
         "moving_to": folder.moving_to,

@@ -11,7 +11,9 @@ from diegod.cli.record.cluster_health import HealthProblem
 from diegod.cli.record.ingress_findings import certificate_findings, router_findings
 from diegod.cli.record.peer_findings import NetworkFinding
 from diegod.cli.record.views import since
+from diegod.models.cluster.alarms import alarm_text
 from diegod.models.timestamps import seconds
+from diegod.status.replication_alarms import WARNING_KINDS
 from diegod.v1.cluster_pb2 import GetStatusReply, MassLoss, NameCollision
 from diegod.v1.domain_pb2 import DomainStatus
 from diegod.v1.ingress_pb2 import GetIngressReply
@@ -75,8 +77,9 @@ def told(reply: GetStatusReply, now: float) -> Iterator[Concern]:
     """Report the cells' notices, the BBS's alarms, unreachable apps, and name collisions."""
     for each in reply.notices:
         yield Concern(each.cell_id, f"{each.what} ({since(each.at, now)} ago)")
+    warnings = {alarm_text(each) for each in reply.bbs.known_alarms if each.kind in WARNING_KINDS}
     for alarm in reply.bbs.alarms:
-        yield Concern("alarm", alarm)
+        yield Concern("warning" if alarm in warnings else "alarm", alarm)
     if reply.loopback_lrps:
         what = f"{listed(reply.loopback_lrps)}: the app listens only on 127.0.0.1."
         fix = "Configure it to listen on 0.0.0.0."

@@ -23,19 +23,23 @@ from diegod.cli.record.backup_texts import backup_fields
 from diegod.cli.record.cluster_health import read_health
 from diegod.cli.record.ingress_texts import certificate_text
 from diegod.cli.record.peer_findings import NetworkFinding
+from diegod.cli.record.replication_fields import summary_fields
 from diegod.cli.record.views import since
 from diegod.cli.terminal.asking import YesOption, is_agreed
 from diegod.cli.terminal.errors import FAILED, NO_ANSWER, CliError
 from diegod.cli.terminal.render import Column, RecordView, print_fields, print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import single, verb
+from diegod.models.definitions.features import REPLICATED_VOLUMES
 from diegod.models.errors import DomainError
 from diegod.specs.json_form import json_form
+from diegod.status.replicas import highest_lag_ms
 from diegod.v1.brain_pb2 import Crowding
 from diegod.v1.cell_pb2 import ControlCellRequest
 from diegod.v1.cluster_pb2 import GetStatusReply, LrpShortfall
 from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.record_pb2 import Cell
+from diegod.v1.volume_pb2 import VolumeStatus
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -85,6 +89,7 @@ async def status(
         missing = [cell for cell in health.cells if cell.state == Cell.MISSING]
         is_read = session.output in (Output.TABLE, Output.WIDE)
         crowded = await _crowded(client) if is_read and reply.brain_id else []
+        volumes = await _replicated_volumes(client, health.cells)
     if not is_read:
         of_network = {**json_form(health.network), "findings": [_form(each) for each in findings]}
         view: RecordView[GetStatusReply] = RecordView(
@@ -96,6 +101,9 @@ async def status(
                 "problems": [asdict(each) for each in health.problems],
                 "network": of_network,
                 "ingress": json_form(ingress),
+                "replicated_volumes": [
+                    {"name": each.volume.name, "lag_ms": highest_lag_ms(each)} for each in volumes
+                ],
             },
         )
         print_row(session, view, reply)
@@ -106,7 +114,8 @@ async def status(
         concerns += told(reply, now)
         concerns += network_concerns(findings)
         concerns += ingress_concerns(ingress, now)
-        fields = [*_fields(reply, now), *_ingress_fields(ingress, now, session.output)]
+        fields = [*_fields(reply, now), *summary_fields(volumes)]
+        fields += _ingress_fields(ingress, now, session.output)
         print_fields([*fields, *((each.about, each.line) for each in concerns)])
         if reply.short_lrps:
             print()
@@ -149,6 +158,17 @@ async def _crowded(client: "Client") -> Sequence[Crowding]:
         return await client.brains.crowded()
     except DomainError:
         return []
+
+
+async def _replicated_volumes(client: "Client", cells: Sequence[Cell]) -> list[VolumeStatus]:
+    """The alarms of volumes are in the status, so the verdict does not depend on this call."""
+    if not any(REPLICATED_VOLUMES in cell.features for cell in cells):
+        return []
+    try:
+        statuses = await client.volumes.list(with_lag=True)
+    except DomainError:
+        return []
+    return [each for each in statuses if each.volume.replicas > 1 and not each.volume.removing]
 
 
 def _fields(reply: GetStatusReply, now: float) -> Iterator[tuple[str, str]]:

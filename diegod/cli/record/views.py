@@ -333,9 +333,7 @@ def _change_subject(change: record_pb2.Change) -> str:
     elif kind == "domain":
         words = [change.domain.domain, f"ttl {change.domain.ttl_s} s"]
     elif kind == "volume":
-        volume = change.volume
-        cells = dict.fromkeys(folder.cell_id for folder in volume.folders)
-        words = [volume.name, ", ".join(cells), "being removed" if volume.removing else ""]
+        words = _volume_words(change.volume)
     elif kind == "app":
         app = change.app
         words = [app.name, app.domain]
@@ -352,3 +350,22 @@ def _change_subject(change: record_pb2.Change) -> str:
     else:
         words = [change.lock.name, change.lock.owner or "free"]
     return "  ".join(word for word in words if word)
+
+
+def _volume_words(volume: record_pb2.Volume) -> list[str]:
+    cells = ", ".join(dict.fromkeys(map(_directory_text, volume.folders)))
+    aside = f"{len(volume.set_aside)} set aside" if volume.set_aside else ""
+    return [volume.name, cells, "being removed" if volume.removing else aside]
+
+
+def _directory_text(folder: record_pb2.VolumeFolder) -> str:
+    state = folder.replication
+    notes = [
+        f"writer generation {state.generation}" if state.generation else "",
+        *(f"replica {r.cell_id} {r.State.Name(r.state).lower()}" for r in state.replicas),
+        "failing over" if state.HasField("failover") else "",
+        f"moving to {folder.moving_to}" if state.active and folder.moving_to else "",
+        "stopping its instances" if state.quiescing else "",
+        f"conversion failed: {state.problem}" if state.problem else "",
+    ]
+    return f"{folder.cell_id} ({', '.join(filter(None, notes))})" if any(notes) else folder.cell_id

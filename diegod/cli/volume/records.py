@@ -32,7 +32,7 @@ from diegod.models.replication.directories import is_replicated
 from diegod.models.validation.volume_options import DEFAULT_VOLUME_MB
 from diegod.specs.json_form import json_form
 from diegod.specs.volume_backups import schedule_name
-from diegod.status.replicas import IsPresent, copies_text, lag_summary, measurement_of
+from diegod.status.replicas import IsPresent, copies_text, lag_summary, used_mb
 from diegod.v1.record_pb2 import TaskSchedule, Volume, VolumeFolder
 from diegod.v1.volume_pb2 import VolumeStatus
 
@@ -88,11 +88,9 @@ def _driver(volume: Volume) -> str:
 def _size(status: VolumeStatus) -> str:
     """What it is meant for, and how much of that is used, where it is known."""
     volume = status.volume
-    used_mb = sum(
-        measurement_of(status, folder.index).used_mb or folder.used_mb for folder in volume.folders
-    )
+    total_mb = sum(used_mb(status, folder) for folder in volume.folders)
     meant = amount_mb(volume.size_mb)
-    return f"{amount_mb(used_mb)} of {meant}" if used_mb else meant
+    return f"{amount_mb(total_mb)} of {meant}" if total_mb else meant
 
 
 def _users(status: VolumeStatus) -> str:

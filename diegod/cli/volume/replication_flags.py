@@ -1,4 +1,4 @@
-"""The replication options of `volume create` and `volume update`, and the report of their effect."""
+"""The replication options of `volume create` and `volume update`, and a report of their effect."""
 
 from typing import TYPE_CHECKING, Annotated
 

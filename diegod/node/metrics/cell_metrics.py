@@ -18,6 +18,7 @@ from diegod.cellruntime.core.keys import InstanceKey, TaskKey
 from diegod.cellruntime.interfaces import RunBlocking
 from diegod.contracts.backend import BackendError
 from diegod.contracts.exec import Usage
+from diegod.node.metrics.volume_metrics import PrimaryMeasurements, primary_metrics
 from diegod.rpc.traffic import Counts
 from diegod.telemetry.health import Figure, Measured
 
@@ -55,6 +56,7 @@ class CellFigures:
         logs: TakesDisk,
         run_blocking: RunBlocking,
         traffic: Callable[[], Counts] = dict,
+        primaries: Callable[[], PrimaryMeasurements] = tuple,
     ) -> None:
         self._data = data
         self._containers = containers
@@ -62,6 +64,7 @@ class CellFigures:
         self._logs = logs
         self._run_blocking = run_blocking
         self._traffic = traffic
+        self._primaries = primaries
         self._work: dict[Labels, _Work] = {}
         self._last: dict[str, Usage] = {}  # by handle, when it was last seen
 
@@ -81,6 +84,7 @@ class CellFigures:
                 "disk space used by container logs",
             ),
             *_of_services(self._traffic()),
+            *primary_metrics(self._primaries()),
         ]
         try:
             self._take([each async for each in self._measured()])

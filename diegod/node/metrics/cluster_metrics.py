@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import AsyncIterator, Callable, Collection, Iterator, Sequence
 from typing import TypeVar
 
+from diegod.node.metrics.volume_metrics import volume_metrics
 from diegod.scheduler.core.alerts.problems import LastWork, is_looping, last_work, missing_instances
 from diegod.scheduler.core.snapshot import ClusterSnapshot
 from diegod.telemetry.health import Figure, Measured
@@ -52,6 +53,8 @@ class ClusterFigures:
             guid = lrp.process_guid
             short = missing_instances(lrp, rows[guid], running[guid], has_ready=guid in ready)
             figures += _of_lrp(lrp, short, looping[guid])
+        for name in sorted(snapshot.replicated):
+            figures += volume_metrics(snapshot.volumes[name], snapshot.is_present)
         return figures
 
     def _schedules(self, snapshot: ClusterSnapshot) -> Iterator[Figure]:

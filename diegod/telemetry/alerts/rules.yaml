@@ -112,6 +112,39 @@ groups:
           summary: "{{ $labels.schedule }} has not succeeded for {{ $value | humanizeDuration }}"
           runbook: diegod alerts show DiegodVolumeBackupOld
 
+      - alert: DiegodVolumeReplicaLag
+        expr: diegod_volume_replica_lag_seconds > ignoring (replica) group_left diegod_volume_max_loss_seconds
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "the replica of volume {{ $labels.volume }} on {{ $labels.replica }} is {{ $value | humanizeDuration }} behind"
+          runbook: diegod alerts show DiegodVolumeReplicaLag
+
+      - alert: DiegodVolumeTooFewCopies
+        expr: max by (job, volume) (diegod_volume_missing_copies) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "volume {{ $labels.volume }} lacks {{ $value }} of its copies"
+          runbook: diegod alerts show DiegodVolumeTooFewCopies
+
+      - alert: DiegodVolumeFailoverWaiting
+        expr: max by (job, volume) (diegod_volume_primary_missing) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "volume {{ $labels.volume }} has lost its primary and has not failed over"
+          runbook: diegod alerts show DiegodVolumeFailoverWaiting
+
+      - alert: DiegodVolumeFailedOver
+        expr: >-
+          max by (job, volume, index) (diegod_volume_failover_complete_until_timestamp_seconds
+          and time() - diegod_volume_failover_timestamp_seconds < 3600)
+        labels: {severity: warning}
+        annotations:
+          summary: "volume {{ $labels.volume }} failed over: all writes until {{ $value | humanizeTimestamp }} survived"
+          runbook: diegod alerts show DiegodVolumeFailedOver
+
       - alert: DiegodCertificateEnds
         expr: min by (job, certificate) (diegod_certificate_expiry_timestamp_seconds) - time() < 7 * 86400
         for: 5m

@@ -1,4 +1,4 @@
-// The pages for volumes and their backups.
+// The pages for volumes, their replicas and their backups.
 import { commandList, detailPage, fieldList, filterBox, heading, linkTo, page } from "./layout.js";
 import { lrpSpan } from "./lrp_spans.js";
 import { polled } from "./polling.js";
@@ -41,9 +41,51 @@ const scheduleSpans = (row) => row.schedules.flatMap((each) => [
   each.paused ? { text: "paused", look: "tag odd" } : { text: `next ${until(each.next)}`, about: moment(each.next), look: "detail" },
 ]);
 
+const copySpans = ({ replication: state }) => (state ? [
+  { text: state.copies, look: state.problems.length ? "state failed" : "", about: state.problems.join("\n") },
+  state.set_aside.length > 0 && { text: `${state.set_aside.length} set aside`, look: "tag odd" },
+] : []);
+
+function replicationFields(row) {
+  const state = row.replication;
+  if (!state) return [];
+  const last = state.last_failover;
+  return [
+    ["copies", [...copySpans(row), ...state.problems.map((text) => ({ text, look: "detail" }))]],
+    ["lag", state.lag],
+    ["max loss", state.max_loss],
+    ["last failover", last ? [ago(last.at), { text: last.text, look: "detail" }] : "none"],
+  ];
+}
+
+const COPY_LOOKS = { current: "good", copying: "odd", lagging: "failed", missing: "missing" };
+
+function replicationTables() {
+  const copies = liveTable("Copies", [
+    { title: "Cell", spans: (row) => [linkTo("cell", row.cell)] },
+    { title: "Directory", number: true, optional: true, text: (row) => String(row.index || "") },
+    { title: "Role", text: (row) => row.role },
+    { title: "State", text: (row) => row.state, look: (row) => `state ${COPY_LOOKS[row.state]}` },
+    { title: "Lag", number: true, optional: true, text: (row) => row.lag },
+    { title: "Note", optional: true, text: (row) => row.note },
+  ]);
+  const aside = liveTable("Set-aside data", [
+    { title: "ID", spans: (row) => [row.id, row.discarding && { text: "being deleted", look: "tag odd" }] },
+    { title: "Cell", spans: (row) => [linkTo("cell", row.cell)] },
+    { title: "Set aside", spans: (row) => [ago(row.since)] },
+    { title: "Path", text: (row) => row.path },
+  ]);
+  return [
+    { element: copies.element, update: (row) => copies.update(row.replication?.locations ?? [], (each) => `${each.index} ${each.cell}`) },
+    { element: aside.element, update: (row) => aside.update(row.replication?.set_aside ?? [], (each) => each.id) },
+  ];
+}
+
 const columns = [
   { title: "Volume", spans: (row) => [linkTo("volume", row.name)] },
   { title: "Cell", spans: cellSpans },
+  { title: "Copies", optional: true, spans: copySpans },
+  { title: "Lag", number: true, optional: true, text: (row) => row.replication?.lag ?? "" },
   { title: "Size", number: true, text: size },
   { title: "Used by", spans: (row) => userSpans(row).map(line) },
   { title: "Last backup", spans: backupSpans },
@@ -82,6 +124,7 @@ export function volumePage(name) {
   const about = fieldList((row) => [
     ["cell", cellSpans(row)],
     ["size", size(row)],
+    ...replicationFields(row),
     ["used by", userSpans(row)],
     ["last backup", backupSpans(row)],
     ["backup schedule", row.schedules.length ? scheduleSpans(row) : "none"],
@@ -108,6 +151,7 @@ export function volumePage(name) {
   return detailPage(
     "volume", name, [source], () => source.data.volumes.find((row) => row.name === name),
     about,
+    ...replicationTables(),
     { element: backups.element, update: (row) => backups.update(row.backups, (each) => each.task) },
     { element: directories.element, update: (row) => directories.update(hasDetails(row.directories) ? row.directories : [], (each) => each.index) },
     commandList(),

@@ -13,6 +13,7 @@ from diegod.models.cluster.alarms import alarm_text
 from diegod.models.network.certificate_states import ALARMING
 from diegod.models.timestamps import NS_PER_S, seconds, stamp
 from diegod.scheduler.core.alerts.problems import LastWork, is_looping, last_work, why_failed
+from diegod.scheduler.core.alerts.replicated_volumes import volume_alerts
 from diegod.scheduler.core.snapshot import ClusterSnapshot
 from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.ingress_pb2 import GetIngressReply, IngressCertificate
@@ -65,6 +66,8 @@ def signs(
         if last_work(snapshot, schedule)[0] is LastWork.FAILED:
             why = why_failed(snapshot, schedule)
             found[AlertKey("DiegodScheduleFailed", name)] = f"schedule {name} has failed: {why}"
+    for name, alarm in volume_alerts(snapshot, now):
+        found[AlertKey(name, alarm.about)] = _short_text(alarm)
     for member in members:
         found.update(_of_member(member))
     found.update(_of_routers(ingress or GetIngressReply()))
@@ -104,10 +107,14 @@ def _of_member(member: MemberReport) -> Iterator[tuple[AlertKey, str]]:
         yield AlertKey("DiegodFollowerBehind", member.member_id), what
         return
     for alarm in member.alarms:
-        text = alarm_text(alarm)
-        if len(text) > WHAT_MAX and text != alarm.what:  # a truncated command is dangerous
-            text = f"{alarm.what}. `diegod status` shows the fix"
-        yield _key_of(alarm, member.member_id), text
+        yield _key_of(alarm, member.member_id), _short_text(alarm)
+
+
+def _short_text(alarm: Alarm) -> str:
+    text = alarm_text(alarm)
+    if len(text) > WHAT_MAX and text != alarm.what:  # a truncated command is dangerous
+        return f"{alarm.what}. `diegod status` shows the fix"
+    return text
 
 
 def _key_of(alarm: Alarm, member_id: str) -> AlertKey:

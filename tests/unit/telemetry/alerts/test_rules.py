@@ -90,6 +90,35 @@ CASES = {
         8 * DAY_MIN + 2 * HOUR_MIN,
         HOUR_MIN,
     ),
+    "DiegodVolumeReplicaLag": Case(
+        {
+            'diegod_volume_replica_lag_seconds{volume="db",replica="b"}': "40x9",
+            'diegod_volume_replica_lag_seconds{volume="db",replica="c"}': "3x9",
+            'diegod_volume_max_loss_seconds{volume="db"}': "30x9",
+        },
+        {
+            'diegod_volume_replica_lag_seconds{volume="db",replica="b"}': "40x9",
+            'diegod_volume_max_loss_seconds{volume="db"}': "60x9",
+        },
+        2,
+    ),
+    "DiegodVolumeTooFewCopies": Case(
+        {"diegod_volume_missing_copies": "1x20"}, {"diegod_volume_missing_copies": "1x5 0x20"}, 16
+    ),
+    "DiegodVolumeFailoverWaiting": Case(
+        {"diegod_volume_primary_missing": "1x9"}, {"diegod_volume_primary_missing": "0 0 1 0"}, 2
+    ),
+    "DiegodVolumeFailedOver": Case(
+        {
+            "diegod_volume_failover_timestamp_seconds": "3600x70",
+            "diegod_volume_failover_complete_until_timestamp_seconds": "30x70",
+        },
+        {
+            "diegod_volume_failover_timestamp_seconds": "60x70",
+            "diegod_volume_failover_complete_until_timestamp_seconds": "30x70",
+        },
+        65,
+    ),
     "DiegodCertificateEnds": Case(
         {'diegod_certificate_expiry_timestamp_seconds{certificate="cell/a"}': "600000x9"},
         {'diegod_certificate_expiry_timestamp_seconds{certificate="cell/a"}': "700000x9"},

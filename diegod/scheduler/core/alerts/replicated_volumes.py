@@ -1,0 +1,50 @@
+"""Selects the alarms of replicated volumes that the brain sends notifications for."""
+
+from collections.abc import Iterable, Iterator
+
+from diegod.models.timestamps import seconds
+from diegod.scheduler.core.snapshot import ClusterSnapshot
+from diegod.status.replication_alarms import ReplicationAlarm, directory_alarms
+from diegod.v1.cluster_pb2 import Alarm
+from diegod.v1.record_pb2 import Cell, VolumeFolder
+
+#: A restart of a cell, or an automatic failover, takes less than this.
+_GRACE_S = 60.0
+#: How long the alert for a completed failover fires.
+_FAILED_OVER_S = 3600.0
+
+
+def volume_alerts(snapshot: ClusterSnapshot, now: float) -> Iterator[tuple[str, Alarm]]:
+    """Yield the name of each alert, and its alarm."""
+    for volume in (snapshot.volumes[name] for name in sorted(snapshot.replicated)):
+        for folder in volume.folders:
+            for alarm in directory_alarms(volume, folder, snapshot.is_present, now):
+                if alarm.kind == ReplicationAlarm.FAILED_OVER:  # each one is notified
+                    at = folder.replication.last_failover.at.ToDatetime()
+                    alarm.about += f" at {at:%H:%M:%S}"
+                if name := _alert_name(snapshot, folder, alarm.kind, now):
+                    yield name, alarm
+
+
+def _alert_name(snapshot: ClusterSnapshot, folder: VolumeFolder, kind: str, now: float) -> str:
+    state = folder.replication
+    match kind:
+        case ReplicationAlarm.FAILOVER_WAITING:
+            return "DiegodVolumeFailoverWaiting"
+        case ReplicationAlarm.FAILING_OVER:
+            is_new = now - seconds(state.failover.since) < _GRACE_S
+            is_new |= _has_just_left(snapshot, [folder.cell_id], now)
+            return "" if is_new else "DiegodVolumeFailoverWaiting"
+        case ReplicationAlarm.FAILED_OVER if now - seconds(state.last_failover.at) < _FAILED_OVER_S:
+            return "DiegodVolumeFailedOver"
+        case ReplicationAlarm.LAG:
+            return "DiegodVolumeReplicaLag"
+        case ReplicationAlarm.COPIES | ReplicationAlarm.CONVERSION:
+            is_new = _has_just_left(snapshot, (each.cell_id for each in state.replicas), now)
+            return "" if is_new else "DiegodVolumeTooFewCopies"
+    return ""
+
+
+def _has_just_left(snapshot: ClusterSnapshot, cell_ids: Iterable[str], now: float) -> bool:
+    cells = (snapshot.cells[each] for each in cell_ids if each in snapshot.cells)
+    return any(c.state == Cell.MISSING and now - seconds(c.since) < _GRACE_S for c in cells)
