@@ -37,6 +37,7 @@ skopeo        skopeo           cell
 umoci         umoci            cell
 buildah       buildah          cell
 restic        restic           cell
+btrfs         btrfs-progs      cell
 dnsmasq       dnsmasq-base     cell
 conntrack     conntrack        cell
 wg            wireguard-tools  cell

@@ -11,7 +11,7 @@ TARGET=.cache/machines
 # The machines reach no mirror, so they have all that the package depends on or suggests.
 PACKAGES=systemd-sysv,dbus,procps,ca-certificates,python3,runc,conmon,tini,busybox-static
 PACKAGES=$PACKAGES,bash-static,nftables,iproute2,conntrack,skopeo,umoci,haproxy,dnsmasq-base
-PACKAGES=$PACKAGES,restic,wireguard-tools,wireguard-go,lego,keepalived
+PACKAGES=$PACKAGES,restic,btrfs-progs,wireguard-tools,wireguard-go,lego,keepalived
 # What operators have on their machines, and the tools of the tests.
 PACKAGES=$PACKAGES,openssh-server,openssh-client,sudo,iptables,ufw,docker.io
 PACKAGES=$PACKAGES,curl,openssl,iputils-ping,pebble,faketime,sqlite3,jq

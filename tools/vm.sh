@@ -13,7 +13,7 @@ TARGET=.cache/vm
 # reaches no mirror. The last one takes the orders of the tests.
 PACKAGES=linux-image-cloud-amd64,initramfs-tools,systemd-sysv,udev,dbus,procps,ca-certificates
 PACKAGES=$PACKAGES,python3,runc,conmon,tini,busybox-static,bash-static,nftables,iproute2
-PACKAGES=$PACKAGES,conntrack,skopeo,umoci,haproxy,dnsmasq-base,restic,qemu-guest-agent
+PACKAGES=$PACKAGES,conntrack,skopeo,umoci,haproxy,dnsmasq-base,restic,btrfs-progs,qemu-guest-agent
 
 fail() {
     echo "set-up: $*" >&2

@@ -58,6 +58,7 @@ from diegod.cellruntime.self_test import try_container
 from diegod.cellruntime.services.service import CellServices
 from diegod.cellruntime.volumes.fence import VolumeFence
 from diegod.cellruntime.volumes.manager import CellVolumes
+from diegod.cellruntime.volumes.replication.manager import VolumeReplication
 from diegod.cellruntime.volumes.upkeep import Loop, VolumeUpkeep
 from diegod.cellruntime.volumes.users import DirectoryUsers
 from diegod.contracts.adapters import as_host_repair
@@ -189,6 +190,7 @@ class Agent:
         self._builds = builds
         self._services = services
         self._volumes = volumes
+        self.replication: VolumeReplication | None = None
         self.directory_users = DirectoryUsers(
             self.machine, self._backends.of, self._executor.pauses, self._emit
         )
@@ -220,6 +222,8 @@ class Agent:
 
     async def run(self) -> None:
         self._stopped.clear()
+        # Write leases are expiring, so their renewal cannot wait for the self-test.
+        early = [asyncio.create_task(self.replication.keep())] if self.replication else []
         try:
             await self._backends.open()
             capacity_mb = self.machine.state.allocations.memory_capacity_mb
@@ -233,9 +237,9 @@ class Agent:
                 await try_container(one, self._owner, self._directories, trial)
             await self._describe_cell()
             await self._recover()
-            await self._run_loops()
+            await self._run_loops(early)
         finally:
-            await self._cancel_tasks(list(self._performing))
+            await self._cancel_tasks([*early, *self._performing])
             await self._story.flush()
             if self._images is not None:
                 await self._images.close()
@@ -254,6 +258,8 @@ class Agent:
         """
         self._emit(e.HostShutsDown())
         await self._until_none_is(*BUSY)
+        if self.replication is not None:
+            await self.replication.flush()
         with suppress(TimeoutError):
             async with asyncio.timeout(_LAST_REPORTS_S):
                 await self._until_none_is(State.REPORTING)
@@ -288,6 +294,10 @@ class Agent:
     def has_users(self) -> bool:
         """What users may do is written down, and this cell does not know it."""
         return self._registration.has_users
+
+    def lease_until(self) -> float:
+        """Return the boot time before which the BBS cannot declare this cell missing."""
+        return self._registration.held_until()
 
     def status(self) -> AgentStatus:
         return AgentStatus(
@@ -406,8 +416,8 @@ class Agent:
         backend = self._backends.of(handle)
         return backend if isinstance(backend, ReopensLog) and self.may_still_write(handle) else None
 
-    async def _run_loops(self) -> None:
-        loops = [asyncio.create_task(loop, name=name) for name, loop in self._loops()]
+    async def _run_loops(self, started: list[asyncio.Task[None]]) -> None:
+        loops = started + [asyncio.create_task(loop, name=name) for name, loop in self._loops()]
         try:
             done, _ = await asyncio.wait(loops, return_when=asyncio.FIRST_COMPLETED)
         finally:

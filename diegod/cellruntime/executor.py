@@ -260,6 +260,8 @@ class Executor:
 
     async def _create(self, instruction: i.Create) -> e.Event:
         await self._run_before(instruction.work)
+        if self._volumes is not None and (given := self._given.get(instruction.handle)):
+            await self._volumes.snapshot_for_backup(instruction.work, given)
         async with self._making.hold(1):
             spec = await self._spec(instruction.work, await self._image(instruction.work))
             await self._backends.of(instruction.handle).create(spec)

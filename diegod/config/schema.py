@@ -289,6 +289,12 @@ class VolumesSettings:
         "volume drivers to enable in addition to the cell's local volumes, as NAME = { settings "
         "}; `diegod plugin ls` lists the available ones",
     )
+    pool: str = setting(
+        "",
+        rules.optional_path,
+        "a directory on btrfs for replicated volumes; the cell enables quotas on its file system. "
+        "Empty: a preallocated, loop-mounted file in the data directory",
+    )
     backup_pause_max_s: float = setting(
         5.0,
         rules.seconds(0, 120),

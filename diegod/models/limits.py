@@ -192,6 +192,12 @@ COMPOSE_NESTING_MAX = 100
 EXPANDED_ENVIRONMENT_BYTES_MAX = 16 * KIB * KIB
 DOCUMENT_DEPTH_MAX = 64  # nesting depth of lists and mappings in a spec file
 
+VOLUME_REPLICAS_MAX = 5  # the copies of a replicated volume, including the primary
+VOLUME_MAX_LOSS_MS = 30_000  # the default `max_loss` of a replicated volume
+#: The lowest `max_loss`: a write lease and a snapshot interval. No failover can prove a lower loss.
+VOLUME_MAX_LOSS_MS_MIN = 20_000
+VOLUME_MAX_LOSS_MS_MAX = 30 * 24 * 3_600_000  # the highest `max_loss`
+
 #: The access log lines that a router retains in memory, for all routes together.
 ACCESS_LOG_BYTES_MAX = 32 * KIB * KIB
 ACCESS_LOG_ROUTE_BYTES_MAX = 4 * KIB * KIB  # the access log lines that a router retains per route

@@ -1,7 +1,8 @@
 """`python -m diegod.node.sweep FILE…` removes everything that stopped cells left on this host.
 
 It removes their containers and backend resources, their part of the cluster network, a router's
-HAProxy, and the WireGuard mesh. It touches only objects that carry the labels of these cells.
+HAProxy, the WireGuard mesh, and the mount and the fence of replicated volumes. It touches only
+objects that carry the labels of these cells.
 """
 
 import asyncio
@@ -13,6 +14,7 @@ from pathlib import Path
 from diegod.config.errors import ConfigError
 from diegod.config.load import load_settings
 from diegod.contracts.backend import BackendError
+from diegod.node.cell_parts.replication import stop_replication
 from diegod.node.cell_parts.services import remove_services
 from diegod.node.roles import mesh, router
 from diegod.node.roles.cell import data_folder, make_backends, owner_of
@@ -40,6 +42,7 @@ async def sweep(config: Path) -> None:
                 await backend.sweep()
             finally:
                 await backend.close()
+        await stop_replication(settings, data)
         shutil.rmtree(data / "containers", ignore_errors=True)
         folder.note_clean(data)
     finally:

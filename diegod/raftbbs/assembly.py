@@ -33,6 +33,7 @@ from diegod.raftbbs.api.internal.isolation_default import IsolationDefaultServic
 from diegod.raftbbs.api.internal.load import LoadService
 from diegod.raftbbs.api.internal.mesh import MeshService
 from diegod.raftbbs.api.internal.network_nodes import NetworkNodeService
+from diegod.raftbbs.api.internal.replicated_volumes import ReplicatedVolumeService
 from diegod.raftbbs.api.internal.ring import RingService
 from diegod.raftbbs.api.internal.route_users import RouteUserService
 from diegod.raftbbs.api.internal.routers import RouterService
@@ -270,6 +271,7 @@ def handlers(
         **DomainService(handle).handlers(),
         **IsolationDefaultService(handle).handlers(),
         **VolumeService(handle, dialer, wall).handlers(),
+        **ReplicatedVolumeService(handle, wall).handlers(),
         **VolumeRepositoryService(handle, dialer, wall).handlers(),
         **LrpService(handle, images).handlers(),
         **CellService(handle).handlers(),

@@ -18,6 +18,7 @@ from diegod.internal.v1 import (
     ring_pb2,
     volume_backup_pb2,
     volume_copy_pb2,
+    volume_replication_pb2,
 )
 from diegod.v1 import (
     access_log_pb2,
@@ -286,6 +287,39 @@ _ROWS: Iterable[Method] = (
     _write(
         f"{_VOLUME}/GiveUpFolder", volume_pb2.GiveUpVolumeFolderRequest,
         volume_pb2.GiveUpVolumeFolderReply, UserAccess.DOMAIN_OPERATOR, removes=True,
+    ),
+    _write(
+        f"{_VOLUME}/Update", volume_pb2.UpdateVolumeRequest, volume_pb2.UpdateVolumeReply,
+        UserAccess.DOMAIN_OPERATOR,
+    ),
+    _write(
+        f"{_VOLUME}/AcceptLoss", volume_pb2.AcceptVolumeLossRequest,
+        volume_pb2.AcceptVolumeLossReply, UserAccess.DOMAIN_OPERATOR,
+    ),
+    _write(
+        f"{_VOLUME}/Discard", volume_pb2.DiscardSetAsideRequest, volume_pb2.DiscardSetAsideReply,
+        UserAccess.DOMAIN_OPERATOR, removes=True,
+    ),
+    Method(
+        "diegod.internal.v1.ReplicatedVolumeService/List",
+        volume_replication_pb2.ListReplicatedVolumesRequest,
+        volume_replication_pb2.ListReplicatedVolumesReply, frozenset({"cell"}), 2.0,
+        repeatable=True,
+    ),
+    Method(
+        "diegod.internal.v1.VolumeReplicaService/Pull", volume_replication_pb2.PullSnapshotRequest,
+        volume_replication_pb2.PullSnapshotReply, frozenset({"cell"}), None, repeatable=True,
+        reply_stream=True, served_by="cell", is_transfer=True,
+    ),
+    Method(
+        "diegod.internal.v1.VolumeReplicaService/RenewLease",
+        volume_replication_pb2.RenewWriteLeaseRequest, volume_replication_pb2.RenewWriteLeaseReply,
+        frozenset({"cell"}), 3.0, repeatable=True, served_by="cell",
+    ),
+    Method(
+        "diegod.internal.v1.VolumeReplicaService/GetLag",
+        volume_replication_pb2.GetReplicaLagRequest, volume_replication_pb2.GetReplicaLagReply,
+        MEMBERS, 5.0, repeatable=True, served_by="cell",
     ),
     Method(
         "diegod.internal.v1.VolumeCopyService/Read", volume_copy_pb2.ReadVolumeRequest,

@@ -288,11 +288,14 @@ class Volume(_message.Message):
     GIVEN_UP_INDEXES_FIELD_NUMBER: _builtins.int
     ORIGIN_FIELD_NUMBER: _builtins.int
     PLACED_WITH_FIELD_NUMBER: _builtins.int
+    REPLICAS_FIELD_NUMBER: _builtins.int
+    MAX_LOSS_MS_FIELD_NUMBER: _builtins.int
+    SET_ASIDE_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     domain: _builtins.str
     """The domain whose workloads may mount it"""
     size_mb: _builtins.int
-    """The intended size. It is not enforced"""
+    """The size. It is enforced only for a replicated volume"""
     cell_id: _builtins.str
     """The cell that must hold it. Empty: the cell where it is first used"""
     volume_id: _builtins.int
@@ -306,6 +309,10 @@ class Volume(_message.Message):
     origin: Global___Volume.Origin.ValueType
     placed_with: _builtins.str
     """A volume that workloads need on the same cell. It affects only the first use of either"""
+    replicas: _builtins.int
+    """The number of copies of each directory, including the primary. 0 or 1: one copy"""
+    max_loss_ms: _builtins.int
+    """A failover is automatic only if it can lose at most this period of writes"""
     @_builtins.property
     def folders(self) -> _containers.RepeatedCompositeFieldContainer[Global___VolumeFolder]: ...
     @_builtins.property
@@ -320,6 +327,8 @@ class Volume(_message.Message):
     def given_up_indexes(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
         """Indexes at which a directory was given up. Cells retain its files but never use them again"""
 
+    @_builtins.property
+    def set_aside(self) -> _containers.RepeatedCompositeFieldContainer[Global___SetAsideData]: ...
     def __init__(
         self,
         *,
@@ -338,10 +347,13 @@ class Volume(_message.Message):
         given_up_indexes: _abc.Iterable[_builtins.int] | None = ...,
         origin: Global___Volume.Origin.ValueType = ...,
         placed_with: _builtins.str = ...,
+        replicas: _builtins.int = ...,
+        max_loss_ms: _builtins.int = ...,
+        set_aside: _abc.Iterable[Global___SetAsideData] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["created_at", b"created_at", "provenance", b"provenance"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "created_at", b"created_at", "domain", b"domain", "driver", b"driver", "driver_options", b"driver_options", "folders", b"folders", "given_up_indexes", b"given_up_indexes", "name", b"name", "origin", b"origin", "placed_with", b"placed_with", "provenance", b"provenance", "removing", b"removing", "shared", b"shared", "size_mb", b"size_mb", "volume_id", b"volume_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "created_at", b"created_at", "domain", b"domain", "driver", b"driver", "driver_options", b"driver_options", "folders", b"folders", "given_up_indexes", b"given_up_indexes", "max_loss_ms", b"max_loss_ms", "name", b"name", "origin", b"origin", "placed_with", b"placed_with", "provenance", b"provenance", "removing", b"removing", "replicas", b"replicas", "set_aside", b"set_aside", "shared", b"shared", "size_mb", b"size_mb", "volume_id", b"volume_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -366,6 +378,7 @@ class VolumeFolder(_message.Message):
     REFILL_FIELD_NUMBER: _builtins.int
     BACKUP_FIELD_NUMBER: _builtins.int
     RESTORE_PROBLEM_FIELD_NUMBER: _builtins.int
+    REPLICATION_FIELD_NUMBER: _builtins.int
     index: _builtins.int
     """The instance's index with `per_instance`, otherwise 0"""
     cell_id: _builtins.str
@@ -374,7 +387,7 @@ class VolumeFolder(_message.Message):
     lost: _builtins.bool
     """Its cell cannot find it. No container that mounts it can start"""
     moving_to: _builtins.str
-    """The cell that is copying it. No container that mounts it can start meanwhile"""
+    """The cell that is copying it. Unless it is replicated, no container that mounts it can start meanwhile"""
     move: _builtins.int
     """The revision that requested the move or the refill"""
     copied_from: _builtins.str
@@ -401,6 +414,8 @@ class VolumeFolder(_message.Message):
     def backup(self) -> Global___VolumeBackupState:
         """Its backups in the cluster's off-site repository"""
 
+    @_builtins.property
+    def replication(self) -> Global___VolumeReplication: ...
     def __init__(
         self,
         *,
@@ -419,14 +434,299 @@ class VolumeFolder(_message.Message):
         refill: Global___VolumeRefill | None = ...,
         backup: Global___VolumeBackupState | None = ...,
         restore_problem: _builtins.str = ...,
+        replication: Global___VolumeReplication | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["backup", b"backup", "refill", b"refill", "since", b"since"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["backup", b"backup", "refill", b"refill", "replication", b"replication", "since", b"since"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["backup", b"backup", "begun", b"begun", "cell_id", b"cell_id", "copied_from", b"copied_from", "first_folder_id", b"first_folder_id", "folder_id", b"folder_id", "index", b"index", "lost", b"lost", "move", b"move", "move_problem", b"move_problem", "moving_to", b"moving_to", "refill", b"refill", "restore_problem", b"restore_problem", "since", b"since", "used_mb", b"used_mb"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["backup", b"backup", "begun", b"begun", "cell_id", b"cell_id", "copied_from", b"copied_from", "first_folder_id", b"first_folder_id", "folder_id", b"folder_id", "index", b"index", "lost", b"lost", "move", b"move", "move_problem", b"move_problem", "moving_to", b"moving_to", "refill", b"refill", "replication", b"replication", "restore_problem", b"restore_problem", "since", b"since", "used_mb", b"used_mb"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___VolumeFolder: _TypeAlias = VolumeFolder  # noqa: Y015
+
+@_typing.final
+class VolumeReplication(_message.Message):
+    """The replication of one directory. Its `cell_id` has the primary, which is the only copy that containers mount."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ACTIVE_FIELD_NUMBER: _builtins.int
+    GENERATION_FIELD_NUMBER: _builtins.int
+    REPLICAS_FIELD_NUMBER: _builtins.int
+    QUIESCING_FIELD_NUMBER: _builtins.int
+    FAILOVER_FIELD_NUMBER: _builtins.int
+    LAST_FAILOVER_FIELD_NUMBER: _builtins.int
+    ANCESTORS_FIELD_NUMBER: _builtins.int
+    PROBLEM_FIELD_NUMBER: _builtins.int
+    UNCONFIRMED_FIELD_NUMBER: _builtins.int
+    IS_DRAIN_MOVE_FIELD_NUMBER: _builtins.int
+    active: _builtins.bool
+    """The data is in the cell's btrfs pool. False: it has not been converted yet"""
+    generation: _builtins.int
+    """The writer generation. It increases whenever another copy becomes the primary"""
+    quiescing: _builtins.bool
+    """Its containers are being stopped, to finish a move or a conversion"""
+    problem: _builtins.str
+    """Why the conversion failed. The data is unchanged"""
+    unconfirmed: _builtins.bool
+    """The BBS was just restored, and a cell may still report a later generation"""
+    is_drain_move: _builtins.bool
+    """The move ends if the drain of the primary's cell is cancelled"""
+    @_builtins.property
+    def replicas(self) -> _containers.RepeatedCompositeFieldContainer[Global___VolumeReplica]: ...
+    @_builtins.property
+    def failover(self) -> Global___VolumeFailover:
+        """Set from the loss of the primary until it returns or a replica is promoted"""
+
+    @_builtins.property
+    def last_failover(self) -> Global___VolumePromotion: ...
+    @_builtins.property
+    def ancestors(self) -> _containers.RepeatedCompositeFieldContainer[Global___VolumeSnapshot]:
+        """For recent generations: the snapshot that the next one started from"""
+
+    def __init__(
+        self,
+        *,
+        active: _builtins.bool = ...,
+        generation: _builtins.int = ...,
+        replicas: _abc.Iterable[Global___VolumeReplica] | None = ...,
+        quiescing: _builtins.bool = ...,
+        failover: Global___VolumeFailover | None = ...,
+        last_failover: Global___VolumePromotion | None = ...,
+        ancestors: _abc.Iterable[Global___VolumeSnapshot] | None = ...,
+        problem: _builtins.str = ...,
+        unconfirmed: _builtins.bool = ...,
+        is_drain_move: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["failover", b"failover", "last_failover", b"last_failover"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["active", b"active", "ancestors", b"ancestors", "failover", b"failover", "generation", b"generation", "is_drain_move", b"is_drain_move", "last_failover", b"last_failover", "problem", b"problem", "quiescing", b"quiescing", "replicas", b"replicas", "unconfirmed", b"unconfirmed"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___VolumeReplication: _TypeAlias = VolumeReplication  # noqa: Y015
+
+@_typing.final
+class VolumeReplica(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    class _State:
+        ValueType = _typing.NewType("ValueType", _builtins.int)
+        V: _TypeAlias = ValueType  # noqa: Y015
+
+    class _StateEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[VolumeReplica._State.ValueType], _builtins.type):
+        DESCRIPTOR: _descriptor.EnumDescriptor
+        COPYING: VolumeReplica._State.ValueType  # 0
+        CURRENT: VolumeReplica._State.ValueType  # 1
+        LAGGING: VolumeReplica._State.ValueType  # 2
+
+    class State(_State, metaclass=_StateEnumTypeWrapper):
+        """COPYING: its first copy is not complete, so it cannot be promoted. LAGGING: its lag exceeds `max_loss_ms`."""
+
+    COPYING: VolumeReplica.State.ValueType  # 0
+    CURRENT: VolumeReplica.State.ValueType  # 1
+    LAGGING: VolumeReplica.State.ValueType  # 2
+
+    CELL_ID_FIELD_NUMBER: _builtins.int
+    STATE_FIELD_NUMBER: _builtins.int
+    PROBLEM_FIELD_NUMBER: _builtins.int
+    OFFER_FIELD_NUMBER: _builtins.int
+    cell_id: _builtins.str
+    state: Global___VolumeReplica.State.ValueType
+    problem: _builtins.str
+    """Why it cannot receive snapshots"""
+    @_builtins.property
+    def offer(self) -> Global___PromotionOffer:
+        """Set during a failover, once the primary's leases have expired"""
+
+    def __init__(
+        self,
+        *,
+        cell_id: _builtins.str = ...,
+        state: Global___VolumeReplica.State.ValueType = ...,
+        problem: _builtins.str = ...,
+        offer: Global___PromotionOffer | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["offer", b"offer"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "offer", b"offer", "problem", b"problem", "state", b"state"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___VolumeReplica: _TypeAlias = VolumeReplica  # noqa: Y015
+
+@_typing.final
+class VolumeSnapshot(_message.Message):
+    """Identifies a snapshot of a replicated directory. Snapshots are ordered by both fields."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    GENERATION_FIELD_NUMBER: _builtins.int
+    SEQUENCE_FIELD_NUMBER: _builtins.int
+    generation: _builtins.int
+    sequence: _builtins.int
+    """Approximately the time of its creation, in milliseconds since 1970"""
+    def __init__(
+        self,
+        *,
+        generation: _builtins.int = ...,
+        sequence: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["generation", b"generation", "sequence", b"sequence"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___VolumeSnapshot: _TypeAlias = VolumeSnapshot  # noqa: Y015
+
+@_typing.final
+class PromotionOffer(_message.Message):
+    """The data that a replica would continue with."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    SNAPSHOT_FIELD_NUMBER: _builtins.int
+    COMPLETE_UNTIL_FIELD_NUMBER: _builtins.int
+    LOSS_MS_FIELD_NUMBER: _builtins.int
+    loss_ms: _builtins.int
+    """The longest time for which the primary can have accepted writes after that"""
+    @_builtins.property
+    def snapshot(self) -> Global___VolumeSnapshot:
+        """Unset: the replica has no usable data"""
+
+    @_builtins.property
+    def complete_until(self) -> _timestamp_pb2.Timestamp:
+        """It has every write before this time"""
+
+    def __init__(
+        self,
+        *,
+        snapshot: Global___VolumeSnapshot | None = ...,
+        complete_until: _timestamp_pb2.Timestamp | None = ...,
+        loss_ms: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["complete_until", b"complete_until", "snapshot", b"snapshot"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["complete_until", b"complete_until", "loss_ms", b"loss_ms", "snapshot", b"snapshot"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___PromotionOffer: _TypeAlias = PromotionOffer  # noqa: Y015
+
+@_typing.final
+class VolumeFailover(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ATTEMPT_FIELD_NUMBER: _builtins.int
+    SINCE_FIELD_NUMBER: _builtins.int
+    LEASE_MS_FIELD_NUMBER: _builtins.int
+    LEASE_UNTIL_FIELD_NUMBER: _builtins.int
+    ACCEPTED_LOSS_MS_FIELD_NUMBER: _builtins.int
+    attempt: _builtins.int
+    """The revision that started it"""
+    lease_ms: _builtins.int
+    """The longest remaining time of the primary's lease from the BBS, at `since`"""
+    accepted_loss_ms: _builtins.int
+    """A loss above `max_loss_ms` that an operator has accepted"""
+    @_builtins.property
+    def since(self) -> _timestamp_pb2.Timestamp: ...
+    @_builtins.property
+    def lease_until(self) -> _timestamp_pb2.Timestamp:
+        """The latest end of that lease. It is used only to estimate the loss"""
+
+    def __init__(
+        self,
+        *,
+        attempt: _builtins.int = ...,
+        since: _timestamp_pb2.Timestamp | None = ...,
+        lease_ms: _builtins.int = ...,
+        lease_until: _timestamp_pb2.Timestamp | None = ...,
+        accepted_loss_ms: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["lease_until", b"lease_until", "since", b"since"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["accepted_loss_ms", b"accepted_loss_ms", "attempt", b"attempt", "lease_ms", b"lease_ms", "lease_until", b"lease_until", "since", b"since"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___VolumeFailover: _TypeAlias = VolumeFailover  # noqa: Y015
+
+@_typing.final
+class VolumePromotion(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    AT_FIELD_NUMBER: _builtins.int
+    FROM_CELL_ID_FIELD_NUMBER: _builtins.int
+    TO_CELL_ID_FIELD_NUMBER: _builtins.int
+    OFFER_FIELD_NUMBER: _builtins.int
+    from_cell_id: _builtins.str
+    to_cell_id: _builtins.str
+    @_builtins.property
+    def at(self) -> _timestamp_pb2.Timestamp: ...
+    @_builtins.property
+    def offer(self) -> Global___PromotionOffer: ...
+    def __init__(
+        self,
+        *,
+        at: _timestamp_pb2.Timestamp | None = ...,
+        from_cell_id: _builtins.str = ...,
+        to_cell_id: _builtins.str = ...,
+        offer: Global___PromotionOffer | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["at", b"at", "offer", b"offer"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["at", b"at", "from_cell_id", b"from_cell_id", "offer", b"offer", "to_cell_id", b"to_cell_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___VolumePromotion: _TypeAlias = VolumePromotion  # noqa: Y015
+
+@_typing.final
+class SetAsideData(_message.Message):
+    """A read-only copy of a directory with writes that the volume lacks. It is retained until an operator discards it."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ID_FIELD_NUMBER: _builtins.int
+    CELL_ID_FIELD_NUMBER: _builtins.int
+    INDEX_FIELD_NUMBER: _builtins.int
+    FOLDER_ID_FIELD_NUMBER: _builtins.int
+    GENERATION_FIELD_NUMBER: _builtins.int
+    PATH_FIELD_NUMBER: _builtins.int
+    SINCE_FIELD_NUMBER: _builtins.int
+    DISCARDING_FIELD_NUMBER: _builtins.int
+    id: _builtins.str
+    """Unique within the volume"""
+    cell_id: _builtins.str
+    index: _builtins.int
+    folder_id: _builtins.str
+    generation: _builtins.int
+    path: _builtins.str
+    """The location of its files on the cell"""
+    discarding: _builtins.bool
+    """Its cell is deleting it"""
+    @_builtins.property
+    def since(self) -> _timestamp_pb2.Timestamp: ...
+    def __init__(
+        self,
+        *,
+        id: _builtins.str = ...,
+        cell_id: _builtins.str = ...,
+        index: _builtins.int = ...,
+        folder_id: _builtins.str = ...,
+        generation: _builtins.int = ...,
+        path: _builtins.str = ...,
+        since: _timestamp_pb2.Timestamp | None = ...,
+        discarding: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["since", b"since"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "discarding", b"discarding", "folder_id", b"folder_id", "generation", b"generation", "id", b"id", "index", b"index", "path", b"path", "since", b"since"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___SetAsideData: _TypeAlias = SetAsideData  # noqa: Y015
 
 @_typing.final
 class VolumeRefill(_message.Message):

@@ -54,6 +54,8 @@ class CreateVolumeRequest(_message.Message):
     DRIVER_OPTIONS_FIELD_NUMBER: _builtins.int
     ORIGIN_FIELD_NUMBER: _builtins.int
     PLACED_WITH_FIELD_NUMBER: _builtins.int
+    REPLICAS_FIELD_NUMBER: _builtins.int
+    MAX_LOSS_MS_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     name: _builtins.str
     """[A-Za-z0-9_-]"""
@@ -69,6 +71,10 @@ class CreateVolumeRequest(_message.Message):
     """Why the volume exists. A cluster whose upgrade is not complete does not record it"""
     placed_with: _builtins.str
     """Another volume of the domain, to place on the same cell. It replaces the value of an existing volume"""
+    replicas: _builtins.int
+    """The number of copies, including the primary. 0: one, or the value of an existing volume"""
+    max_loss_ms: _builtins.int
+    """Requires at least 2 replicas. 0: 30 s, or the value of an existing volume"""
     @_builtins.property
     def driver_options(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]: ...
     def __init__(
@@ -84,10 +90,12 @@ class CreateVolumeRequest(_message.Message):
         driver_options: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
         origin: _record_pb2.Volume.Origin.ValueType = ...,
         placed_with: _builtins.str = ...,
+        replicas: _builtins.int = ...,
+        max_loss_ms: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "cell_id", b"cell_id", "domain", b"domain", "driver", b"driver", "driver_options", b"driver_options", "name", b"name", "origin", b"origin", "placed_with", b"placed_with", "request_id", b"request_id", "size_mb", b"size_mb"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "cell_id", b"cell_id", "domain", b"domain", "driver", b"driver", "driver_options", b"driver_options", "max_loss_ms", b"max_loss_ms", "name", b"name", "origin", b"origin", "placed_with", b"placed_with", "replicas", b"replicas", "request_id", b"request_id", "size_mb", b"size_mb"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -119,18 +127,22 @@ class ListVolumesRequest(_message.Message):
 
     STALE_FIELD_NUMBER: _builtins.int
     WITH_MOVES_FIELD_NUMBER: _builtins.int
+    WITH_LAG_FIELD_NUMBER: _builtins.int
     stale: _builtins.bool
     with_moves: _builtins.bool
     """Fill in VolumeStatus.moves, which needs a call to each cell that is copying"""
+    with_lag: _builtins.bool
+    """Fill in VolumeStatus.replication, which needs a call to each cell with a primary"""
     def __init__(
         self,
         *,
         stale: _builtins.bool = ...,
         with_moves: _builtins.bool = ...,
+        with_lag: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["stale", b"stale", "with_moves", b"with_moves"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["stale", b"stale", "with_lag", b"with_lag", "with_moves", b"with_moves"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -361,6 +373,162 @@ class RecoverVolumeReply(_message.Message):
 Global___RecoverVolumeReply: _TypeAlias = RecoverVolumeReply  # noqa: Y015
 
 @_typing.final
+class UpdateVolumeRequest(_message.Message):
+    """A field that is 0 is not changed."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    SIZE_MB_FIELD_NUMBER: _builtins.int
+    REPLICAS_FIELD_NUMBER: _builtins.int
+    MAX_LOSS_MS_FIELD_NUMBER: _builtins.int
+    CAUSE_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    name: _builtins.str
+    size_mb: _builtins.int
+    replicas: _builtins.int
+    max_loss_ms: _builtins.int
+    cause: _builtins.str
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        name: _builtins.str = ...,
+        size_mb: _builtins.int = ...,
+        replicas: _builtins.int = ...,
+        max_loss_ms: _builtins.int = ...,
+        cause: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "max_loss_ms", b"max_loss_ms", "name", b"name", "replicas", b"replicas", "request_id", b"request_id", "size_mb", b"size_mb"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___UpdateVolumeRequest: _TypeAlias = UpdateVolumeRequest  # noqa: Y015
+
+@_typing.final
+class UpdateVolumeReply(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    VOLUME_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def volume(self) -> _record_pb2.Volume: ...
+    def __init__(
+        self,
+        *,
+        volume: _record_pb2.Volume | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["volume", b"volume"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["volume", b"volume"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___UpdateVolumeReply: _TypeAlias = UpdateVolumeReply  # noqa: Y015
+
+@_typing.final
+class AcceptVolumeLossRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    INDEX_FIELD_NUMBER: _builtins.int
+    LOSS_MS_FIELD_NUMBER: _builtins.int
+    CAUSE_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    name: _builtins.str
+    index: _builtins.int
+    loss_ms: _builtins.int
+    """The loss to accept, from the newest replica's offer"""
+    cause: _builtins.str
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        name: _builtins.str = ...,
+        index: _builtins.int = ...,
+        loss_ms: _builtins.int = ...,
+        cause: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "index", b"index", "loss_ms", b"loss_ms", "name", b"name", "request_id", b"request_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___AcceptVolumeLossRequest: _TypeAlias = AcceptVolumeLossRequest  # noqa: Y015
+
+@_typing.final
+class AcceptVolumeLossReply(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    VOLUME_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def volume(self) -> _record_pb2.Volume: ...
+    def __init__(
+        self,
+        *,
+        volume: _record_pb2.Volume | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["volume", b"volume"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["volume", b"volume"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___AcceptVolumeLossReply: _TypeAlias = AcceptVolumeLossReply  # noqa: Y015
+
+@_typing.final
+class DiscardSetAsideRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    ID_FIELD_NUMBER: _builtins.int
+    CAUSE_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    name: _builtins.str
+    id: _builtins.str
+    cause: _builtins.str
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        name: _builtins.str = ...,
+        id: _builtins.str = ...,
+        cause: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "id", b"id", "name", b"name", "request_id", b"request_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___DiscardSetAsideRequest: _TypeAlias = DiscardSetAsideRequest  # noqa: Y015
+
+@_typing.final
+class DiscardSetAsideReply(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    VOLUME_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def volume(self) -> _record_pb2.Volume: ...
+    def __init__(
+        self,
+        *,
+        volume: _record_pb2.Volume | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["volume", b"volume"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["volume", b"volume"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___DiscardSetAsideReply: _TypeAlias = DiscardSetAsideReply  # noqa: Y015
+
+@_typing.final
 class ListVolumeBackupsRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -477,6 +645,7 @@ class VolumeStatus(_message.Message):
     HAS_OFFSITE_REPOSITORY_FIELD_NUMBER: _builtins.int
     DUE_INDEXES_FIELD_NUMBER: _builtins.int
     MISSING_CELLS_FIELD_NUMBER: _builtins.int
+    REPLICATION_FIELD_NUMBER: _builtins.int
     has_offsite_repository: _builtins.bool
     """Off-site backups are set up, and they include volumes of its driver"""
     @_builtins.property
@@ -513,6 +682,10 @@ class VolumeStatus(_message.Message):
     def missing_cells(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Those of `absent_cells` that are missing or were removed"""
 
+    @_builtins.property
+    def replication(self) -> _containers.RepeatedCompositeFieldContainer[Global___ReplicationStatus]:
+        """Only if `with_lag` was set. Omits primaries that did not respond"""
+
     def __init__(
         self,
         *,
@@ -526,14 +699,77 @@ class VolumeStatus(_message.Message):
         has_offsite_repository: _builtins.bool = ...,
         due_indexes: _abc.Iterable[_builtins.int] | None = ...,
         missing_cells: _abc.Iterable[_builtins.str] | None = ...,
+        replication: _abc.Iterable[Global___ReplicationStatus] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["volume", b"volume"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["absent_cells", b"absent_cells", "cell_addresses", b"cell_addresses", "due_indexes", b"due_indexes", "has_offsite_repository", b"has_offsite_repository", "lrps", b"lrps", "missing_cells", b"missing_cells", "moves", b"moves", "refill_tasks", b"refill_tasks", "tasks", b"tasks", "volume", b"volume"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["absent_cells", b"absent_cells", "cell_addresses", b"cell_addresses", "due_indexes", b"due_indexes", "has_offsite_repository", b"has_offsite_repository", "lrps", b"lrps", "missing_cells", b"missing_cells", "moves", b"moves", "refill_tasks", b"refill_tasks", "replication", b"replication", "tasks", b"tasks", "volume", b"volume"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___VolumeStatus: _TypeAlias = VolumeStatus  # noqa: Y015
+
+@_typing.final
+class ReplicationStatus(_message.Message):
+    """The current measurements of one replicated directory."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    INDEX_FIELD_NUMBER: _builtins.int
+    PATH_FIELD_NUMBER: _builtins.int
+    REPLICAS_FIELD_NUMBER: _builtins.int
+    USED_MB_FIELD_NUMBER: _builtins.int
+    index: _builtins.int
+    path: _builtins.str
+    """The location of the primary's files on its cell"""
+    used_mb: _builtins.int
+    """The space that counts towards `size_mb`"""
+    @_builtins.property
+    def replicas(self) -> _containers.RepeatedCompositeFieldContainer[Global___ReplicaLag]: ...
+    def __init__(
+        self,
+        *,
+        index: _builtins.int = ...,
+        path: _builtins.str = ...,
+        replicas: _abc.Iterable[Global___ReplicaLag] | None = ...,
+        used_mb: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["index", b"index", "path", b"path", "replicas", b"replicas", "used_mb", b"used_mb"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ReplicationStatus: _TypeAlias = ReplicationStatus  # noqa: Y015
+
+@_typing.final
+class ReplicaLag(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    CELL_ID_FIELD_NUMBER: _builtins.int
+    LAG_MS_FIELD_NUMBER: _builtins.int
+    RECEIVED_BYTES_FIELD_NUMBER: _builtins.int
+    cell_id: _builtins.str
+    lag_ms: _builtins.int
+    """The replica has all writes that are older. Unset: it has no complete copy, or has not responded yet"""
+    received_bytes: _builtins.int
+    """The progress of the current transfer"""
+    def __init__(
+        self,
+        *,
+        cell_id: _builtins.str = ...,
+        lag_ms: _builtins.int | None = ...,
+        received_bytes: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_lag_ms", b"_lag_ms", "lag_ms", b"lag_ms"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_lag_ms", b"_lag_ms", "cell_id", b"cell_id", "lag_ms", b"lag_ms", "received_bytes", b"received_bytes"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__lag_ms: _TypeAlias = _typing.Literal["lag_ms"]  # noqa: Y015
+    _WhichOneofArgType__lag_ms: _TypeAlias = _typing.Literal["_lag_ms", b"_lag_ms"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__lag_ms) -> _WhichOneofReturnType__lag_ms | None: ...
+
+Global___ReplicaLag: _TypeAlias = ReplicaLag  # noqa: Y015
 
 @_typing.final
 class VolumeMoveProgress(_message.Message):

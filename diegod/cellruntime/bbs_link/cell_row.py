@@ -25,12 +25,13 @@ class CellRow:
         self._cell = cell
         self._clock = clock
         self._register_again = register_again
+        self._host_features: set[str] = set()
 
     def offer(
         self, rootfs_providers: Iterable[str], isolation: str, exec_providers: Iterable[str]
     ) -> None:
         """What the settings say wins. `exec_providers`: those that run without a container."""
-        self._cell.features[:] = sorted(CELL_FEATURES)
+        self._cell.features[:] = sorted(CELL_FEATURES | self._host_features)
         self._cell.exec_rootfs_providers[:] = exec_providers
         if not self._cell.rootfs_providers:
             self._cell.rootfs_providers.extend(dict.fromkeys(rootfs_providers))
@@ -42,6 +43,14 @@ class CellRow:
     def withdraw(self, features: Collection[str]) -> None:
         """Removes the features that this release has, but this cell's backends do not."""
         self._cell.features[:] = [each for each in self._cell.features if each not in features]
+
+    def set_host_feature(self, feature: str, is_supported: bool) -> None:
+        """Add or remove a feature that depends on what is installed on the host."""
+        if is_supported != (feature in self._host_features):
+            self._host_features ^= {feature}
+            if self._cell.features:  # otherwise `offer` adds it
+                self._cell.features[:] = sorted({*self._cell.features} ^ {feature})
+                self._register_again()
 
     def describe(self, volumes: CellVolumes) -> None:
         del self._cell.volume_drivers[:]

@@ -62,6 +62,9 @@ class Registration:
     def held(self) -> bool:
         return self._clock.boottime() < self._lease_until
 
+    def held_until(self) -> float:
+        return self._lease_until
+
     def is_cut_off(self) -> bool:
         """Whether the cluster may take this cell for missing by now, or will in a moment."""
         return self._clock.boottime() >= self._heard_until

@@ -53,6 +53,14 @@ def refilled_volume(work: ContainerWork) -> str:
     return work.definition.environment_variables.get(REFILLED_VOLUME, "")
 
 
+def is_backup(work: ContainerWork) -> bool:
+    """Whether the task only reads the volume at `VOLUME_PATH`, as a backup does."""
+    reads = any(
+        each.path == VOLUME_PATH and each.read_only for each in work.definition.volume_mounts
+    )
+    return reads and isinstance(work.key, TaskKey) and work.definition.rootfs == ROOTFS
+
+
 def with_identity(
     spec: ContainerSpec,
     work: ContainerWork,

@@ -5,7 +5,7 @@
 The volume stays on the old cell until the last step; then the old cell deletes its copy. No
 container starts with the volume during a move (`raftbbs.core.resources.volumes`), and the data is
 not read while a container can write to it. An interrupted copy resumes (`archive.py`), unless the
-receiving cell's agent restarts.
+receiving cell's agent restarts. Replicated volumes move differently (`replication/handover.py`).
 """
 
 import asyncio
@@ -163,7 +163,7 @@ class VolumeCopies:
             await self._drop(move)
         for status in statuses:
             for folder in status.volume.folders:
-                if folder.moving_to == self._cell_id:
+                if folder.moving_to == self._cell_id and not folder.replication.active:
                     address = status.cell_addresses[folder.cell_id]
                     await self._copy_until_cancelled(status.volume, folder, address)
 

@@ -1,7 +1,11 @@
-"""Describes the directory of a volume that is mounted into a container."""
+"""Describes the directory of a volume that is mounted into a container, and its sources."""
 
+from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Protocol
+
+from diegod.v1.record_pb2 import VolumeFolder
 
 
 @dataclass(frozen=True)
@@ -12,3 +16,28 @@ class VolumeDirectory:
     domain: str = ""  # of the work that it is given to
     generation: str = ""  # see `models.definitions.volume_places.generation_of`
     is_shared: bool = False  # other cells access it too
+    is_pooled: bool = False  # it is in the pool of replicated volumes
+
+
+class PooledDirectories(Protocol):
+    """The directories of replicated volumes. The methods raise BackendError or OSError."""
+
+    async def has(self, folder: VolumeFolder) -> bool:
+        """Whether the directory has been converted, so that its plain files must not be used."""
+
+    async def provide(
+        self, name: str, folder: VolumeFolder, new_location: Path | None = None
+    ) -> VolumeDirectory:
+        """Wait for the write lease. `new_location` is a plain directory that was never used."""
+
+    def data_of(self, folder_id: str) -> Path | None:
+        """Return None unless this cell has the primary."""
+
+    async def create_export(self, folder_id: str, handle: str) -> Path:
+        """Return an empty directory that is deleted after the container."""
+
+    async def fill_export(self, folder_id: str, handle: str) -> None:
+        """Fill that directory with the files of a new snapshot."""
+
+    def exported(self, folder: VolumeFolder) -> AbstractAsyncContextManager[Path]:
+        """Provide the files of a new snapshot during the block."""

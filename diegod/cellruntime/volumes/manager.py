@@ -10,8 +10,8 @@ container starts with an empty volume:
 If the agent dies after any step, the next agent resumes from there. For a shared volume the BBS
 records `begun`; until it does, only one cell may create the data.
 
-Does not belong here: placement (the brain), and how a directory is mounted into a container (the
-backend).
+Does not belong here: placement (the brain), how a directory is mounted into a container (the
+backend), and a directory after its conversion to a replicated one (`replication/`).
 """
 
 import os
@@ -27,9 +27,9 @@ import structlog
 from diegod.cellruntime.core.keys import InstanceKey
 from diegod.cellruntime.core.work import ContainerWork
 from diegod.cellruntime.interfaces import RunBlocking
-from diegod.cellruntime.volumes.backup_tasks import refilled_volume
+from diegod.cellruntime.volumes.backup_tasks import is_backup, refilled_volume
 from diegod.cellruntime.volumes.drivers import DataNotFoundError, VolumeDrivers
-from diegod.cellruntime.volumes.folders import VolumeDirectory
+from diegod.cellruntime.volumes.folders import PooledDirectories, VolumeDirectory
 from diegod.cellruntime.volumes.local import LocalDriver
 from diegod.cellruntime.volumes.markers import Marker, Markers
 from diegod.contracts.backend import BackendError
@@ -97,6 +97,7 @@ class CellVolumes:
         self._run_blocking = run_blocking
         self.drivers = drivers or VolumeDrivers(LocalDriver(folder))
         self._cell_id = cell_id
+        self.pooled: PooledDirectories | None = None
         #: Folders that no container had when it was looked last.
         self._idle: set[str] = set()
         self._unmounted: set[str] = set()
@@ -125,7 +126,17 @@ class CellVolumes:
                 )
         if name := refilled_volume(work):
             given[VOLUME_PATH] = await self._provide_for_refill(name, work)
+        elif self.pooled is not None and (source := _pooled_backup_source(work, given)):
+            path = await self.pooled.create_export(source.folder_id, work.handle)
+            given[VOLUME_PATH] = replace(source, path=path)
         return given
+
+    async def snapshot_for_backup(
+        self, work: ContainerWork, given: Mapping[str, VolumeDirectory]
+    ) -> None:
+        """Call this after the task's `run_before` command, so that the snapshot has its dump."""
+        if self.pooled is not None and (source := _pooled_backup_source(work, given)):
+            await self.pooled.fill_export(source.folder_id, work.handle)
 
     async def _provide_for_refill(self, name: str, work: ContainerWork) -> VolumeDirectory:
         try:
@@ -282,12 +293,27 @@ class CellVolumes:
 
     async def data_of(self, folder_id: str) -> Path | None:
         """None: there is no such data here."""
+        in_pool = self.pooled.data_of(folder_id) if self.pooled is not None else None
+        return in_pool or await self.plain_data(folder_id)
+
+    async def plain_used_mb(self, folder_id: str) -> int:
+        marker = await self._run_blocking(partial(self._markers.read, folder_id))
+        return await self.drivers.used_mb(folder_id, marker) if marker is not None else 0
+
+    async def remove_plain(self, folder_id: str) -> None:
+        """Delete the original of a directory that has been converted."""
+        if marker := await self._run_blocking(partial(self._markers.read, folder_id)):
+            await self._remove(folder_id, marker)
+
+    async def plain_data(self, folder_id: str) -> Path | None:
         marker = await self._run_blocking(partial(self._markers.read, folder_id))
         given = await self._open_directory(folder_id, marker) if marker is not None else None
         return given.path if given is not None and not given.is_new else None
 
     async def report_if_missing(self, volume: Volume, folder: VolumeFolder) -> None:
         """A reinstalled machine has the name of the directory's cell, but not its data."""
+        if self.pooled is not None and await self.pooled.has(folder):
+            return
         if await self._run_blocking(partial(self._markers.read, folder.folder_id)) is None:
             await self._records.use(
                 volume.name, folder.index, volume.domain, folder.folder_id, lost=True
@@ -325,6 +351,8 @@ class CellVolumes:
             raise BackendError(f"volume {name} was removed while it was being set up")
         if volume.shared:
             return await self._open_shared_directory(known, marker, domain)
+        if self.pooled is not None and await self.pooled.has(known):
+            return await self.pooled.provide(name, known)
         noted = await self._run_blocking(partial(self._markers.read, known.folder_id))
         given = await self._open_directory(known.folder_id, noted) if noted is not None else None
         if known.lost != (given is None):
@@ -335,6 +363,8 @@ class CellVolumes:
                 f"the data of volume {name} is missing ({where}). Mount the disk that holds it, or "
                 f"restore a backup: {recover_command(volume, index)}"
             )
+        if self.pooled is not None and given.is_new and volume.replicas > 1:
+            return await self.pooled.provide(name, known, given.path.parent)
         return replace(given, generation=generation_of(known))
 
     async def _open_directory(self, folder_id: str, marker: Marker) -> VolumeDirectory | None:
@@ -377,6 +407,13 @@ def _log_failure(volume: Volume) -> Iterator[None]:
         yield
     except (BackendError, OSError) as error:
         _log.warning("volume.cleanup_failed", volume=volume.name, why=str(error))
+
+
+def _pooled_backup_source(
+    work: ContainerWork, given: Mapping[str, VolumeDirectory]
+) -> VolumeDirectory | None:
+    source = given.get(VOLUME_PATH)
+    return source if source and source.is_pooled and not source.is_new and is_backup(work) else None
 
 
 def reject_half_restored(name: str, data: Path) -> None:

@@ -20,7 +20,7 @@ from diegod.v1.record_pb2 import Volume
 from diegod.world import Ids
 from diegod.world.fsync import sync_folder
 
-_FILE = "volume.json"
+MARKER_FILE = "volume.json"
 
 
 @dataclass(frozen=True)
@@ -69,7 +69,7 @@ class Markers:
 
     def read(self, folder_id: str) -> Marker | None:
         try:
-            return Marker(**json.loads((self._folder / folder_id / _FILE).read_bytes()))
+            return Marker(**json.loads((self._folder / folder_id / MARKER_FILE).read_bytes()))
         except (FileNotFoundError, NotADirectoryError, ValueError, TypeError):
             return None
 
@@ -88,12 +88,12 @@ class Markers:
         """Whole, and on disk, before anybody counts on it."""
         place = self._folder / folder_id
         place.mkdir(mode=0o700, parents=True, exist_ok=True)
-        aside = place / f"{_FILE}.new"
+        aside = place / f"{MARKER_FILE}.new"
         with aside.open("w") as file:
             json.dump(_to_json(marker), file)
             file.flush()
             os.fsync(file.fileno())
-        aside.replace(place / _FILE)
+        aside.replace(place / MARKER_FILE)
         for folder in (place, self._folder, self._folder.parent):
             sync_folder(folder)
 

@@ -7,7 +7,7 @@ from pathlib import Path
 from diegod.cellruntime.containers.pauses import ContainerPauses
 from diegod.cellruntime.core import events as e
 from diegod.cellruntime.core.container import Container
-from diegod.cellruntime.core.keys import InstanceKey
+from diegod.cellruntime.core.keys import InstanceKey, TaskKey
 from diegod.cellruntime.core.lifecycle import MAY_RUN
 from diegod.cellruntime.core.machine import CellMachine
 from diegod.cellruntime.volumes.offsite.freezer import PauseError, control_file, frozen
@@ -33,7 +33,8 @@ class DirectoryUsers:
     @property
     def are_known(self) -> bool:
         """False until the BBS has sent the definitions of the containers of an earlier agent."""
-        return all(each.definition is not None for each in self._running())
+        is_listed = self._machine.state.is_listed
+        return is_listed and all(each.definition is not None for each in self._running())
 
     def mounts(self, *, written: bool = False) -> dict[str, set[DirectoryKey]]:
         """Return the directories of each running container that has any, by its handle."""
@@ -44,6 +45,19 @@ class DirectoryUsers:
         """Containers that have not started yet are included."""
         containers = self._machine.containers.values()
         return not self.are_known or any(key in _directories(each, False) for each in containers)
+
+    def task_using(self, key: DirectoryKey) -> str:
+        """Return the guid of a running task that mounts the directory, or ""."""
+        users = (each.key for each in self._running() if key in _directories(each, False))
+        return next((each.guid for each in users if isinstance(each, TaskKey)), "")
+
+    def may_exist(self, handle: str) -> bool:
+        return not self._machine.state.is_listed or handle in self._machine.containers
+
+    def stop_users(self, key: DirectoryKey, reason: str) -> None:
+        for handle, keys in self.mounts().items():
+            if key in keys:
+                self.stop(handle, reason)
 
     def stop(self, handle: str, reason: str) -> None:
         self._emit(e.CutOff(handle, reason))

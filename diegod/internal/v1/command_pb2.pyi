@@ -20,6 +20,7 @@ from diegod.v1 import user_pb2 as _user_pb2
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from google.protobuf.internal import containers as _containers
+from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 import builtins as _builtins
 import sys
 import typing as _typing
@@ -2929,8 +2930,10 @@ class ReportVolumeBackup(_message.Message):
     NAME_FIELD_NUMBER: _builtins.int
     FOLDER_ID_FIELD_NUMBER: _builtins.int
     BACKUP_FIELD_NUMBER: _builtins.int
+    GENERATION_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     folder_id: _builtins.str
+    generation: _builtins.int
     @_builtins.property
     def backup(self) -> _record_pb2.VolumeBackupState: ...
     def __init__(
@@ -2939,14 +2942,296 @@ class ReportVolumeBackup(_message.Message):
         name: _builtins.str = ...,
         folder_id: _builtins.str = ...,
         backup: _record_pb2.VolumeBackupState | None = ...,
+        generation: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["backup", b"backup"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["backup", b"backup", "folder_id", b"folder_id", "name", b"name"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["backup", b"backup", "folder_id", b"folder_id", "generation", b"generation", "name", b"name"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___ReportVolumeBackup: _TypeAlias = ReportVolumeBackup  # noqa: Y015
+
+@_typing.final
+class UpdateVolume(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NAME_FIELD_NUMBER: _builtins.int
+    SIZE_MB_FIELD_NUMBER: _builtins.int
+    REPLICAS_FIELD_NUMBER: _builtins.int
+    MAX_LOSS_MS_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    size_mb: _builtins.int
+    replicas: _builtins.int
+    max_loss_ms: _builtins.int
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        size_mb: _builtins.int = ...,
+        replicas: _builtins.int = ...,
+        max_loss_ms: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["max_loss_ms", b"max_loss_ms", "name", b"name", "replicas", b"replicas", "size_mb", b"size_mb"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___UpdateVolume: _TypeAlias = UpdateVolume  # noqa: Y015
+
+@_typing.final
+class AcceptVolumeLoss(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NAME_FIELD_NUMBER: _builtins.int
+    INDEX_FIELD_NUMBER: _builtins.int
+    LOSS_MS_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    index: _builtins.int
+    loss_ms: _builtins.int
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        index: _builtins.int = ...,
+        loss_ms: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["index", b"index", "loss_ms", b"loss_ms", "name", b"name"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___AcceptVolumeLoss: _TypeAlias = AcceptVolumeLoss  # noqa: Y015
+
+@_typing.final
+class DiscardSetAside(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NAME_FIELD_NUMBER: _builtins.int
+    ID_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    id: _builtins.str
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        id: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["id", b"id", "name", b"name"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___DiscardSetAside: _TypeAlias = DiscardSetAside  # noqa: Y015
+
+@_typing.final
+class PlanReplication(_message.Message):
+    """By the brain: one step for a replicated directory."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    class _Step:
+        ValueType = _typing.NewType("ValueType", _builtins.int)
+        V: _TypeAlias = ValueType  # noqa: Y015
+
+    class _StepEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[PlanReplication._Step.ValueType], _builtins.type):
+        DESCRIPTOR: _descriptor.EnumDescriptor
+        INVALID: PlanReplication._Step.ValueType  # 0
+        ADD_REPLICA: PlanReplication._Step.ValueType  # 1
+        REMOVE_REPLICA: PlanReplication._Step.ValueType  # 2
+        START_FAILOVER: PlanReplication._Step.ValueType  # 3
+        PROMOTE: PlanReplication._Step.ValueType  # 4
+        MOVE: PlanReplication._Step.ValueType  # 5
+        """A move to the primary's own cell cancels the current move"""
+        CONFIRM: PlanReplication._Step.ValueType  # 6
+        """Clears `unconfirmed`"""
+
+    class Step(_Step, metaclass=_StepEnumTypeWrapper): ...
+    INVALID: PlanReplication.Step.ValueType  # 0
+    ADD_REPLICA: PlanReplication.Step.ValueType  # 1
+    REMOVE_REPLICA: PlanReplication.Step.ValueType  # 2
+    START_FAILOVER: PlanReplication.Step.ValueType  # 3
+    PROMOTE: PlanReplication.Step.ValueType  # 4
+    MOVE: PlanReplication.Step.ValueType  # 5
+    """A move to the primary's own cell cancels the current move"""
+    CONFIRM: PlanReplication.Step.ValueType  # 6
+    """Clears `unconfirmed`"""
+
+    NAME_FIELD_NUMBER: _builtins.int
+    ROW_REVISION_FIELD_NUMBER: _builtins.int
+    INDEX_FIELD_NUMBER: _builtins.int
+    STEP_FIELD_NUMBER: _builtins.int
+    TARGET_CELL_ID_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    row_revision: _builtins.int
+    index: _builtins.int
+    step: Global___PlanReplication.Step.ValueType
+    target_cell_id: _builtins.str
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        row_revision: _builtins.int = ...,
+        index: _builtins.int = ...,
+        step: Global___PlanReplication.Step.ValueType = ...,
+        target_cell_id: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["index", b"index", "name", b"name", "row_revision", b"row_revision", "step", b"step", "target_cell_id", b"target_cell_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___PlanReplication: _TypeAlias = PlanReplication  # noqa: Y015
+
+@_typing.final
+class ReportPrimary(_message.Message):
+    """By the cell that has the primary of a directory."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    class _Step:
+        ValueType = _typing.NewType("ValueType", _builtins.int)
+        V: _TypeAlias = ValueType  # noqa: Y015
+
+    class _StepEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[ReportPrimary._Step.ValueType], _builtins.type):
+        DESCRIPTOR: _descriptor.EnumDescriptor
+        INVALID: ReportPrimary._Step.ValueType  # 0
+        ACTIVATE: ReportPrimary._Step.ValueType  # 1
+        """The data is in the pool, with `generation`"""
+        REPLICAS: ReportPrimary._Step.ValueType  # 2
+        """`replicas` has new states"""
+        QUIESCE: ReportPrimary._Step.ValueType  # 3
+        """Only the containers delay the move or the conversion"""
+        ABORT: ReportPrimary._Step.ValueType  # 4
+        """The move or the conversion has failed with `problem`"""
+        HAND_OVER: ReportPrimary._Step.ValueType  # 5
+        """The target of the move has `snapshot`, which has all writes"""
+        RESUME: ReportPrimary._Step.ValueType  # 6
+        """The primary is back before a promotion"""
+        LOST: ReportPrimary._Step.ValueType  # 7
+        """The cell cannot find the data"""
+        CLAIM: ReportPrimary._Step.ValueType  # 8
+        """After a restore of the BBS: this cell has a later `generation`, with `replicas`"""
+
+    class Step(_Step, metaclass=_StepEnumTypeWrapper): ...
+    INVALID: ReportPrimary.Step.ValueType  # 0
+    ACTIVATE: ReportPrimary.Step.ValueType  # 1
+    """The data is in the pool, with `generation`"""
+    REPLICAS: ReportPrimary.Step.ValueType  # 2
+    """`replicas` has new states"""
+    QUIESCE: ReportPrimary.Step.ValueType  # 3
+    """Only the containers delay the move or the conversion"""
+    ABORT: ReportPrimary.Step.ValueType  # 4
+    """The move or the conversion has failed with `problem`"""
+    HAND_OVER: ReportPrimary.Step.ValueType  # 5
+    """The target of the move has `snapshot`, which has all writes"""
+    RESUME: ReportPrimary.Step.ValueType  # 6
+    """The primary is back before a promotion"""
+    LOST: ReportPrimary.Step.ValueType  # 7
+    """The cell cannot find the data"""
+    CLAIM: ReportPrimary.Step.ValueType  # 8
+    """After a restore of the BBS: this cell has a later `generation`, with `replicas`"""
+
+    NAME_FIELD_NUMBER: _builtins.int
+    ROW_REVISION_FIELD_NUMBER: _builtins.int
+    INDEX_FIELD_NUMBER: _builtins.int
+    STEP_FIELD_NUMBER: _builtins.int
+    GENERATION_FIELD_NUMBER: _builtins.int
+    REPLICAS_FIELD_NUMBER: _builtins.int
+    SNAPSHOT_FIELD_NUMBER: _builtins.int
+    PROBLEM_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    row_revision: _builtins.int
+    index: _builtins.int
+    step: Global___ReportPrimary.Step.ValueType
+    generation: _builtins.int
+    problem: _builtins.str
+    @_builtins.property
+    def replicas(self) -> _containers.RepeatedCompositeFieldContainer[_record_pb2.VolumeReplica]: ...
+    @_builtins.property
+    def snapshot(self) -> _record_pb2.VolumeSnapshot: ...
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        row_revision: _builtins.int = ...,
+        index: _builtins.int = ...,
+        step: Global___ReportPrimary.Step.ValueType = ...,
+        generation: _builtins.int = ...,
+        replicas: _abc.Iterable[_record_pb2.VolumeReplica] | None = ...,
+        snapshot: _record_pb2.VolumeSnapshot | None = ...,
+        problem: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["snapshot", b"snapshot"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["generation", b"generation", "index", b"index", "name", b"name", "problem", b"problem", "replicas", b"replicas", "row_revision", b"row_revision", "snapshot", b"snapshot", "step", b"step"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ReportPrimary: _TypeAlias = ReportPrimary  # noqa: Y015
+
+@_typing.final
+class OfferPromotion(_message.Message):
+    """By a replica's cell: the primary's leases have expired, and it grants no other during this attempt."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NAME_FIELD_NUMBER: _builtins.int
+    INDEX_FIELD_NUMBER: _builtins.int
+    ATTEMPT_FIELD_NUMBER: _builtins.int
+    OFFER_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    index: _builtins.int
+    attempt: _builtins.int
+    @_builtins.property
+    def offer(self) -> _record_pb2.PromotionOffer: ...
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        index: _builtins.int = ...,
+        attempt: _builtins.int = ...,
+        offer: _record_pb2.PromotionOffer | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["offer", b"offer"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempt", b"attempt", "index", b"index", "name", b"name", "offer", b"offer"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___OfferPromotion: _TypeAlias = OfferPromotion  # noqa: Y015
+
+@_typing.final
+class ReportSetAside(_message.Message):
+    """By a cell: all the data of this volume that it has set aside."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NAME_FIELD_NUMBER: _builtins.int
+    ROW_REVISION_FIELD_NUMBER: _builtins.int
+    ENTRIES_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    row_revision: _builtins.int
+    @_builtins.property
+    def entries(self) -> _containers.RepeatedCompositeFieldContainer[_record_pb2.SetAsideData]: ...
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        row_revision: _builtins.int = ...,
+        entries: _abc.Iterable[_record_pb2.SetAsideData] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["entries", b"entries", "name", b"name", "row_revision", b"row_revision"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ReportSetAside: _TypeAlias = ReportSetAside  # noqa: Y015
 
 @_typing.final
 class DropVolumeFolder(_message.Message):
@@ -3531,6 +3816,13 @@ class Command(_message.Message):
     JOIN_NETWORK_FIELD_NUMBER: _builtins.int
     REPORT_ADDRESS_FIELD_NUMBER: _builtins.int
     GIVE_UP_VOLUME_FOLDER_FIELD_NUMBER: _builtins.int
+    UPDATE_VOLUME_FIELD_NUMBER: _builtins.int
+    ACCEPT_VOLUME_LOSS_FIELD_NUMBER: _builtins.int
+    DISCARD_SET_ASIDE_FIELD_NUMBER: _builtins.int
+    PLAN_REPLICATION_FIELD_NUMBER: _builtins.int
+    REPORT_PRIMARY_FIELD_NUMBER: _builtins.int
+    OFFER_PROMOTION_FIELD_NUMBER: _builtins.int
+    REPORT_SET_ASIDE_FIELD_NUMBER: _builtins.int
     by: _builtins.str
     """Set by the API server from the certificate, never by the caller"""
     credential_id: _builtins.str
@@ -3776,6 +4068,20 @@ class Command(_message.Message):
     def report_address(self) -> Global___ReportAddress: ...
     @_builtins.property
     def give_up_volume_folder(self) -> Global___GiveUpVolumeFolder: ...
+    @_builtins.property
+    def update_volume(self) -> Global___UpdateVolume: ...
+    @_builtins.property
+    def accept_volume_loss(self) -> Global___AcceptVolumeLoss: ...
+    @_builtins.property
+    def discard_set_aside(self) -> Global___DiscardSetAside: ...
+    @_builtins.property
+    def plan_replication(self) -> Global___PlanReplication: ...
+    @_builtins.property
+    def report_primary(self) -> Global___ReportPrimary: ...
+    @_builtins.property
+    def offer_promotion(self) -> Global___OfferPromotion: ...
+    @_builtins.property
+    def report_set_aside(self) -> Global___ReportSetAside: ...
     def __init__(
         self,
         *,
@@ -3903,12 +4209,19 @@ class Command(_message.Message):
         join_network: Global___JoinNetwork | None = ...,
         report_address: Global___ReportAddress | None = ...,
         give_up_volume_folder: Global___GiveUpVolumeFolder | None = ...,
+        update_volume: Global___UpdateVolume | None = ...,
+        accept_volume_loss: Global___AcceptVolumeLoss | None = ...,
+        discard_set_aside: Global___DiscardSetAside | None = ...,
+        plan_replication: Global___PlanReplication | None = ...,
+        report_primary: Global___ReportPrimary | None = ...,
+        offer_promotion: Global___OfferPromotion | None = ...,
+        report_set_aside: Global___ReportSetAside | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["acquire_lock", b"acquire_lock", "add_release", b"add_release", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "assign_refill", b"assign_refill", "autoscale_lrp", b"autoscale_lrp", "await_promotion", b"await_promotion", "cancel_task", b"cancel_task", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "confirm_recovery_file", b"confirm_recovery_file", "continue_app_removal", b"continue_app_removal", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_credential", b"create_credential", "create_instance", b"create_instance", "create_volume", b"create_volume", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_app", b"expire_app", "expire_app_lock", b"expire_app_lock", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "export_recovery_file", b"export_recovery_file", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_release", b"finish_release", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "give_up_volume_folder", b"give_up_volume_folder", "hold_image", b"hold_image", "join_network", b"join_network", "keep_image", b"keep_image", "lock_app", b"lock_app", "move_routes", b"move_routes", "move_volume", b"move_volume", "place_instance", b"place_instance", "place_task", b"place_task", "port_forward", b"port_forward", "raise_format", b"raise_format", "recover_volume", b"recover_volume", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "release_version", b"release_version", "remove_app", b"remove_app", "remove_backups", b"remove_backups", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "renew_app_lock", b"renew_app_lock", "reopen_task", b"reopen_task", "report_address", b"report_address", "report_backup", b"report_backup", "report_leaving", b"report_leaving", "report_pulls", b"report_pulls", "report_refill", b"report_refill", "report_volume_backup", b"report_volume_backup", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "review_cell_isolation", b"review_cell_isolation", "revoke_credential", b"revoke_credential", "save_authority", b"save_authority", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "set_domain_access", b"set_domain_access", "set_isolation_default", b"set_isolation_default", "set_maintenance", b"set_maintenance", "set_setting", b"set_setting", "set_up_backups", b"set_up_backups", "skip_slots", b"skip_slots", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "turn_off_backups", b"turn_off_backups", "unclaim_instance", b"unclaim_instance", "unlock_app", b"unlock_app", "unname_image", b"unname_image", "unset_setting", b"unset_setting", "unsuspect_instance", b"unsuspect_instance", "update_app", b"update_app", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["accept_volume_loss", b"accept_volume_loss", "acquire_lock", b"acquire_lock", "add_release", b"add_release", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "assign_refill", b"assign_refill", "autoscale_lrp", b"autoscale_lrp", "await_promotion", b"await_promotion", "cancel_task", b"cancel_task", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "confirm_recovery_file", b"confirm_recovery_file", "continue_app_removal", b"continue_app_removal", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_credential", b"create_credential", "create_instance", b"create_instance", "create_volume", b"create_volume", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "discard_set_aside", b"discard_set_aside", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_app", b"expire_app", "expire_app_lock", b"expire_app_lock", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "export_recovery_file", b"export_recovery_file", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_release", b"finish_release", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "give_up_volume_folder", b"give_up_volume_folder", "hold_image", b"hold_image", "join_network", b"join_network", "keep_image", b"keep_image", "lock_app", b"lock_app", "move_routes", b"move_routes", "move_volume", b"move_volume", "offer_promotion", b"offer_promotion", "place_instance", b"place_instance", "place_task", b"place_task", "plan_replication", b"plan_replication", "port_forward", b"port_forward", "raise_format", b"raise_format", "recover_volume", b"recover_volume", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "release_version", b"release_version", "remove_app", b"remove_app", "remove_backups", b"remove_backups", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "renew_app_lock", b"renew_app_lock", "reopen_task", b"reopen_task", "report_address", b"report_address", "report_backup", b"report_backup", "report_leaving", b"report_leaving", "report_primary", b"report_primary", "report_pulls", b"report_pulls", "report_refill", b"report_refill", "report_set_aside", b"report_set_aside", "report_volume_backup", b"report_volume_backup", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "review_cell_isolation", b"review_cell_isolation", "revoke_credential", b"revoke_credential", "save_authority", b"save_authority", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "set_domain_access", b"set_domain_access", "set_isolation_default", b"set_isolation_default", "set_maintenance", b"set_maintenance", "set_setting", b"set_setting", "set_up_backups", b"set_up_backups", "skip_slots", b"skip_slots", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "turn_off_backups", b"turn_off_backups", "unclaim_instance", b"unclaim_instance", "unlock_app", b"unlock_app", "unname_image", b"unname_image", "unset_setting", b"unset_setting", "unsuspect_instance", b"unsuspect_instance", "update_app", b"update_app", "update_volume", b"update_volume", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["acquire_lock", b"acquire_lock", "add_release", b"add_release", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "app_lock_token", b"app_lock_token", "assign_refill", b"assign_refill", "autoscale_lrp", b"autoscale_lrp", "await_promotion", b"await_promotion", "by", b"by", "cancel_task", b"cancel_task", "cause", b"cause", "cell_incarnation", b"cell_incarnation", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "confirm_recovery_file", b"confirm_recovery_file", "continue_app_removal", b"continue_app_removal", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_credential", b"create_credential", "create_instance", b"create_instance", "create_volume", b"create_volume", "credential_id", b"credential_id", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_app", b"expire_app", "expire_app_lock", b"expire_app_lock", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "export_recovery_file", b"export_recovery_file", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_release", b"finish_release", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "give_up_volume_folder", b"give_up_volume_folder", "hold_image", b"hold_image", "join_network", b"join_network", "keep_image", b"keep_image", "lock_app", b"lock_app", "lock_name", b"lock_name", "lock_token", b"lock_token", "move_routes", b"move_routes", "move_volume", b"move_volume", "place_instance", b"place_instance", "place_task", b"place_task", "port_forward", b"port_forward", "raise_format", b"raise_format", "recover_volume", b"recover_volume", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "release_version", b"release_version", "remove_app", b"remove_app", "remove_backups", b"remove_backups", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "renew_app_lock", b"renew_app_lock", "reopen_task", b"reopen_task", "report_address", b"report_address", "report_backup", b"report_backup", "report_leaving", b"report_leaving", "report_pulls", b"report_pulls", "report_refill", b"report_refill", "report_volume_backup", b"report_volume_backup", "request_id", b"request_id", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "review_cell_isolation", b"review_cell_isolation", "revoke_credential", b"revoke_credential", "save_authority", b"save_authority", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "set_domain_access", b"set_domain_access", "set_isolation_default", b"set_isolation_default", "set_maintenance", b"set_maintenance", "set_setting", b"set_setting", "set_up_backups", b"set_up_backups", "skip_slots", b"skip_slots", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "turn_off_backups", b"turn_off_backups", "unclaim_instance", b"unclaim_instance", "unlock_app", b"unlock_app", "unname_image", b"unname_image", "unset_setting", b"unset_setting", "unsuspect_instance", b"unsuspect_instance", "update_app", b"update_app", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["accept_volume_loss", b"accept_volume_loss", "acquire_lock", b"acquire_lock", "add_release", b"add_release", "address_lrp", b"address_lrp", "adopt_instance", b"adopt_instance", "app_lock_token", b"app_lock_token", "assign_refill", b"assign_refill", "autoscale_lrp", b"autoscale_lrp", "await_promotion", b"await_promotion", "by", b"by", "cancel_task", b"cancel_task", "cause", b"cause", "cell_incarnation", b"cell_incarnation", "change_members", b"change_members", "claim_callback", b"claim_callback", "claim_instance", b"claim_instance", "command", b"command", "complete_task", b"complete_task", "confirm_recovery_file", b"confirm_recovery_file", "continue_app_removal", b"continue_app_removal", "control_cell", b"control_cell", "control_lrp", b"control_lrp", "control_schedule", b"control_schedule", "crash_instance", b"crash_instance", "create_credential", b"create_credential", "create_instance", b"create_instance", "create_volume", b"create_volume", "credential_id", b"credential_id", "delete_task", b"delete_task", "desire_lrp", b"desire_lrp", "desire_schedule", b"desire_schedule", "desire_task", b"desire_task", "discard_set_aside", b"discard_set_aside", "drop_volume_folder", b"drop_volume_folder", "evacuate_instance", b"evacuate_instance", "expire_app", b"expire_app", "expire_app_lock", b"expire_app_lock", "expire_cell", b"expire_cell", "expire_lock", b"expire_lock", "expire_task", b"expire_task", "export_recovery_file", b"export_recovery_file", "fail_rollout", b"fail_rollout", "fail_task", b"fail_task", "finish_callback", b"finish_callback", "finish_release", b"finish_release", "finish_rollout", b"finish_rollout", "fire_schedule", b"fire_schedule", "forget_lrp", b"forget_lrp", "give_up_volume_folder", b"give_up_volume_folder", "hold_image", b"hold_image", "join_network", b"join_network", "keep_image", b"keep_image", "lock_app", b"lock_app", "lock_name", b"lock_name", "lock_token", b"lock_token", "move_routes", b"move_routes", "move_volume", b"move_volume", "offer_promotion", b"offer_promotion", "place_instance", b"place_instance", "place_task", b"place_task", "plan_replication", b"plan_replication", "port_forward", b"port_forward", "raise_format", b"raise_format", "recover_volume", b"recover_volume", "refuse_instance", b"refuse_instance", "refuse_task", b"refuse_task", "register_cell", b"register_cell", "register_router", b"register_router", "reinstate_instance", b"reinstate_instance", "reject_instance", b"reject_instance", "reject_task", b"reject_task", "release_lock", b"release_lock", "release_version", b"release_version", "remove_app", b"remove_app", "remove_backups", b"remove_backups", "remove_domain", b"remove_domain", "remove_image", b"remove_image", "remove_instance", b"remove_instance", "remove_login", b"remove_login", "remove_lrp", b"remove_lrp", "remove_machine", b"remove_machine", "remove_secret", b"remove_secret", "remove_token", b"remove_token", "remove_user", b"remove_user", "remove_volume", b"remove_volume", "renew_app_lock", b"renew_app_lock", "reopen_task", b"reopen_task", "report_address", b"report_address", "report_backup", b"report_backup", "report_leaving", b"report_leaving", "report_primary", b"report_primary", "report_pulls", b"report_pulls", "report_refill", b"report_refill", "report_set_aside", b"report_set_aside", "report_volume_backup", b"report_volume_backup", "request_id", b"request_id", "resolve_task", b"resolve_task", "retire_index", b"retire_index", "retire_instance", b"retire_instance", "retry_slot", b"retry_slot", "review_cell_isolation", b"review_cell_isolation", "revoke_credential", b"revoke_credential", "save_authority", b"save_authority", "save_login", b"save_login", "save_secret", b"save_secret", "save_token", b"save_token", "save_user", b"save_user", "scale_lrp", b"scale_lrp", "set_domain_access", b"set_domain_access", "set_isolation_default", b"set_isolation_default", "set_maintenance", b"set_maintenance", "set_setting", b"set_setting", "set_up_backups", b"set_up_backups", "skip_slots", b"skip_slots", "start_instance", b"start_instance", "start_task", b"start_task", "suspect_instance", b"suspect_instance", "take_volume_folder", b"take_volume_folder", "tell_alerts", b"tell_alerts", "turn_off_backups", b"turn_off_backups", "unclaim_instance", b"unclaim_instance", "unlock_app", b"unlock_app", "unname_image", b"unname_image", "unset_setting", b"unset_setting", "unsuspect_instance", b"unsuspect_instance", "update_app", b"update_app", "update_volume", b"update_volume", "upsert_domain", b"upsert_domain", "use_token", b"use_token", "use_volume", b"use_volume", "withdraw_instance", b"withdraw_instance", "withdraw_task", b"withdraw_task"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    _WhichOneofReturnType_command: _TypeAlias = _typing.Literal["desire_task", "cancel_task", "delete_task", "place_task", "refuse_task", "withdraw_task", "fail_task", "expire_task", "start_task", "reject_task", "complete_task", "resolve_task", "claim_callback", "finish_callback", "reopen_task", "desire_schedule", "control_schedule", "fire_schedule", "skip_slots", "retry_slot", "desire_lrp", "scale_lrp", "remove_lrp", "create_instance", "place_instance", "refuse_instance", "withdraw_instance", "unclaim_instance", "suspect_instance", "unsuspect_instance", "retire_instance", "claim_instance", "start_instance", "crash_instance", "remove_instance", "reject_instance", "adopt_instance", "evacuate_instance", "reinstate_instance", "register_cell", "expire_cell", "acquire_lock", "expire_lock", "release_lock", "upsert_domain", "remove_domain", "set_domain_access", "set_maintenance", "set_isolation_default", "review_cell_isolation", "port_forward", "control_cell", "report_leaving", "report_pulls", "change_members", "raise_format", "save_login", "remove_login", "keep_image", "hold_image", "unname_image", "remove_image", "save_secret", "remove_secret", "control_lrp", "retire_index", "finish_rollout", "await_promotion", "fail_rollout", "forget_lrp", "release_version", "move_routes", "autoscale_lrp", "lock_app", "renew_app_lock", "unlock_app", "update_app", "add_release", "finish_release", "remove_app", "continue_app_removal", "expire_app_lock", "expire_app", "create_volume", "remove_volume", "use_volume", "drop_volume_folder", "move_volume", "take_volume_folder", "recover_volume", "assign_refill", "report_refill", "report_volume_backup", "address_lrp", "save_token", "remove_token", "use_token", "save_authority", "remove_machine", "set_setting", "unset_setting", "set_up_backups", "turn_off_backups", "export_recovery_file", "confirm_recovery_file", "report_backup", "remove_backups", "save_user", "remove_user", "create_credential", "revoke_credential", "tell_alerts", "register_router", "join_network", "report_address", "give_up_volume_folder"]  # noqa: Y015
+    _WhichOneofReturnType_command: _TypeAlias = _typing.Literal["desire_task", "cancel_task", "delete_task", "place_task", "refuse_task", "withdraw_task", "fail_task", "expire_task", "start_task", "reject_task", "complete_task", "resolve_task", "claim_callback", "finish_callback", "reopen_task", "desire_schedule", "control_schedule", "fire_schedule", "skip_slots", "retry_slot", "desire_lrp", "scale_lrp", "remove_lrp", "create_instance", "place_instance", "refuse_instance", "withdraw_instance", "unclaim_instance", "suspect_instance", "unsuspect_instance", "retire_instance", "claim_instance", "start_instance", "crash_instance", "remove_instance", "reject_instance", "adopt_instance", "evacuate_instance", "reinstate_instance", "register_cell", "expire_cell", "acquire_lock", "expire_lock", "release_lock", "upsert_domain", "remove_domain", "set_domain_access", "set_maintenance", "set_isolation_default", "review_cell_isolation", "port_forward", "control_cell", "report_leaving", "report_pulls", "change_members", "raise_format", "save_login", "remove_login", "keep_image", "hold_image", "unname_image", "remove_image", "save_secret", "remove_secret", "control_lrp", "retire_index", "finish_rollout", "await_promotion", "fail_rollout", "forget_lrp", "release_version", "move_routes", "autoscale_lrp", "lock_app", "renew_app_lock", "unlock_app", "update_app", "add_release", "finish_release", "remove_app", "continue_app_removal", "expire_app_lock", "expire_app", "create_volume", "remove_volume", "use_volume", "drop_volume_folder", "move_volume", "take_volume_folder", "recover_volume", "assign_refill", "report_refill", "report_volume_backup", "address_lrp", "save_token", "remove_token", "use_token", "save_authority", "remove_machine", "set_setting", "unset_setting", "set_up_backups", "turn_off_backups", "export_recovery_file", "confirm_recovery_file", "report_backup", "remove_backups", "save_user", "remove_user", "create_credential", "revoke_credential", "tell_alerts", "register_router", "join_network", "report_address", "give_up_volume_folder", "update_volume", "accept_volume_loss", "discard_set_aside", "plan_replication", "report_primary", "offer_promotion", "report_set_aside"]  # noqa: Y015
     _WhichOneofArgType_command: _TypeAlias = _typing.Literal["command", b"command"]  # noqa: Y015
     def WhichOneof(self, oneof_group: _WhichOneofArgType_command) -> _WhichOneofReturnType_command | None: ...
 

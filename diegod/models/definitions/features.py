@@ -41,6 +41,8 @@ MOUNT_OPTIONS = "mount-options"
 FILE_LAYERS = "file-layers"
 #: The cell backs up volumes to the off-site repository, and refills them.
 VOLUME_REFILLS = "volume-refills"
+#: The cell stores replicated volumes. It reports this only while its host has btrfs.
+REPLICATED_VOLUMES = "replicated-volumes"
 #: The cell stores a task's `output_image`.
 OUTPUT_IMAGES = "output-images"
 #: The cell provides `cache` mounts.

@@ -5,10 +5,11 @@ Does not belong here: the rules that create and remove a volume's directories
 """
 
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from diegod.models.replication.text import unavailable_state
 from diegod.v1.record_pb2 import PlacementNeeds, Volume, VolumeDriver, VolumeFolder
 from diegod.v1.volume_pb2 import VolumeStatus
 
@@ -33,6 +34,7 @@ class VolumePlace(NamedTuple):
     problem: str = ""  # why it is nowhere
     driver: str = ""  # that the cell needs for it; empty: none but its own
     is_made: bool = False  # `cell_id` is making the data; should it be lost, another one does
+    needs_pool: bool = False  # it is the first use of a replicated volume
 
 
 def place_of(volumes: Mapping[str, Volume], need: VolumeNeed) -> VolumePlace:
@@ -49,10 +51,12 @@ def place_of(volumes: Mapping[str, Volume], need: VolumeNeed) -> VolumePlace:
             return VolumePlace(folder.cell_id, driver=volume.driver, is_made=True)
         return VolumePlace(driver=volume.driver)
     if folder is None:
-        return VolumePlace(volume.cell_id, driver=volume.driver)
+        return VolumePlace(volume.cell_id, driver=volume.driver, needs_pool=volume.replicas > 1)
     if folder.HasField("refill"):
         return VolumePlace(problem=f"it {refill_state(folder)}")
-    if folder.moving_to:
+    if state := unavailable_state(folder):
+        return VolumePlace(problem=f"it {state}")
+    if folder.moving_to and not folder.replication.active:
         return VolumePlace(problem=f"it is being moved to {folder.moving_to}")
     return VolumePlace(folder.cell_id, driver=volume.driver)
 
@@ -83,6 +87,18 @@ def volume_needs(needs: PlacementNeeds, index: int) -> frozenset[VolumeNeed]:
         VolumeNeed(use.volume, (index or use.index) if use.per_instance else 0, use.domain)
         for use in needs.volumes
     )
+
+
+def is_quiescing(
+    needs: PlacementNeeds, index: int, volume_of: Callable[[str], Volume | None]
+) -> bool:
+    """Whether this instance must stop, so that a move or a conversion of its volume can finish."""
+    for need in volume_needs(needs, index):
+        volume = volume_of(need.volume)
+        folder = directory_of(volume, need.index) if volume is not None else None
+        if folder is not None and folder.replication.quiescing:
+            return True
+    return False
 
 
 def directory_cell(volume: Volume, index: int) -> str:

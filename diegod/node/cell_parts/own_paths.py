@@ -19,6 +19,7 @@ def own_paths(settings: Settings) -> list[Path]:
         *(settings.bbs.backup.directory, settings.router.certificates, settings.alerts.to_file),
         settings.router.acme.dns.credentials_file,
         *(given.get("path") for given in cell.volumes.drivers.values()),
+        cell.volumes.pool,
         *cell.protected_paths,
     )
     # Other roles on this machine can have their own settings, and usually use the default paths.

@@ -2,7 +2,7 @@
 
 import asyncio
 import math
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 
 from diegod.internal.v1.command_pb2 import (
     Command,
@@ -17,6 +17,10 @@ from diegod.internal.v1.volume_backup_pb2 import (
     OpenVolumeRepositoryReply,
     OpenVolumeRepositoryRequest,
 )
+from diegod.internal.v1.volume_replication_pb2 import (
+    ListReplicatedVolumesReply,
+    ListReplicatedVolumesRequest,
+)
 from diegod.models.errors import DomainError, Reason
 from diegod.rpc.client import ClusterClient
 from diegod.rpc.ring import RingClient
@@ -24,6 +28,7 @@ from diegod.v1.record_pb2 import Volume
 from diegod.v1.volume_pb2 import ListVolumesReply, ListVolumesRequest, VolumeStatus
 
 _LIST = "diegod.v1.VolumeService/List"
+_LIST_REPLICATED = "diegod.internal.v1.ReplicatedVolumeService/List"
 _OPEN = "diegod.internal.v1.VolumeRepositoryService/Open"
 #: Longer than the interval at which the cell checks for moves, so other loops add no requests.
 _RECENT_S = 3.0
@@ -62,18 +67,18 @@ class VolumesOfBbs:
         )
         cause = "the volume's data is missing" if lost else "a container mounts the volume"
         command = Command(cause=cause, use_volume=use)
-        return (await self._submit(command)).volume
+        return (await self.submit(command)).volume
 
     async def report_size(self, name: str, index: int, folder_id: str, used_mb: int) -> None:
         use = UseVolume(name=name, index=index, folder_id=folder_id, used_mb=used_mb)
-        await self._submit(Command(cause=f"the volume uses {used_mb} MB", use_volume=use))
+        await self.submit(Command(cause=f"the volume uses {used_mb} MB", use_volume=use))
 
     async def list(self) -> Sequence[Volume]:
         return [status.volume for status in await self.statuses()]
 
     async def report_removed(self, name: str, folder_id: str) -> None:
         drop = DropVolumeFolder(name=name, folder_id=folder_id)
-        await self._submit(Command(cause="the volume's data was deleted", drop_volume_folder=drop))
+        await self.submit(Command(cause="the volume's data was deleted", drop_volume_folder=drop))
 
     async def statuses(self) -> Sequence[VolumeStatus]:
         reply: ListVolumesReply = await self._client.call(_LIST, ListVolumesRequest())
@@ -84,6 +89,11 @@ class VolumesOfBbs:
         is_recent = asyncio.get_running_loop().time() - self._listed_at < _RECENT_S
         return self._recent if is_recent else await self.statuses()
 
+    async def list_replicated(self, names: Collection[str]) -> ListReplicatedVolumesReply:
+        request = ListReplicatedVolumesRequest(names=names)
+        reply: ListReplicatedVolumesReply = await self._client.call(_LIST_REPLICATED, request)
+        return reply
+
     async def open_repository(
         self, request: OpenVolumeRepositoryRequest
     ) -> OpenVolumeRepositoryReply:
@@ -92,17 +102,17 @@ class VolumesOfBbs:
 
     async def report_refill(self, report: ReportRefill) -> None:
         cause = "the refill failed" if report.problem else "this cell has the volume's data"
-        await self._submit(Command(cause=cause, report_refill=report))
+        await self.submit(Command(cause=cause, report_refill=report))
 
     async def report_backup(self, report: ReportVolumeBackup) -> None:
         cause = "the backup failed" if report.backup.problem else "the volume was backed up"
-        await self._submit(Command(cause=cause, report_volume_backup=report))
+        await self.submit(Command(cause=cause, report_volume_backup=report))
 
     async def take(self, take: TakeVolumeFolder) -> None:
         cause = take.problem or "the volume's data was copied to this cell"
-        await self._submit(Command(cause=cause, take_volume_folder=take))
+        await self.submit(Command(cause=cause, take_volume_folder=take))
 
-    async def _submit(self, command: Command) -> Outcome:
+    async def submit(self, command: Command) -> Outcome:
         command.cell_incarnation = self._incarnation()
         (outcome,) = await self._bbs.submit([command])
         if outcome.reason:

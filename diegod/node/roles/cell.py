@@ -37,6 +37,7 @@ from diegod.cellruntime.records.store import FileRecords
 from diegod.cellruntime.services.service import CellServices
 from diegod.cellruntime.volumes.copies import VolumeCopies
 from diegod.cellruntime.volumes.manager import CellVolumes
+from diegod.cellruntime.volumes.replication.service import VolumeReplicaService
 from diegod.config.schema import Settings
 from diegod.contracts.backend import BackendError, ContainerBackend, Owner
 from diegod.models.network.host_port import join_host_port
@@ -46,6 +47,7 @@ from diegod.node.cell_parts.images import logins_of, make_images
 from diegod.node.cell_parts.imported_images import KeptByBbs, open_kept_images
 from diegod.node.cell_parts.offsite_volumes import make_offsite_volumes
 from diegod.node.cell_parts.own_paths import own_paths
+from diegod.node.cell_parts.replication import make_replication
 from diegod.node.cell_parts.services import make_services, remove_services
 from diegod.node.cell_parts.volume_drivers import make_volume_drivers
 from diegod.node.cell_parts.volumes import VolumesOfBbs
@@ -207,6 +209,9 @@ async def _serve(
     )
     inside = ContainerService(cell_id, agent)
     backups, refills = make_offsite_volumes(settings, data, agent, volumes, volumes_of_bbs, clock)
+    replication = make_replication(
+        settings, data, agent, volumes, volumes_of_bbs, dialer, clock, ids
+    )
     services = (
         inside,
         UsageService(cell_id, agent, clock),
@@ -216,6 +221,7 @@ async def _serve(
         volume_copies,
         CellPingService(described, clock),
         backups,
+        VolumeReplicaService(replication),
     )
     server.add(served_by("cell"), {k: v for each in services for k, v in each.handlers().items()})
     try:
@@ -245,6 +251,7 @@ async def _serve(
         if sys.platform == "linux" and os.geteuid() == 0:  # others cannot configure the network
             alarms.add_source(services_here.alarms)
         alarms.add_source(_program_watch(settings).alarms)
+        alarms.add_source(replication.alarms)
         uploads = make_uploads(settings, data, agent, bbs)
         kept_on = (copies.keep, volume_copies.keep, uploads.keep, room.keep_watching, traffic.keep)
         keeping = asyncio.create_task(

@@ -18,6 +18,7 @@ differ and one of them is quarantined. So each change to a rule applies only fro
         schedules have owners. Routers are recorded. An instance that only reads its volumes is
         replaced like any other. A volume's directory retains its first ID across moves, and can be
         given up on its own. A volume records its origin, and a volume to be placed with.
+        A volume can be replicated and resized.
         LRPs and tasks have names that are unique per domain. An LRP can have standbys.
         Cells are allotted container subnets. Every LRP has a virtual address. Running tasks and
         starting instances have their containers' addresses.

@@ -27,6 +27,7 @@ from diegod.internal.v1.command_pb2 import (
     ForgetLrp,
     PlaceInstance,
     PlaceTask,
+    PlanReplication,
     RefuseInstance,
     RefuseTask,
     ReinstateInstance,
@@ -69,7 +70,8 @@ OnInstance: TypeAlias = (
 OnLrp: TypeAlias = (
     FinishRollout | AwaitPromotion | FailRollout | ForgetLrp | ReleaseVersion | AutoscaleLrp
 )
-Action: TypeAlias = OnTask | OnInstance | OnLrp | OnSchedule | OnApp | AssignRefill | CreateInstance
+OnVolume: TypeAlias = AssignRefill | PlanReplication
+Action: TypeAlias = OnTask | OnInstance | OnLrp | OnSchedule | OnApp | OnVolume | CreateInstance
 
 #: PlaceTask -> place_task: which field of a command carries which message.
 _FIELD_OF = {
@@ -107,7 +109,7 @@ class Decision:
             return RowVersion(name, f"schedule {action.name}", action.row_revision)
         if isinstance(action, OnApp):
             return RowVersion(name, f"app {self.key.guid}", action.row_revision)
-        if isinstance(action, AssignRefill):
+        if isinstance(action, OnVolume):
             return RowVersion(name, f"volume {action.name}", action.row_revision)
         guid = action.task_guid if isinstance(action, OnTask) else action.instance_guid
         return RowVersion(name, guid, action.row_revision)

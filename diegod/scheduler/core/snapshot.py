@@ -17,6 +17,7 @@ from diegod.models.cluster.quotas import NOTHING, LrpUse, use_of
 from diegod.models.lifecycle.apps import app_key
 from diegod.models.network.published_ports import PortClaim, claims_of
 from diegod.models.network.workload_names import name_of
+from diegod.models.replication.directories import is_replicated
 from diegod.models.settings.table import SettingsTable
 from diegod.models.timestamps import seconds
 from diegod.models.validation.defaults import DEFAULT_MAX_PIDS
@@ -48,14 +49,14 @@ FAILING_FROM = 2
 
 class Key(NamedTuple):
     """What convergence looks at together: a task, a process with its instances, a schedule, a
-    cell, a domain, or an app."""
+    cell, a domain, an app, or a replicated volume."""
 
     kind: str
     guid: str
 
 
 TASK, PROCESS, CELL, SCHEDULE, DOMAIN = "task", "process", "cell", "schedule", "domain"
-APP = "app"
+APP, VOLUME = "app", "volume"
 #: All volumes that await a refill share one key, because their placements depend on one another.
 REFILLS = Key("refills", "")
 
@@ -127,6 +128,8 @@ class ClusterSnapshot:
         self.volumes: dict[str, Volume] = {}
         #: The names of the volumes with a directory that awaits a refill.
         self.refilling: set[str] = set()
+        #: The names of the replicated volumes.
+        self.replicated: dict[str, None] = {}
         self.volume_users = VolumeUsers()
         self.settings = SettingsTable()
         #: The cells that are present and not drained: what runs there may stay.
@@ -198,6 +201,8 @@ class ClusterSnapshot:
                     keys[Key(PROCESS, change.actual_lrp.process_guid)] = None
                     keys.update(self.network_guests_of(change.actual_lrp.process_guid))
                     room_grew |= self._set_instance(change.actual_lrp, removed)
+                    if self.replicated:
+                        keys.update(self._replicated_in(change.actual_lrp.needs))
                 case "desired_lrp":
                     key = Key(PROCESS, change.desired_lrp.process_guid)
                     keys[key] = None
@@ -205,6 +210,7 @@ class ClusterSnapshot:
                     self._set_desired(change.desired_lrp, removed)
                     self.volume_users.update(change.desired_lrp, removed=removed)
                     keys.update(self.network_guests_of(key.guid))
+                    keys.update(self._replicated_in(change.desired_lrp.needs))
                 case "cell":
                     keys[Key(CELL, change.cell.cell_id)] = None
                     self._set_cell(change.cell, removed)
@@ -219,6 +225,8 @@ class ClusterSnapshot:
                     self.told = tuple(change.lock.alerts)
                 case "volume":  # what waits for it may have a place now
                     self._set_volume(change.volume, removed)
+                    if change.volume.name in self.replicated:
+                        keys[Key(VOLUME, change.volume.name)] = None
                     room_grew = True
                 case "setting":  # a grant changes which workloads its cell may run
                     keys[Key(CELL, change.setting.cell_id)] = None
@@ -482,7 +490,14 @@ class ClusterSnapshot:
         else:
             self.domains[domain.domain] = domain
 
+    def _replicated_in(self, needs: PlacementNeeds) -> dict[Key, None]:
+        names = (use.volume for use in needs.volumes if use.volume in self.replicated)
+        return {Key(VOLUME, name): None for name in names}
+
     def _set_volume(self, volume: Volume, removed: bool) -> None:
+        self.replicated.pop(volume.name, None)
+        if not removed and is_replicated(volume):
+            self.replicated[volume.name] = None
         self.refilling.discard(volume.name)
         if not removed and any(each.HasField("refill") for each in volume.folders):
             self.refilling.add(volume.name)

@@ -1,7 +1,8 @@
 """Backs up this cell's volumes when the BBS reports them as due, or when a member requests it.
 
 Directories that one container writes to are copied in the same pause, so that a database and its
-log match. One such group is copied at a time, which limits the disk space and the load.
+log match. One such group is copied at a time, which limits the disk space and the load. A
+replicated directory is read from a snapshot, without a pause.
 """
 
 import asyncio
@@ -17,7 +18,7 @@ from typing import Any, NamedTuple, Protocol
 import structlog
 
 from diegod.cellruntime.volumes.manager import CellVolumes, reject_half_restored
-from diegod.cellruntime.volumes.offsite.capture import VolumeCapture
+from diegod.cellruntime.volumes.offsite.capture import CaptureResult, VolumeCapture
 from diegod.cellruntime.volumes.offsite.mirror import DirectoryMirror
 from diegod.cellruntime.volumes.offsite.refills import PROBLEM_CHARACTERS_MAX, RefillRecords
 from diegod.cellruntime.volumes.offsite.repository import TOP, DomainRepositories, DomainRepository
@@ -28,6 +29,7 @@ from diegod.internal.v1.command_pb2 import ReportVolumeBackup
 from diegod.models.backups.volumes import OffsiteVolumeError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.invisible_characters import in_one_line
+from diegod.models.replication.text import unavailable_state
 from diegod.restic.errors import ResticError
 from diegod.security.identity import Principal
 from diegod.v1.record_pb2 import Volume, VolumeBackupState, VolumeFolder
@@ -51,6 +53,10 @@ class _LocalDirectory(NamedTuple):
     volume: Volume
     folder: VolumeFolder
     is_due: bool
+
+    @property
+    def identity(self) -> tuple[str, int]:
+        return self.folder.folder_id, self.folder.replication.generation
 
     def result(self, problem: str) -> api.VolumeBackupResult:
         return api.VolumeBackupResult(
@@ -128,7 +134,7 @@ class VolumeBackups:
             if not (each.volume.driver or each.volume.removing)
             for folder in each.volume.folders
             if folder.cell_id == self._cell_id
-            and not (folder.HasField("refill") or folder.moving_to)
+            and not (folder.HasField("refill") or folder.moving_to or unavailable_state(folder))
         }
 
     async def _back_up_with(
@@ -153,18 +159,13 @@ class VolumeBackups:
         self, repository: DomainRepository, group: Sequence[_LocalDirectory]
     ) -> list[VolumeBackupState]:
         await repository.create_if_missing()
-        keys = [(each.volume.name, each.folder.index) for each in group]
-        record = self._work_directory / PAUSE_RECORD
-        pause = partial(self._users.paused, keys, self._pause_max_s, record)
-        async with self._scratch() as scratch:
-            mirrors = [await self._mirror(each, scratch) for each in group]
-            captured = await VolumeCapture(mirrors, pause, self._pause_max_s, self._clock).run()
+        async with self._captured(group) as (copies, captured):
             await self._require_unchanged(group)
             states = []
-            for (volume, folder, _), mirror in zip(group, mirrors, strict=True):
-                reject_half_restored(volume.name, mirror.target)
+            for (volume, folder, _), copy in zip(group, copies, strict=True):
+                reject_half_restored(volume.name, copy)
                 snapshot_id = await repository.store(
-                    volume.name, folder, mirror.target.parent, consistent=not captured.inconsistency
+                    volume.name, folder, copy.parent, consistent=not captured.inconsistency
                 )
                 state = VolumeBackupState(
                     taken_at=repository.access.now,
@@ -177,10 +178,28 @@ class VolumeBackups:
                 states.append(state)
             return states
 
+    @asynccontextmanager
+    async def _captured(
+        self, group: Sequence[_LocalDirectory]
+    ) -> AsyncIterator[tuple[list[Path], CaptureResult]]:
+        """Provide a private copy of each directory during the block."""
+        pooled, folder = self._volumes.pooled, group[0].folder
+        if pooled is not None and folder.replication.active and len(group) == 1:
+            async with pooled.exported(folder) as copy:
+                yield [copy], CaptureResult()
+            return
+        keys = [(each.volume.name, each.folder.index) for each in group]
+        record = self._work_directory / PAUSE_RECORD
+        pause = partial(self._users.paused, keys, self._pause_max_s, record)
+        async with self._scratch() as scratch:
+            mirrors = [await self._mirror(each, scratch) for each in group]
+            captured = await VolumeCapture(mirrors, pause, self._pause_max_s, self._clock).run()
+            yield [each.target for each in mirrors], captured
+
     async def _require_unchanged(self, group: Sequence[_LocalDirectory]) -> None:
         """After a move or a removal, this cell may have deleted files during the copy."""
-        ids = {f.folder_id for _, f, _ in self._local(await self._records.statuses()).values()}
-        if any(each.folder.folder_id not in ids for each in group):
+        ids = {each.identity for each in self._local(await self._records.statuses()).values()}
+        if any(each.identity not in ids for each in group):
             raise OffsiteVolumeError("a volume was moved, restored or removed during the backup")
 
     async def _mirror(self, directory: _LocalDirectory, scratch: Path) -> DirectoryMirror:
@@ -195,6 +214,7 @@ class VolumeBackups:
     ) -> api.VolumeBackupResult:
         name, folder = directory.volume.name, directory.folder
         report = ReportVolumeBackup(name=name, folder_id=folder.folder_id, backup=state)
+        report.generation = folder.replication.generation
         report.backup.attempted_at.CopyFrom(repository.access.now)
         await self._records.report_backup(report)
         if state.problem:

@@ -6,6 +6,7 @@ one, and reports about the old guid are rejected.
 
 from collections.abc import Sequence
 
+from diegod.models.definitions.volume_places import is_quiescing
 from diegod.models.errors import Reason
 from diegod.models.lifecycle import actual_lrp_lifecycle, retirement
 from diegod.models.timestamps import stamp
@@ -151,6 +152,8 @@ def retirement_refused(
     view: View, row: ActualLrp, desired: DesiredLrp | None, context: CommandContext
 ) -> Refused | None:
     """Why nothing may end it yet (`models.lifecycle.retirement`)."""
+    if is_quiescing(row.needs, row.index, view.volume):
+        return None
     of_index = view.instances_at(row.process_guid, row.index)
     if not knows_health(view):
         asked = _asked_in_format_2(row, desired, of_index)

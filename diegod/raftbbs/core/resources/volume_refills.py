@@ -8,31 +8,34 @@ a failed refill changes nothing, and a cell that returns in time continues with 
 """
 
 from diegod.internal.v1 import command_pb2 as c
-from diegod.models.definitions.features import VOLUME_REFILLS
-from diegod.models.definitions.volume_places import directory_of, has_driver, refill_state
+from diegod.models.definitions.features import REPLICATED_VOLUMES, VOLUME_REFILLS
+from diegod.models.definitions.volume_places import has_driver, refill_state
 from diegod.models.errors import Reason
+from diegod.models.replication.text import unavailable_state
 from diegod.models.timestamps import stamp
 from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.record_kind import Carried
+from diegod.raftbbs.core.replication.lifecycle import distrust_restored
+from diegod.raftbbs.core.resources.volume_lookup import conflict, find_directory, present_cell
 from diegod.raftbbs.core.view import CommandContext, Opening, View
-from diegod.v1.record_pb2 import Cell, Volume, VolumeFolder, VolumeRefill
+from diegod.v1.record_pb2 import Volume, VolumeFolder, VolumeRefill
 
 
 def recover(view: View, command: c.RecoverVolume, context: CommandContext) -> Decision:
     """A second request replaces the first, so a user can choose another backup or cell."""
-    found = _find(view, command.name, command.index)
+    found = find_directory(view, command.name, command.index)
     if isinstance(found, Refused):
         return found
     volume, folder = found
     refill, subject = command.refill, f"directory {folder.index} of volume {volume.name}"
     if volume.shared:
-        return _conflict(f"{subject} cannot be refilled: it is in shared storage")
-    is_intact = not folder.lost and _present_cell(view, folder.cell_id) is not None
+        return conflict(f"{subject} cannot be refilled: it is in shared storage")
+    is_intact = not folder.lost and present_cell(view, folder.cell_id) is not None
     if is_intact and not refill.replace:
-        return _conflict(f"{subject} is not lost: it is on cell {folder.cell_id}")
+        return conflict(f"{subject} is not lost: it is on cell {folder.cell_id}")
     if refill.replace and (not is_intact or folder.moving_to):
-        return _conflict(f"{subject} cannot be replaced: it is lost or is being moved")
+        return conflict(f"{subject} cannot be replaced: it is lost or is being moved")
     cell_id = folder.cell_id if refill.replace else refill.cell_id
     if refusal := _reject_target(view, volume, cell_id):
         return refusal
@@ -42,14 +45,14 @@ def recover(view: View, command: c.RecoverVolume, context: CommandContext) -> De
 
 
 def assign(view: View, command: c.AssignRefill, context: CommandContext) -> Decision:
-    found = _find(view, command.name, command.index)
+    found = find_directory(view, command.name, command.index)
     if isinstance(found, Refused):
         return found
     volume, folder = found
     if volume.provenance.revision != command.row_revision:
-        return _conflict(f"volume {volume.name} has changed")
+        return conflict(f"volume {volume.name} has changed")
     if not folder.HasField("refill") or folder.refill.replace:
-        return _conflict(f"directory {folder.index} of volume {volume.name} needs no cell")
+        return conflict(f"directory {folder.index} of volume {volume.name} needs no cell")
     if refusal := _reject_target(view, volume, command.target_cell_id):
         return refusal
     folder.refill.cell_id, folder.refill.problem = command.target_cell_id, command.problem
@@ -58,7 +61,7 @@ def assign(view: View, command: c.AssignRefill, context: CommandContext) -> Deci
 
 
 def report(view: View, command: c.ReportRefill, context: CommandContext) -> Decision:
-    found = _find(view, command.name, command.index)
+    found = find_directory(view, command.name, command.index)
     if isinstance(found, Refused):
         return found
     volume, folder = found
@@ -68,9 +71,12 @@ def report(view: View, command: c.ReportRefill, context: CommandContext) -> Deci
         _cancel(folder)
         return changed(volume)
     if not _is_assigned(folder, command, context.caller_id):
-        return _conflict(f"volume {volume.name} is no longer being refilled on this cell")
+        return conflict(f"volume {volume.name} is no longer being refilled on this cell")
     if command.folder_id:
         _finish(volume, folder, command.folder_id, context)
+        cell = view.cell(context.caller_id)
+        if volume.replicas > 1 and cell is not None and REPLICATED_VOLUMES in cell.features:
+            folder.replication.quiescing = True  # it is converted before its workloads start
     elif folder.refill.replace:
         _cancel(folder)
         folder.restore_problem = command.problem
@@ -89,7 +95,9 @@ def report_backup(view: View, command: c.ReportVolumeBackup, context: CommandCon
     wanted = context.caller_id, command.folder_id
     folder = next((f for f in volume.folders if (f.cell_id, f.folder_id) == wanted), None)
     if folder is None:
-        return _conflict(f"volume {volume.name} has no such directory on this cell")
+        return conflict(f"volume {volume.name} has no such directory on this cell")
+    if folder.replication.active and command.generation != folder.replication.generation:
+        return conflict(f"the backup of volume {volume.name} is of an earlier writer generation")
     backup = command.backup
     if backup.attempted_at == folder.backup.attempted_at:
         return Unchanged(volume)
@@ -102,15 +110,17 @@ def report_backup(view: View, command: c.ReportVolumeBackup, context: CommandCon
 
 
 def reject_use(volume: Volume, folder: VolumeFolder | None) -> Refused | None:
-    if folder is None or not folder.HasField("refill"):
+    if folder is None:
         return None
-    return _conflict(f"volume {volume.name} {refill_state(folder)}")
+    state = refill_state(folder) if folder.HasField("refill") else unavailable_state(folder)
+    return conflict(f"volume {volume.name} {state}") if state else None
 
 
 def on_new_epoch(volume: Volume, opening: Opening, revision: int) -> Carried:
     """A new machine can have the name of a lost one, so a present cell proves nothing."""
+    is_changed = distrust_restored(volume, opening, revision)
     if not opening.machines_lost or volume.shared:
-        return Carried.UNCHANGED
+        return Carried.CHANGED if is_changed else Carried.UNCHANGED
     if volume.removing:
         return Carried.DROPPED
     if not volume.folders:
@@ -124,6 +134,8 @@ def _request(folder: VolumeFolder, refill: VolumeRefill, revision: int) -> None:
     folder.refill.CopyFrom(refill)
     folder.refill.SetInParent()
     folder.move, folder.lost = revision, not refill.replace
+    if folder.replication.quiescing:
+        folder.replication.quiescing = False
     folder.moving_to = folder.move_problem = folder.restore_problem = folder.refill.problem = ""
 
 
@@ -139,6 +151,8 @@ def _finish(volume: Volume, folder: VolumeFolder, folder_id: str, context: Comma
         folder_id=folder_id,
         since=stamp(context.at_ns),
     )
+    if folder.replication.generation:
+        new.replication.generation = folder.replication.generation
     if not folder.refill.new_generation:
         new.first_folder_id = folder.first_folder_id or folder.folder_id
         if folder.HasField("backup"):
@@ -156,31 +170,14 @@ def _is_assigned(folder: VolumeFolder, command: c.ReportRefill, cell_id: str) ->
     return (folder.refill.cell_id, folder.move) == (cell_id, command.move)
 
 
-def _find(view: View, name: str, index: int) -> tuple[Volume, VolumeFolder] | Refused:
-    volume = view.volume(name)
-    if volume is None or volume.removing:
-        return not_found("volume", name)
-    folder = directory_of(volume, index)
-    return not_found(f"directory {index} of volume", name) if folder is None else (volume, folder)
-
-
 def _reject_target(view: View, volume: Volume, cell_id: str) -> Refused | None:
     if not cell_id:
         return None
-    cell = _present_cell(view, cell_id)
+    cell = present_cell(view, cell_id)
     if cell is None:
         return Refused(Reason.CELL_MISSING, f"cell {cell_id} is missing")
     if VOLUME_REFILLS not in cell.features:
-        return _conflict(f"cell {cell_id} cannot refill volumes: upgrade it")
+        return conflict(f"cell {cell_id} cannot refill volumes: upgrade it")
     if not has_driver(cell.volume_drivers, volume.driver):
-        return _conflict(f"cell {cell_id} does not have the volume driver {volume.driver}")
+        return conflict(f"cell {cell_id} does not have the volume driver {volume.driver}")
     return None
-
-
-def _present_cell(view: View, cell_id: str) -> Cell | None:
-    cell = view.cell(cell_id)
-    return cell if cell is not None and cell.state == Cell.PRESENT else None
-
-
-def _conflict(message: str) -> Refused:
-    return Refused(Reason.RESOURCE_CONFLICT, message)

@@ -5,8 +5,8 @@ is never replaced automatically: neither a cell that has lost it nor any other c
 again. Only a user can give up data. With a shared driver, one cell creates the directory, and then
 every cell with that driver can use it.
 
-Does not belong here: how volumes affect placement (the brain), and which drivers exist
-(`raftbbs.api.resources.volume_drivers`).
+Does not belong here: how volumes affect placement (the brain), which drivers exist
+(`raftbbs.api.resources.volume_drivers`), and replicas (`raftbbs.core.replication`).
 """
 
 from typing import Any
@@ -19,6 +19,9 @@ from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed, 
 from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.record_kind import BRAIN, CELL, USER, CommandRule, RecordKind
+from diegod.raftbbs.core.replication import failover, options, planning, primary, set_aside
+from diegod.raftbbs.core.replication.lifecycle import copies_to_delete
+from diegod.raftbbs.core.replication.transitions import reject_cell, set_move
 from diegod.raftbbs.core.resources import volume_refills
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.record_pb2 import Cell, Volume, VolumeFolder
@@ -34,8 +37,9 @@ def create(view: View, command: c.CreateVolume, context: CommandContext) -> Deci
         )
     origin = given.origin if view.cluster_format() >= FORMAT_4 else Volume.NAMED
     placed_with = given.placed_with if view.cluster_format() >= FORMAT_4 else ""
+    wanted = given if view.cluster_format() >= FORMAT_4 else Volume()
     if old is not None:
-        if _asked(old) == _asked(given):
+        if _asked(old) == _asked(given) and options.has_options(old, wanted):
             return _complete(old, origin, placed_with)
         return Refused(
             Reason.RESOURCE_EXISTS, f"volume {given.name} already exists with different options"
@@ -55,7 +59,8 @@ def create(view: View, command: c.CreateVolume, context: CommandContext) -> Deci
         origin=origin,
         placed_with=placed_with,
     )
-    return created(volume)
+    refusal = options.set_replication(view, volume, wanted.replicas, wanted.max_loss_ms)
+    return refusal or created(volume)
 
 
 def _complete(volume: Volume, origin: "Volume.Origin.ValueType", placed_with: str) -> Decision:
@@ -84,6 +89,7 @@ def remove(view: View, command: c.RemoveVolume, context: CommandContext) -> Deci
             f"volume {volume.name} has data on cell {absent[0]}, which is missing or has "
             "lost the data",
         )
+    present += copies_to_delete(view, volume)
     if not present or (volume.removing and command.accept_loss):
         return removed(volume)
     if volume.removing and not absent:
@@ -152,7 +158,7 @@ def use(view: View, command: c.UseVolume, context: CommandContext) -> Decision:
     where = begun.cell_id if begun is not None else volume.cell_id
     if where not in ("", context.caller_id):
         return Refused(Reason.RESOURCE_CONFLICT, f"volume {name} is on cell {where}")
-    if begun is not None and begun.moving_to:
+    if begun is not None and begun.moving_to and not begun.replication.active:
         return Refused(
             Reason.RESOURCE_CONFLICT, f"volume {name} is being moved to cell {begun.moving_to}"
         )
@@ -163,6 +169,8 @@ def use(view: View, command: c.UseVolume, context: CommandContext) -> Decision:
         return changed(volume)
     if not command.folder_id or command.lost:
         return Unchanged(volume)
+    if volume.replicas > 1 and (refusal := reject_cell(view, context.caller_id)):
+        return refusal
     folder = VolumeFolder(
         index=command.index,
         cell_id=context.caller_id,
@@ -249,12 +257,16 @@ def move(view: View, command: c.MoveVolume, context: CommandContext) -> Decision
     if refusal := _without_driver(view, volume, to):
         return refusal
     folder = next((each for each in volume.folders if each.index == command.index), None)
+    is_in_pool = folder is not None and folder.replication.active
+    is_elsewhere = folder is None or folder.cell_id != to
+    if (is_in_pool or volume.replicas > 1) and is_elsewhere and (refusal := reject_cell(view, to)):
+        return refusal
     if folder is None:
         if volume.folders or volume.cell_id == to:
             return Unchanged(volume)
         volume.cell_id = to  # there is nothing to be copied
         return changed(volume)
-    if refusal := volume_refills.reject_use(volume, folder):
+    if not folder.moving_to and (refusal := volume_refills.reject_use(volume, folder)):
         return refusal
     if folder.lost or not _is_present(view, folder.cell_id):
         why = "has lost it" if folder.lost else "is missing"
@@ -265,7 +277,10 @@ def move(view: View, command: c.MoveVolume, context: CommandContext) -> Decision
     wanted = "" if folder.cell_id == to else to
     if folder.moving_to == wanted:
         return Unchanged(volume)
-    folder.moving_to, folder.move, folder.move_problem = wanted, context.revision, ""
+    if is_in_pool:
+        set_move(folder, to, context.revision)
+    else:
+        folder.moving_to, folder.move, folder.move_problem = wanted, context.revision, ""
     return changed(volume)
 
 
@@ -279,6 +294,8 @@ def take_folder(view: View, command: c.TakeVolumeFolder, context: CommandContext
         return not_found("volume", command.name)
     if folder.folder_id == command.folder_id:
         return Unchanged(volume)
+    if folder.replication.active:
+        return Refused(Reason.RESOURCE_CONFLICT, f"volume {volume.name} is replicated")
     is_asked_for = (folder.moving_to, folder.move) == (context.caller_id, command.move)
     if folder.folder_id != command.copied_from or not (is_asked_for or folder.lost):
         return Refused(
@@ -371,5 +388,16 @@ KIND = RecordKind(
         "report_volume_backup": CommandRule(
             CELL, volume_refills.report_backup, from_format=FORMAT_4
         ),
+        "update_volume": CommandRule(USER, options.update, retry=_volume, from_format=FORMAT_4),
+        "accept_volume_loss": CommandRule(
+            USER, failover.accept_loss, retry=_volume, from_format=FORMAT_4
+        ),
+        "discard_set_aside": CommandRule(
+            USER, set_aside.discard, retry=_volume, from_format=FORMAT_4
+        ),
+        "plan_replication": CommandRule(BRAIN, planning.plan, retry=_volume, from_format=FORMAT_4),
+        "report_primary": CommandRule(CELL, primary.report, from_format=FORMAT_4),
+        "offer_promotion": CommandRule(CELL, failover.offer, from_format=FORMAT_4),
+        "report_set_aside": CommandRule(CELL, set_aside.report, from_format=FORMAT_4),
     },
 )

@@ -17,7 +17,7 @@ from diegod.models.definitions.host_folders import refusal
 from diegod.models.definitions.volume_places import driver_problem, place_of, reserved_cells
 from diegod.models.network.published_ports import PortClaim, first_overlap, fixed_claims
 from diegod.scheduler.core.auction.grant_filters import GrantsFilter, PathLocationsFilter
-from diegod.v1.record_pb2 import HostFolderUse, VolumeDriver
+from diegod.v1.record_pb2 import Cell, HostFolderUse, VolumeDriver
 
 _UNITS = {"": "", "mb": " MB", "percent": " %"}
 
@@ -312,6 +312,8 @@ class VolumesFilter(_YesOrNo):
                 admitted &= _mask([cell_id == place.cell_id for cell_id in cells.cell_ids])
             if reserved := reserved_cells(cells.volumes, need, work.max_per_cell):
                 admitted &= _mask([cell_id not in reserved for cell_id in cells.cell_ids])
+            if place.needs_pool:
+                admitted &= _mask([_has_pool(each) for each in cells.records])
             if place.driver:
                 admitted &= _mask([not driver_problem(d, place.driver) for d in _drivers(cells)])
         return admitted
@@ -327,6 +329,8 @@ class VolumesFilter(_YesOrNo):
             place = place_of(cells.volumes, need)
             cell_id = place.cell_id
             lacking = driver_problem(_drivers(cells)[row], place.driver)
+            if place.needs_pool and not _has_pool(cells.records[row]):
+                lacking = "the cell cannot store replicated volumes: run diegod doctor there"
             if problem := place.problem or lacking:
                 return f"volume {need.volume} ({problem})"
             if cell_id not in ("", cells.cell_ids[row]):
@@ -417,6 +421,10 @@ OF_CELLS = frozenset(
 
 def _mask(admitted: Sequence[bool]) -> Mask:
     return np.array(admitted, dtype=np.bool_)
+
+
+def _has_pool(cell: Cell) -> bool:
+    return features.REPLICATED_VOLUMES in cell.features
 
 
 def _drivers(cells: CellColumns) -> Sequence[Sequence[VolumeDriver]]:

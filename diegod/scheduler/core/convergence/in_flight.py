@@ -8,7 +8,7 @@ reject one on another row, so convergence checks here which instances are about 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-from diegod.internal.v1.command_pb2 import AssignRefill, CreateInstance, Outcome
+from diegod.internal.v1.command_pb2 import CreateInstance, Outcome
 from diegod.models.lifecycle.apps import app_key
 from diegod.scheduler.core.auction.cell_table import CellTable
 from diegod.scheduler.core.auction.domain_use import DomainUse
@@ -20,6 +20,7 @@ from diegod.scheduler.core.decision import (
     OnLrp,
     OnSchedule,
     OnTask,
+    OnVolume,
     RowVersion,
 )
 from diegod.scheduler.core.snapshot import ClusterSnapshot, Key
@@ -142,9 +143,9 @@ def _is_seen(snapshot: ClusterSnapshot, flight: _Flight) -> bool:
 
 def _row(
     snapshot: ClusterSnapshot,
-    action: OnTask | OnInstance | OnLrp | OnSchedule | OnApp | AssignRefill,
+    action: OnTask | OnInstance | OnLrp | OnSchedule | OnApp | OnVolume,
 ) -> Task | ActualLrp | DesiredLrp | TaskSchedule | App | Volume | None:
-    if isinstance(action, AssignRefill):
+    if isinstance(action, OnVolume):
         return snapshot.volumes.get(action.name)
     if isinstance(action, OnTask):
         return snapshot.tasks.get(action.task_guid)

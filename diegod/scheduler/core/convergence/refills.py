@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from functools import cached_property
 
 from diegod.internal.v1.command_pb2 import AssignRefill
-from diegod.models.definitions.features import VOLUME_REFILLS
+from diegod.models.definitions.features import REPLICATED_VOLUMES, VOLUME_REFILLS
 from diegod.models.definitions.volume_places import (
     RESTIC_ROOTFS,
     VolumeNeed,
@@ -98,6 +98,8 @@ class _RefillTargets:
         cells = {each for each in snapshot.steady if self._can_refill(each, volume)}
         if not cells:
             return "", "no available cell can store it"
+        if volume.replicas > 1:
+            cells = {c for c in cells if REPLICATED_VOLUMES in snapshot.cells[c].features} or cells
         if anchor := next((cell_id for _, cell_id in group.anchors if cell_id in cells), ""):
             return anchor, ""
         needs = list(group.needs.values())

@@ -10,6 +10,7 @@ from diegod.models.cluster.mass_loss import mass_loss
 from diegod.scheduler.core.convergence.apps import repair_app
 from diegod.scheduler.core.convergence.refills import assign_refills
 from diegod.scheduler.core.convergence.repairs import RepairPlanner, Repairs
+from diegod.scheduler.core.convergence.replication import repair_volume
 from diegod.scheduler.core.convergence.schedules import repair_schedule
 from diegod.scheduler.core.convergence.task_repairs import repair_task
 from diegod.scheduler.core.decision import RowVersion
@@ -23,6 +24,7 @@ from diegod.scheduler.core.snapshot import (
     REFILLS,
     SCHEDULE,
     TASK,
+    VOLUME,
     ClusterSnapshot,
     Key,
 )
@@ -67,6 +69,8 @@ def converge_in_steps(
             repair_schedule(planner, key.guid)
         elif key.kind == APP:
             repair_app(planner, key)
+        elif key.kind == VOLUME:
+            repair_volume(planner, key)
         elif key == REFILLS:
             yield from assign_refills(planner)
     decisions, deadlines = tuple(planner.decisions), tuple(planner.deadlines)
@@ -85,6 +89,7 @@ def all_keys(snapshot: ClusterSnapshot) -> Iterator[Key]:
     yield from (Key(TASK, guid) for guid in tasks)
     yield from (Key(SCHEDULE, name) for name in schedules)
     yield from (Key(APP, name) for name in apps)
+    yield from (Key(VOLUME, name) for name in list(snapshot.replicated))
     if snapshot.refilling:
         yield REFILLS
 
@@ -118,6 +123,7 @@ def opened(snapshot: ClusterSnapshot, keys: Iterable[Key]) -> Iterator[Key]:
         if key.kind == CELL:
             yield from snapshot.keys_on(key.guid)
             yield from (Key(PROCESS, guid) for guid in list(snapshot.everywhere))
+            yield from (Key(VOLUME, name) for name in list(snapshot.replicated))
         elif key.kind == DOMAIN:
             yield from snapshot.unsure_in(key.guid)
         else:

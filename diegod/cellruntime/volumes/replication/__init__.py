@@ -1,0 +1,1 @@
+"""Replicated volumes on a cell: primaries, replicas, and the changes between these roles."""

@@ -1,0 +1,30 @@
+"""Queries on the replication state of a volume's directories."""
+
+from diegod.v1.record_pb2 import Volume, VolumeFolder, VolumeReplica
+
+
+def is_replicated(volume: Volume) -> bool:
+    """A volume that was reduced to one copy stays in the pool, so the same rules apply to it."""
+    return volume.replicas > 1 or any(each.replication.active for each in volume.folders)
+
+
+def replica_on(folder: VolumeFolder, cell_id: str) -> VolumeReplica | None:
+    return next((each for each in folder.replication.replicas if each.cell_id == cell_id), None)
+
+
+def is_failing_over(folder: VolumeFolder) -> bool:
+    return folder.replication.HasField("failover")
+
+
+def awaits_conversion(volume: Volume, folder: VolumeFolder) -> bool:
+    """Whether the directory's cell must now copy it into the pool."""
+    state = folder.replication
+    is_busy = folder.lost or folder.moving_to or folder.HasField("refill") or volume.removing
+    return volume.replicas > 1 and not (state.active or state.problem or is_busy)
+
+
+def cells_with_data(volume: Volume) -> set[str]:
+    """Return the cells that have a primary, a replica or data that was set aside."""
+    replicas = (each for folder in volume.folders for each in folder.replication.replicas)
+    cells = {each.cell_id for each in volume.folders} | {each.cell_id for each in replicas}
+    return cells | {each.cell_id for each in volume.set_aside}

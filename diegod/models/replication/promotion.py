@@ -1,0 +1,68 @@
+"""Decides which replica may replace a lost primary. The brain, the BBS and `status` all use this.
+
+A replica makes an offer only after the primary's leases have expired
+(`cellruntime.core.write_leases`), so every offer is safe to accept. These rules limit the loss.
+"""
+
+from collections.abc import Callable
+from enum import Enum, auto
+from typing import NamedTuple
+
+from diegod.models.replication.timing import OFFERS_WAIT_S
+from diegod.models.timestamps import seconds
+from diegod.v1.record_pb2 import Volume, VolumeFolder, VolumeReplica, VolumeSnapshot
+
+
+class FailoverStage(Enum):
+    FENCING = auto()  # an offer is outstanding
+    NO_REPLICA = auto()  # no present cell has a complete copy
+    LOSS_TOO_HIGH = auto()
+    READY = auto()
+
+
+class PromotionVerdict(NamedTuple):
+    stage: FailoverStage
+    replica: VolumeReplica | None = None  # the newest, if the stage is READY or LOSS_TOO_HIGH
+
+
+def judge_promotion(
+    volume: Volume, folder: VolumeFolder, is_present: Callable[[str], bool], now: float
+) -> PromotionVerdict:
+    """The directory must be failing over. `now` is replicated time."""
+    complete = [
+        each
+        for each in folder.replication.replicas
+        if each.state != VolumeReplica.COPYING and is_present(each.cell_id)
+    ]
+    offered = [each for each in complete if each.offer.HasField("snapshot")]
+    is_outstanding = not all(each.HasField("offer") for each in complete)
+    if is_outstanding and (not offered or now < offers_deadline(folder)):
+        return PromotionVerdict(FailoverStage.FENCING)
+    if not offered:
+        return PromotionVerdict(FailoverStage.NO_REPLICA)
+    newest = max(offered, key=lambda each: (order_of(each.offer.snapshot), -each.offer.loss_ms))
+    if newest.offer.loss_ms > allowed_loss_ms(volume, folder):
+        return PromotionVerdict(FailoverStage.LOSS_TOO_HIGH, newest)
+    return PromotionVerdict(FailoverStage.READY, newest)
+
+
+def offers_deadline(folder: VolumeFolder) -> float:
+    return seconds(folder.replication.failover.since) + OFFERS_WAIT_S
+
+
+def allowed_loss_ms(volume: Volume, folder: VolumeFolder) -> int:
+    return max(volume.max_loss_ms, folder.replication.failover.accepted_loss_ms)
+
+
+def order_of(snapshot: VolumeSnapshot) -> tuple[int, int]:
+    return snapshot.generation, snapshot.sequence
+
+
+def has_survived(folder: VolumeFolder, generation: int, sequence: int) -> bool:
+    """Whether the current primary has every write of a snapshot. False if that is unknown."""
+    state = folder.replication
+    if generation == state.generation:
+        return state.active
+    return any(
+        generation == each.generation and sequence <= each.sequence for each in state.ancestors
+    )

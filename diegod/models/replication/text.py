@@ -1,0 +1,34 @@
+"""Describes the state of a replicated directory to users."""
+
+import math
+from datetime import UTC, datetime
+
+from diegod.v1.record_pb2 import PromotionOffer, VolumeFolder
+
+
+def seconds_text(duration_ms: int) -> str:
+    return f"{math.ceil(duration_ms / 1000)} s"
+
+
+def complete_until_text(offer: PromotionOffer) -> str:
+    return f"{datetime.fromtimestamp(offer.complete_until.seconds, UTC):%Y-%m-%d %H:%M:%S} UTC"
+
+
+def survival_text(offer: PromotionOffer) -> str:
+    """Describe the result of a promotion."""
+    return (
+        f"all writes until {complete_until_text(offer)} survived, and at most "
+        f"{seconds_text(offer.loss_ms)} of later writes were lost"
+    )
+
+
+def unavailable_state(folder: VolumeFolder) -> str:
+    """Return why no container can mount the directory, as the predicate of a sentence, or ""."""
+    state = folder.replication
+    if state.HasField("failover"):
+        return f"is waiting to fail over from {folder.cell_id}"
+    if state.unconfirmed:
+        return "is being checked after a restore of the cluster's state"
+    if state.quiescing and folder.moving_to:
+        return f"is being moved to {folder.moving_to}"
+    return "is being converted to a replicated volume" if state.quiescing else ""

@@ -1,0 +1,109 @@
+"""Chooses the cells for the replicas of a directory. Its workloads must be able to run on each."""
+
+from collections import Counter
+from functools import cached_property
+
+from diegod.models.definitions.features import REPLICATED_VOLUMES
+from diegod.models.definitions.volume_places import VolumeNeed, volume_needs
+from diegod.models.lifecycle.standbys import is_ready_or_standby
+from diegod.scheduler.core.auction.eligibility import eligible_cells
+from diegod.scheduler.core.lrps.process import takes_more
+from diegod.scheduler.core.snapshot import ClusterSnapshot
+from diegod.v1.record_pb2 import DesiredLrp, Volume, VolumeFolder, VolumeReplica
+
+
+class ReplicaCells:
+    """Valid for one pass, during which the snapshot does not change."""
+
+    def __init__(
+        self, snapshot: ClusterSnapshot, volume: Volume, folder: VolumeFolder, now: float
+    ) -> None:
+        self._snapshot = snapshot
+        self._volume = volume
+        self._folder = folder
+        self._now = now
+        self._need = VolumeNeed(volume.name, folder.index, volume.domain)
+
+    @cached_property
+    def working(self) -> list[str]:
+        """The cells of the replicas that need no replacement."""
+        replicas = self._folder.replication.replicas
+        return [each.cell_id for each in replicas if self._suits(each.cell_id) and not each.problem]
+
+    def new_replica(self) -> str:
+        """Return the best cell without a copy, or "". Other zones are preferred."""
+        snapshot, folder = self._snapshot, self._folder
+        used = {folder.cell_id, *(each.cell_id for each in folder.replication.replicas)}
+        zones = Counter(snapshot.cells[each].zone for each in (folder.cell_id, *self.working))
+        ranked = [
+            (not self._fits(each), zones[snapshot.cells[each].zone], self._disk_share(each), each)
+            for each in snapshot.steady
+            if each not in used and self._suits(each)
+        ]
+        return min(ranked)[-1] if ranked else ""
+
+    def move_target(self) -> str:
+        """Return a cell on which the workloads can start now, or "". Replicas are preferred."""
+        states = {each.cell_id: each.state for each in self._folder.replication.replicas}
+        replicas = sorted(self.working, key=lambda each: states[each] != VolumeReplica.CURRENT)
+        return next(filter(self._fits, filter(None, (*replicas, self.new_replica()))), "")
+
+    def can_stop_now(self) -> bool:
+        """The instances of a per-instance volume move one at a time, while all others serve."""
+        if any(each.moving_to for each in self._volume.folders):
+            return False
+        for lrp in self._lrps:
+            rows = self._snapshot.rows_of(lrp.process_guid)
+            ready = {row.index for row in rows if is_ready_or_standby(row, lrp)}
+            own = self._indexes(lrp)
+            if not ready.isdisjoint(own) and not ready.union(own).issuperset(range(lrp.instances)):
+                return False
+        return True
+
+    def _suits(self, cell_id: str) -> bool:
+        if not takes_more(self._snapshot, cell_id):
+            return False
+        is_eligible = all(cell_id in cells for cells in self._eligible)
+        return is_eligible and REPLICATED_VOLUMES in self._snapshot.cells[cell_id].features
+
+    def _fits(self, cell_id: str) -> bool:
+        siblings = sum(each.cell_id == cell_id for each in self._volume.folders)
+        if any(0 < lrp.needs.max_per_cell <= siblings for lrp in self._lrps):
+            return False
+        used_mb = self._snapshot.load_at(cell_id, self._now).memory_mb
+        return used_mb + self._memory_mb <= self._snapshot.cells[cell_id].capacity.memory_mb
+
+    def _disk_share(self, cell_id: str) -> float:
+        stored_mb = self._stored_mb[cell_id] + self._volume.size_mb
+        return stored_mb / max(1, self._snapshot.cells[cell_id].capacity.disk_mb)
+
+    def _indexes(self, lrp: DesiredLrp) -> list[int]:
+        return [
+            each for each in range(lrp.instances) if self._need in volume_needs(lrp.needs, each)
+        ]
+
+    @cached_property
+    def _lrps(self) -> list[DesiredLrp]:
+        users = self._snapshot.volume_users.of(self._volume.name)
+        lrps = (self._snapshot.desired[guid] for is_task, guid in users if not is_task)
+        return [lrp for lrp in lrps if self._need in volume_needs(lrp.needs, self._folder.index)]
+
+    @cached_property
+    def _memory_mb(self) -> int:
+        running = (lrp for lrp in self._lrps if not lrp.stopped)
+        return sum(lrp.needs.resources.memory_mb * len(self._indexes(lrp)) for lrp in running)
+
+    @cached_property
+    def _eligible(self) -> list[set[str]]:
+        return [set(eligible_cells(self._snapshot, lrp.needs)) for lrp in self._lrps]
+
+    @cached_property
+    def _stored_mb(self) -> Counter[str]:
+        stored: Counter[str] = Counter()
+        for volume in (self._snapshot.volumes[name] for name in self._snapshot.replicated):
+            for folder in volume.folders:
+                stored[folder.cell_id] += volume.size_mb
+                stored.update(
+                    {each.cell_id: volume.size_mb for each in folder.replication.replicas}
+                )
+        return stored

@@ -1,0 +1,137 @@
+"""Convergence for a replicated volume: failovers, planned moves, and the number of replicas.
+
+A pass decides one step, and the resulting change of the volume starts the next pass.
+"""
+
+from typing import NamedTuple
+
+from diegod.internal.v1.command_pb2 import PlanReplication
+from diegod.models.definitions.volume_places import is_quiescing
+from diegod.models.replication.directories import is_failing_over
+from diegod.models.replication.promotion import FailoverStage, judge_promotion, offers_deadline
+from diegod.models.replication.text import survival_text
+from diegod.scheduler.core.convergence.repairs import RepairPlanner
+from diegod.scheduler.core.convergence.replica_cells import ReplicaCells
+from diegod.scheduler.core.decision import process_key
+from diegod.scheduler.core.lrps.actions import retirement
+from diegod.scheduler.core.lrps.process import is_on_cell
+from diegod.scheduler.core.snapshot import VOLUME, Key
+from diegod.v1.record_pb2 import Volume, VolumeFolder, VolumeReplica
+
+#: Replicas that do not work stay listed until others have replaced them.
+_SPARE_REPLICAS_MAX = 3
+
+
+class _ReplicationStep(NamedTuple):
+    step: "PlanReplication.Step.ValueType"
+    cell_id: str
+    reason: str
+
+
+def repair_volume(planner: RepairPlanner, key: Key) -> None:
+    volume = planner.snapshot.volumes.get(key.guid)
+    if volume is None or volume.removing:
+        return
+    if any(each.replication.quiescing for each in volume.folders):
+        _stop_instances(planner, volume)
+    for folder in volume.folders:
+        found = _next_step(planner, volume, folder) if folder.replication.active else None
+        if found is None:
+            continue
+        action = PlanReplication(
+            name=volume.name,
+            row_revision=volume.provenance.revision,
+            index=folder.index,
+            step=found.step,
+            target_cell_id=found.cell_id,
+        )
+        if found.step != PlanReplication.START_FAILOVER:
+            planner.decide(key, action, found.reason)
+            return
+        if planner.decide_unless_held(key, [(action, found.reason)], folder.cell_id):
+            return
+
+
+def _stop_instances(planner: RepairPlanner, volume: Volume) -> None:
+    snapshot, reason = planner.snapshot, f"volume {volume.name} is being moved or converted"
+    for is_task, guid in snapshot.volume_users.of(volume.name):
+        for row in () if is_task else snapshot.instances_of(guid):
+            is_running = is_on_cell(row) and snapshot.is_present(row.cell_id) and not row.stopping
+            if is_running and is_quiescing(row.needs, row.index, snapshot.volumes.get):
+                planner.decide(process_key(guid), *retirement(row, reason))
+
+
+def _next_step(
+    planner: RepairPlanner, volume: Volume, folder: VolumeFolder
+) -> _ReplicationStep | None:
+    if folder.replication.unconfirmed:  # no brain is active until the cells have had time to report
+        return _ReplicationStep(PlanReplication.CONFIRM, "", "no cell has a later generation")
+    if folder.HasField("refill"):
+        return None
+    if is_failing_over(folder):
+        return _promotion(planner, volume, folder)
+    if folder.lost or not planner.snapshot.is_present(folder.cell_id):
+        if all(each.state == VolumeReplica.COPYING for each in folder.replication.replicas):
+            return None
+        why = "has lost the data" if folder.lost else "is missing"
+        return _ReplicationStep(PlanReplication.START_FAILOVER, "", f"cell {folder.cell_id} {why}")
+    cells = ReplicaCells(planner.snapshot, volume, folder, planner.now)
+    return _move(planner, folder, cells) or _replica_change(planner, volume, folder, cells)
+
+
+def _promotion(
+    planner: RepairPlanner, volume: Volume, folder: VolumeFolder
+) -> _ReplicationStep | None:
+    stage, replica = judge_promotion(volume, folder, planner.snapshot.is_present, planner.now)
+    if stage is not FailoverStage.READY or replica is None:
+        planner.is_due(Key(VOLUME, volume.name), offers_deadline(folder))
+        return None
+    what = f"failed over from {folder.cell_id} to {replica.cell_id}"
+    reason = f"{what}: {survival_text(replica.offer)}"
+    return _ReplicationStep(PlanReplication.PROMOTE, replica.cell_id, reason)
+
+
+def _move(
+    planner: RepairPlanner, folder: VolumeFolder, cells: ReplicaCells
+) -> _ReplicationStep | None:
+    snapshot, source, target = planner.snapshot, folder.cell_id, folder.moving_to
+    is_drained = source not in snapshot.steady
+    if not target:
+        if is_drained and cells.can_stop_now() and (target := cells.move_target()):
+            return _ReplicationStep(PlanReplication.MOVE, target, f"cell {source} is being drained")
+        return None
+    if not snapshot.is_present(target):
+        reason = f"the move was cancelled: cell {target} is missing"
+    elif folder.replication.is_drain_move and not is_drained:
+        reason = f"the drain of cell {source} was cancelled"
+    elif folder.replication.is_drain_move and target not in cells.working:
+        reason = f"the move was cancelled: cell {target} cannot accept the volume"
+    else:
+        return None
+    return _ReplicationStep(PlanReplication.MOVE, source, reason)
+
+
+def _replica_change(
+    planner: RepairPlanner, volume: Volume, folder: VolumeFolder, cells: ReplicaCells
+) -> _ReplicationStep | None:
+    """A replica is removed only when enough others are current, or to make space in the list."""
+    replicas, wanted = folder.replication.replicas, max(0, volume.replicas - 1)
+    others = [each for each in replicas if each.cell_id != folder.moving_to]
+    if len(cells.working) < wanted and (cell_id := cells.new_replica()):
+        if len(replicas) < wanted + _SPARE_REPLICAS_MAX:
+            reason = f"it has {len(cells.working) + 1} of {volume.replicas} working copies"
+            return _ReplicationStep(PlanReplication.ADD_REPLICA, cell_id, reason)
+        surplus = [each for each in others if not planner.snapshot.is_present(each.cell_id)]
+    else:
+        current = [
+            each
+            for each in others
+            if each.state == VolumeReplica.CURRENT and each.cell_id in cells.working
+        ]
+        surplus = [each for each in others if each not in current[:wanted]]
+        if len(current) < wanted:
+            surplus = [each for each in surplus if each.cell_id not in planner.snapshot.cells]
+    if not surplus:
+        return None
+    reason = f"the replica on {surplus[0].cell_id} is not needed"
+    return _ReplicationStep(PlanReplication.REMOVE_REPLICA, surplus[0].cell_id, reason)
