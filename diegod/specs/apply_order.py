@@ -11,6 +11,7 @@ Document = (
     | definition_pb2.LrpDefinition
     | definition_pb2.TaskScheduleDefinition
     | definition_pb2.DomainDefinition
+    | definition_pb2.VolumeDefinition
 )
 #: Kind and name: of a task its guid, of an LRP its process guid.
 Ref = tuple[str, str]
@@ -34,6 +35,8 @@ def ref_of(document: Document) -> Ref:
         return "lrp", document.process_guid
     if isinstance(document, definition_pb2.TaskScheduleDefinition):
         return "task_schedule", document.name
+    if isinstance(document, definition_pb2.VolumeDefinition):
+        return "volume", document.name
     return "domain", document.domain
 
 
@@ -46,16 +49,16 @@ def key_of(document: Document) -> DocumentKey:
 
 
 def in_apply_order(documents: Sequence[Document]) -> list[Document]:
-    """Domains first; then each behind what it depends on, otherwise as they were given.
+    """Domains and volumes come first. The others follow their dependencies, in the given order.
 
     What is depended on and is not among the documents is the cluster's business. Raises CycleError.
     """
     by_key = {key_of(each): each for each in documents}
-    domains = [each for each in by_key.values() if ref_of(each)[0] == "domain"]
     order = _Order(by_key)
     for key in by_key:
         order.visit(key)
-    return [*domains, *(each for each in order.done.values() if ref_of(each)[0] != "domain")]
+    ranks = {"domain": 0, "volume": 1}
+    return sorted(order.done.values(), key=lambda each: ranks.get(ref_of(each)[0], len(ranks)))
 
 
 class _Order:
@@ -99,7 +102,7 @@ def waits_for(document: Document) -> list[Ref]:
         tasks = [document.task, *(step.task for step in document.steps)]
         found = [ref for task in tasks for ref in _dependencies(task.depends_on)]
         return [ref for ref in found if ref not in steps]
-    if isinstance(document, definition_pb2.DomainDefinition):
+    if isinstance(document, definition_pb2.DomainDefinition | definition_pb2.VolumeDefinition):
         return []
     return _dependencies(document.depends_on)
 

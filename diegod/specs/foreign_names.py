@@ -26,6 +26,7 @@ _WORK = {
     ),
     "kill_signal": "stop_signal",
     **dict.fromkeys(["nodeSelector", "node_selector", "constraints"], "placement_tags"),
+    **dict.fromkeys(["persistentvolume", "persistentvolumeclaim"], "volume"),
     "namespace": "domain",
 }
 _CHECKS = "check_definition: {checks: [{http_check: {port: PORT}}]}"

@@ -29,6 +29,7 @@ KINDS: dict[str, type[admission.Definition]] = {
     "lrp": definition_pb2.LrpDefinition,
     "task_schedule": definition_pb2.TaskScheduleDefinition,
     "domain": definition_pb2.DomainDefinition,
+    "volume": definition_pb2.VolumeDefinition,
 }
 
 

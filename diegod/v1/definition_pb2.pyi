@@ -3152,3 +3152,75 @@ class DomainQuota(_message.Message):
     def WhichOneof(self, oneof_group: _WhichOneofArgType__tasks_pending) -> _WhichOneofReturnType__tasks_pending | None: ...
 
 Global___DomainQuota: _TypeAlias = DomainQuota  # noqa: Y015
+
+@_typing.final
+class VolumeDefinition(_message.Message):
+    """A persistent volume in a spec file. `diegod apply` creates it, or updates its size and replication."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    @_typing.final
+    class DriverOptionsEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        value: _builtins.str
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: _builtins.str = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+    NAME_FIELD_NUMBER: _builtins.int
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    SIZE_MB_FIELD_NUMBER: _builtins.int
+    REPLICAS_FIELD_NUMBER: _builtins.int
+    MAX_LOSS_MS_FIELD_NUMBER: _builtins.int
+    CELL_ID_FIELD_NUMBER: _builtins.int
+    DRIVER_FIELD_NUMBER: _builtins.int
+    DRIVER_OPTIONS_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    """The name, which is unique in the cluster: [A-Za-z0-9_-]"""
+    domain: _builtins.str
+    """The domain whose workloads may mount it. Empty: "default" """
+    size_mb: _builtins.int
+    """The size. It is enforced only for a replicated volume. 0: 1024, or the size of an existing volume"""
+    replicas: _builtins.int
+    """The number of copies, including the primary. 0: one, or the value of an existing volume"""
+    max_loss_ms: _builtins.int
+    """The longest period of writes that an automatic failover may lose. 0: 30 s, or the value of an existing volume"""
+    cell_id: _builtins.str
+    """The cell that stores a new volume. Empty: the cell where it is first used"""
+    driver: _builtins.str
+    """The volume driver. Empty: a local directory on the cell"""
+    @_builtins.property
+    def driver_options(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
+        """Options for the driver"""
+
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        domain: _builtins.str = ...,
+        size_mb: _builtins.int = ...,
+        replicas: _builtins.int = ...,
+        max_loss_ms: _builtins.int = ...,
+        cell_id: _builtins.str = ...,
+        driver: _builtins.str = ...,
+        driver_options: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "domain", b"domain", "driver", b"driver", "driver_options", b"driver_options", "max_loss_ms", b"max_loss_ms", "name", b"name", "replicas", b"replicas", "size_mb", b"size_mb"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___VolumeDefinition: _TypeAlias = VolumeDefinition  # noqa: Y015

@@ -42,6 +42,7 @@ from diegod.cli.definition.name_support import names_obstacle
 from diegod.cli.definition.plans import plan_lines, print_plans
 from diegod.cli.documents.apply import stored
 from diegod.cli.documents.kinds import ordered, plans_of
+from diegod.cli.documents.volume_documents import store_volume
 from diegod.cli.image.builders import BuiltImage
 from diegod.cli.lrp.store import watched
 from diegod.cli.terminal.asking import is_agreed
@@ -88,6 +89,11 @@ class _Changes:
     plans: Sequence[Plan]  # one for each document
     volumes: Sequence[ComposeVolume]  # to create
     orphans: Sequence[DesiredLrp]
+    volume_plans: Sequence[Plan]  # one for each volume that has `x-diegod`
+
+    @property
+    def volume_updates(self) -> list[Plan]:
+        return [each for each in self.volume_plans if each.action is Action.UPDATE]
 
     @property
     def changed(self) -> list[Document]:
@@ -231,22 +237,26 @@ class _Deployment:
         if obstacles:
             raise CliError("nothing was stored", REFUSED, obstacles)
         gone = await orphans(client, self.project, documents)
-        return _Changes(documents, plans, volumes.missing, gone)
+        return _Changes(documents, plans, volumes.missing, gone, volumes.plans)
 
     def print_plan(self, changes: _Changes) -> None:
         """Only a dry run prints the plan to stdout, because otherwise the records follow."""
         session = self.session
+        notes = {each.name: each.notes for each in changes.volume_plans}
         for volume in changes.volumes:
             session.say(f"volume {volume.name}: create")
+            for note in notes.get(volume.name, ()):
+                session.say(f"  {note}")
+        plans = [*changes.volume_updates, *changes.plans]
         for name in self.project.secrets if self.options.dry_run else ():
             session.say(f"secret {name}: store if its value has changed")
         hint = "not in the file; use --remove-orphans to remove it"
         for lrp in changes.orphans:
             session.say(f"{name_of(lrp)}: {'remove' if self.options.remove_orphans else hint}")
         if self.options.dry_run:
-            print_plans(session, changes.plans, self.options.command, can_name_revision=False)
+            print_plans(session, plans, self.options.command, can_name_revision=False)
             return
-        for plan in changes.plans:
+        for plan in plans:
             if plan.kind == "domain" and not plan.changes_something:
                 continue
             headline, *lines = plan_lines(plan)
@@ -256,7 +266,8 @@ class _Deployment:
 
     def is_confirmed(self, changes: _Changes) -> bool:
         removes = changes.orphans and self.options.remove_orphans
-        if removes or changes.volumes or any(each.changes_something for each in changes.plans):
+        volumes = changes.volumes or changes.volume_updates
+        if removes or volumes or any(each.changes_something for each in changes.plans):
             return is_agreed("Apply these changes?", yes=self.options.yes)
         return True
 
@@ -264,7 +275,7 @@ class _Deployment:
         """Store what the workloads need."""
         session, client, project = self.session, self.client, self.project
         cause = self.options.command
-        await create_volumes(client, project, changes.volumes, cause)
+        await create_volumes(session, client, project, changes.volumes, cause)
         await set_secrets(session, client, project, cause)
         await import_images(session, client, self.built.values(), project.name, cause)
         await upload_layers(session, client, self.layers, changes.documents, cause)
@@ -272,6 +283,8 @@ class _Deployment:
     async def store(self, changes: _Changes, order: DeploymentOrder) -> list[DesiredLrp]:
         """Store what the workloads need, and then the workloads. Return the LRPs."""
         session, client, cause = self.session, self.client, self.options.command
+        for plan in changes.volume_updates:
+            await store_volume(session, client, self.project.volume_options[plan.name], cause)
         await self.store_resources(changes)
         await ask_images(session, client, with_image_ports(changes.changed))
         await order.store_jobs(client, cause)

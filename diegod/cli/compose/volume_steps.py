@@ -4,10 +4,18 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
+from diegod.cli.documents.volume_documents import replication_obstacles, stored_volumes
+from diegod.cli.record.replica_cells import too_few_cells_warning
+from diegod.cli.terminal.session import Session
+from diegod.models.validation.volume_options import DEFAULT_VOLUME_MB
 from diegod.specs.compose.conversion_report import Conversion
-from diegod.specs.compose.project import VOLUME_MB, ComposeProject
+from diegod.specs.compose.project import ComposeProject
 from diegod.specs.compose.service import ComposeVolume
+from diegod.specs.compose.volume_extension import combination_obstacles
+from diegod.specs.plan import Plan
+from diegod.specs.plan_volumes import applied_volume, plan_volume
 from diegod.specs.volume_groups import split_groups
+from diegod.v1.definition_pb2 import VolumeDefinition
 from diegod.v1.record_pb2 import Volume
 
 if TYPE_CHECKING:
@@ -18,11 +26,12 @@ if TYPE_CHECKING:
 class VolumePlan:
     missing: Sequence[ComposeVolume]  # to create
     obstacles: Sequence[str]  # why the project cannot be deployed
+    plans: Sequence[Plan]  # one for each mounted volume that has `x-diegod`
 
 
 async def plan_volumes(client: "Client", project: ComposeProject) -> VolumePlan:
     """Also reports each volume whose driver the cluster does not have."""
-    known = {status.volume.name: status.volume for status in await client.volumes.list()}
+    known = await stored_volumes(client)
     drivers: dict[str, set[str]] = {}
     if any(each.driver for each in project.volumes):
         for status in await client.cells.list():
@@ -36,22 +45,41 @@ async def plan_volumes(client: "Client", project: ComposeProject) -> VolumePlan:
     missing = [each for each in own if each.name not in known]
     new = {each.name: Volume(domain=project.name) for each in missing if not each.driver}
     split = split_groups([each.definition for each in project.services], known | new)
-    return VolumePlan(missing, [*_obstacles(project, known), *split])
+    options = [found for each in own if (found := project.volume_options.get(each.name))]
+    plans = [plan_volume(known.get(each.name), each) for each in options]
+    after = known | {each.name: applied_volume(known.get(each.name), each) for each in options}
+    # A new volume with a driver may be shared. The BBS checks the mounts again.
+    after |= {
+        each.name: Volume(domain=project.name, shared=True) for each in missing if each.driver
+    }
+    obstacles = [*_obstacles(project, known)] or [each.refusal for each in plans if each.refusal]
+    combinations = [*combination_obstacles(project.services, after)]
+    obstacles += combinations or [*split, *await replication_obstacles(client, known, after)]
+    return VolumePlan(missing, obstacles, plans)
 
 
 async def create_volumes(
-    client: "Client", project: ComposeProject, volumes: Sequence[ComposeVolume], cause: str
+    session: Session,
+    client: "Client",
+    project: ComposeProject,
+    volumes: Sequence[ComposeVolume],
+    cause: str,
 ) -> None:
     for each in volumes:
-        await client.volumes.create(
+        options = project.volume_options.get(each.name, VolumeDefinition())
+        volume = await client.volumes.create(
             each.name,
-            VOLUME_MB,
+            options.size_mb or DEFAULT_VOLUME_MB,
             domain=project.name,
             driver=each.driver,
             driver_options=each.driver_options,
             origin=each.origin,
+            replicas=options.replicas,
+            max_loss_ms=options.max_loss_ms,
             cause=cause,
         )
+        if warning := await too_few_cells_warning(client, volume):
+            session.say(warning)
 
 
 def _obstacles(project: ComposeProject, known: Mapping[str, Volume]) -> Iterator[str]:
@@ -61,7 +89,7 @@ def _obstacles(project: ComposeProject, known: Mapping[str, Volume]) -> Iterator
             if each.is_external:
                 yield (
                     f"{each.place} the external volume {name} does not exist. Create it: "
-                    f"diegod volume create {name} --size-mb {VOLUME_MB} -d {project.name}"
+                    f"diegod volume create {name} --size-mb {DEFAULT_VOLUME_MB} -d {project.name}"
                 )
         elif stored.domain != project.name:
             yield (

@@ -20,6 +20,7 @@ _OTHER_COMMAND = {
     "lrp": "diegod lrp apply",
     "task_schedule": "diegod apply",
     "domain": "diegod apply",
+    "volume": "diegod apply",
 }
 
 #: What a schedule's document may leave out, since the command line has it.

@@ -8,6 +8,7 @@ from diegod.cli.definition.grant_check import require_grants
 from diegod.cli.definition.plans import refuse
 from diegod.cli.documents.job_records import record_jobs, without_succeeded
 from diegod.cli.documents.kinds import apply_one, ordered, plans_of, refused
+from diegod.cli.documents.volume_documents import volume_obstacles
 from diegod.cli.documents.volume_placement import place_volumes_together
 from diegod.cli.lrp.group import DetachOption
 from diegod.cli.lrp.job_wait import jobs_of
@@ -16,6 +17,7 @@ from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import single, verb
 from diegod.models.errors import DomainError, Reason
 from diegod.specs.apply_order import Document, ref_of
+from diegod.v1.definition_pb2 import VolumeDefinition
 from diegod.v1.record_pb2 import DesiredLrp
 
 if TYPE_CHECKING:
@@ -41,9 +43,9 @@ async def apply(
 ) -> None:
     """Create or update resources from spec files.
 
-    Stores tasks, LRPs, task schedules and domains, dependencies first, then waits until the LRPs
-    are running and the tasks that they depend on have completed. Nothing is stored if any document
-    is invalid or would be rejected in the cluster's current state.
+    Stores tasks, LRPs, task schedules, volumes and domains, dependencies first, then waits until
+    the LRPs are running and the tasks that they depend on have completed. Nothing is stored if any
+    document is invalid or would be rejected in the cluster's current state.
 
     Examples:
         # Preview the changes, then apply them
@@ -56,7 +58,9 @@ async def apply(
     documents = ordered(read_documents(file))
     async with session.client() as client:
         documents = await without_succeeded(session, client, documents)
-        refuse(await plans_of(session, client, documents))
+        refuse(
+            await plans_of(session, client, documents), await volume_obstacles(client, documents)
+        )
         await require_grants(client, documents)
         await record_jobs(client, documents, "diegod apply")
         lrps = await stored(session, client, documents)
@@ -75,8 +79,11 @@ async def stored(
     """Store the documents in order, and return the LRPs. `quiet`: report only a failure."""
     reporting = replace(session, quiet=True) if quiet else session
     lrps, client = [], session.patient(client)
-    await place_volumes_together(client, documents, cause)
+    ends = (n for n, each in enumerate(documents, 1) if isinstance(each, VolumeDefinition))
+    after_volumes = max(ends, default=0)
     for number, document in enumerate(documents):
+        if number == after_volumes:
+            await place_volumes_together(client, documents, cause)
         try:
             lrp = await apply_one(reporting, client, document, cause)
         except DomainError as error:

@@ -4,6 +4,7 @@ from typing import Annotated
 
 import typer
 
+from diegod.cli.documents.volume_documents import stored_volumes
 from diegod.cli.record.workloads import find_lrp
 from diegod.cli.terminal.errors import NOT_FOUND, CliError
 from diegod.cli.terminal.session import Session
@@ -36,12 +37,14 @@ async def compose(
         replies = [await find_lrp(client, ref) for ref in names or ()]
         replies += [await client.lrps.get(lrp.process_guid) for lrp in listed if not lrp.removing]
         isolated = {each.domain.domain for each in await client.domains.list() if each.isolated}
+        has_volumes = any(reply.desired_lrp.needs.volumes for reply in replies)
+        volumes = await stored_volumes(client) if has_volumes else {}
     found = [reply.desired_lrp for reply in replies]
     if not found:
         raise CliError("no LRPs to export", NOT_FOUND)
     for lrp in found:
         lrp.definition.instances = latest_instances(lrp)  # as it was scaled
-    text, notes = exported([lrp.definition for lrp in found])
+    text, notes = exported([lrp.definition for lrp in found], volumes.values())
     for note in notes:
         session.say(note)
     for name in sorted(isolated.intersection(lrp.domain for lrp in found)):

@@ -5,6 +5,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, TypeVar
 
 from diegod.cli.definition.name_support import check_format, name_conflict
+from diegod.cli.documents.volume_documents import store_volume, stored_volumes
 from diegod.cli.lrp.planning import lrp_plan_of
 from diegod.cli.lrp.store import store
 from diegod.cli.record.workloads import stored_task
@@ -23,11 +24,13 @@ from diegod.specs.apply_order import (
 )
 from diegod.specs.plan import Plan
 from diegod.specs.plan_others import plan_domain, plan_schedule, plan_task
+from diegod.specs.plan_volumes import plan_volume
 from diegod.v1.definition_pb2 import (
     DomainDefinition,
     LrpDefinition,
     TaskDefinition,
     TaskScheduleDefinition,
+    VolumeDefinition,
 )
 from diegod.v1.record_pb2 import DesiredLrp, Task, TaskSchedule
 
@@ -86,6 +89,8 @@ async def _plan_of(client: "Client", document: Document, starts: bool) -> Plan:
     if isinstance(document, TaskScheduleDefinition):
         await check_format(client, [document])
         return plan_schedule(await _schedule(client, document.name), _filled(document))
+    if isinstance(document, VolumeDefinition):
+        return plan_volume((await stored_volumes(client)).get(document.name), document)
     domains = {each.domain.domain: each.domain for each in await client.domains.list()}
     current = domains.get(document.domain)
     has_row = current is not None and current.provenance.revision > 0
@@ -133,6 +138,8 @@ async def apply_one(
         answer = await client.schedules.desire(document, cause=cause)
         there = "no change" if answer.already_there else "stored"
         session.say(f"schedule {document.name}: {there}")
+    elif isinstance(document, VolumeDefinition):
+        await store_volume(session, client, document, cause)
     else:
         if (access := access_change_of(document)) is not None:
             await client.domains.set_access(document.domain, access, cause)

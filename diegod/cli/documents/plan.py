@@ -5,6 +5,7 @@ from diegod.cli.definition.grant_check import grant_obstacles
 from diegod.cli.definition.plans import WOULD_CHANGE, ExitCodeOption, print_plans, refuse
 from diegod.cli.documents.job_records import without_succeeded
 from diegod.cli.documents.kinds import ordered, plans_of
+from diegod.cli.documents.volume_documents import volume_obstacles
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import single, verb
 
@@ -30,6 +31,7 @@ async def plan(
         documents = await without_succeeded(session, client, documents)
         plans = await plans_of(session, client, documents)
         obstacles = await grant_obstacles(client, documents)
+        obstacles += await volume_obstacles(client, documents)
     print_plans(session, plans, f"diegod apply {' '.join(file)}", can_name_revision=False)
     refuse(plans, obstacles)
     return WOULD_CHANGE if exit_code and any(each.changes_something for each in plans) else 0

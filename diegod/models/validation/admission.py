@@ -32,6 +32,7 @@ from diegod.models.validation.name_rules import workload_names
 from diegod.models.validation.output_image_rules import output_image
 from diegod.models.validation.secret_rules import secret_references
 from diegod.models.validation.update_rules import update_policy
+from diegod.models.validation.volume_options import volume_problems
 from diegod.v1 import definition_pb2
 
 __all__ = ["Definition", "fill_defaults", "lrp_row", "problems", "schedule_row", "task_row"]
@@ -39,7 +40,12 @@ __all__ = ["Definition", "fill_defaults", "lrp_row", "problems", "schedule_row",
 #: What runs in a container.
 Work = definition_pb2.TaskDefinition | definition_pb2.LrpDefinition
 #: Every kind of document.
-Definition = Work | definition_pb2.TaskScheduleDefinition | definition_pb2.DomainDefinition
+Definition = (
+    Work
+    | definition_pb2.TaskScheduleDefinition
+    | definition_pb2.DomainDefinition
+    | definition_pb2.VolumeDefinition
+)
 
 
 def problems(definition: Definition) -> list[Problem]:
@@ -53,6 +59,8 @@ def problems(definition: Definition) -> list[Problem]:
         found += rules.domain("domain", definition.domain)
         found += egress_rules("egress_rules", definition.egress_rules)
         found += allow_rule_problems("allow_rules", definition.domain, definition.allow_rules)
+    elif isinstance(definition, definition_pb2.VolumeDefinition):
+        found = [*volume_problems(definition)]
     else:
         found = [*_lrp(definition)]
     return [*found, *_size(definition)]

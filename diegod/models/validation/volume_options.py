@@ -3,12 +3,29 @@
 from collections.abc import Iterator
 
 from diegod.models import limits
+from diegod.models.definitions.volume_places import LOCAL
 from diegod.models.errors import Problem
 from diegod.models.validation import field_rules as rules
+from diegod.v1.definition_pb2 import VolumeDefinition
 from diegod.v1.record_pb2 import Volume
 
 #: The size of a replicated volume, or of a volume in a file, that specifies none.
 DEFAULT_VOLUME_MB = 1024
+
+
+def volume_problems(volume: VolumeDefinition) -> Iterator[Problem]:
+    yield from rules.guid("name", volume.name)
+    yield from rules.domain("domain", volume.domain)
+    yield from option_problems(volume.size_mb, volume.replicas, volume.max_loss_ms)
+    if volume.max_loss_ms and volume.replicas < 2:
+        yield Problem("max_loss_ms", "requires `replicas` of 2 or more")
+    yield from rules.domain("cell_id", volume.cell_id)
+    yield from rules.plugin_name("driver", volume.driver)
+    is_local = volume.driver in ("", LOCAL)
+    if volume.replicas > 1 and not is_local:
+        yield Problem("driver", "must be omitted: only local volumes can be replicated")
+    if volume.driver_options and is_local:
+        yield Problem("driver_options", "requires a `driver` other than local")
 
 
 def option_problems(size_mb: int, replicas: int, max_loss_ms: int) -> Iterator[Problem]:

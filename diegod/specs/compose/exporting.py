@@ -22,6 +22,7 @@ from diegod.specs.compose.instance_settings import exported_settings
 from diegod.specs.compose.memory import KEPT_LIMIT_TAG, RESERVED_MB
 from diegod.specs.compose.project import EXPOSED_TAG, PORTS_TAG, PROJECT_TAG, SERVICE_TAG
 from diegod.specs.compose.route_tags import ROUTES_TAG
+from diegod.specs.compose.volume_extension import exported_volume_options
 from diegod.specs.definition_diff import differences
 from diegod.specs.yaml_nodes import dump
 from diegod.v1.definition_pb2 import (
@@ -35,6 +36,7 @@ from diegod.v1.definition_pb2 import (
     UpdatePolicy,
     VolumeMount,
 )
+from diegod.v1.record_pb2 import Volume
 
 _MIN_CPU_SHARES = 2
 #: What has its place in a Compose file, by the beginning of its path.
@@ -60,7 +62,9 @@ _SAID = (
 )
 
 
-def exported(definitions: Iterable[LrpDefinition]) -> tuple[str, list[str]]:
+def exported(
+    definitions: Iterable[LrpDefinition], stored_volumes: Iterable[Volume] = ()
+) -> tuple[str, list[str]]:
     """The file, and a line for each thing that is not in it."""
     services: dict[str, Any] = {}
     volumes: dict[str, Any] = {}
@@ -86,6 +90,8 @@ def exported(definitions: Iterable[LrpDefinition]) -> tuple[str, list[str]]:
         secrets |= service.secrets
         configs |= service.configs
         notes += [f"{name}: {each}" for each in service.notes]
+    for volume in (each for each in stored_volumes if each.name in volumes):
+        volumes[volume.name] |= exported_volume_options(volume)
     internal = {name for each in given if each.container.internal for name in _networks(each)}
     networks |= {name: {"internal": True} for name in sorted(internal)}
     for each in given:

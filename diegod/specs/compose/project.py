@@ -51,9 +51,10 @@ from diegod.specs.compose.unsupported import (
     report_static_addresses,
 )
 from diegod.specs.compose.valid_names import valid_name
+from diegod.specs.compose.volume_extension import read_volume_options
 from diegod.specs.compose.volumes_from import mark_shared
 from diegod.specs.expansion import ExpansionError
-from diegod.v1.definition_pb2 import Dependency, LrpDefinition, TaskDefinition
+from diegod.v1.definition_pb2 import Dependency, LrpDefinition, TaskDefinition, VolumeDefinition
 from diegod.world.text_files import is_blank
 
 #: Marks what is of a project, so that what has gone from its file is found.
@@ -62,8 +63,6 @@ PROJECT_TAG, SERVICE_TAG = "compose.project", "compose.service"
 PORTS_TAG = "compose.ports"
 #: Of a service whose ports are those that its image exposes.
 EXPOSED_TAG = "compose.exposed"
-#: Of a volume that was never asked how large it is; nothing enforces it.
-VOLUME_MB = 1024
 
 SERVICE_FIELDS: dict[str, ServiceFieldReader] = {
     **BUILD_FIELDS,
@@ -97,6 +96,8 @@ class ComposeProject:
     #: For each service, the services whose update or restart also restarts it.
     restarts_with: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     unselected: tuple[ComposeService, ...] = ()  # active, but not deployed by this command
+    #: The `x-diegod` of volumes, by their names in the cluster.
+    volume_options: Mapping[str, VolumeDefinition] = field(default_factory=dict)
 
     @property
     def volumes(self) -> tuple[ComposeVolume, ...]:
@@ -173,6 +174,7 @@ class _Project:
             restarts_with=order.restarts_with(),
             secrets=self._secrets(services.values()),
             all_services=tuple(self._services.members),
+            volume_options=read_volume_options(self._name, self._around.volumes, self._log),
         )
 
     def _top(self) -> None:
@@ -184,14 +186,16 @@ class _Project:
             elif name == "models":
                 self._log.add(place, name, Conversion.LEFT_OUT, "diegod runs only containers")
             elif name == EXTENSION and not self._has_extension():  # otherwise it may be an anchor
-                self._log.add(place, name, Conversion.LEFT_OUT, "applies only inside a service")
+                self._log.add(
+                    place, name, Conversion.LEFT_OUT, "applies only inside a service or a volume"
+                )
             elif name not in _TOP and not name.startswith("x-"):
                 self._log.add(place, name, Conversion.REFUSED, unknown(name, _TOP))
         check_volume_names(self._name, self._around.volumes, self._log)
 
     def _has_extension(self) -> bool:
-        services = self._services.members.values()
-        return any(isinstance(each, ComposeMap) and each.get(EXTENSION) for each in services)
+        parts = (*self._services.members.values(), *self._around.volumes.members.values())
+        return any(isinstance(each, ComposeMap) and each.get(EXTENSION) for each in parts)
 
     def _service(self, name: str, fields: ComposeMap, rule: str) -> ComposeService:
         guid = valid_name(name)

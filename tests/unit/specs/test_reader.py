@@ -44,7 +44,7 @@ ITS_LINES = [
     "web.yaml:18 max_pids: has no value; set one, or remove the field",
 ]
 
-KINDS = "task, lrp, task_schedule or domain"
+KINDS = "task, lrp, task_schedule, domain or volume"
 NO_KIND = f"is not a valid kind; expected {KINDS}"
 
 
