@@ -11,6 +11,7 @@ from typing import NamedTuple
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
 from diegod.models.lifecycle import rollout_lifecycle
+from diegod.models.replication.mounts import combination_problem
 from diegod.models.timestamps import set_stamp, stamp
 from diegod.models.validation.defaults import value_of
 from diegod.raftbbs.core.decision import Changed, Decision, Refused, RowChange, Unchanged, changed
@@ -120,7 +121,10 @@ def _roll_back(asked: _ControlRequest) -> Decision:
     stable, priority = versions.stable_before(desired), value_of(desired.needs, "priority")
     abandoned = versions.abandoned_revision(asked.view, desired)
     versions.go_back(asked.view, desired, target)
-    if refusal := restrict_rollback(asked.view, desired, priority, asked.context):
+    refusal = restrict_rollback(asked.view, desired, priority, asked.context)
+    if not refusal and (why := combination_problem(desired.needs.volumes, asked.view.volume)):
+        refusal = _impossible(desired, f"cannot be rolled back to version {target.version}: {why}")
+    if refusal:
         return refusal
     routes.leave_taken(asked.view, desired, asked.context)
     versions.begin_rollout(desired, stable, asked.context, abandoned)
