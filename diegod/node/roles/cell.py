@@ -230,7 +230,15 @@ async def _serve(
         except PortInUse:
             raise unusable(settings.node.bind, settings.cell.port) from None
         notify.tell_serving()
-        figures = CellFigures(data, agent, images, directories, _in_thread, lambda: traffic.counts)
+        figures = CellFigures(
+            data,
+            agent,
+            images,
+            directories,
+            _in_thread,
+            lambda: traffic.counts,
+            replication.measurements,
+        )
         router: Router | None = None
 
         def health() -> Health:
