@@ -43,6 +43,13 @@ mkdir dev/pts dev/shm dev/net
 for device in null zero full random urandom tty net/tun; do
     cp -a "/dev/$device" "dev/$device"
 done
+# All machines share the kernel's loop devices. A tmpfs gets no node when the kernel adds one.
+mknod -m 600 dev/loop-control c 10 237
+mknod -m 600 dev/btrfs-control c 10 234
+partitions=$(cat /sys/module/loop/parameters/max_part 2>/dev/null || echo 0)
+for number in $(seq 0 63); do
+    mknod -m 600 "dev/loop$number" b 7 $((number * (partitions + 1)))
+done
 mount -t devpts -o newinstance,ptmxmode=666 none dev/pts
 ln -s pts/ptmx dev/ptmx
 mount -t tmpfs -o mode=755 none run

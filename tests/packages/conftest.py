@@ -5,16 +5,13 @@ machines run the work tree's code and units instead of that package's.
 """
 
 import os
-import subprocess
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from tests.packages.installed import layers_with, use_work_tree
+from tests.packages.installed import layers_under_test, package_under_test
 from tests.packages.site import SystemdSite, new_site
-from tests.repo import tree
 
 if "DIEGOD_TEST_PACKAGES" not in os.environ:
     collect_ignore_glob = ["test_*.py"]
@@ -22,21 +19,12 @@ if "DIEGOD_TEST_PACKAGES" not in os.environ:
 
 @pytest.fixture(scope="session")
 def package() -> Path:
-    if built := os.environ.get("DIEGOD_TEST_PACKAGE"):
-        return Path(built).absolute()
-    done = subprocess.run(
-        [sys.executable, "-m", "tools.packages"], cwd=tree.ROOT, capture_output=True, text=True
-    )
-    assert done.returncode == 0, done.stdout + done.stderr
-    return tree.ROOT / done.stdout.split()[-3]
+    return package_under_test()
 
 
 @pytest.fixture(scope="session")
 def layers(package, tmp_path_factory) -> list[Path]:
-    installed = layers_with(package, tmp_path_factory.mktemp("installed"))
-    if os.environ.get("DIEGOD_TEST_WORK_TREE"):
-        use_work_tree(installed[0])
-    return installed
+    return layers_under_test(package, tmp_path_factory.mktemp("installed"))
 
 
 @pytest.fixture

@@ -10,6 +10,7 @@ from pathlib import Path
 from tests.cluster.waiting import until
 from tests.namespaces import Namespace
 from tests.packages.cgroups import create_cgroups, remove_cgroups, thaw
+from tests.packages.disks import losing_unsynced_writes, releasing_loop_devices
 
 _ENVIRONMENT = (
     "HOME=/root",
@@ -108,6 +109,15 @@ class SystemdHost:
 
     def power_off(self) -> None:
         """Kill all processes. Peers get no reset. Unlike in a real power cut, no write is lost."""
+        with releasing_loop_devices(self.pid) if self.is_on else contextlib.nullcontext():
+            self._kill()
+
+    def cut_power(self) -> None:
+        """Like `power_off`, but unsynced writes to /var/lib/diegod are lost. Requires `data_mb`."""
+        with releasing_loop_devices(self.pid), losing_unsynced_writes(self.pid):
+            self._kill()
+
+    def _kill(self) -> None:
         if self.is_on:
             with contextlib.suppress(ProcessLookupError, FileNotFoundError):  # it just exited
                 self.network.run("ip link delete eth0 || true")

@@ -3,6 +3,7 @@
 import os
 import shutil
 import subprocess
+import sys
 from pathlib import Path
 
 from tests.repo import tree
@@ -19,6 +20,23 @@ cp "$2" root/run/diegod.deb
 chroot root dpkg --install /run/diegod.deb
 """
 _SOURCES = ("diegod", "plugins/runc/diegod_runc", "plugins/docker/diegod_docker")
+
+
+def package_under_test() -> Path:
+    if built := os.environ.get("DIEGOD_TEST_PACKAGE"):
+        return Path(built).absolute()
+    done = subprocess.run(
+        [sys.executable, "-m", "tools.packages"], cwd=tree.ROOT, capture_output=True, text=True
+    )
+    assert done.returncode == 0, done.stdout + done.stderr
+    return tree.ROOT / done.stdout.split()[-3]
+
+
+def layers_under_test(package: Path, directory: Path) -> list[Path]:
+    installed = layers_with(package, directory)
+    if os.environ.get("DIEGOD_TEST_WORK_TREE"):
+        use_work_tree(installed[0])
+    return installed
 
 
 def layers_with(package: Path, directory: Path) -> list[Path]:
