@@ -1,15 +1,18 @@
 """`diegod rebalance plan|run`: moves instances to even out memory use across cells."""
 
+import asyncio
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from diegod.cli.lrp.watch import wait_until_replaced
 from diegod.cli.record.brain_view import read_rows, read_settings, rules_of
+from diegod.cli.terminal.errors import FAILED, CliError
 from diegod.cli.terminal.render import Column, RecordView, print_fields, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import command_group, verb
-from diegod.v1.record_pb2 import ActualLrp
+from diegod.models.definitions.volume_places import directory_of
+from diegod.v1.record_pb2 import ActualLrp, Volume
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -17,6 +20,8 @@ if TYPE_CHECKING:
 
 app = command_group("Move instances to even out memory use across cells.")
 
+_CAUSE = "diegod rebalance run"
+_POLL_S = 0.5
 _WHY_IT_STAYS = "not possible: the strategy or constraints would undo them, or no cell is better"
 
 MovesOption = Annotated[
@@ -68,8 +73,9 @@ async def run(
 ) -> None:
     """Move instances to other cells, one at a time.
 
-    Each replacement starts before the old instance is stopped. After Ctrl-C, the cluster finishes
-    the current move, and no further moves start.
+    Each replacement starts before the old instance is stopped. An instance with a replicated
+    volume stops first, when the volume has been copied. After Ctrl-C, the cluster finishes the
+    current move, and no further moves start.
     """
     async with session.client() as client:
         found = await _planned(session, client, moves_max, tolerance)
@@ -100,6 +106,8 @@ def _show(session: Session, found: "RebalancePlan", moves_max: int) -> None:
         ),
         ("imbalance", f"{before:.0%} of a cell's memory, {after:.0%} afterwards"),
     ]
+    if volumes := sorted({move.volume for move in found.moves} - {""}):
+        summary.append(("volumes", f"{', '.join(volumes)}: their instances stop before they move"))
     if len(found.moves) < found.moves_min:
         is_cut = len(found.moves) == moves_max
         summary.append(
@@ -121,5 +129,27 @@ async def _make(session: Session, client: "Client", move: "InstanceMove") -> Non
     ]:
         session.say(f"{move.process_guid}/{move.index} changed after planning, so it is not moved")
         return
-    row = await client.lrps.retire(move.process_guid, move.index, "diegod rebalance run")
+    if move.volume:
+        row = rows[0]
+        await _move_volume(session, client, move)
+    else:
+        row = await client.lrps.retire(move.process_guid, move.index, _CAUSE)
     await wait_until_replaced(session, client, reply.desired_lrp, row)
+
+
+async def _move_volume(session: Session, client: "Client", move: "InstanceMove") -> None:
+    """A move that has a problem is cancelled, because nothing depends on it."""
+    name, index = move.volume, move.volume_index
+    session.say(f"copying volume {name} to {move.to_cell_id}")
+    folder = directory_of(
+        await client.volumes.move(name, move.to_cell_id, index=index, cause=_CAUSE), index
+    )
+    while folder is not None and folder.moving_to:
+        if folder.move_problem:
+            await client.volumes.move(name, folder.cell_id, index=index, cause=_CAUSE)
+            raise CliError(f"cannot move volume {name}: {folder.move_problem}", FAILED)
+        await asyncio.sleep(_POLL_S)
+        volumes = (each.volume for each in await client.volumes.list() if each.volume.name == name)
+        folder = directory_of(next(volumes, Volume()), index)
+    if folder is None or folder.cell_id != move.to_cell_id:
+        raise CliError(f"the move of volume {name} was cancelled", FAILED)

@@ -3,19 +3,22 @@
 The moves spread each LRP and even out the load: within a zone, and across zones as far as each LRP
 stays spread. A move works like `lrp retire`: the replacement runs on the cell that the auction
 chooses, before the old instance stops. So the plan contains only moves that the auction would make.
+An instance with a replicated volume moves with it, and only if no other instance can move instead.
 Does not belong here: executing the moves, and checking whether an LRP is spread (`spreading`).
 """
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 
 from diegod.contracts.strategy import Work
+from diegod.models.definitions.volume_places import VolumeNeed
 from diegod.models.lifecycle.retirement import starts_first
 from diegod.models.settings.needed_grants import needed_grants
 from diegod.scheduler.core.auction.cell_index import cordon
 from diegod.scheduler.core.auction.cell_table import CellTable
 from diegod.scheduler.core.auction.pending_work import pending_instance
 from diegod.scheduler.core.auction.run import PlacementRules, run_auction
+from diegod.scheduler.core.rebalancing.volume_moves import sole_users
 from diegod.scheduler.core.snapshot import ClusterSnapshot
 from diegod.scheduler.core.steps import Steps, in_one_go, in_portions
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, Rollout
@@ -32,6 +35,8 @@ class InstanceMove:
     from_cell_id: str
     to_cell_id: str  # as the auction would choose now
     memory_mb: int
+    volume: str = ""  # a replicated volume: it is moved, and the instance follows
+    volume_index: int = 0
 
 
 @dataclass(frozen=True)
@@ -53,7 +58,9 @@ def rebalancing(
     moves_max: int = 100,
 ) -> RebalancePlan:
     """`tolerance`: by how much of its memory a cell may be fuller than its zone."""
-    return in_one_go(rebalancing_in_steps(snapshot, rules, now, tolerance, moves_max))
+    return in_one_go(
+        rebalancing_in_steps(snapshot, rules, now, tolerance, moves_max, with_volumes=True)
+    )
 
 
 def rebalancing_in_steps(
@@ -62,9 +69,18 @@ def rebalancing_in_steps(
     now: float,
     tolerance: float = 0.05,
     moves_max: int = 100,
+    *,
+    with_volumes: bool = False,
 ) -> Steps[RebalancePlan]:
-    movable = yield from _movable(snapshot)
-    return (yield from _Planner(snapshot, rules, now, tolerance, movable).plan(moves_max))
+    """`with_volumes`: also move replicated volumes, which interrupts their services briefly."""
+    stateful = [
+        (row, need)
+        for row, need in (sole_users(snapshot) if with_volumes else ())
+        if _may_follow_volume(snapshot, snapshot.desired[row.process_guid])
+    ]
+    movable = yield from _movable(snapshot, [row for row, _ in stateful])
+    volumes = {row.instance_guid: need for row, need in stateful}
+    return (yield from _Planner(snapshot, rules, now, tolerance, movable, volumes).plan(moves_max))
 
 
 class _Planner:
@@ -75,7 +91,9 @@ class _Planner:
         now: float,
         tolerance: float,
         movable: dict[str, list[ActualLrp]],
+        volumes: Mapping[str, VolumeNeed],
     ) -> None:
+        self._volumes = volumes
         self._rules = rules
         self._cells = CellTable.of(snapshot, now)
         self._movable = movable
@@ -196,7 +214,8 @@ class _Planner:
 
         enough = [each for each in candidates if each.needs.resources.memory_mb >= excess]
         rest = [each for each in candidates if each.needs.resources.memory_mb < excess]
-        for instance in [*enough, *reversed(rest)][:_TRIED_MAX]:
+        ordered = sorted([*enough, *reversed(rest)], key=lambda r: r.instance_guid in self._volumes)
+        for instance in ordered[:_TRIED_MAX]:
             if move := self._moved(row, instance, is_better):
                 return move
         return None
@@ -214,6 +233,7 @@ class _Planner:
             return None
         self._movable[instance.cell_id].remove(instance)
         self._of_process[instance.process_guid].remove(instance)
+        need = self._volumes.get(instance.instance_guid, VolumeNeed("", 0, ""))
         return InstanceMove(
             instance.process_guid,
             instance.index,
@@ -221,6 +241,8 @@ class _Planner:
             self._cells.cell_ids[row],
             self._cells.cell_ids[to],
             instance.needs.resources.memory_mb,
+            need.volume,
+            need.index,
         )
 
     def _choice(
@@ -290,7 +312,9 @@ class _Planner:
         return self._cells.rows.memory_mb_total[row]
 
 
-def _movable(snapshot: ClusterSnapshot) -> Steps[dict[str, list[ActualLrp]]]:
+def _movable(
+    snapshot: ClusterSnapshot, stateful: Collection[ActualLrp]
+) -> Steps[dict[str, list[ActualLrp]]]:
     """By cell, the smallest first. What must not run twice stays, and what is not at rest."""
     found: dict[str, list[ActualLrp]] = {}
     for portion in in_portions(snapshot.desired):
@@ -298,6 +322,8 @@ def _movable(snapshot: ClusterSnapshot) -> Steps[dict[str, list[ActualLrp]]]:
         for guid in portion:
             for row in movable_rows(snapshot, guid):
                 found.setdefault(row.cell_id, []).append(row)
+    for row in stateful:
+        found.setdefault(row.cell_id, []).append(row)
     for rows in found.values():
         rows.sort(key=lambda row: (row.needs.resources.memory_mb, row.process_guid, row.index))
     return found
@@ -318,6 +344,20 @@ def may_move(desired: DesiredLrp) -> bool:
     is_there = not desired.stopped and not desired.removing
     is_free = not desired.needs.cell_id and not desired.needs.volumes
     return is_there and is_free and desired.rollout.state == Rollout.DONE and starts_first(desired)
+
+
+def _may_follow_volume(snapshot: ClusterSnapshot, desired: DesiredLrp) -> bool:
+    needs, guid = desired.needs, desired.process_guid
+    has_fixed_address = needs.host_ports or needs.published_ports or needs.host_network
+    if needs.cell_id or has_fixed_address or needs.network_of or snapshot.network_guests_of(guid):
+        return False
+    if (
+        desired.stopped
+        or desired.rollout.state != Rollout.DONE
+        or is_tied_to_host(snapshot, desired)
+    ):
+        return False
+    return all(map(is_at_rest, snapshot.rows_of(guid)))
 
 
 def is_tied_to_host(snapshot: ClusterSnapshot, desired: DesiredLrp) -> bool:

@@ -1,0 +1,34 @@
+"""Finds the instances that `diegod rebalance` can move together with their replicated volume."""
+
+from collections.abc import Iterator
+
+from diegod.models.definitions.features import REPLICATED_VOLUMES
+from diegod.models.definitions.volume_places import VolumeNeed, directory_of, volume_needs
+from diegod.scheduler.core.snapshot import ClusterSnapshot
+from diegod.v1.record_pb2 import ActualLrp
+
+
+def sole_users(snapshot: ClusterSnapshot) -> Iterator[tuple[ActualLrp, VolumeNeed]]:
+    """Yield each instance that is the only user of its directory, with that directory.
+
+    The row is a copy that needs any cell with a pool, so that the auction can choose one.
+    """
+    for name in sorted(snapshot.replicated):
+        volume, users = snapshot.volumes[name], list(snapshot.volume_users.of(name))
+        if volume.cell_id or len(users) != 1 or users[0][0]:
+            continue
+        rows = snapshot.instances_of(users[0][1])
+        needs = [need for row in rows for need in volume_needs(row.needs, row.index)]
+        if len({each for each in needs if each.volume == name}) == len(needs) == len(rows):
+            for row, need in zip(rows, needs, strict=True):
+                folder = directory_of(volume, need.index)
+                if folder is not None and folder.replication.active and not folder.moving_to:
+                    yield _untied(row), need
+
+
+def _untied(row: ActualLrp) -> ActualLrp:
+    copy = ActualLrp()
+    copy.CopyFrom(row)
+    del copy.needs.volumes[:]
+    copy.needs.features.append(REPLICATED_VOLUMES)
+    return copy
