@@ -59,6 +59,7 @@ from diegod.cellruntime.services.service import CellServices
 from diegod.cellruntime.volumes.fence import VolumeFence
 from diegod.cellruntime.volumes.manager import CellVolumes
 from diegod.cellruntime.volumes.replication.manager import VolumeReplication
+from diegod.cellruntime.volumes.replication.standby_images import StandbyImages
 from diegod.cellruntime.volumes.upkeep import Loop, VolumeUpkeep
 from diegod.cellruntime.volumes.users import DirectoryUsers
 from diegod.contracts.adapters import as_host_repair
@@ -457,6 +458,12 @@ class Agent:
             is_cut_off, shared = registration.is_cut_off, self._volumes.shared
             fence = VolumeFence(machine, backend_of, is_cut_off, shared, self._emit)
             yield "fence", fence.keep_watching()
+        if self.replication is not None and self._images is not None:
+            needs_pull, wanted = self._backends.needs_pull, self.replication.standby_rootfs
+            yield (
+                "standby",
+                StandbyImages(self._images, lambda: filter(needs_pull, wanted())).keep(),
+            )
         if self._upkeep is not None:
             yield from self._upkeep.loops()
 

@@ -87,6 +87,11 @@ class Backends:
         """Whether the backend of this container needs nothing for it but its name."""
         return rootfs_provider(rootfs) in self._providers.get(self.name_of(handle), ())
 
+    def needs_pull(self, rootfs: str) -> bool:
+        """Whether the cell would pull this image, and not a backend."""
+        is_offered = any(rootfs_provider(rootfs) in each for each in self._providers.values())
+        return is_image(rootfs) and self.run_images and not is_offered
+
     def name_of(self, handle: str) -> str:
         return self._holders.get(handle, self._first)
 

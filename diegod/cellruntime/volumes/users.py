@@ -51,6 +51,10 @@ class DirectoryUsers:
         users = (each.key for each in self._running() if key in _directories(each, False))
         return next((each.guid for each in users if isinstance(each, TaskKey)), "")
 
+    def rootfs_of_instances(self, key: DirectoryKey) -> list[str]:
+        users = (each for each in self._running() if key in _directories(each, False))
+        return sorted({c.definition.rootfs for c in users if c.definition and not c.is_task})
+
     def may_exist(self, handle: str) -> bool:
         return not self._machine.state.is_listed or handle in self._machine.containers
 

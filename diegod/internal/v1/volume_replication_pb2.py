@@ -27,7 +27,7 @@ from diegod.v1 import volume_pb2 as diegod_dot_v1_dot_volume__pb2
 from google.protobuf import timestamp_pb2 as google_dot_protobuf_dot_timestamp__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n+diegod/internal/v1/volume_replication.proto\x12\x12\x64iegod.internal.v1\x1a\x16\x64iegod/v1/record.proto\x1a\x16\x64iegod/v1/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"-\n\x1cListReplicatedVolumesRequest\x12\r\n\x05names\x18\x01 \x03(\t\"\xfa\x01\n\x1aListReplicatedVolumesReply\x12\"\n\x07volumes\x18\x01 \x03(\x0b\x32\x11.diegod.v1.Volume\x12Y\n\x0e\x63\x65ll_addresses\x18\x02 \x03(\x0b\x32\x41.diegod.internal.v1.ListReplicatedVolumesReply.CellAddressesEntry\x12\'\n\x03now\x18\x03 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x1a\x34\n\x12\x43\x65llAddressesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"e\n\x13PullSnapshotRequest\x12\x11\n\tfolder_id\x18\x01 \x01(\t\x12\x12\n\ngeneration\x18\x02 \x01(\x04\x12\'\n\x04\x62\x61se\x18\x03 \x01(\x0b\x32\x19.diegod.v1.VolumeSnapshot\"s\n\x11PullSnapshotReply\x12+\n\x08snapshot\x18\x01 \x01(\x0b\x32\x19.diegod.v1.VolumeSnapshot\x12\x0e\n\x06\x61ge_ms\x18\x02 \x01(\x04\x12\x0c\n\x04\x64\x61ta\x18\x03 \x01(\x0c\x12\x13\n\x0bis_complete\x18\x04 \x01(\x08\"?\n\x16RenewWriteLeaseRequest\x12\x11\n\tfolder_id\x18\x01 \x01(\t\x12\x12\n\ngeneration\x18\x02 \x01(\x04\"\x9e\x01\n\x14RenewWriteLeaseReply\x12\x0f\n\x07granted\x18\x01 \x01(\x08\x12+\n\x08snapshot\x18\x02 \x01(\x0b\x32\x19.diegod.v1.VolumeSnapshot\x12\x0e\n\x06lag_ms\x18\x03 \x01(\x04\x12\x0f\n\x07problem\x18\x04 \x01(\t\x12\x16\n\x0ereceived_bytes\x18\x05 \x01(\x04\x12\x0f\n\x07\x63\x65ll_id\x18\x06 \x01(\t\"\x16\n\x14GetReplicaLagRequest\"\xb4\x01\n\x12GetReplicaLagReply\x12L\n\x0b\x64irectories\x18\x01 \x03(\x0b\x32\x37.diegod.internal.v1.GetReplicaLagReply.DirectoriesEntry\x1aP\n\x10\x44irectoriesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12+\n\x05value\x18\x02 \x01(\x0b\x32\x1c.diegod.v1.ReplicationStatus:\x02\x38\x01\x32\x83\x01\n\x17ReplicatedVolumeService\x12h\n\x04List\x12\x30.diegod.internal.v1.ListReplicatedVolumesRequest\x1a..diegod.internal.v1.ListReplicatedVolumesReply2\xb0\x02\n\x14VolumeReplicaService\x12X\n\x04Pull\x12\'.diegod.internal.v1.PullSnapshotRequest\x1a%.diegod.internal.v1.PullSnapshotReply0\x01\x12\x62\n\nRenewLease\x12*.diegod.internal.v1.RenewWriteLeaseRequest\x1a(.diegod.internal.v1.RenewWriteLeaseReply\x12Z\n\x06GetLag\x12(.diegod.internal.v1.GetReplicaLagRequest\x1a&.diegod.internal.v1.GetReplicaLagReplyB%Z#diegod/internal/v1;diegodinternalv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n+diegod/internal/v1/volume_replication.proto\x12\x12\x64iegod.internal.v1\x1a\x16\x64iegod/v1/record.proto\x1a\x16\x64iegod/v1/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"-\n\x1cListReplicatedVolumesRequest\x12\r\n\x05names\x18\x01 \x03(\t\"\xfa\x01\n\x1aListReplicatedVolumesReply\x12\"\n\x07volumes\x18\x01 \x03(\x0b\x32\x11.diegod.v1.Volume\x12Y\n\x0e\x63\x65ll_addresses\x18\x02 \x03(\x0b\x32\x41.diegod.internal.v1.ListReplicatedVolumesReply.CellAddressesEntry\x12\'\n\x03now\x18\x03 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x1a\x34\n\x12\x43\x65llAddressesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"e\n\x13PullSnapshotRequest\x12\x11\n\tfolder_id\x18\x01 \x01(\t\x12\x12\n\ngeneration\x18\x02 \x01(\x04\x12\'\n\x04\x62\x61se\x18\x03 \x01(\x0b\x32\x19.diegod.v1.VolumeSnapshot\"s\n\x11PullSnapshotReply\x12+\n\x08snapshot\x18\x01 \x01(\x0b\x32\x19.diegod.v1.VolumeSnapshot\x12\x0e\n\x06\x61ge_ms\x18\x02 \x01(\x04\x12\x0c\n\x04\x64\x61ta\x18\x03 \x01(\x0c\x12\x13\n\x0bis_complete\x18\x04 \x01(\x08\"O\n\x16RenewWriteLeaseRequest\x12\x11\n\tfolder_id\x18\x01 \x01(\t\x12\x12\n\ngeneration\x18\x02 \x01(\x04\x12\x0e\n\x06rootfs\x18\x03 \x03(\t\"\x9e\x01\n\x14RenewWriteLeaseReply\x12\x0f\n\x07granted\x18\x01 \x01(\x08\x12+\n\x08snapshot\x18\x02 \x01(\x0b\x32\x19.diegod.v1.VolumeSnapshot\x12\x0e\n\x06lag_ms\x18\x03 \x01(\x04\x12\x0f\n\x07problem\x18\x04 \x01(\t\x12\x16\n\x0ereceived_bytes\x18\x05 \x01(\x04\x12\x0f\n\x07\x63\x65ll_id\x18\x06 \x01(\t\"\x16\n\x14GetReplicaLagRequest\"\xb4\x01\n\x12GetReplicaLagReply\x12L\n\x0b\x64irectories\x18\x01 \x03(\x0b\x32\x37.diegod.internal.v1.GetReplicaLagReply.DirectoriesEntry\x1aP\n\x10\x44irectoriesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12+\n\x05value\x18\x02 \x01(\x0b\x32\x1c.diegod.v1.ReplicationStatus:\x02\x38\x01\x32\x83\x01\n\x17ReplicatedVolumeService\x12h\n\x04List\x12\x30.diegod.internal.v1.ListReplicatedVolumesRequest\x1a..diegod.internal.v1.ListReplicatedVolumesReply2\xb0\x02\n\x14VolumeReplicaService\x12X\n\x04Pull\x12\'.diegod.internal.v1.PullSnapshotRequest\x1a%.diegod.internal.v1.PullSnapshotReply0\x01\x12\x62\n\nRenewLease\x12*.diegod.internal.v1.RenewWriteLeaseRequest\x1a(.diegod.internal.v1.RenewWriteLeaseReply\x12Z\n\x06GetLag\x12(.diegod.internal.v1.GetReplicaLagRequest\x1a&.diegod.internal.v1.GetReplicaLagReplyB%Z#diegod/internal/v1;diegodinternalv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -50,17 +50,17 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_PULLSNAPSHOTREPLY']._serialized_start=551
   _globals['_PULLSNAPSHOTREPLY']._serialized_end=666
   _globals['_RENEWWRITELEASEREQUEST']._serialized_start=668
-  _globals['_RENEWWRITELEASEREQUEST']._serialized_end=731
-  _globals['_RENEWWRITELEASEREPLY']._serialized_start=734
-  _globals['_RENEWWRITELEASEREPLY']._serialized_end=892
-  _globals['_GETREPLICALAGREQUEST']._serialized_start=894
-  _globals['_GETREPLICALAGREQUEST']._serialized_end=916
-  _globals['_GETREPLICALAGREPLY']._serialized_start=919
-  _globals['_GETREPLICALAGREPLY']._serialized_end=1099
-  _globals['_GETREPLICALAGREPLY_DIRECTORIESENTRY']._serialized_start=1019
-  _globals['_GETREPLICALAGREPLY_DIRECTORIESENTRY']._serialized_end=1099
-  _globals['_REPLICATEDVOLUMESERVICE']._serialized_start=1102
-  _globals['_REPLICATEDVOLUMESERVICE']._serialized_end=1233
-  _globals['_VOLUMEREPLICASERVICE']._serialized_start=1236
-  _globals['_VOLUMEREPLICASERVICE']._serialized_end=1540
+  _globals['_RENEWWRITELEASEREQUEST']._serialized_end=747
+  _globals['_RENEWWRITELEASEREPLY']._serialized_start=750
+  _globals['_RENEWWRITELEASEREPLY']._serialized_end=908
+  _globals['_GETREPLICALAGREQUEST']._serialized_start=910
+  _globals['_GETREPLICALAGREQUEST']._serialized_end=932
+  _globals['_GETREPLICALAGREPLY']._serialized_start=935
+  _globals['_GETREPLICALAGREPLY']._serialized_end=1115
+  _globals['_GETREPLICALAGREPLY_DIRECTORIESENTRY']._serialized_start=1035
+  _globals['_GETREPLICALAGREPLY_DIRECTORIESENTRY']._serialized_end=1115
+  _globals['_REPLICATEDVOLUMESERVICE']._serialized_start=1118
+  _globals['_REPLICATEDVOLUMESERVICE']._serialized_end=1249
+  _globals['_VOLUMEREPLICASERVICE']._serialized_start=1252
+  _globals['_VOLUMEREPLICASERVICE']._serialized_end=1556
 # @@protoc_insertion_point(module_scope)

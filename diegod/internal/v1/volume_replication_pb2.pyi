@@ -158,17 +158,23 @@ class RenewWriteLeaseRequest(_message.Message):
 
     FOLDER_ID_FIELD_NUMBER: _builtins.int
     GENERATION_FIELD_NUMBER: _builtins.int
+    ROOTFS_FIELD_NUMBER: _builtins.int
     folder_id: _builtins.str
     generation: _builtins.int
+    @_builtins.property
+    def rootfs(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Of the instances that use the directory. The replica pulls their images"""
+
     def __init__(
         self,
         *,
         folder_id: _builtins.str = ...,
         generation: _builtins.int = ...,
+        rootfs: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["folder_id", b"folder_id", "generation", b"generation"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["folder_id", b"folder_id", "generation", b"generation", "rootfs", b"rootfs"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

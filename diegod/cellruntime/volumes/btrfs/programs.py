@@ -52,6 +52,10 @@ async def running(
         await process.wait()
         raise
     finally:
+        if process.stdin is not None:
+            process.stdin.close()
+            with suppress(ConnectionError):  # otherwise asyncio logs it
+                await process.stdin.wait_closed()
         output = (await errors).decode(errors="replace").strip()
     if process.returncode:
         name = f"btrfs {arguments[0]}" if program == "btrfs" else program

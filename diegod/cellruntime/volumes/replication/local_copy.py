@@ -39,6 +39,8 @@ class LocalCopy:
         self.role: Primary | Replica | None = None
         self.set_aside: list[str] = []
         self.problem = ""
+        #: The `rootfs` of the primary's most recent instances, if this copy is a replica.
+        self.standby_rootfs: list[str] = []
         #: The location of a new plain directory that a container is waiting for.
         self.first_use: Path | None = None
         #: The names of the exports that the agent itself is reading.

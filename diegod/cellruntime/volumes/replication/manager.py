@@ -99,6 +99,10 @@ class VolumeReplication:
         for record, primary in self.primaries():
             yield record.volume, primary.max_loss_ms, primary.status()
 
+    def standby_rootfs(self) -> set[str]:
+        replicas = (c for c in self.copies.values() if c.role and not isinstance(c.role, Primary))
+        return {rootfs for copy in replicas for rootfs in copy.standby_rootfs}
+
     def alarms(self) -> Iterator[Alarm]:
         if self.problem:
             what = f"cannot open the pool of replicated volumes: {self.problem}"

@@ -97,8 +97,8 @@ class SnapshotReceiver:
             if snapshot != record.snapshot:
                 await self._storage.receive(snapshot, self._data(replies))
                 record.snapshot, self._needs_full_copy = snapshot, False
+            self.complete_until = sent_at - first.age_ms / 1000
         await self._storage.save(record)
-        self.complete_until = sent_at - first.age_ms / 1000
 
     async def _data(self, replies: AsyncIterator[PullSnapshotReply]) -> AsyncIterator[bytes]:
         while not (reply := await _next_reply(replies, _SILENCE_MAX_S)).is_complete:

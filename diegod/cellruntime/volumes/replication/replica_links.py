@@ -128,6 +128,7 @@ class ReplicaLinks:
     async def _renew(self, cell_id: str, link: ReplicaLink) -> None:
         record, sent_at = self._record, self._now()
         request = RenewWriteLeaseRequest(folder_id=record.folder_id, generation=record.generation)
+        request.rootfs.extend(self._parts.users.rootfs_of_instances((record.volume, record.index)))
         try:
             reply: RenewWriteLeaseReply = await self._parts.dialer.call(
                 link.address, method(f"{SERVICE}/RenewLease"), request, _RENEW_TIMEOUT_S

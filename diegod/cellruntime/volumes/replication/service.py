@@ -13,6 +13,8 @@ from diegod.models.errors import DomainError, Reason
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
 
+_STANDBY_IMAGES_MAX = 16
+
 
 class VolumeReplicaService:
     def __init__(self, replication: VolumeReplication) -> None:
@@ -48,6 +50,8 @@ class VolumeReplicaService:
         reply = api.RenewWriteLeaseReply()
         if copy is not None and isinstance(copy.role, Replica):
             reply = copy.role.renew_lease(caller.id, request.generation)
+            if reply.granted and request.rootfs:
+                copy.standby_rootfs = request.rootfs[:_STANDBY_IMAGES_MAX]
         reply.cell_id = self._replication.parts.cell_id
         reply.problem = (copy or self._replication).problem or reply.problem
         return reply
