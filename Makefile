@@ -14,6 +14,7 @@
 #   EXAMPLES=1000       the number of damaged files per format in `make fuzz`
 #   HOURS=24            the duration of `make soak`
 #   CUTS=200            the number of power cuts in `make powercuts`
+#   FAULTS=50           the number of faults in `make failovers`
 #   PART=2/6            run only the second sixth of the long tests
 #   ENGINE=/directory   use dockerd and containerd from this directory instead of Debian's
 #   WORKERS=4           the number of tests that `make test` runs in parallel
@@ -28,6 +29,7 @@ SEEDS ?=
 MINUTES ?= 5
 HOURS ?= 24
 CUTS ?= 200
+FAULTS ?= 50
 SEED ?=
 SIM ?=
 EXAMPLES ?= 20000
@@ -47,7 +49,7 @@ export PYTHON
 export DIEGOD_TEST_PART := $(PART)
 export PATH := $(ENGINE:%=%:)$(CURDIR)/.cache/bin:$(PATH):/usr/local/sbin:/usr/sbin:/sbin
 
-.PHONY: help setup shellcheck demo test test-long test-docker test-programs test-apps test-compose test-ingress test-push test-windows test-packages test-vm lint types sim fuzz mutants chaos storm powercuts soak steady bench bench-bbs docs reference packages clean environment machine
+.PHONY: help setup shellcheck demo test test-long test-docker test-programs test-apps test-compose test-ingress test-push test-windows test-packages test-vm lint types sim fuzz mutants chaos storm powercuts failovers soak steady bench bench-bbs docs reference packages clean environment machine
 
 define HELP
 Get started
@@ -82,6 +84,7 @@ Stress tests
   make chaos          inject faults into three real BBS members under load (MINUTES=5)
   make storm          inject faults into a whole cluster, and count the starts of 2,000 tasks
   make powercuts      cut the power of three machines under load (CUTS=200)
+  make failovers      inject faults under PostgreSQL and SQLite on replicated volumes (FAULTS=50)
   make steady         send requests to a service while its instances move (REQUESTS=50000)
   make soak           look for memory, file and store growth in a day of mixed use (HOURS=24)
 
@@ -210,6 +213,9 @@ storm: machine
 
 powercuts: machine
 	@$(RUN) tests.powercuts --cuts $(CUTS) $(if $(SEED),--seed $(SEED)) $(ARGS)
+
+failovers: machine
+	@$(RUN) tests.failover --faults $(FAULTS) $(if $(SEED),--seed $(SEED)) $(ARGS)
 
 soak: machine
 	@$(RUN) tests.soak --hours $(HOURS) $(ARGS)

@@ -9,12 +9,14 @@ from tests.bench import (
     convergence,
     dashboard,
     docker,
+    failover,
     first_container,
     images,
     instances,
     lost,
     machine,
     nginx,
+    pgbench,
     push,
     ring,
     rotation,
@@ -44,7 +46,10 @@ _SECTIONS = {
     "push": push.run,
     "services": services.run,
     "rotation": rotation.run,
+    "failover": failover.run,
 }
+#: Parts of sections, which run alone only when they are named.
+_PARTS = {"failover_times": failover.run_faults, "pgbench": pgbench.run}
 
 
 def main() -> int:
@@ -52,7 +57,7 @@ def main() -> int:
     logs.configure("console", "error")
     for name in chosen:
         print(f"\n{name}", flush=True)
-        for line in asyncio.run(_SECTIONS[name]()):
+        for line in asyncio.run((_SECTIONS | _PARTS)[name]()):
             print(f"  {line}", flush=True)
     return 0
 

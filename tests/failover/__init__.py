@@ -1,0 +1,1 @@
+"""`make failovers`: faults under PostgreSQL and SQLite on replicated volumes."""
