@@ -9,14 +9,16 @@ from typing import NamedTuple
 # From <linux/btrfs.h>. A request contains the size of its structure.
 _FS_INFO, _GET_SUBVOL_INFO = 0x8400941F, 0x81F8943C
 _FS_ID = struct.Struct("=16x16s")
-_TREEID_AND_CTRANSID = struct.Struct("=Q336xQ")
+_SUBVOL_INFO = struct.Struct("=Q272xQ64xQ")  # treeid, generation and otransid
 _SUBVOLUME_INODE = 256
 
 
 class SubvolumeInfo(NamedTuple):
     subvolume_id: int
-    #: The last committed transaction that changed a file. A snapshot inherits it.
+    #: The last committed transaction that changed it. `ctransid` is not suitable: it ignores the
+    #: writes that btrfs recovers from its log after a power cut.
     changed_in: int
+    created_in: int
 
 
 def file_system_id(directory: Path) -> str:
@@ -24,7 +26,7 @@ def file_system_id(directory: Path) -> str:
 
 
 def subvolume_info(subvolume: Path) -> SubvolumeInfo:
-    return SubvolumeInfo(*_TREEID_AND_CTRANSID.unpack_from(_query(subvolume, _GET_SUBVOL_INFO)))
+    return SubvolumeInfo(*_SUBVOL_INFO.unpack_from(_query(subvolume, _GET_SUBVOL_INFO)))
 
 
 def is_subvolume(path: Path) -> bool:

@@ -8,6 +8,7 @@ need.
 import asyncio
 import hashlib
 import math
+import os
 import re
 import shutil
 from collections.abc import Sequence
@@ -45,6 +46,11 @@ class BtrfsPool:
     @property
     def is_nearly_full(self) -> bool:
         return self._free_bytes() < _NEARLY_FULL_BYTES
+
+    @property
+    def is_read_only(self) -> bool:
+        """btrfs makes a file system read-only after an I/O error."""
+        return self._quotas is not None and bool(os.statvfs(self.directory).f_flag & os.ST_RDONLY)
 
     def host_problem(self) -> str:
         return host_problem(self._setting)

@@ -74,7 +74,7 @@ class BtrfsCopy:
     async def is_changed_since(self, snapshot: SnapshotId) -> bool:
         def differs() -> bool:
             live, old = subvolume_info(self.live), subvolume_info(self._path(snapshot))
-            return live.changed_in != old.changed_in
+            return live.changed_in > old.created_in
 
         if await asyncio.to_thread(differs):
             return True

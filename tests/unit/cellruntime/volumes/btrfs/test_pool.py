@@ -80,6 +80,19 @@ async def test_each_kind_of_write_is_detected_and_a_read_is_not(primary):
             assert await primary.is_changed_since(snapshot), number
 
 
+async def test_a_write_that_is_recovered_after_a_power_cut_is_detected(new_pool, primary, tmp_path):
+    image, rows = PoolImage(tmp_path / "a"), primary.data_path() / "rows"
+    await primary.take_snapshot(FIRST)
+    rows.write_text("acknowledged\n")
+    await run("sync", rows)
+    await run("cp", "--sparse=always", image.file, at_the_cut := tmp_path / "disk")
+    await image.unmount()
+    at_the_cut.replace(image.file)
+    await new_pool("a").open()
+    assert rows.read_text() == "acknowledged\n"
+    assert await primary.is_changed_since(FIRST)
+
+
 async def test_a_full_volume_rejects_writes_and_is_still_replicated(pool, primary, replica):
     large = primary.data_path() / "large"
     with pytest.raises(OSError, match=os.strerror(errno.EDQUOT)):
