@@ -1,0 +1,133 @@
+"""Replicated volumes with real containers and btrfs. `make failovers` has the database faults."""
+
+from pathlib import Path
+
+import pytest
+
+from diegod.cellruntime.volumes.btrfs.support import host_problem
+from tests.backups.restic_files import create_repository
+from tests.cluster.dev import dev_cluster
+from tests.cluster.waiting import until
+
+pytestmark = [
+    pytest.mark.root,
+    pytest.mark.timeout(400),
+    pytest.mark.skipif(bool(host_problem("")), reason="needs btrfs"),
+]
+
+WRITER = (
+    "echo start >>/d/log; trap 'echo stop >>/d/log; exit 0' TERM; "
+    "while :; do date +%s >>/d/times; sleep 0.1; done"
+)
+
+
+def volume(dev):
+    return dev.run("volume", "ls", "-o", "json").succeeded().records[0]["volume"]
+
+
+def directory(dev):
+    return volume(dev)["folders"][0]
+
+
+def wait_for_replica(dev):
+    def states():
+        return [each["state"] for each in directory(dev)["replication"]["replicas"]]
+
+    until("one replica is current", lambda: states() == ["CURRENT"], 90)
+
+
+def wait_for_instance(dev, *, not_on=""):
+    def cell():
+        rows = dev.run("lrp", "ps", "db", "-o", "json").succeeded().records
+        is_running = [each["state"] for each in rows] == ["RUNNING"]
+        return is_running and rows[0]["cell_id"] != not_on and rows[0]["cell_id"]
+
+    return until("the instance runs", cell, 90)
+
+
+def shell(dev, line):
+    return dev.run("task", "run", "--rm", "-v", "data:/d", "--", "sh", "-c", line)
+
+
+def start(dev, *options):
+    dev.run("volume", "create", "data", "--size-mb", "16", *options).succeeded()
+    dev.run("lrp", "run", "db", "-v", "data:/d", "--", "sh", "-c", WRITER).succeeded()
+    return directory(dev)["cell_id"]
+
+
+def test_a_frozen_agent_is_fenced_and_its_writes_are_set_aside(terminal):
+    with dev_cluster(terminal, "runc") as dev:
+        old = start(dev, "--replicas", "2", "--max-loss", "2m")
+        dev.run("task", "run", "--detach", "-v", "data:/d", "--", "sh", "-c", WRITER).succeeded()
+        until("the task writes", lambda: shell(dev, "cat /d/log").out.count("start") == 2, 60)
+        wait_for_replica(dev)
+        dev.run("dev", "pause", old).succeeded()
+        wait_for_instance(dev, not_on=old)
+        survived = shell(dev, "cat /d/times").succeeded().out.split()
+        assert f"failed over from {old}" in dev.run("status").out
+
+        dev.run("dev", "start", old).succeeded()
+        [aside] = until("the old data is listed", lambda: volume(dev)["set_aside"], 60)
+        written = Path(aside["path"], "times").read_text().split()
+        common = next(
+            n for n, pair in enumerate(zip(written, survived, strict=False)) if pair[0] != pair[1]
+        )
+        assert common > 0
+        assert max(written) < survived[common]
+        dev.run("volume", "discard", "data", aside["id"], "-y").succeeded()
+        until("the old data is deleted", lambda: not Path(aside["path"]).exists(), 60)
+        wait_for_replica(dev)
+
+
+def test_a_conversion_and_planned_moves_lose_nothing(terminal):
+    with dev_cluster(terminal, "runc", "--cells", "3") as dev:
+        first = start(dev)
+        shell(dev, "head -c 20000000 /dev/urandom >/d/large").succeeded()
+        assert "raise --size-mb" in dev.run("volume", "update", "data", "--replicas", "2", "-y").err
+        assert shell(dev, "cat /d/log").out == "start\n"
+        dev.run("volume", "update", "data", "--replicas", "2", "--size-mb", "32", "-y").succeeded()
+        wait_for_replica(dev)
+        assert "quota exceeded" in shell(dev, "exec 2>&1; cat /d/large >/d/x; rm /d/x").out
+
+        dev.run("cell", "drain", first, timeout_s=120).succeeded()
+        second = wait_for_instance(dev, not_on=first)
+        dev.run("cell", "uncordon", first).succeeded()
+        dev.run("volume", "move", "data", first, "-y", timeout_s=120).succeeded()
+        assert wait_for_instance(dev, not_on=second) == first
+        wait_for_replica(dev)
+        assert shell(dev, "cat /d/log").out.split() == ["start", "stop"] * 3 + ["start"]
+        assert not volume(dev)["set_aside"]
+
+        dev.run("lrp", "rm", "db", "-y").succeeded()
+        dev.run("volume", "rm", "data", "-y").succeeded()
+        until(
+            "all copies are deleted",
+            lambda: not any(dev.directory.glob("parts/*/data/volumes/.pool*")),
+            60,
+        )
+
+
+def test_both_kinds_of_backup_read_a_snapshot_and_can_be_restored(terminal, tmp_path):
+    own = "--repository", "own", "--folder", "shared"
+    with dev_cluster(terminal, "runc") as dev:
+        start(dev, "--replicas", "2")
+        create_repository(dev.directory / "parts/shared/domain-default/restic", "pw")
+        dev.run("secret", "set", "own", "RESTIC_PASSWORD=-", given=b"pw").succeeded()
+        dev.run(
+            "volume", "backup", "data", *own, "--before", "echo own >/d/dump", timeout_s=120
+        ).succeeded()
+        shell(dev, "echo automatic >/d/dump").succeeded()
+        (repository := tmp_path / "repository").mkdir()
+        dev.run(
+            "backup", "setup", str(repository), "--recovery-file", "recovery", timeout_s=120
+        ).succeeded()
+        dev.run("backup", "now", timeout_s=120).succeeded()
+        backup = directory(dev)["backup"]
+        assert (backup["problem"], backup["inconsistency"], backup["pause_ms"]) == ("", "", 0)
+
+        dev.run("lrp", "stop", "db").succeeded()
+        for source, dump in ((own, "own\n"), ((), "automatic\n")):
+            dev.run("volume", "restore", "data", *source, timeout_s=120).succeeded()
+            assert shell(dev, "cat /d/dump").out == dump
+        wait_for_replica(dev)
+        assert not volume(dev)["set_aside"]
