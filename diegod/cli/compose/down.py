@@ -74,7 +74,7 @@ async def down(
         data = VolumeRemoval()
         if volumes:
             data = await volume_removal(client, model, removed, services or ())
-        for line in data.kept:
+        for line in (*data.kept, *data.warnings):
             session.say(line)
         if dry_run:
             for name in removed.services:

@@ -30,6 +30,7 @@ _DELETION_TIMEOUT_S = 120.0
 class VolumeRemoval:
     volumes: list[str] = field(default_factory=list)  # to delete
     kept: list[str] = field(default_factory=list)  # a line for each other volume of the project
+    warnings: list[str] = field(default_factory=list)
 
 
 async def volume_removal(
@@ -55,6 +56,10 @@ async def volume_removal(
             removal.kept.append(f"volume {name} is kept, because {why}")
         else:
             removal.volumes.append(name)
+            removal.warnings += [
+                f"warning: deleting volume {name} also deletes its set-aside data on {each.cell_id}"
+                for each in status.volume.set_aside
+            ]
     return removal
 
 

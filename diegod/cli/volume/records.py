@@ -28,6 +28,7 @@ from diegod.models.definitions.volume_places import (
     intact_folders,
     refill_state,
 )
+from diegod.models.errors import DomainError, Reason
 from diegod.models.replication.directories import is_replicated
 from diegod.models.validation.volume_options import DEFAULT_VOLUME_MB
 from diegod.specs.json_form import json_form
@@ -194,17 +195,23 @@ async def create(
         )
     options = dict(_option(each) for each in option or ())
     async with session.client() as client:
-        volume = await client.volumes.create(
-            name,
-            memory_of(size_mb, "--size-mb") if size_mb else DEFAULT_VOLUME_MB,
-            cell_id=cell,
-            domain=session.domain(domain),
-            driver=driver,
-            driver_options=options,
-            replicas=replicas or 0,
-            max_loss_ms=max_loss_ms,
-            cause="diegod volume create",
-        )
+        try:
+            volume = await client.volumes.create(
+                name,
+                memory_of(size_mb, "--size-mb") if size_mb else DEFAULT_VOLUME_MB,
+                cell_id=cell,
+                domain=session.domain(domain),
+                driver=driver,
+                driver_options=options,
+                replicas=replicas or 0,
+                max_loss_ms=max_loss_ms,
+                cause="diegod volume create",
+            )
+        except DomainError as error:
+            if error.reason is not Reason.RESOURCE_EXISTS or not replicas:
+                raise
+            fix = f"To change it: diegod volume update {name} --replicas {replicas}"
+            raise DomainError(error.reason, f"{error.message}. {fix}") from error
         session.say(f"volume {name} created; {_first_place(volume)}")
         if volume.replicas > 1:
             await report_replication(session, client, volume)

@@ -10,7 +10,7 @@ from diegod.models.replication.directories import is_replicated
 from diegod.models.validation.volume_combinations import combination_problems
 from diegod.models.validation.volume_options import max_loss_problem
 from diegod.specs.compose import values
-from diegod.specs.compose.conversion_report import Conversion, ConversionReport
+from diegod.specs.compose.conversion_report import ConversionReport
 from diegod.specs.compose.extension import EXTENSION
 from diegod.specs.compose.named_volumes import is_external, volume_name
 from diegod.specs.compose.parts import ComposeError, ComposeMap, ComposePart, mapping
@@ -49,7 +49,6 @@ def read_volume_options(
                 raise ComposeError(why, place)
             if found.setdefault(options.name, options) != options:
                 raise ComposeError(f"differs from another entry for volume {options.name}", place)
-            log.add(place, path, Conversion.TAKEN)
     return found
 
 

@@ -22,6 +22,7 @@ from diegod.raftbbs.store.state import StateView
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal, Role
+from diegod.status.replicas import complete_replicas
 from diegod.v1 import volume_pb2 as api
 from diegod.v1.record_pb2 import Cell, PlacementNeeds, Task, Volume
 
@@ -109,7 +110,8 @@ class VolumeService:
             status = (await _statuses(state, request.name)).get(request.name)
             is_shared = status is not None and status.volume.shared
             removed_by = remover(state, status.volume) if status and is_shared else ""
-        if status is not None and not (request.accept_loss and _is_lost(status)):
+            is_lost = status is not None and _is_lost(state, status)
+        if status is not None and not (request.accept_loss and is_lost):
             _refuse_used(status)
         remove = c.RemoveVolume(
             name=request.name, accept_loss=request.accept_loss, removed_by=removed_by
@@ -216,9 +218,12 @@ def _option_problems(options: Mapping[str, str]) -> Iterator[Problem]:
             )
 
 
-def _is_lost(status: api.VolumeStatus) -> bool:
+def _is_lost(state: StateView, status: api.VolumeStatus) -> bool:
     """Whether there is nothing left of it on any cell that is there, or soon will be."""
-    return status.volume.removing or (bool(status.volume.folders) and not intact_folders(status))
+    volume = status.volume
+    replicas = (each for folder in volume.folders for each in complete_replicas(folder))
+    has_data = intact_folders(status) or any(_is_present(state.cell(r.cell_id)) for r in replicas)
+    return volume.removing or (bool(volume.folders) and not has_data)
 
 
 def _refuse_used(status: api.VolumeStatus) -> None:
