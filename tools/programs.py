@@ -32,6 +32,7 @@ _FROM_HOST = {"newest": ("systemctl", "cp"), "oldest": ("systemctl", "cp", "busy
 _COMPANIONS = {
     "dockerd": ("containerd", "containerd-shim-runc-v2", "docker-proxy"),
     "buildah": ("netavark",),
+    "btrfs": ("mkfs.btrfs",),
     "setpriv": ("prlimit", "ionice"),
 }
 _LIBC = ("libc.so", "libpthread.so", "libdl.so", "libresolv.so")

@@ -26,6 +26,8 @@ PROGRAMS = (
                    "20.10", "28.5", "Docker version "),
     OutsideProgram("restic", "backups", "restic",
                    "0.14", "0.19", "restic ", ("version",)),
+    OutsideProgram("btrfs", "replicated volumes (also mkfs.btrfs)", "btrfs-progs",
+                   "5.10", "6.2", "btrfs-progs v"),
     OutsideProgram("haproxy", "services and routes", "haproxy",
                    "2.4", "3.4", "HA-?Proxy version ", ("-v",)),
     OutsideProgram("dnsmasq", "DNS names of services", "dnsmasq-base",

@@ -59,7 +59,7 @@ def doctor(session: Session) -> int:
 
     system = Row("system", "ok", f"{platform.system()} {platform.release()}")
     checked = [system, *_backends(), *_images(), *_services(), *_firewall(), *_kernel()]
-    checked += [*_floating(), *_versions(PROGRAMS)]
+    checked += [*_floating(), _replicated_volumes(), *_versions(PROGRAMS)]
     rows = list(dict.fromkeys(checked))  # two backends may declare the same program
     rows += _network(session)
     print_rows(session, _VIEW, rows)
@@ -228,6 +228,28 @@ def _floating() -> Iterator[Row]:
         yield Row(
             "floating", "LACKING", "not in PATH: keepalived", why, "apt-get install keepalived"
         )
+
+
+def _replicated_volumes() -> Row:
+    """Plain volumes need no btrfs, so this check fails only if the settings name a pool."""
+    from diegod.config.errors import ConfigError
+    from diegod.config.load import load_settings
+
+    check, why = "replicated volumes", "only volumes with --replicas need btrfs"
+    if sys.platform != "linux":
+        return Row(check, "note", "only Linux cells can store them", why)
+    if os.geteuid() != 0:
+        return Row(check, "note", "not checked: they need root", why, "run diegod doctor as root")
+    from diegod.cellruntime.volumes.btrfs.support import host_problem
+
+    try:
+        pool = load_settings(None, os.environ).settings.cell.volumes.pool
+    except ConfigError:  # `config check` reports that
+        pool = ""
+    if not (problem := host_problem(pool)):
+        return Row(check, "ok", "ready")
+    finding, _, fix = problem.partition(": ")
+    return Row(check, "LACKING" if pool else "note", finding, why, fix)
 
 
 def _services() -> Iterator[Row]:
