@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from diegod.models.definitions.features import CELL_FEATURES, REPLICATED_VOLUMES
 from diegod.models.errors import DomainError, Reason
 from diegod.specs.compose.project import PORTS_TAG, PROJECT_TAG, SERVICE_TAG
 from diegod.v1.cell_pb2 import ListCellsReply
@@ -20,10 +21,11 @@ from diegod.v1.lrp_pb2 import DesireLrpReply, GetLrpReply, ListLrpsReply, Remove
 from diegod.v1.record_pb2 import Task
 from diegod.v1.secret_pb2 import SetSecretReply
 from diegod.v1.task_pb2 import DesireTaskReply, ListTasksReply
-from diegod.v1.volume_pb2 import CreateVolumeReply, ListVolumesReply
+from diegod.v1.volume_pb2 import CreateVolumeReply, ListVolumesReply, UpdateVolumeReply
 from tests.unit.cli.conftest import Run
 from tests.unit.cli.records import an_lrp_row
 from tests.unit.client.fake_cluster import FakeCluster
+from tests.unit.replicated_volumes import plain, replicated
 
 NOT_FOUND = DomainError(Reason.RESOURCE_NOT_FOUND, "there is none")
 OLD_CELL = {"cell": {"cell_id": "cell-1", "os": "linux"}}
@@ -340,3 +342,40 @@ def test_export(shop: FakeCluster, run: Run) -> None:
 
 def test_export_of_nothing(shop: FakeCluster, run: Run) -> None:
     assert run("export", "compose").status == 3
+
+
+def with_replicas(shop: FakeCluster, home: Path, second_mount: str = "") -> None:
+    (home / "compose.yaml").write_text(
+        "name: default\nvolumes: {logs: , data: {name: data, x-diegod: {replicas: 2}}}\n"
+        f"services:\n  db: {{image: app, volumes: ['data:/data', {second_mount}]}}\n"
+    )
+    cell = {"cell_id": "c1", "state": "PRESENT", "features": [*CELL_FEATURES, REPLICATED_VOLUMES]}
+    shop.streams["CellService/List"] = [ListCellsReply(cells=[{"cell": cell}])]
+    shop.calls["VolumeService/Create"] = CreateVolumeReply(volume=replicated())
+    shop.calls["VolumeService/Update"] = UpdateVolumeReply(volume=replicated())
+
+
+def test_a_volume_is_created_or_converted_with_replicas(
+    shop: FakeCluster, run: Run, home: Path
+) -> None:
+    with_replicas(shop, home)
+    assert run("deploy", "--detach").status == 0
+    shop.calls["VolumeService/List"] = ListVolumesReply(volumes=[{"volume": plain()}])
+    assert "replicas: 1 → 2" in run("deploy", "--dry-run").text
+    assert run("deploy", "--detach").status == 0
+    requests = [*shop.asked("VolumeService/Create"), *shop.asked("VolumeService/Update")]
+    assert [(each.replicas, each.size_mb) for each in requests] == [(2, 1024), (2, 0)]
+
+
+@pytest.mark.parametrize(
+    ("mount", "fix"), [("'logs:/b'", "`subpath`"), ("/b", "`tmpfs`"), ("'./b:/b'", "`:ro`")]
+)
+def test_a_second_volume_next_to_a_replicated_one_is_rejected(
+    shop: FakeCluster, run: Run, home: Path, mount: str, fix: str
+) -> None:
+    with_replicas(shop, home, mount)
+    result = run("deploy", "--detach")
+    assert (result.status, shop.asked("VolumeService/Create")) == (4, [])
+    [line] = [each for each in result.err.splitlines() if "fail over" in each]
+    assert line.startswith("compose.yaml:4 services.db:")
+    assert fix in line

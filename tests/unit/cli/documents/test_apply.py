@@ -13,6 +13,7 @@ from diegod.v1.event_pb2 import WatchReply
 from diegod.v1.lrp_pb2 import DesireLrpReply
 from diegod.v1.record_pb2 import DesiredLrp, Task
 from diegod.v1.task_pb2 import DesireScheduleReply, DesireTaskReply, GetTaskReply
+from diegod.v1.volume_pb2 import CreateVolumeReply, ListVolumesReply
 from tests.unit.cli.conftest import Run
 from tests.unit.cli.records import a_schedule, an_lrp_row, shown
 from tests.unit.cli.records import a_task as a_task_row
@@ -194,3 +195,16 @@ def test_a_lost_cluster_is_reported_with_what_was_stored(
     result = run(*command, *files(*THREE))
     assert result.status == 5
     assert "2 of 3 documents were applied before lrp c failed" in result.err
+
+
+@pytest.mark.parametrize(("replicas", "status", "created"), [(1, 0, ["data"]), (2, 4, [])])
+def test_volumes_are_checked_with_their_workloads(
+    storing: FakeCluster, run: Run, tmp_path: Path, replicas: int, status: int, created: list[str]
+) -> None:
+    storing.calls["VolumeService/List"] = ListVolumesReply()
+    storing.calls["VolumeService/Create"] = CreateVolumeReply()
+    mounts = "volume_mounts: [{path: /a, volume: data}, {path: /b, volume: logs}]"
+    file = tmp_path / "db.yaml"
+    file.write_text(f"{DB}{mounts}\n---\nkind: volume\nname: data\nreplicas: {replicas}\n")
+    assert run("plan", str(file)).status == run("apply", str(file), "--detach").status == status
+    assert [each.name for each in storing.asked("VolumeService/Create")] == created

@@ -1,12 +1,14 @@
 """`diegod doctor`: what is missing, and its cure."""
 
 import json
+import os
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from diegod.cellruntime.images import tools
+from diegod.cellruntime.volumes.btrfs import support
 from diegod.contracts.backend import Finding
 from diegod.contracts.programs import OutsideProgram
 from diegod.node import plugins
@@ -46,6 +48,7 @@ def test_doctor_names_what_is_missing_and_its_cure(
     result = run("doctor", "-o", "json")
     assert result.status == status
     rows = [json.loads(line) for line in result.text.splitlines()]
+    rows = [row for row in rows if row["check"] != "replicated volumes"]  # it depends on the host
     said = [(row["check"], row["state"], row["cure"]) for row in rows[1:]]
     assert said == [
         ("backend b0", state, "apt-get install tar"),
@@ -133,3 +136,17 @@ def test_a_backend_whose_program_is_too_old_is_not_ready(
     status, rows = doctor_with(run, monkeypatch, tmp_path, "#!/bin/sh\necho acme 1.1.9\n", "acme")
     assert (status, rows["program acme"]["state"]) == (1, "LACKING")
     assert "backend b0" not in rows
+
+
+@pytest.mark.parametrize(("pool", "state"), [("", "note"), ("/srv/pool", "LACKING")])
+def test_btrfs_is_required_only_with_a_configured_pool(
+    pool: str, state: str, run: Run, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("DIEGOD_CELL__VOLUMES__POOL", pool)
+    monkeypatch.setattr(os, "geteuid", lambda: 0)
+    monkeypatch.setattr(support, "host_problem", lambda pool: "no btrfs: install it")
+    monkeypatch.setattr(plugins, "load_all_plugins", lambda: registry([]))
+    monkeypatch.setattr(background, "find_program", lambda name: None)
+    rows = map(json.loads, run("doctor", "-o", "json").text.splitlines())
+    [row] = [each for each in rows if each["check"] == "replicated volumes"]
+    assert (row["state"], row["cure"]) == (state, "install it")

@@ -1,0 +1,110 @@
+"""The alarms of replicated volumes, and the notifications and metrics that follow from them."""
+
+import pytest
+
+from diegod.node.metrics.cluster_metrics import ClusterFigures
+from diegod.node.metrics.volume_metrics import primary_metrics
+from diegod.scheduler.core.alerts.alerting import signs
+from diegod.status.replication_alarms import directory_alarms, set_aside_alarms
+from diegod.v1.record_pb2 import Cell, Change, Volume, VolumeReplica
+from diegod.v1.volume_pb2 import ReplicationStatus
+from tests.unit.replicated_volumes import (
+    COMPLETE_UNTIL,
+    failed_over,
+    failing_over,
+    plain,
+    replicated,
+)
+from tests.unit.scheduler.core.rows import NOW, a_snapshot, at
+
+COPYING, LAGGING = VolumeReplica.COPYING, VolumeReplica.LAGGING
+
+
+def cluster(volume: Volume, missing: str = "", for_s: float = 90):
+    states = {each: Cell.MISSING if each in missing else Cell.PRESENT for each in ("c1", "c2")}
+    cells = (
+        Cell(cell_id=name, state=state, since=at(NOW - for_s)) for name, state in states.items()
+    )
+    snapshot = a_snapshot(*cells)
+    snapshot.apply_changes([Change(verb=Change.CREATED, volume=volume)])
+    return snapshot
+
+
+def alerts(snapshot) -> dict[str, str]:
+    found = signs(snapshot, NOW, ()).items()
+    return {
+        key.name.removeprefix("DiegodVolume"): text for key, text in found if "Volume" in key.name
+    }
+
+
+@pytest.mark.parametrize(
+    ("volume", "missing", "kind", "is_warning", "alert"),
+    [
+        (replicated(), "", "", False, ""),
+        (plain(2), "", "", False, ""),
+        (plain(2, "disk full"), "", "conversion", False, "TooFewCopies"),
+        (replicated(COPYING), "", "copying", True, ""),
+        (replicated(COPYING, "disk full"), "", "copies", False, "TooFewCopies"),
+        (replicated(LAGGING), "", "lag", False, "ReplicaLag"),
+        (replicated(), "c2", "copies", False, "TooFewCopies"),
+        (replicated(), "c1", "failing_over", False, "FailoverWaiting"),
+        (replicated(COPYING), "c1", "failover_waiting", False, "FailoverWaiting"),
+        (failing_over(NOW - 5), "c1", "failing_over", False, ""),
+        (failing_over(NOW - 5, 90_000), "c1", "failover_waiting", False, "FailoverWaiting"),
+        (failing_over(NOW - 5, 9_000), "c1 c2", "failover_waiting", False, "FailoverWaiting"),
+        (failed_over(NOW - 5), "", "failed_over", True, "FailedOver"),
+        (failed_over(NOW - 7200), "", "failed_over", True, ""),
+        (failed_over(NOW - 90_000), "", "", False, ""),
+    ],
+)
+def test_each_state_has_its_alarm_and_its_alert(
+    volume: Volume, missing: str, kind: str, is_warning: bool, alert: str
+) -> None:
+    snapshot = cluster(volume, missing)
+    alarms = directory_alarms(volume, volume.folders[0], snapshot.is_present, NOW)
+    expected = [(f"volume_{kind}", is_warning)] if kind else []
+    assert [(each.kind, each.is_warning) for each in alarms] == expected
+    assert list(alerts(snapshot)) == ([alert] if alert else [])
+
+
+@pytest.mark.parametrize("missing", ["c1", "c2"])
+def test_a_restart_of_a_cell_sends_no_notification(missing: str) -> None:
+    assert alerts(cluster(replicated(), missing, for_s=10)) == {}
+
+
+def test_notifications_state_the_loss() -> None:
+    waiting = alerts(cluster(failing_over(NOW, 90_000), "c1"))["FailoverWaiting"]
+    assert "up to 90 s" in waiting
+    assert waiting.endswith("diegod volume failover data --accept-loss")
+    assert COMPLETE_UNTIL in alerts(cluster(failed_over(NOW)))["FailedOver"]
+
+
+def test_a_second_failover_is_a_new_alert() -> None:
+    first, second = (signs(cluster(failed_over(NOW - age)), NOW, ()) for age in (100, 5))
+    assert first.keys().isdisjoint(second)
+
+
+def test_set_aside_data_is_a_warning_until_it_is_discarded() -> None:
+    volume = failed_over(NOW)
+    [alarm] = set_aside_alarms(volume)
+    assert (alarm.is_warning, alarm.command) == (True, "diegod volume discard data 6-ab")
+    volume.set_aside[0].discarding = True
+    assert not list(set_aside_alarms(volume))
+
+
+async def test_the_brain_exports_copies_and_failovers() -> None:
+    metrics = await ClusterFigures(lambda: (cluster(failed_over(NOW), "c1"), NOW)).measure()
+    assert {each.name: each.value for each in metrics if "volume" in each.labels} == {
+        "volume_size_bytes": 64 * 2**20,
+        "volume_set_aside_copies": 1,
+        "volume_missing_copies": 1,
+        "volume_primary_missing": 0,
+        "volume_failover_timestamp_seconds": int(NOW),
+        "volume_failover_complete_until_timestamp_seconds": 10**9,
+    }
+
+
+def test_an_unknown_lag_is_not_exported_as_zero() -> None:
+    status = ReplicationStatus(replicas=[{"cell_id": "c2", "lag_ms": 1500}, {"cell_id": "c3"}])
+    metrics = primary_metrics([("data", 30_000, status)])
+    assert {m.labels["replica"]: m.value for m in metrics if "replica" in m.labels} == {"c2": 1.5}
