@@ -26,7 +26,6 @@ _WORK = {
     ),
     "kill_signal": "stop_signal",
     **dict.fromkeys(["nodeSelector", "node_selector", "constraints"], "placement_tags"),
-    **dict.fromkeys(["persistentvolume", "persistentvolumeclaim"], "volume"),
     "namespace": "domain",
 }
 _CHECKS = "check_definition: {checks: [{http_check: {port: PORT}}]}"
@@ -90,6 +89,7 @@ _KINDS = {
     **dict.fromkeys(["job", "batch"], "task"),
     **dict.fromkeys(["cronjob", "schedule", "cron"], "task_schedule"),
     **dict.fromkeys(["daemonset"], "lrp"),
+    **dict.fromkeys(["persistentvolume", "persistentvolumeclaim"], "volume"),
     "namespace": "domain",
 }
 

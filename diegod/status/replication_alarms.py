@@ -21,6 +21,7 @@ from diegod.v1.record_pb2 import Volume, VolumeFolder, VolumeReplica
 
 #: How long `status` reports a completed failover.
 RECENT_FAILOVER_S = 24 * 3600.0
+_NEARLY_FULL_SHARE = 0.85
 
 
 class ReplicationAlarm(StrEnum):
@@ -33,10 +34,16 @@ class ReplicationAlarm(StrEnum):
     CONVERSION = "volume_conversion"
     COPYING = "volume_copying"
     FAILED_OVER = "volume_failed_over"
+    NEARLY_FULL = "volume_nearly_full"
     SET_ASIDE = "volume_set_aside"
 
 
-WARNING_KINDS = (ReplicationAlarm.COPYING, ReplicationAlarm.FAILED_OVER, ReplicationAlarm.SET_ASIDE)
+WARNING_KINDS = (
+    ReplicationAlarm.COPYING,
+    ReplicationAlarm.NEARLY_FULL,
+    ReplicationAlarm.FAILED_OVER,
+    ReplicationAlarm.SET_ASIDE,
+)
 
 
 def directory_alarms(
@@ -86,6 +93,12 @@ def _without_subject(
         yield _of_failover(volume, folder, is_present, now)
     elif volume.replicas > 1:
         yield from _of_replicas(volume, folder, is_present)
+    if folder.used_mb > volume.size_mb * _NEARLY_FULL_SHARE:
+        yield Alarm(
+            kind=ReplicationAlarm.NEARLY_FULL,
+            what=f"uses {folder.used_mb} of {volume.size_mb} MB, and writes fail at that limit",
+            command=f"diegod volume update {volume.name} --size-mb {2 * volume.size_mb}",
+        )
     last = state.last_failover
     if last.HasField("at") and now - seconds(last.at) < RECENT_FAILOVER_S:
         yield Alarm(kind=ReplicationAlarm.FAILED_OVER, what=promotion_text(last))

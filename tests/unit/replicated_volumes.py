@@ -6,9 +6,9 @@ from diegod.v1.record_pb2 import PromotionOffer, Volume, VolumeReplica, VolumeSn
 COMPLETE_UNTIL = "2001-09-09 01:46:40 UTC"
 
 
-def replicated(state: int = VolumeReplica.CURRENT, problem: str = "") -> Volume:
+def replicated(state: int = VolumeReplica.CURRENT, problem: str = "", used_mb: int = 0) -> Volume:
     volume = Volume(name="data", domain="default", size_mb=64, replicas=2, max_loss_ms=30_000)
-    replication = volume.folders.add(cell_id="c1", folder_id="f1").replication
+    replication = volume.folders.add(cell_id="c1", folder_id="f1", used_mb=used_mb).replication
     replication.active, replication.generation = True, 7
     replication.replicas.add(cell_id="c2", state=state, problem=problem)
     return volume

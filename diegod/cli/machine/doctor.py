@@ -9,6 +9,7 @@ import platform
 import sys
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict, dataclass, replace
+from pathlib import Path
 
 from diegod.cli.terminal.errors import EXPECTED, FAILED, as_cli_error
 from diegod.cli.terminal.render import Column, RecordView, print_rows
@@ -242,8 +243,9 @@ def _replicated_volumes() -> Row:
         return Row(check, "note", "not checked: they need root", why, "run diegod doctor as root")
     from diegod.cellruntime.volumes.btrfs.support import host_problem
 
+    file = os.environ.get("DIEGOD_CONFIG")
     try:
-        pool = load_settings(None, os.environ).settings.cell.volumes.pool
+        pool = load_settings(Path(file) if file else None, os.environ).settings.cell.volumes.pool
     except ConfigError:  # `config check` reports that
         pool = ""
     if not (problem := host_problem(pool)):

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from diegod.cli.terminal.errors import FAILED, CliError
 from diegod.models.definitions.volume_places import intact_folders
+from diegod.status.replicas import highest_lag_ms, used_mb
 from diegod.v1.record_pb2 import Volume, VolumeFolder
 from diegod.v1.volume_pb2 import VolumeStatus
 
@@ -13,6 +14,8 @@ if TYPE_CHECKING:
     from diegod.client import Client
 
 _POLL_S = 0.5
+#: The primary reports its usage shortly after the conversion.
+_MEASUREMENT_POLLS = 10
 
 
 def plain_directories(volume: Volume) -> list[VolumeFolder]:
@@ -23,12 +26,12 @@ async def wait_for_conversion(client: "Client", name: str, say: Callable[[str], 
     """Return the converted volume. Raises CliError if the conversion fails or cannot start."""
     reported = ""
     while True:
-        listed = await client.volumes.list()
-        status = next((each for each in listed if each.volume.name == name), VolumeStatus())
+        status = await _status(client, name)
         if status.volume.replicas < 2 or status.volume.removing:
             raise CliError(f"the conversion of volume {name} was cancelled", FAILED)
         plain = plain_directories(status.volume)
         if not plain:
+            await _warn_of_size(client, name, say)
             return status.volume
         for folder in plain:
             _check(status, folder)
@@ -36,6 +39,27 @@ async def wait_for_conversion(client: "Client", name: str, say: Callable[[str], 
             reported = step
             say(f"converting volume {name}: {step}")
         await asyncio.sleep(_POLL_S)
+
+
+async def _status(client: "Client", name: str, *, with_lag: bool = False) -> VolumeStatus:
+    listed = await client.volumes.list(with_lag=with_lag)
+    return next((each for each in listed if each.volume.name == name), VolumeStatus())
+
+
+async def _warn_of_size(client: "Client", name: str, say: Callable[[str], None]) -> None:
+    """btrfs counts a partly overwritten extent in full."""
+    for _ in range(_MEASUREMENT_POLLS):
+        status = await _status(client, name, with_lag=True)
+        highest_mb = max((used_mb(status, each) for each in status.volume.folders), default=0)
+        if highest_mb > 1 or highest_lag_ms(status) is not None:
+            break
+        await asyncio.sleep(_POLL_S)
+    if 2 * highest_mb > status.volume.size_mb:
+        say(
+            f"warning: volume {name} uses {highest_mb} of {status.volume.size_mb} MB, and a "
+            "database that overwrites its files can need twice their size. Raise the volume's "
+            f"size to at least {3 * highest_mb} MB"
+        )
 
 
 def _check(status: VolumeStatus, folder: VolumeFolder) -> None:

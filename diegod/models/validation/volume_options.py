@@ -53,6 +53,6 @@ def conversion_size_problem(volume: Volume) -> str:
     if used_mb <= volume.size_mb:
         return ""
     return (
-        f"volume {volume.name} uses {used_mb} MB, and replication would limit it to its size of "
-        f"{volume.size_mb} MB"
+        f"volume {volume.name} used {used_mb} MB at its last measurement, and replication would "
+        f"limit it to its size of {volume.size_mb} MB"
     )

@@ -120,6 +120,14 @@ groups:
           summary: "the replica of volume {{ $labels.volume }} on {{ $labels.replica }} is {{ $value | humanizeDuration }} behind"
           runbook: diegod alerts show DiegodVolumeReplicaLag
 
+      - alert: DiegodVolumeNearlyFull
+        expr: max by (job, volume) (diegod_volume_used_bytes) / max by (job, volume) (diegod_volume_size_bytes) > 0.85
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "volume {{ $labels.volume }} uses {{ $value | humanizePercentage }} of its size"
+          runbook: diegod alerts show DiegodVolumeNearlyFull
+
       - alert: DiegodVolumeTooFewCopies
         expr: max by (job, volume) (diegod_volume_missing_copies) > 0
         for: 15m

@@ -118,6 +118,7 @@ def test_a_bbs_that_ignores_replicas_is_detected(
     ("last", "status", "text"),
     [
         (replicated(), 0, "updated"),
+        (replicated(used_mb=33), 0, "uses 33 of 64 MB"),
         (plain(2, "disk full"), FAILED, "disk full"),
         (plain(), FAILED, "cancelled"),
     ],

@@ -41,6 +41,8 @@ def alerts(snapshot) -> dict[str, str]:
     ("volume", "missing", "kind", "is_warning", "alert"),
     [
         (replicated(), "", "", False, ""),
+        (replicated(used_mb=54), "", "", False, ""),
+        (replicated(used_mb=55), "", "nearly_full", True, "NearlyFull"),
         (plain(2), "", "", False, ""),
         (plain(2, "disk full"), "", "conversion", False, "TooFewCopies"),
         (replicated(COPYING), "", "copying", True, ""),

@@ -12,6 +12,11 @@ from diegod.v1.record_pb2 import Cell, VolumeFolder
 _GRACE_S = 60.0
 #: How long the alert for a completed failover fires.
 _FAILED_OVER_S = 3600.0
+_IMMEDIATE: dict[str, str] = {
+    ReplicationAlarm.FAILOVER_WAITING: "DiegodVolumeFailoverWaiting",
+    ReplicationAlarm.LAG: "DiegodVolumeReplicaLag",
+    ReplicationAlarm.NEARLY_FULL: "DiegodVolumeNearlyFull",
+}
 
 
 def volume_alerts(snapshot: ClusterSnapshot, now: float) -> Iterator[tuple[str, Alarm]]:
@@ -29,20 +34,16 @@ def volume_alerts(snapshot: ClusterSnapshot, now: float) -> Iterator[tuple[str, 
 def _alert_name(snapshot: ClusterSnapshot, folder: VolumeFolder, kind: str, now: float) -> str:
     state = folder.replication
     match kind:
-        case ReplicationAlarm.FAILOVER_WAITING:
-            return "DiegodVolumeFailoverWaiting"
         case ReplicationAlarm.FAILING_OVER:
             is_new = now - seconds(state.failover.since) < _GRACE_S
             is_new |= _has_just_left(snapshot, [folder.cell_id], now)
             return "" if is_new else "DiegodVolumeFailoverWaiting"
         case ReplicationAlarm.FAILED_OVER if now - seconds(state.last_failover.at) < _FAILED_OVER_S:
             return "DiegodVolumeFailedOver"
-        case ReplicationAlarm.LAG:
-            return "DiegodVolumeReplicaLag"
         case ReplicationAlarm.COPIES | ReplicationAlarm.CONVERSION:
             is_new = _has_just_left(snapshot, (each.cell_id for each in state.replicas), now)
             return "" if is_new else "DiegodVolumeTooFewCopies"
-    return ""
+    return _IMMEDIATE.get(kind, "")
 
 
 def _has_just_left(snapshot: ClusterSnapshot, cell_ids: Iterable[str], now: float) -> bool:

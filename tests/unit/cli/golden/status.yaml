@@ -196,3 +196,4 @@ ingress:
   is_partial: false
   earlier_router_ids: []
   floating_addresses: []
+replicated_volumes: []

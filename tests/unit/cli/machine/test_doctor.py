@@ -140,9 +140,14 @@ def test_a_backend_whose_program_is_too_old_is_not_ready(
 
 @pytest.mark.parametrize(("pool", "state"), [("", "note"), ("/srv/pool", "LACKING")])
 def test_btrfs_is_required_only_with_a_configured_pool(
-    pool: str, state: str, run: Run, monkeypatch: pytest.MonkeyPatch
+    pool: str, state: str, run: Run, home: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setenv("DIEGOD_CELL__VOLUMES__POOL", pool)
+    file = home / "diegod.toml"
+    file.write_text(
+        'roles = ["cell"]\n[cluster]\nname = "test"\nendpoints = ["127.0.0.1:8889"]\n'
+        f'[node]\nid = "c1"\n[cell.volumes]\npool = "{pool}"\n'
+    )
+    monkeypatch.setenv("DIEGOD_CONFIG", str(file))
     monkeypatch.setattr(os, "geteuid", lambda: 0)
     monkeypatch.setattr(support, "host_problem", lambda pool: "no btrfs: install it")
     monkeypatch.setattr(plugins, "load_all_plugins", lambda: registry([]))

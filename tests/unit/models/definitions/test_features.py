@@ -18,6 +18,7 @@ OF_THE_CONTROL_PLANE = {
     *("LrpDefinition.app", "TaskDefinition.app"),
     "LrpDefinition.autoscale",
     *(f"AutoscalePolicy.{each.name}" for each in definition_pb2.AutoscalePolicy.DESCRIPTOR.fields),
+    *(f"VolumeDefinition.{f.name}" for f in definition_pb2.VolumeDefinition.DESCRIPTOR.fields),
     # Cells enforce these, but a cell that cannot do that gets no workloads at all.
     *("DomainDefinition.isolated", "DomainDefinition.allow_rules"),
     *("AllowedAccess.from_domain", "AllowedAccess.service", "AllowedAccess.port"),

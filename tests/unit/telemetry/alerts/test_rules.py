@@ -102,6 +102,11 @@ CASES = {
         },
         2,
     ),
+    "DiegodVolumeNearlyFull": Case(
+        {'diegod_volume_used_bytes{index="0"}': "90x9", "diegod_volume_size_bytes": "100x9"},
+        {'diegod_volume_used_bytes{index="0"}': "80x9", "diegod_volume_size_bytes": "100x9"},
+        2,
+    ),
     "DiegodVolumeTooFewCopies": Case(
         {"diegod_volume_missing_copies": "1x20"}, {"diegod_volume_missing_copies": "1x5 0x20"}, 16
     ),
