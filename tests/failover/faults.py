@@ -27,6 +27,7 @@ _OVERRIDES = "/run/systemd/system/diegod-cell.service.d"
 
 class Outcome(Enum):
     FAILOVER = auto()
+    LOSSLESS_FAILOVER = auto()
     MOVE = auto()  # the databases continue on another machine, without a loss
     RESTART = auto()  # either a failover, or a restart on the same machine without a loss
     UNINTERRUPTED = auto()
@@ -79,6 +80,11 @@ def power_cut(scene: Scene) -> None:
 def leader_power_cut(scene: Scene) -> None:
     scene.elect(scene.primary)
     power_cut(scene)
+
+
+def shutdown(scene: Scene) -> None:
+    scene.repairs.callback(scene.cluster.boot, scene.primary)
+    scene.primary.shut_down()
 
 
 def partition(scene: Scene) -> None:
@@ -245,6 +251,7 @@ FAULTS = {
         Fault(frozen_agent, Outcome.FAILOVER, 2),
         Fault(killed_agent, Outcome.FAILOVER, 2),
         Fault(sender_cut, Outcome.FAILOVER, 2),
+        Fault(shutdown, Outcome.LOSSLESS_FAILOVER),
         Fault(short_power_cut, Outcome.RESTART),
         Fault(short_partition, Outcome.RESTART),
         Fault(drain, Outcome.MOVE),

@@ -68,7 +68,7 @@ class TrialRunner:
         trial = Trial(fault, f"primary {primary}, replica {replica}")
         with trial.recording_failure(), scene.repairs:
             inject(scene)
-            has_left = outcome in (Outcome.FAILOVER, Outcome.MOVE)
+            has_left = outcome not in (Outcome.RESTART, Outcome.UNINTERRUPTED)
             cluster.wait_for_writes(not_on=primary if has_left else "")
             trial.is_observed, trial.load = True, load_average()
         with trial.recording_failure():
@@ -127,7 +127,9 @@ class TrialRunner:
     def _check_outcome(self, trial: Trial, database: Database, started_at: float) -> None:
         name, outcome = database.name, FAULTS[trial.fault].outcome
         measured = trial.measurements[name]
-        if outcome is Outcome.FAILOVER:
+        if outcome is Outcome.LOSSLESS_FAILOVER:
+            assert not measured.lost, f"{name} lost {len(measured.lost)} writes"
+        if outcome in (Outcome.FAILOVER, Outcome.LOSSLESS_FAILOVER):
             assert measured.failover, f"{name} has no new last_failover"
         elif outcome is not Outcome.RESTART:
             assert not measured.failover, f"{name} failed over"
@@ -140,6 +142,7 @@ class TrialRunner:
     def _check_set_aside(self, trial: Trial) -> None:
         """Every lost write must be in the listed data, which `volume discard` must then delete."""
         cluster, paths = self._cluster, []
+        may_set_aside = FAULTS[trial.fault].outcome in (Outcome.FAILOVER, Outcome.RESTART)
         lost = {name: {w.id for w in each.lost} for name, each in trial.measurements.items()}
         volumes = cluster.volumes(
             "the old primary's data is listed as set aside",
@@ -152,6 +155,8 @@ class TrialRunner:
                 with trial.recording_failure():
                     missing -= cluster.images.ids_in(database, paths[-1])
                 cluster.operator.run(f"diegod volume discard {name} {data.id} --yes")
+            if volumes[name].set_aside and not may_set_aside:
+                trial.violations.append(f"{name}: data was set aside, although none may be lost")
             if missing:
                 trial.violations.append(f"{name}: {len(missing)} lost writes were not set aside")
         if paths:

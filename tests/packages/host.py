@@ -103,9 +103,10 @@ class SystemdHost:
 
     def shut_down(self) -> None:
         """Stop all units in order, as `systemctl poweroff` does."""
-        os.kill(self.pid, signal.SIGRTMIN + 4)
-        self._process.wait(180)
-        self.power_off()
+        with releasing_loop_devices(self.pid):
+            os.kill(self.pid, signal.SIGRTMIN + 4)
+            self._process.wait(180)
+            self._kill()
 
     def power_off(self) -> None:
         """Kill all processes. Peers get no reset. Unlike in a real power cut, no write is lost."""
