@@ -11,11 +11,10 @@ from pathlib import Path
 
 import structlog
 
-from diegod.cellruntime.volumes.btrfs import fence_process
-from diegod.cellruntime.volumes.btrfs.fence_process import FENCED, LEASE, LOCK, OPEN, FenceLease
 from diegod.cellruntime.volumes.btrfs.programs import run
 from diegod.cellruntime.volumes.replication.interfaces import STORAGE_ERRORS, PoolError
-from diegod.world import Clock
+from diegod.world import Clock, volume_fence
+from diegod.world.volume_fence import FENCED, LEASE, LOCK, OPEN, FenceLease
 
 _POLL_S, _CHECK_EVERY_S = 0.05, 0.5
 _RELEASE_MAX_S = 30.0
@@ -42,7 +41,7 @@ class ProcessFence:
         self._has_leases = asyncio.Event()
 
     def lease_until(self, folder_id: str) -> float:
-        lease = fence_process.read_lease(self._file(folder_id, LEASE))
+        lease = volume_fence.read_lease(self._file(folder_id, LEASE))
         return lease.until if lease else 0.0
 
     def set_lease(self, folder_id: str, until: float) -> None:
@@ -72,7 +71,7 @@ class ProcessFence:
                 for folder_id, lease in list(self._leases.items()):
                     is_expired = lease.until <= self._clock.boottime()
                     if is_expired and not self._file(folder_id, FENCED).exists():
-                        kill = fence_process.kill_containers
+                        kill = volume_fence.kill_containers
                         await asyncio.to_thread(kill, lease.live, self._cell_data)
                 if not self._leases:
                     self._has_leases.clear()
@@ -92,7 +91,7 @@ class ProcessFence:
     async def _start(self) -> None:
         for folder_id, lease in list(self._leases.items()):  # the directory may have been deleted
             self.set_lease(folder_id, lease.until)
-        script = sys.executable, "-I", "-S", fence_process.__file__
+        script = sys.executable, "-I", "-S", volume_fence.__file__
         command = *script, str(self._directory), self._cell_data
         if "INVOCATION_ID" in os.environ:
             unit = f"--unit=diegod-{self._directory.name}", "--description=diegod: volume fence"
@@ -106,7 +105,7 @@ class ProcessFence:
     def _is_running(self) -> bool:
         try:
             with (self._directory / LOCK).open() as lock:
-                return not fence_process.try_lock(lock.fileno())
+                return not volume_fence.try_lock(lock.fileno())
         except FileNotFoundError:
             return False
 

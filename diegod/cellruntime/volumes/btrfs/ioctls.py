@@ -2,13 +2,12 @@
 
 import os
 import struct
-import uuid
 from pathlib import Path
 from typing import NamedTuple
 
 # From <linux/btrfs.h>. A request contains the size of its structure.
 _FS_INFO, _GET_SUBVOL_INFO = 0x8400941F, 0x81F8943C
-_FS_ID = struct.Struct("=16x16s")
+_FS_ID = struct.Struct("=16x4s2s2s2s6s")
 _SUBVOL_INFO = struct.Struct("=Q272xQ64xQ")  # treeid, generation and otransid
 _SUBVOLUME_INODE = 256
 
@@ -22,7 +21,7 @@ class SubvolumeInfo(NamedTuple):
 
 
 def file_system_id(directory: Path) -> str:
-    return str(uuid.UUID(bytes=_FS_ID.unpack_from(_query(directory, _FS_INFO))[0]))
+    return "-".join(part.hex() for part in _FS_ID.unpack_from(_query(directory, _FS_INFO)))
 
 
 def subvolume_info(subvolume: Path) -> SubvolumeInfo:

@@ -11,7 +11,7 @@ import math
 import os
 import re
 import shutil
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -41,6 +41,7 @@ class BtrfsPool:
         self._sizes: dict[str, int] = {}
         self._used: dict[str, int] = {}
         self._primaries: set[str] = set()
+        self._has_stopped_transfer = False
         self._lock = asyncio.Lock()
 
     @property
@@ -77,8 +78,7 @@ class BtrfsPool:
             sizes = {**self._sizes, folder_id: size_mb * _MB}
             if sizes[folder_id] > self._sizes.get(folder_id, 0):
                 await asyncio.to_thread(self._measure)
-                unused = (max(0, 2 * size - self._used.get(key, 0)) for key, size in sizes.items())
-                await self._make_free(sum(unused) + _METADATA_BYTES)
+                await self._make_free(self._unused(sizes, 2) + _METADATA_BYTES)
                 await asyncio.to_thread(self.storage(folder_id).create)
             self._sizes = sizes
 
@@ -96,15 +96,17 @@ class BtrfsPool:
         return math.ceil(self._used.get(folder_id, 0) / _MB)
 
     async def maintain(self) -> None:
+        """The image grows if data that was set aside has used the reserved space."""
         async with self._lock:
             if self._quotas is None:
                 return
             await asyncio.to_thread(self._measure)
             await self._quotas.repair()
             if self._image is not None:
+                factor, self._has_stopped_transfer = 2 if self._has_stopped_transfer else 1, False
                 with suppress(PoolFullError):  # the transfers report it
                     await asyncio.to_thread(self._image.fill_holes)
-                    await self._make_free(sum(map(self._headroom, self._sizes)) + _METADATA_BYTES)
+                    await self._make_free(self._unused(self._sizes, factor) + _METADATA_BYTES)
 
     async def _mount(self) -> None:
         if problem := self.host_problem():
@@ -129,11 +131,13 @@ class BtrfsPool:
         await self._image.grow(missing_bytes)
 
     def _require_space(self) -> None:
-        if self._free_bytes() < sum(map(self._headroom, self._primaries)) + _RECEIVE_MIN_BYTES:
+        written = {key: size for key, size in self._sizes.items() if key in self._primaries}
+        if self._free_bytes() < self._unused(written, 1) + _RECEIVE_MIN_BYTES:
+            self._has_stopped_transfer = True
             raise PoolFullError("its pool is full")
 
-    def _headroom(self, folder_id: str) -> int:
-        return max(0, self._sizes.get(folder_id, 0) - self._used.get(folder_id, 0))
+    def _unused(self, sizes: Mapping[str, int], factor: int) -> int:
+        return sum(max(0, factor * size - self._used.get(key, 0)) for key, size in sizes.items())
 
     def _free_bytes(self) -> int:
         return shutil.disk_usage(self.directory).free

@@ -145,6 +145,8 @@ async def test_a_transfer_never_uses_the_space_of_a_writer(pool, primary):
     with pytest.raises(PoolFullError):
         await pool.storage("replica").receive(FIRST, stream(b""))
     (primary.data_path() / "large").write_bytes(os.urandom(12 * MB))
+    await pool.maintain()
+    await transfer(primary, pool.storage("replica"), SECOND)
 
 
 async def test_a_full_host_gets_no_pool(new_pool, tmp_path):

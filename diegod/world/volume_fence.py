@@ -1,6 +1,6 @@
 """The fence: a process that stops the writers of a live copy when its write lease expires.
 
-    python -I -S fence_process.py LEASE_DIRECTORY CELL_DATA_DIRECTORY
+    python -I -S volume_fence.py LEASE_DIRECTORY CELL_DATA_DIRECTORY
 
 The agent writes `ID.lease`, and this process confirms its state with `ID.open` or `ID.fenced`. It
 needs nothing else from the agent: it finds the containers by their mounts. It also makes the copy
