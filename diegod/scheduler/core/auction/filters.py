@@ -16,8 +16,9 @@ from diegod.models.definitions.constraints import parsed
 from diegod.models.definitions.host_folders import refusal
 from diegod.models.definitions.volume_places import driver_problem, place_of, reserved_cells
 from diegod.models.network.published_ports import PortClaim, first_overlap, fixed_claims
+from diegod.models.replication.mounts import combination_problem
 from diegod.scheduler.core.auction.grant_filters import GrantsFilter, PathLocationsFilter
-from diegod.v1.record_pb2 import Cell, HostFolderUse, VolumeDriver
+from diegod.v1.record_pb2 import Cell, HostFolderUse, VolumeDriver, VolumeUse
 
 _UNITS = {"": "", "mb": " MB", "percent": " %"}
 
@@ -303,7 +304,7 @@ class VolumesFilter(_YesOrNo):
         return work.volumes, work.max_per_cell
 
     def admits(self, cells: CellColumns, work: Work) -> Mask:
-        admitted = np.ones(len(cells), dtype=np.bool_)
+        admitted = np.full(len(cells), not _combination_problem(cells, work), dtype=np.bool_)
         for need in work.volumes:
             place = place_of(cells.volumes, need)
             if place.problem:
@@ -325,6 +326,8 @@ class VolumesFilter(_YesOrNo):
         return f"does not have {self._why(cells, row, work)}"
 
     def _why(self, cells: CellColumns, row: int, work: Work) -> str:
+        if problem := _combination_problem(cells, work):
+            return f"usable volumes ({problem})"
         for need in sorted(work.volumes):
             place = place_of(cells.volumes, need)
             cell_id = place.cell_id
@@ -421,6 +424,16 @@ OF_CELLS = frozenset(
 
 def _mask(admitted: Sequence[bool]) -> Mask:
     return np.array(admitted, dtype=np.bool_)
+
+
+def _combination_problem(cells: CellColumns, work: Work) -> str:
+    """The API rejects it, but a concurrent conversion or an automatic rollback can cause it."""
+    if len(work.volumes) < 2:
+        return ""
+    uses = (
+        VolumeUse(volume=n.volume, index=n.index, domain=n.domain) for n in sorted(work.volumes)
+    )
+    return combination_problem(uses, cells.volumes.get)
 
 
 def _has_pool(cell: Cell) -> bool:

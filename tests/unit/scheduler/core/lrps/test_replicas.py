@@ -89,6 +89,14 @@ def test_the_first_use_needs_a_cell_with_btrfs(world):
     assert "cannot store replicated volumes" in world.instance("new", 0).placement_error
 
 
+def test_two_replicated_volumes_that_passed_the_api_are_not_mounted_together(world):
+    add_database(world, "wal")
+    uses = [VolumeUse(volume=name, domain="default") for name in ("data", "wal")]
+    world.people.lrp("both", 1, volumes=uses)
+    world.settle()
+    assert "cannot be mounted together" in world.instance("both", 0).placement_error
+
+
 def test_a_drain_moves_one_directory_at_a_time_and_can_be_cancelled(world):
     add_database(world, "pair", 2)
     join(world, "b", memory_mb=1)
