@@ -1,7 +1,7 @@
-"""Deploys an example spec on three machines, and runs its clients and its faults."""
+"""Deploys an example spec on several machines, and runs its clients and its faults."""
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from time import monotonic
@@ -30,18 +30,22 @@ class Application:
     def deploy(self, name: str, make_image: Callable[..., None]) -> None:
         """Apply an unchanged example, with index 0 not on the first machine, and start a client."""
         spec = EXAMPLES / f"{name}.yaml"
-        documents = list(yaml.safe_load_all(spec.read_text()))
-        image = documents[0]["rootfs"].removeprefix("docker://")
-        self._import(image, make_image)
-        self.guids = [document["process_guid"] for document in documents]
-        for guid in self.guids:
-            self.site.run("volume", "create", guid, "--size-mb", "4096")
+        self.prepare(spec, make_image)
         self.site.run("cell", "cordon", FIRST)
         self.site.run("lrp", "apply", "--detach", str(spec))
         self.until("index 0 is placed", lambda: self.instances(name).get(0, {}).get("cell_id"))
         self.site.run("cell", "uncordon", FIRST)
         for guid in self.guids:
             self.site.run("wait", guid, "--for", "rolled-out", "--timeout-s", "150")
+
+    def prepare(self, spec: Path, make_image: Callable[..., None]) -> None:
+        """Import an example's image, create its volumes, and start a client."""
+        documents = list(yaml.safe_load_all(spec.read_text()))
+        image = documents[0]["rootfs"].removeprefix("docker://")
+        self._import(image, make_image)
+        self.guids = [document["process_guid"] for document in documents]
+        for guid in self.guids:
+            self.site.run("volume", "create", guid, "--size-mb", "4096")
         self._start_client(documents[0])
 
     def _start_client(self, server: dict[str, Any]) -> None:
@@ -79,14 +83,23 @@ class Application:
         print(f"after {monotonic() - began:.1f} s: {what}")
 
     @contextmanager
+    def partitioned(self, cell_id: str) -> Iterator[None]:
+        """Drop all packets to and from this cell's machine."""
+        assert cell_id != FIRST
+        isolated = self.site.machine_of(cell_id)
+        with ExitStack() as rules:
+            rules.enter_context(isolated.dropping("meta protocol ip"))
+            for machine in self.site.machines:
+                rules.enter_context(machine.dropping(f"ip saddr {isolated.address}"))
+            yield
+
+    @contextmanager
     def without_machine_of(self, guid: str, index: int) -> Iterator[str]:
         """Disconnect this instance's machine, and yield its cell. Then reboot the cell."""
         cell_id = self.instances(guid)[index]["cell_id"]
-        assert cell_id != FIRST
-        machine, node = self.site.machine_of(cell_id), self.site.site.nodes[cell_id]
-        with machine.dropping("meta protocol ip"):
+        with self.partitioned(cell_id):
             self.site.processes.kill(cell_id)
-            sweep(self.site.site.terminal, node)
+            sweep(self.site.site.terminal, self.site.site.nodes[cell_id])
             yield cell_id
         self.site.processes.start(cell_id)
 

@@ -16,9 +16,14 @@ if "DIEGOD_TEST_APPS" not in os.environ:
 
 
 @pytest.fixture
-def app(tmp_path: Path) -> Iterator[Application]:
+def machine_count() -> int:
+    return 3
+
+
+@pytest.fixture
+def app(tmp_path: Path, machine_count: int) -> Iterator[Application]:
     try:
-        with site_on_machines(new_terminal(tmp_path / "home"), 3) as site:
+        with site_on_machines(new_terminal(tmp_path / "home"), machine_count) as site:
             application = Application(site, tmp_path)
             yield application
             application.print_logs()
