@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 
 from diegod.models.replication.directories import is_failing_over
 from diegod.models.replication.timing import BBS_LEASE_EXTRA_S, FENCE_MARGIN_S, WRITE_LEASE_S
+from diegod.models.timestamps import seconds
 from diegod.v1.record_pb2 import VolumeFailover, VolumeFolder
 
 
@@ -50,20 +51,25 @@ class ReplicaPromise:
 
     def __init__(self, now: float) -> None:
         self._until = now + WRITE_LEASE_S  # the previous agent may have just granted a lease
-        self._attempt = 0
-        self._bbs_until = math.inf
+        self._failover = VolumeFailover()
+        self._noted_at = math.inf
 
     def grant(self, now: float) -> None:
         self._until = now + WRITE_LEASE_S
 
     def note_failover(self, failover: VolumeFailover, now: float) -> None:
-        if failover.attempt != self._attempt:
-            self._attempt, self._bbs_until = failover.attempt, now + failover.lease_ms / 1000
+        if failover.attempt != self._failover.attempt:
+            self._failover, self._noted_at = failover, now
+
+    def local_time(self, replicated_s: float) -> float:
+        """Convert the BBS's time. The result is late by the time it took to see the failover."""
+        return self._noted_at + replicated_s - seconds(self._failover.since)
 
     def is_primary_fenced(self, now: float) -> bool:
-        return now >= max(self._until, self._bbs_until) + FENCE_MARGIN_S
+        bbs_until = self._noted_at + self._failover.lease_ms / 1000
+        return now >= max(self._until, bbs_until) + FENCE_MARGIN_S
 
-    def loss_s(self, complete_until: float, bbs_lease_until: float) -> float:
+    def loss_s(self, complete_until: float) -> float:
         """Return the longest time for which the primary can have written after `complete_until`."""
-        writes_until = max(self._until, min(bbs_lease_until, self._bbs_until)) + FENCE_MARGIN_S
-        return max(0.0, writes_until - complete_until)
+        bbs_until = self.local_time(seconds(self._failover.lease_until))
+        return max(0.0, max(self._until, bbs_until) + FENCE_MARGIN_S - complete_until)

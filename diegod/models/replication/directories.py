@@ -12,6 +12,10 @@ def replica_on(folder: VolumeFolder, cell_id: str) -> VolumeReplica | None:
     return next((each for each in folder.replication.replicas if each.cell_id == cell_id), None)
 
 
+def has_complete_replica(folder: VolumeFolder) -> bool:
+    return any(each.state != VolumeReplica.COPYING for each in folder.replication.replicas)
+
+
 def is_failing_over(folder: VolumeFolder) -> bool:
     return folder.replication.HasField("failover")
 

@@ -84,6 +84,10 @@ class StoragePool(Protocol):
     @property
     def is_nearly_full(self) -> bool: ...
 
+    @property
+    def is_read_only(self) -> bool:
+        """Whether the file system has stopped accepting writes, as it does after a disk error."""
+
     def host_problem(self) -> str:
         """Return why this host cannot store replicated volumes, or ""."""
 

@@ -19,11 +19,17 @@ from diegod.cellruntime.volumes.replication.replica import Replica
 from diegod.cellruntime.volumes.replication.role_changes import become_primary, leave_generation
 from diegod.internal.v1.command_pb2 import ReportPrimary
 from diegod.models.errors import DomainError
-from diegod.models.replication.directories import awaits_conversion, is_failing_over, replica_on
+from diegod.models.replication.directories import (
+    awaits_conversion,
+    has_complete_replica,
+    is_failing_over,
+    replica_on,
+)
 from diegod.models.replication.promotion import order_of
-from diegod.v1.record_pb2 import VolumeReplica
+from diegod.v1.record_pb2 import VolumeFolder, VolumeReplica
 
 _CLEAN_EVERY_S = 2.0
+_PROMOTION_ATTEMPTS = 5
 
 _log = structlog.get_logger("volumes")
 
@@ -51,6 +57,7 @@ class LocalCopy:
         self._running: asyncio.Task[None] | None = None
         self._view: DirectoryView | None = None
         self._has_news = asyncio.Event()
+        self._failed_promotions = 0
 
     async def load(self) -> None:
         """Continue in the recorded role, so that leases are renewed without the BBS."""
@@ -128,18 +135,33 @@ class LocalCopy:
 
     async def _as_primary(self, view: DirectoryView) -> None:
         state = view.folder.replication
+        if self.role and has_complete_replica(view.folder) and self._parts.pool.is_read_only:
+            await self._report_lost(view, "the cell's pool is read-only")
+            raise PoolError("the pool is read-only")
         if isinstance(self.role, Primary) and self.record.generation >= state.generation:
             await self.role.follow(view)
             await self._reserve(view)
         elif not state.active:
             await self._convert(view)
         elif snapshot := self._promoted_snapshot(view):
-            await self._promote(view, snapshot)
+            await self._promote_or_give_up(view, snapshot)
         else:
             await self._leave(view)
-            if not view.folder.lost:
-                report = ReportPrimary(step=ReportPrimary.LOST)
-                await self._parts.report(view, report, "the volume's data is missing")
+            await self._report_lost(view, "the volume's data is missing")
+
+    async def _promote_or_give_up(self, view: DirectoryView, snapshot: SnapshotId) -> None:
+        """The attempts continue until another replica has been promoted."""
+        try:
+            await self._promote(view, snapshot)
+        except STORAGE_ERRORS as error:
+            self._failed_promotions += 1
+            if self._failed_promotions >= _PROMOTION_ATTEMPTS and has_complete_replica(view.folder):
+                await self._report_lost(view, f"the promotion failed: {problem_of(error)}")
+            raise
+
+    async def _report_lost(self, view: DirectoryView, cause: str) -> None:
+        if not view.folder.lost:
+            await self._parts.report(view, ReportPrimary(step=ReportPrimary.LOST), cause)
 
     def _promoted_snapshot(self, view: DirectoryView) -> SnapshotId | None:
         """Return the snapshot that the generation starts from, if this copy has not started it."""
@@ -183,7 +205,10 @@ class LocalCopy:
                 raise PoolError(f"it uses {used_mb} MB, but its size is {size}: raise --size-mb")
             await self._reserve(view)
         if view.folder.replication.quiescing:
-            if not parts.users.is_mounted(key):
+            if task := parts.users.task_using(key):  # it started just before the quiesce
+                report = ReportPrimary(step=ReportPrimary.ABORT)
+                await parts.report(view, report, f"the conversion waits for task {task}")
+            elif not parts.users.is_mounted(key):
                 await self._promote(view, data.parent)
         elif not parts.users.task_using(key):
             report = ReportPrimary(step=ReportPrimary.QUIESCE)
@@ -202,6 +227,8 @@ class LocalCopy:
     async def _as_unlisted(self, view: DirectoryView) -> None:
         if self.record.primary or self.record.size_mb or not self.set_aside:
             await self._leave(view)
+            if self.record.snapshot and _is_primary_in_doubt(view.folder):
+                return  # this may be the last copy
             if not self.set_aside:
                 await self._remove_from_pool()
                 return
@@ -234,6 +261,7 @@ class LocalCopy:
 
     def _start(self, role: Primary | Replica) -> None:
         self.role, self._running = role, self._group.create_task(role.keep())
+        self._failed_promotions = 0
 
     async def _stop(self) -> None:
         role, self.role = self.role, None
@@ -242,3 +270,7 @@ class LocalCopy:
             await asyncio.wait([self._running])
         if isinstance(role, Primary):
             await role.source.close()
+
+
+def _is_primary_in_doubt(folder: VolumeFolder) -> bool:
+    return folder.lost or is_failing_over(folder)

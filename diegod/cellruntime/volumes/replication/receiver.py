@@ -35,9 +35,12 @@ class SnapshotReceiver:
         self._parts, self._record = parts, record
         self._storage = parts.pool.storage(record.folder_id)
         self._now = parts.clock.boottime
-        taken_at = record.snapshot.sequence / 1000 if record.snapshot else 0.0
+        taken_at = record.snapshot_at or (record.snapshot.sequence / 1000 if record.snapshot else 0)
         #: The snapshot has every earlier write. Until the first transfer, this is an estimate.
-        self.complete_until = self._now() - max(0.0, parts.clock.wall() - taken_at)
+        self.complete_until = self._now() - abs(parts.clock.wall() - taken_at)
+        self.is_estimate = True
+        #: The snapshot that the next agent would find. A move must not rely on a later one.
+        self.recorded = record.snapshot
         self.problem = ""
         self.received_bytes = 0
         #: The containers are stopped, and wait for the last transfer of a move.
@@ -94,11 +97,17 @@ class SnapshotReceiver:
             snapshot = SnapshotId.of(first.snapshot)
             if snapshot is None or snapshot.generation != record.generation:
                 raise DomainError(Reason.RESOURCE_CONFLICT, "it sent another writer generation")
+            complete_until = sent_at - first.age_ms / 1000
             if snapshot != record.snapshot:
                 await self._storage.receive(snapshot, self._data(replies))
                 record.snapshot, self._needs_full_copy = snapshot, False
-            self.complete_until = sent_at - first.age_ms / 1000
-        await self._storage.save(record)
+                record.snapshot_at = self._parts.clock.wall() - (self._now() - complete_until)
+            self.complete_until, self.is_estimate = complete_until, False
+        await self._save()
+
+    async def _save(self) -> None:
+        await self._storage.save(self._record)
+        self.recorded = self._record.snapshot
 
     async def _data(self, replies: AsyncIterator[PullSnapshotReply]) -> AsyncIterator[bytes]:
         while not (reply := await _next_reply(replies, _SILENCE_MAX_S)).is_complete:
@@ -107,7 +116,7 @@ class SnapshotReceiver:
 
     async def _remove_others(self) -> None:
         """The record on disk must never name a snapshot that was deleted."""
-        await self._storage.save(self._record)
+        await self._save()
         await self._storage.retain_only((self._record.snapshot, self._verifying))
 
     async def _keep_verifying(self) -> None:

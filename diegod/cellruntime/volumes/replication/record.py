@@ -36,6 +36,7 @@ class CopyRecord:
     # The other fields are those of a replica.
     primary_address: str = ""
     snapshot: SnapshotId | None = None  # the newest that is complete and on disk
+    snapshot_at: float = 0.0  # when it was taken, by this cell's wall clock. 0: unknown
     withholds_leases: bool = False
 
     def encode(self) -> str:

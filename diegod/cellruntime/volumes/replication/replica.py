@@ -10,7 +10,7 @@ from diegod.cellruntime.volumes.replication.record import CopyRecord, SnapshotId
 from diegod.internal.v1.command_pb2 import Command, OfferPromotion
 from diegod.internal.v1.volume_replication_pb2 import RenewWriteLeaseReply
 from diegod.models.replication.directories import is_failing_over
-from diegod.models.timestamps import NS_PER_S, seconds, stamp
+from diegod.models.timestamps import NS_PER_S, stamp
 from diegod.v1.record_pb2 import PromotionOffer, VolumeReplica
 
 
@@ -39,7 +39,7 @@ class Replica:
         self._promise.grant(self._now())
         return RenewWriteLeaseReply(
             granted=True,
-            snapshot=record.snapshot.message() if record.snapshot else None,
+            snapshot=receiver.recorded.message() if receiver.recorded else None,
             lag_ms=math.ceil((self._now() - receiver.complete_until) * 1000),
             problem=receiver.problem,
             received_bytes=receiver.received_bytes,
@@ -74,7 +74,10 @@ class Replica:
         if record.snapshot is not None:
             await self._parts.pool.storage(record.folder_id).save(record)  # for the next agent
             complete_until, offset = self._receiver.complete_until, view.cluster_time_offset
-            loss_s = self._promise.loss_s(complete_until, seconds(failover.lease_until) - offset)
+            if self._receiver.is_estimate:  # this machine may have booted with a slow clock
+                taken_at = self._promise.local_time(record.snapshot.sequence / 1000)
+                complete_until = min(complete_until, taken_at)
+            loss_s = self._promise.loss_s(complete_until)
             offer = PromotionOffer(
                 snapshot=record.snapshot.message(),
                 complete_until=stamp(int((complete_until + offset) * NS_PER_S)),

@@ -146,7 +146,8 @@ class ReplicaLinks:
             link.complete_until = sent_at - reply.lag_ms / 1000 if link.snapshot else None
 
     def _publish(self) -> None:
-        until = self._lease.until(self._record.promotable)
+        """The lease stays finite while the saved record has replicas, for the next agent."""
+        until = self._lease.until(self._record.promotable or self._saved)
         if until != self._published:
             self._parts.fence.set_lease(self._record.folder_id, until)
             self._published = until

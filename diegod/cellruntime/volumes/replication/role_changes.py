@@ -38,6 +38,7 @@ async def become_primary(
         generation=state.generation if state.active else state.generation + 1,
         promotable={each: view.addresses.get(each, "") for each in complete},
         snapshot=None,
+        snapshot_at=0.0,
     )
     await storage.save(record)
     _log.info("volume.primary_started", volume=record.volume, generation=record.generation)

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from diegod.internal.v1.command_pb2 import PlanReplication
 from diegod.models.definitions.volume_places import is_quiescing
-from diegod.models.replication.directories import is_failing_over
+from diegod.models.replication.directories import has_complete_replica, is_failing_over
 from diegod.models.replication.promotion import FailoverStage, judge_promotion, offers_deadline
 from diegod.models.replication.text import survival_text
 from diegod.scheduler.core.convergence.repairs import RepairPlanner
@@ -71,7 +71,7 @@ def _next_step(
     if is_failing_over(folder):
         return _promotion(planner, volume, folder)
     if folder.lost or not planner.snapshot.is_present(folder.cell_id):
-        if all(each.state == VolumeReplica.COPYING for each in folder.replication.replicas):
+        if not has_complete_replica(folder):
             return None
         why = "has lost the data" if folder.lost else "is missing"
         return _ReplicationStep(PlanReplication.START_FAILOVER, "", f"cell {folder.cell_id} {why}")
