@@ -84,6 +84,7 @@ _LONG_TESTS_S = {
     "tests/backups/test_capture.py": 12,
     "tests/backups/test_domain_repository.py": 8,
     "tests/sim/test_refills.py": 15,
+    "tests/sim/test_replication.py": 55,
     "tests/cluster/test_volume_drivers.py": 50,
     "tests/fuzz/test_ignore_rules.py": 10,
     "tests/cluster/test_volumes.py": 50,

@@ -1,6 +1,6 @@
-"""`python -m tests.sim [bbs|hosts|ring] [A..B] [--story]`: the seeds from A to B, or new ones.
+"""`python -m tests.sim [NAME] [A..B] [--story]`: the seeds from A to B, or new ones.
 
-Without a name, both simulations run, one after the other. Prints for each block of seeds what went
+Without a name, all simulations run, one after the other. Prints for each block of seeds what went
 wrong how often, and a digest of its traces; and the seeds that broke a promise, with the command
 that runs them again. Exit status 1 if there is one, or if something that must happen in each block
 did not happen at all.
@@ -19,9 +19,11 @@ from itertools import islice
 from multiprocessing import get_context
 
 from tests.sim import bbs, bbs_faults, bbs_hosts, ring, ring_faults
+from tests.sim.replication import faults as volume_faults
+from tests.sim.replication import stories as volume_stories
 from tests.sim.simulation import Report
 
-USAGE = "usage: python -m tests.sim [bbs|hosts|ring] [A..B] [--story]"
+USAGE = "usage: python -m tests.sim [bbs|hosts|ring|volumes|volume-stories] [A..B] [--story]"
 
 
 @dataclass(frozen=True)
@@ -36,6 +38,13 @@ SIMULATIONS = {
     "bbs": Simulation("bbs", bbs.simulate, (*bbs_faults.KINDS, *bbs.COUNTS), 100),
     "hosts": Simulation("hosts", bbs_hosts.simulate, bbs_hosts.KINDS, 3 * len(bbs_hosts.KINDS)),
     "ring": Simulation("ring", ring.simulate, (*ring_faults.KINDS, *ring.COUNTS), 50),
+    "volumes": Simulation("volumes", volume_faults.simulate, volume_faults.NEEDED, 50),
+    "volume-stories": Simulation(
+        "volume-stories",
+        volume_stories.simulate,
+        tuple(volume_stories.STORIES),
+        len(volume_stories.STORIES),
+    ),
 }
 
 

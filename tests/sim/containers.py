@@ -77,6 +77,12 @@ class CellHost(FakeHost):
         """Whatever is here, in any state."""
         return [container.spec for container in self._containers.values()]
 
+    def lose_power(self) -> None:
+        """Unlike `reboot`, this also ends the containers that are starting."""
+        for container in self._containers.values():
+            if container.starting is not None:
+                container.end(ContainerState.LOST, None)
+
     def slow_down(self, owner: Owner, handle: str, start_s: float) -> None:
         """The start of this one, which is about to begin, takes so long."""
         container = self.find(owner, handle)

@@ -374,6 +374,7 @@ class SimCell(SimRole):
     """A machine with containers, and the agent on it."""
 
     ring: "Ring"
+    joins_network = True
 
     def __init__(self, ring: "Ring", plan: CellPlan) -> None:
         super().__init__(ring, plan.name)
@@ -450,12 +451,19 @@ class SimCell(SimRole):
             sockets=self.ring.sockets,
             builds=self.builds,
         )
+        self.extend_agent(process, volumes, records)
         process.main(self.agent.run())
         if self.restore_backup is not None:
             users, restore = self.agent.directory_users, self.restore_backup
             refills = VolumeRefills(self.name, volumes, records, users, restore, run_inline)
             process.main(refills.keep())
-        self.ring.cluster_network.start(self, process, bbs)
+        if self.joins_network:
+            self.ring.cluster_network.start(self, process, bbs)
+
+    def extend_agent(
+        self, process: Process, volumes: CellVolumes | None, records: VolumesOfBbs
+    ) -> None:
+        """A subclass adds its parts here, before the agent runs."""
 
     def _on_stop(self, handle: str) -> None:
         self.ring.availability.stopped(self, handle)
