@@ -1,5 +1,6 @@
 """Replicated volumes with real containers and btrfs. `make failovers` has the database faults."""
 
+import shutil
 from pathlib import Path
 
 import pytest
@@ -130,4 +131,24 @@ def test_both_kinds_of_backup_read_a_snapshot_and_can_be_restored(terminal, tmp_
             dev.run("volume", "restore", "data", *source, timeout_s=120).succeeded()
             assert shell(dev, "cat /d/dump").out == dump
         wait_for_replica(dev)
+        assert not volume(dev)["set_aside"]
+
+
+def test_a_store_from_before_a_move_does_not_bring_back_the_old_data(terminal):
+    with dev_cluster(terminal, "runc") as dev:
+        start(dev, "--replicas", "2", "--cell", "cell-1")
+        wait_for_replica(dev)
+        dev.run("bbs", "snapshot", "save", "store.backup").succeeded()
+        dev.run("volume", "move", "data", "cell-2", "-y", timeout_s=120).succeeded()
+        shell(dev, "echo after the backup >/d/rows").succeeded()
+
+        member = dev.directory / "parts/bbs-1"
+        dev.run("dev", "kill", "bbs-1").succeeded()
+        shutil.rmtree(member / "data")
+        config = "--config", str(member / "diegod.toml")
+        dev.run("bbs", "snapshot", "restore", "store.backup", *config).succeeded()
+        dev.run("dev", "start", "bbs-1").succeeded()
+        wait_for_replica(dev)
+        assert shell(dev, "cat /d/rows").out == "after the backup\n"
+        assert wait_for_instance(dev, not_on="cell-1") == "cell-2"
         assert not volume(dev)["set_aside"]
