@@ -95,9 +95,8 @@ async def _remove(
             REFUSED,
         )
     what = f"volume {name} and its data" if status.volume.folders else f"volume {name}"
-    what += _other_copies(status)
     also = f", including the intact data on {intact}" if intact and status.absent_cells else ""
-    if not is_agreed(f"Delete {what}{also}?", yes=yes):
+    if not is_agreed(f"Delete {what}{_other_copies(status)}{also}?", yes=yes):
         return False
     await client.volumes.remove(name, accept_loss=accept_loss, cause=_CAUSE)
     session.say(f"removed {what}")
