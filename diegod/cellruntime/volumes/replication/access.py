@@ -8,7 +8,7 @@ from pathlib import Path
 from diegod.cellruntime.volumes.folders import VolumeDirectory
 from diegod.cellruntime.volumes.replication.local_copy import LocalCopy
 from diegod.cellruntime.volumes.replication.manager import VolumeReplication
-from diegod.cellruntime.volumes.replication.primary import Primary
+from diegod.cellruntime.volumes.replication.primary import PrimaryRole
 from diegod.contracts.backend import BackendError
 from diegod.models.definitions.volume_places import generation_of
 from diegod.v1.record_pb2 import VolumeFolder
@@ -31,7 +31,7 @@ class PooledAccess:
         if folder.replication.active or copy is None:
             return folder.replication.active
         async with copy.lock:  # a conversion that was cancelled may still be copying
-            return isinstance(copy.role, Primary)
+            return isinstance(copy.role, PrimaryRole)
 
     async def provide(
         self, name: str, folder: VolumeFolder, new_location: Path | None = None
@@ -56,7 +56,7 @@ class PooledAccess:
 
     def data_of(self, folder_id: str) -> Path | None:
         copy = self._replication.copies.get(folder_id)
-        return copy.storage.data_path() if copy and isinstance(copy.role, Primary) else None
+        return copy.storage.data_path() if copy and isinstance(copy.role, PrimaryRole) else None
 
     async def create_export(self, folder_id: str, handle: str) -> Path:
         return await self._replication.parts.pool.storage(folder_id).create_export(handle)
@@ -82,4 +82,4 @@ class PooledAccess:
         copy = self._replication.copies.get(folder.folder_id)
         if copy is None or copy.record.generation < folder.replication.generation:
             return None
-        return copy if isinstance(copy.role, Primary) and copy.role.is_mountable else None
+        return copy if isinstance(copy.role, PrimaryRole) and copy.role.is_mountable else None

@@ -13,9 +13,9 @@ from diegod.cellruntime.volumes.replication.interfaces import (
     ReplicationParts,
     problem_of,
 )
-from diegod.cellruntime.volumes.replication.primary import Primary
+from diegod.cellruntime.volumes.replication.primary import PrimaryRole
 from diegod.cellruntime.volumes.replication.record import CopyRecord, SnapshotId
-from diegod.cellruntime.volumes.replication.replica import Replica
+from diegod.cellruntime.volumes.replication.replica import ReplicaRole
 from diegod.cellruntime.volumes.replication.role_changes import become_primary, leave_generation
 from diegod.internal.v1.command_pb2 import ReportPrimary
 from diegod.models.errors import DomainError
@@ -42,7 +42,7 @@ class LocalCopy:
         self._parts, self._group = parts, group
         self.record = record
         self.storage = parts.pool.storage(record.folder_id)
-        self.role: Primary | Replica | None = None
+        self.role: PrimaryRole | ReplicaRole | None = None
         self.set_aside: list[str] = []
         self.problem = ""
         #: The `rootfs` of the primary's most recent instances, if this copy is a replica.
@@ -67,13 +67,13 @@ class LocalCopy:
             record.snapshot = None
         if record.primary == self._parts.cell_id:
             if contents.has_live:
-                self._start(Primary(self._parts, record, contents.snapshots))
+                self._start(PrimaryRole(self._parts, record, contents.snapshots))
         elif record.primary:
-            self._start(Replica(self._parts, record))
+            self._start(ReplicaRole(self._parts, record))
 
     def observe(self, view: DirectoryView) -> None:
         """Views must arrive in the order of their reads."""
-        if isinstance(self.role, Primary):
+        if isinstance(self.role, PrimaryRole):
             self.role.links.renew_from_bbs(view)
         self._view = view
         self._has_news.set()
@@ -105,7 +105,7 @@ class LocalCopy:
             self.problem = problem_of(error)
 
     async def _clean_up(self) -> None:
-        if isinstance(self.role, Primary):
+        if isinstance(self.role, PrimaryRole):
             await self.role.source.prune(self.role.links.by_cell)
         users = self._parts.users
         await self.storage.retain_exports(
@@ -119,7 +119,7 @@ class LocalCopy:
                 await self.remove()
             return
         if folder.replication.unconfirmed:
-            if isinstance(self.role, Primary):
+            if isinstance(self.role, PrimaryRole):
                 await self.role.claim(view)
             return
         for each in view.volume.set_aside:
@@ -138,7 +138,7 @@ class LocalCopy:
         if self.role and has_complete_replica(view.folder) and self._parts.pool.is_read_only:
             await self._report_lost(view, "the cell's pool is read-only")
             raise PoolError("the pool is read-only")
-        if isinstance(self.role, Primary) and self.record.generation >= state.generation:
+        if isinstance(self.role, PrimaryRole) and self.record.generation >= state.generation:
             await self.role.follow(view)
             await self._reserve(view)
         elif not state.active:
@@ -216,11 +216,14 @@ class LocalCopy:
 
     async def _as_replica(self, view: DirectoryView, listed: VolumeReplica) -> None:
         role, wanted = self.role, (view.folder.cell_id, view.folder.replication.generation)
-        if not isinstance(role, Replica) or (self.record.primary, self.record.generation) != wanted:
+        if (
+            not isinstance(role, ReplicaRole)
+            or (self.record.primary, self.record.generation) != wanted
+        ):
             await self._leave(view)
             self.record.primary, self.record.generation = wanted
             self.record.withholds_leases = is_failing_over(view.folder)
-            self._start(role := Replica(self._parts, self.record))
+            self._start(role := ReplicaRole(self._parts, self.record))
         await role.follow(view, listed)
         await self._reserve(view)
 
@@ -259,7 +262,7 @@ class LocalCopy:
             self.record.size_mb = view.volume.size_mb
             await self.storage.save(self.record)
 
-    def _start(self, role: Primary | Replica) -> None:
+    def _start(self, role: PrimaryRole | ReplicaRole) -> None:
         self.role, self._running = role, self._group.create_task(role.keep())
         self._failed_promotions = 0
 
@@ -268,7 +271,7 @@ class LocalCopy:
         if self._running is not None:
             self._running.cancel()
             await asyncio.wait([self._running])
-        if isinstance(role, Primary):
+        if isinstance(role, PrimaryRole):
             await role.source.close()
 
 

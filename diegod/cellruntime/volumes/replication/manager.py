@@ -14,7 +14,7 @@ from diegod.cellruntime.volumes.replication.interfaces import (
     problem_of,
 )
 from diegod.cellruntime.volumes.replication.local_copy import LocalCopy
-from diegod.cellruntime.volumes.replication.primary import Primary
+from diegod.cellruntime.volumes.replication.primary import PrimaryRole
 from diegod.cellruntime.volumes.replication.record import CopyRecord
 from diegod.cellruntime.volumes.replication.role_changes import generation_of_set_aside
 from diegod.internal.v1.command_pb2 import Command, DropVolumeFolder, ReportPrimary, ReportSetAside
@@ -89,9 +89,9 @@ class VolumeReplication:
                 flushing = (primary.flush() for _, primary in self.primaries())
                 await asyncio.gather(*flushing, return_exceptions=True)
 
-    def primaries(self) -> Iterator[tuple[CopyRecord, Primary]]:
+    def primaries(self) -> Iterator[tuple[CopyRecord, PrimaryRole]]:
         for copy in list(self.copies.values()):
-            if isinstance(copy.role, Primary):
+            if isinstance(copy.role, PrimaryRole):
                 yield copy.record, copy.role
 
     def measurements(self) -> Iterator[tuple[str, int, ReplicationStatus]]:
@@ -100,7 +100,9 @@ class VolumeReplication:
             yield record.volume, primary.max_loss_ms, primary.status()
 
     def standby_rootfs(self) -> set[str]:
-        replicas = (c for c in self.copies.values() if c.role and not isinstance(c.role, Primary))
+        replicas = (
+            c for c in self.copies.values() if c.role and not isinstance(c.role, PrimaryRole)
+        )
         return {rootfs for copy in replicas for rootfs in copy.standby_rootfs}
 
     def alarms(self) -> Iterator[Alarm]:

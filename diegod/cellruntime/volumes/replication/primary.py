@@ -20,7 +20,7 @@ _REPORT_SIZE_EVERY_S, _SAME_SIZE_SHARE = 60.0, 0.05
 _POLL_S = 0.1
 
 
-class Primary:
+class PrimaryRole:
     def __init__(
         self, parts: ReplicationParts, record: CopyRecord, snapshots: Sequence[SnapshotId]
     ) -> None:

@@ -14,7 +14,7 @@ from diegod.models.timestamps import NS_PER_S, stamp
 from diegod.v1.record_pb2 import PromotionOffer, VolumeReplica
 
 
-class Replica:
+class ReplicaRole:
     def __init__(self, parts: ReplicationParts, record: CopyRecord) -> None:
         self._parts, self._record = parts, record
         self._now = parts.clock.boottime

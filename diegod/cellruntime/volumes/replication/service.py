@@ -5,9 +5,9 @@ from contextlib import aclosing
 
 from diegod.cellruntime.volumes.replication.interfaces import SERVICE, STORAGE_ERRORS, problem_of
 from diegod.cellruntime.volumes.replication.manager import VolumeReplication
-from diegod.cellruntime.volumes.replication.primary import Primary
+from diegod.cellruntime.volumes.replication.primary import PrimaryRole
 from diegod.cellruntime.volumes.replication.record import SnapshotId
-from diegod.cellruntime.volumes.replication.replica import Replica
+from diegod.cellruntime.volumes.replication.replica import ReplicaRole
 from diegod.internal.v1 import volume_replication_pb2 as api
 from diegod.models.errors import DomainError, Reason
 from diegod.rpc.handlers import Handlers
@@ -32,7 +32,7 @@ class VolumeReplicaService:
     ) -> AsyncIterator[api.PullSnapshotReply]:
         copy = self._replication.copies.get(request.folder_id)
         primary = copy.role if copy and copy.record.generation == request.generation else None
-        if not isinstance(primary, Primary):
+        if not isinstance(primary, PrimaryRole):
             raise DomainError(Reason.RESOURCE_CONFLICT, "it does not have the primary")
         if caller.id not in primary.links.by_cell:
             raise DomainError(Reason.PERMISSION_DENIED, f"cell {caller.id} is not a replica")
@@ -48,7 +48,7 @@ class VolumeReplicaService:
     ) -> api.RenewWriteLeaseReply:
         copy = self._replication.copies.get(request.folder_id)
         reply = api.RenewWriteLeaseReply()
-        if copy is not None and isinstance(copy.role, Replica):
+        if copy is not None and isinstance(copy.role, ReplicaRole):
             reply = copy.role.renew_lease(caller.id, request.generation)
             if reply.granted and request.rootfs:
                 copy.standby_rootfs = request.rootfs[:_STANDBY_IMAGES_MAX]
