@@ -29,7 +29,7 @@ REFILLS: tuple[Mutant, ...] = (
         "recover_volume/intact",
         "core",
         "an old backup replaces intact data",
-        around(f"{_RULES}:_present_cell", lambda original, *arguments: None),
+        around(f"{_RULES}:present_cell", lambda original, *arguments: None),
         (f"{_TESTS}test_an_intact_directory_is_not_recovered",),
         command="recover_volume",
     ),

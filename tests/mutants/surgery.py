@@ -5,10 +5,13 @@ replaced wherever the product or a test has imported it by name. Every call of a
 counted: a mutant that nobody runs into proves nothing.
 """
 
+import ast
 import functools
 import importlib
+import inspect
 import pkgutil
 import sys
+import textwrap
 from collections.abc import Callable
 from types import FunctionType, ModuleType
 from typing import Any
@@ -81,6 +84,18 @@ class Surgery:
         less = FunctionType(found.__code__, own, name, found.__defaults__, found.__closure__)
         less.__kwdefaults__ = found.__kwdefaults__
         self._set(owner, name, self._counted(less, _as_it_is))
+
+    def rewrite(self, target: str, old: str, new: str) -> None:
+        """Replace text that occurs once in a function, to remove one of its several checks."""
+        _, name, found = _find(target)
+        source, code, names = inspect.getsource(found), found.__code__, found.__globals__
+        if source.count(old) != 1:
+            raise TargetVanished(f"{target} does not contain {old!r} exactly once")
+        tree, defined = ast.parse(textwrap.dedent(source.replace(old, new))), {}
+        tree.body[0].body[:0] = ast.parse("_surgery.reached += 1").body
+        exec(compile(tree, f"<mutant of {target}>", "exec"), names, defined)
+        names["_surgery"], found.__code__ = self, defined[name].__code__
+        self._undo += lambda: names.pop("_surgery", None), lambda: setattr(found, "__code__", code)
 
     def undo(self) -> None:
         """As if nothing had been replaced."""
@@ -173,6 +188,10 @@ def without(target: str) -> Install:
 
 def without_call(target: str, called: str) -> Install:
     return lambda surgery: surgery.without_call(target, called)
+
+
+def rewrite(target: str, old: str, new: str) -> Install:
+    return lambda surgery: surgery.rewrite(target, old, new)
 
 
 def all_of(*installs: Install) -> Install:

@@ -21,6 +21,7 @@ from tests.mutants.messages import MESSAGES
 from tests.mutants.mutant import Mutant
 from tests.mutants.owners import OWNERS
 from tests.mutants.refills import REFILLS
+from tests.mutants.replication import REPLICATION
 from tests.mutants.route_moves import ROUTE_MOVES
 from tests.mutants.shared_volumes import SHARED_VOLUMES
 from tests.mutants.speakers import SPEAKERS
@@ -43,6 +44,7 @@ MUTANTS = _by_name(
     *(DURABILITY, MESSAGES, ELECTIONS, MEMBERS, STATE, COMPARING, COPIES, AT_REST, EPOCHS),
     MAINTENANCE,
     REFILLS,
+    REPLICATION,
     *(LEASES, GUARDS, ISOLATION, MACHINES, OWNERS, SHARED_VOLUMES, SPEAKERS, STANDBYS, LIVES),
     MEMBER_HOSTS,
     ROUTE_MOVES,

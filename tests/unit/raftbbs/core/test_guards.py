@@ -16,6 +16,7 @@ from diegod.raftbbs.core.cluster import backups
 from diegod.v1.cell_pb2 import ControlCellRequest
 from diegod.v1.record_pb2 import Task, Volume
 from tests.unit.raftbbs.core.replica_board import a_task, an_lrp
+from tests.unit.raftbbs.core.replication.replicated_volume import OF_REPLICATION
 from tests.unit.raftbbs.core.resources.test_volume_refills import OF_REFILLS
 from tests.unit.raftbbs.core.scenes import (
     ANN,
@@ -373,7 +374,7 @@ def test_each_command_has_a_good_form() -> None:
         *OF_AUDIT,
         *OF_APPS,
     )
-    assert sorted([*GOOD, *others, *OF_REFILLS]) == sorted(core.RULES)
+    assert sorted([*GOOD, *others, *OF_REFILLS, *OF_REPLICATION]) == sorted(core.RULES)
 
 
 def test_whatever_a_command_compares_is_tried() -> None:

@@ -108,6 +108,7 @@ NEVER_STORED = {
     "diegod.internal.v1.Member",
     "diegod.v1.DomainDefinition",  # a document: its row is a Domain
     "diegod.v1.AllowedAccess",  # a part of that document
+    "diegod.v1.VolumeDefinition",  # a document: its row is a Volume
     "diegod.v1.PeerProblem",  # only in the memory of the leader
     "diegod.v1.CellPort",  # only in the service feed
     "diegod.v1.CellPublishedPort",  # the same
@@ -323,6 +324,7 @@ def test_every_secret_field_was_planted() -> None:
         field.full_name
         for file in (command_pb2, definition_pb2, record_pb2)
         for message in file.DESCRIPTOR.message_types_by_name.values()
+        if message is not definition_pb2.VolumeDefinition.DESCRIPTOR  # it stays in the client
         for field in message.fields
         if field.GetOptions().Extensions[options_pb2.secret]
     }

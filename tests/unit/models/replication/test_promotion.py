@@ -1,0 +1,61 @@
+"""The choice of the replica that replaces a lost primary."""
+
+import pytest
+
+from diegod.models.replication.promotion import has_survived, judge_promotion
+from diegod.models.replication.timing import OFFERS_WAIT_S
+from diegod.v1.record_pb2 import Volume, VolumeFolder, VolumeReplica
+
+SILENT = VolumeReplica(cell_id="silent", state="CURRENT")
+EMPTY = VolumeReplica(cell_id="empty", state="CURRENT", offer={})
+
+
+def offering(cell_id: str, generation=1, sequence=1, loss_ms=0, state="LAGGING") -> VolumeReplica:
+    offer = {"snapshot": {"generation": generation, "sequence": sequence}, "loss_ms": loss_ms}
+    return VolumeReplica(cell_id=cell_id, state=state, offer=offer)
+
+
+def verdict(*replicas: VolumeReplica, waited_s=0.0, accepted_ms=0) -> tuple[str, str | None]:
+    failover = {"since": {"seconds": 100}, "accepted_loss_ms": accepted_ms}
+    folder = VolumeFolder(replication={"replicas": replicas, "failover": failover})
+    stage, replica = judge_promotion(
+        Volume(max_loss_ms=30_000), folder, lambda cell_id: cell_id != "missing", 100 + waited_s
+    )
+    return stage.name, replica and replica.cell_id
+
+
+def test_the_newest_snapshot_wins():
+    assert verdict(offering("a", 1, 5), offering("b", 1, 6, loss_ms=9)) == ("READY", "b")
+    assert verdict(offering("a", 1, 5), offering("b", 2, 1)) == ("READY", "b")
+    assert verdict(offering("a", loss_ms=40_000), offering("b")) == ("READY", "b")
+
+
+def test_the_loss_must_be_allowed():
+    assert verdict(offering("a", loss_ms=30_000)) == ("READY", "a")
+    assert verdict(offering("a", loss_ms=30_001)) == ("LOSS_TOO_HIGH", "a")
+    assert verdict(offering("a", loss_ms=30_001), accepted_ms=30_001) == ("READY", "a")
+
+
+def test_an_outstanding_offer_delays_the_others_for_a_limited_time():
+    assert verdict(offering("a"), SILENT, waited_s=OFFERS_WAIT_S - 1) == ("FENCING", None)
+    assert verdict(offering("a"), SILENT, waited_s=OFFERS_WAIT_S) == ("READY", "a")
+    assert verdict(SILENT, waited_s=3600) == ("FENCING", None)
+
+
+@pytest.mark.parametrize(
+    "unusable", [EMPTY, offering("missing", 2), offering("new", 2, state="COPYING")]
+)
+def test_an_unusable_replica_is_ignored(unusable):
+    assert verdict(unusable) == ("NO_REPLICA", None)
+    assert verdict(unusable, offering("a")) == ("READY", "a")
+
+
+@pytest.mark.parametrize(
+    ("snapshot", "survived"),
+    [((1, 7), True), ((1, 8), False), ((2, 1), False), ((3, 99), True), ((4, 1), False)],
+)
+def test_only_the_history_of_the_primary_has_survived(snapshot, survived):
+    ancestors = [{"generation": 1, "sequence": 7}]
+    folder = VolumeFolder(replication={"active": True, "generation": 3, "ancestors": ancestors})
+    assert has_survived(folder, *snapshot) == survived
+    assert not has_survived(VolumeFolder(), *snapshot)
