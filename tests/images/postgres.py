@@ -23,9 +23,8 @@ _DATA = "/var/lib/postgresql/data"
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/usr/lib/postgresql/15/bin"
 
 
-def make(layout: Path, tag: str, cache: Path, scratch: Path) -> None:
-    root = scratch / f"postgres-{tag}"
-    unpack(_PACKAGES, cache, root)
+def create_root(root: Path, cache: Path, more_packages: tuple[str, ...] = ()) -> None:
+    unpack((*_PACKAGES, *more_packages), cache, root)
     with (root / "etc/passwd").open("a") as users, (root / "etc/group").open("a") as groups:
         users.write(f"postgres:x:{_UID}:{_UID}::/var/lib/postgresql:/bin/sh\n")
         groups.write(f"postgres:x:{_UID}:\n")
@@ -35,6 +34,11 @@ def make(layout: Path, tag: str, cache: Path, scratch: Path) -> None:
         os.chown(root / directory, _UID, _UID)
     with (root / "usr/share/postgresql/15/postgresql.conf.sample").open("a") as settings:
         settings.write("listen_addresses = '*'\n")
+
+
+def make(layout: Path, tag: str, cache: Path, scratch: Path) -> None:
+    root = scratch / f"postgres-{tag}"
+    create_root(root, cache)
     pack(
         layout,
         tag,

@@ -12,7 +12,7 @@ from pathlib import Path
 from diegod.process.ports import free_ports
 from tests.cluster.terminal import Done, Terminal, new_terminal
 from tests.cluster.waiting import until
-from tests.images import redis
+from tests.images import redis, sql_shells
 from tests.vm.machine import Forward, Machine
 
 ROOT = Path(__file__).parents[2]
@@ -47,6 +47,38 @@ memory_mb = {CELL_MEMORY_MB}
 host_ports = "{_CONTAINER_PORTS[0]}-{_CONTAINER_PORTS[-1]}"
 """
 
+#: The root file system of `tests.images.sql_shells` in the machine.
+SQL_ROOTFS = "/srv/sql"
+#: The systemd unit and the data directory of each cell. Only the first is enabled at the start.
+CELL_UNITS = {"one": "diegod-cell", "two": "diegod-cell-two"}
+DATA_DIRECTORIES = {"one": "/var/lib/diegod/cell", "two": "/var/lib/diegod-two"}
+_SECOND_PORTS = range(61016, 61032)
+_SECOND_SETTINGS = f"""\
+roles = ["cell"]
+
+[cluster]
+name = "vm"
+endpoints = ["127.0.0.1:{_API_PORT}"]
+
+[node]
+id = "two"
+advertise = "127.0.0.1"
+bind = "0.0.0.0"
+data_dir = "{DATA_DIRECTORIES["two"]}"
+run_dir = "/run/diegod-two"
+
+[tls]
+dir = "/etc/diegod-two/tls"
+
+[telemetry]
+metrics = ""
+
+[cell]
+port = 1802
+memory_mb = {CELL_MEMORY_MB}
+host_ports = "{_SECOND_PORTS[0]}-{_SECOND_PORTS[-1]}"
+"""
+
 
 @dataclass(frozen=True)
 class Site:
@@ -67,12 +99,13 @@ class Site:
 @contextmanager
 def site(folder: Path, package: Path) -> Iterator[Site]:
     user = new_terminal(folder / "home")
-    forwards = _free_forwards((_API_PORT, *_CONTAINER_PORTS))
+    forwards = _free_forwards((_API_PORT, *_CONTAINER_PORTS, *_SECOND_PORTS))
     machine = Machine(folder, forwards, luggage=_luggage(folder, user, package))
     found = Site(machine, user, forwards)
     try:
         machine.switch_on()
-        machine.run("tar -xf /dev/vdb -C / && apt-get install -qq -y /root/diegod.deb").succeeded()
+        machine.run("tar --numeric-owner -xf /dev/vdb -C /").succeeded()
+        machine.run("apt-get install -qq -y /root/diegod.deb", timeout_s=PATIENCE_S).succeeded()
         machine.run("diegod bbs init").succeeded()
         machine.run("systemctl enable --now diegod-control diegod-cell").succeeded()
         address = ("--address", f"127.0.0.1:{found.port_here(_API_PORT)}", "--cert", "alice")
@@ -109,7 +142,24 @@ def _luggage(folder: Path, user: Terminal, package: Path) -> Path:
         luggage.add(user.home / "diegod.toml", "etc/diegod/diegod.toml")
         luggage.add(user.home / "ca/ca.crt", "etc/diegod/tls/ca.crt")
         luggage.add(user.home / "tls", "etc/diegod/tls")
+        _add_second_cell(luggage, user)
+        sql_shells.create_root(folder / "sql", ROOT / ".cache/packages")
+        luggage.add(folder / "sql", SQL_ROOTFS)
     return folder / "luggage.tar"
+
+
+def _add_second_cell(luggage: tarfile.TarFile, user: Terminal) -> None:
+    request = ("csr", "--role", "cell", "--id", "two", "--host", "127.0.0.1", "--dir", "two/tls")
+    user.run("ca", *request).succeeded()
+    user.run("ca", "sign", "--dir", "ca", "two/tls/cell.csr").succeeded()
+    (user.home / "two/diegod.toml").write_text(_SECOND_SETTINGS)
+    unit = (ROOT / "packaging/systemd/diegod-cell.service").read_text()
+    for text in ("/etc/diegod", "RuntimeDirectory=diegod"):
+        unit = unit.replace(text, f"{text}-two")
+    (user.home / "unit").write_text(unit)
+    luggage.add(user.home / "two", "etc/diegod-two")
+    luggage.add(user.home / "ca/ca.crt", "etc/diegod-two/tls/ca.crt")
+    luggage.add(user.home / "unit", f"etc/systemd/system/{CELL_UNITS['two']}.service")
 
 
 def _free_forwards(ports: Sequence[int]) -> list[Forward]:
