@@ -70,7 +70,8 @@ class TrialRunner:
             inject(scene)
             has_left = outcome not in (Outcome.RESTART, Outcome.UNINTERRUPTED)
             cluster.wait_for_writes(not_on=primary if has_left else "")
-            trial.is_observed, trial.load = True, load_average()
+            trial.is_observed = True
+        trial.load = load_average()
         with trial.recording_failure():
             cluster.wait_for_machines()
             cluster.wait_for_replicas()
