@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from diegod.models.replication.text import unavailable_state
-from diegod.v1.record_pb2 import PlacementNeeds, Volume, VolumeDriver, VolumeFolder
+from diegod.v1.record_pb2 import ActualLrp, PlacementNeeds, Volume, VolumeDriver, VolumeFolder
 from diegod.v1.volume_pb2 import VolumeStatus
 
 #: The driver that every cell has: a folder of its own. Rows name it by an empty text.
@@ -97,6 +97,15 @@ def is_quiescing(
         volume = volume_of(need.volume)
         folder = directory_of(volume, need.index) if volume is not None else None
         if folder is not None and folder.replication.quiescing:
+            return True
+    return False
+
+
+def has_failed_over(volumes: Mapping[str, Volume], row: ActualLrp) -> bool:
+    """Whether the primary of an instance's replicated directory is on another cell now."""
+    for need in volume_needs(row.needs, row.index):
+        folder = directory_of(volumes.get(need.volume, Volume()), need.index)
+        if folder is not None and folder.replication.active and folder.cell_id != row.cell_id:
             return True
     return False
 

@@ -11,6 +11,7 @@ from itertools import chain
 from typing import TypeAlias
 
 from diegod.internal.v1.command_pb2 import CreateInstance
+from diegod.models.definitions.volume_places import has_failed_over
 from diegod.models.lifecycle.instance_health import passes_status_check
 from diegod.models.lifecycle.retirement import Permission, may_end, must_listen_first
 from diegod.models.lifecycle.standbys import is_ready_or_standby
@@ -382,6 +383,8 @@ class ProcessInstances:
         """On a cell that is drained it stays suspect until its replacement runs, as an evacuating
         one does; at the deadline it is ended as an ordinary one."""
         if self._is_ending(suspect) or not self.snapshot.is_present(suspect.cell_id):
+            return False
+        if has_failed_over(self.snapshot.volumes, suspect):
             return False
         return self.drained_cell(suspect) is None or self.is_past_deadline(suspect)
 

@@ -79,6 +79,21 @@ def test_a_failing_replica_stays_until_its_replacement_is_current(world):
     assert replicas(world) == ["c"]
 
 
+def test_a_cell_that_returns_after_the_promotion_does_not_get_its_instance_back(world):
+    join(world, "b")
+    assert replicas(world) == ["b"]
+    report(world, "REPLICAS", replicas=[{"cell_id": "b", "state": "CURRENT"}])
+    world.people.lose("a")
+    world.settle()
+    attempt = world.board.volume("data").folders[0].replication.failover.attempt
+    offer = c.OfferPromotion(name="data", attempt=attempt, offer={"snapshot": {"generation": 1}})
+    world.board.do("cell/b", offer_promotion=offer)
+    world.converge()
+    join(world, "a")
+    world.settle()
+    assert world.states("data") == ["0 RUNNING b"]
+
+
 def test_the_first_use_needs_a_cell_with_btrfs(world):
     join(world, "plain", has_btrfs=False)
     control(world, "CORDON")
