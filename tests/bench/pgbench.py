@@ -4,6 +4,7 @@ The replica's machine shares this host's CPUs and disk, which lowers the replica
 """
 
 import json
+import math
 import os
 import re
 import time
@@ -74,4 +75,5 @@ def _wait_until_idle(host: SystemdHost) -> None:
 def _lag_s(host: SystemdHost) -> float:
     status = json.loads(host.run("diegod volume show replicated -o json").stdout)
     replicas = [each for folder in status.get("replication", []) for each in folder["replicas"]]
-    return float(replicas[0].get("lag_ms", "inf") if replicas else "inf") / 1000
+    lags_s = (each["lag_ms"] / 1000 for each in replicas if each["lag_ms"] is not None)
+    return max(lags_s, default=math.inf)
