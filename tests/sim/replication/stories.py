@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from diegod.internal.v1.ring_pb2 import SubmitRequest
+from diegod.models.replication.timing import BBS_LEASE_EXTRA_S
 from diegod.v1.record_pb2 import VolumeReplica
 from tests.sim.replication.cell import PoolCell
 from tests.sim.replication.cluster import Story, VolumeCluster, run_story
@@ -171,6 +172,11 @@ async def operator_accepts_the_loss(ring: VolumeCluster) -> None:
     """Only the BBS's lease delays the offer, because the replica's has long expired."""
     await ring.deploy(cells=2)
     replica = await _let_replica_lag(ring)
+    leases, agent = ring.primary.fence.leases, ring.primary.agent
+    await ring.expect(
+        "the write lease is as long as possible",
+        lambda: max(leases.values()) >= agent.lease_until() + BBS_LEASE_EXTRA_S,
+    )
     ring.primary.process.pause()
     await _expect_wait_for_operator(ring)
     await ring.accept_loss()
@@ -268,7 +274,11 @@ async def agent_restarts_as_replication_ends(ring: VolumeCluster) -> None:
 @_story
 async def conversion_move_and_drain(ring: VolumeCluster) -> None:
     await ring.deploy(copies=1)
+    for brain in ring.brains:  # so that the writer stops late
+        brain.process.pause()
     await ring.set_copies(2)
+    await asyncio.sleep(7)
+    ring.end_faults()
     await ring.expect_healthy()
     await ring.run_task(12)
     await ring.expect("the task writes", lambda: len(ring.primary.writers()) == 2)

@@ -56,6 +56,8 @@ class ReplicaRole:
         if not record.withholds_leases:
             self._may_receive.set()
             return
+        if listed.state == VolumeReplica.COPYING:  # the primary's lease may not depend on it
+            return
         self._promise.note_failover(folder.replication.failover, self._now())
         if self._promise.is_primary_fenced(self._now()):
             await self._stop_receiving()
