@@ -85,4 +85,4 @@ check_definition:
   checks: [{http_check: {port: 8008, path: /liveness}, interval_ms: 10000, timeout_ms: 5000}]
   # Only the instance that holds the leader lock passes.
   readiness_checks: [{http_check: {port: 8008, path: /primary}, interval_ms: 1000, timeout_ms: 3000, failure_threshold: 1}]
-update: {allow_standbys: true, min_healthy_ms: 10000, progress_deadline_ms: 180000}
+update: {allow_standbys: true, min_healthy_ms: 10000}
