@@ -67,15 +67,15 @@ def test_the_fence_stops_the_writers_while_the_unit_of_the_agent_is_frozen(
     primary, replica = volume.await_replica()
     with volume.writing_until_fault() as writers:
         replicated_until = volume.await_transfer(replica)
+        list_writers = f"grep -ls ' /{primary}/.*/live/data /data ' /proc/*/mountinfo"
+        assert volume.vm.machine.run(list_writers).out
         volume.shell(f"systemctl freeze {CELL_UNITS[primary]}")
         try:
             poll("a promotion", lambda: volume.directory()["cell_id"] == replica)
             assert (
                 volume.shell(f"btrfs property get {volume.copy_on(primary)}/live ro") == "ro=true"
             )
-            assert not volume.vm.machine.run(
-                f"grep -ls ' /{primary}/.*/live/data /data ' /proc/*/mountinfo"
-            ).out
+            assert not volume.vm.machine.run(list_writers).out
         finally:
             volume.shell(f"systemctl thaw {CELL_UNITS[primary]}")
     _assert_promoted(volume, replica, writers, replicated_until)
