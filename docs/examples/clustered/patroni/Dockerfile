@@ -1,5 +1,5 @@
 # The image for both LRPs of patroni.yaml: diegod image build . -t patroni-debian:12
-FROM docker.io/library/debian:12-slim
+FROM debian:12-slim
 # Patroni creates the database in its volume, so the package must not create one in the image.
 RUN export DEBIAN_FRONTEND=noninteractive \
     && apt-get update \
