@@ -72,7 +72,7 @@ _LONG_TESTS_S = {
     "tests/cluster/test_quarantine.py": 40,
     "tests/cluster/test_releases.py": 40,
     "tests/cluster/test_renewal.py": 110,
-    "tests/cluster/test_replicated_volumes.py": 220,
+    "tests/cluster/test_replicated_volumes.py": 260,
     "tests/cluster/test_routes.py": 80,
     "tests/cluster/test_secrecy.py": 70,
     "tests/cluster/test_service_machines.py": 70,
