@@ -154,7 +154,7 @@ def _cut_during_transfer(scene: Scene, host: SystemdHost) -> None:
 
 
 def full_replica(scene: Scene) -> None:
-    """The disk is filled as well as the pool, so that the pool cannot grow."""
+    """The disk is filled before the pool, so that the pool cannot grow."""
 
     def is_reported(volume: Volume) -> bool:
         replica = replica_on(volume.folders[0], scene.replica.name)
@@ -163,12 +163,12 @@ def full_replica(scene: Scene) -> None:
     _cordon(scene, scene.spare)
     pool = scene.replica.run("findmnt --first-only -n -t btrfs -o TARGET").stdout.strip()
     assert pool.startswith(DATA), pool
-    for directory in (pool, DATA):
-        scene.repairs.callback(scene.replica.run, f"rm -f {directory}/filler.*")
-        scene.replica.run(
-            "n=0; for size in 256M 16M 1M 64K; do "
-            f"while fallocate -l $size {directory}/filler.$((n += 1)); do :; done; done"
-        )
+    scene.repairs.callback(scene.replica.run, f"rm -f {DATA}/filler.* {pool}/filler.*")
+    # The second pass uses the space that the cell's disk cleanup has freed meanwhile.
+    scene.replica.run(
+        f"n=0; for directory in {DATA} {pool} {DATA} {pool}; do for size in 256M 16M 1M 64K; do "
+        "while fallocate -l $size $directory/filler.$((n += 1)); do :; done; done; done"
+    )
     scene.injected_at = time.time()
     for database in DATABASES:
         scene.cluster.query(database, scene.primary.name, database.bulk_write)
