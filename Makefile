@@ -74,7 +74,7 @@ Before a release
   make test-push      build and push real Python, Node.js and static apps (needs npm, micromamba)
   make test-windows   test a Windows cell on a Windows Python under Wine
   make test-packages  build the Debian package, and follow the manual on machines with systemd
-  make test-vm        test a reboot, a power cut and cgroup v2 in an emulated Debian (30 min)
+  make test-vm        test a reboot, a power cut and cgroup v2 in an emulated Debian (1 h)
   make packages       build a .deb in dist/ for this machine's Debian release
 
 Stress tests
