@@ -95,8 +95,9 @@ async def _remove(
             REFUSED,
         )
     what = f"volume {name} and its data" if status.volume.folders else f"volume {name}"
+    what += _other_copies(status)
     also = f", including the intact data on {intact}" if intact and status.absent_cells else ""
-    if not is_agreed(f"Delete {what}{_other_copies(status)}{also}?", yes=yes):
+    if not is_agreed(f"Delete {what}{also}?", yes=yes):
         return False
     await client.volumes.remove(name, accept_loss=accept_loss, cause=_CAUSE)
     session.say(f"removed {what}")
@@ -110,7 +111,7 @@ def _other_copies(status: VolumeStatus) -> str:
         "set-aside data": {each.cell_id for each in volume.set_aside},
     }
     parts = [f"its {what} on {', '.join(sorted(ids))}" for what, ids in cells.items() if ids]
-    return f", with {' and '.join(parts)}" if parts else ""
+    return f", with {' and '.join(parts)} (except on missing cells)" if parts else ""
 
 
 async def _give_up(session: Session, client: "Client", name: str, index: int, *, yes: bool) -> bool:

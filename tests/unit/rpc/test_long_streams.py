@@ -21,6 +21,7 @@ from tests.unit.rpc.test_channel import Place
 AGE_S = 0.3
 #: Streams that start from zero, or fail, if they are cut.
 TRANSFERS = {
+    "diegod.internal.v1.VolumeReplicaService/Pull",
     *(f"diegod.v1.BackupService/{each}" for each in ("SetUp", "Run", "Verify", "List", "Remove")),
     "diegod.internal.v1.BlobService/Restore",
     "diegod.internal.v1.VolumeBackupService/Run",

@@ -152,7 +152,7 @@ def retirement_refused(
     view: View, row: ActualLrp, desired: DesiredLrp | None, context: CommandContext
 ) -> Refused | None:
     """Why nothing may end it yet (`models.lifecycle.retirement`)."""
-    if is_quiescing(row.needs, row.index, view.volume):
+    if row.needs.volumes and is_quiescing(row.needs, row.index, view.volume):
         return None
     of_index = view.instances_at(row.process_guid, row.index)
     if not knows_health(view):
