@@ -18,7 +18,7 @@ from diegod.contracts.routes import (
 from diegod.internal.v1.ring_pb2 import Service, ServiceInstance
 from diegod.models.network.instance_preference import preferred
 from diegod.models.network.maintenance import entry_for
-from diegod.models.network.service_directory import ServiceDirectory
+from diegod.models.network.service_directory import ChangeReader, ServiceDirectory
 from diegod.models.network.services import automatic_names
 from diegod.models.network.traffic_split import weights
 from diegod.router.protection import automatic_routes, maintenance_mode, with_protected_paths
@@ -47,7 +47,8 @@ class RouteTables:
         self._auth_of = auth_of
         self._ip_of = ip_of
         self._domain = domain
-        self._made: dict[str, tuple[int, Mapping[int, ServicePort]]] = {}  # by process guid
+        self._changes = ChangeReader()
+        self._made: dict[str, Mapping[int, ServicePort]] = {}  # by process guid
 
     def forget(self) -> None:
         """`ip_of` says something else now."""
@@ -55,8 +56,9 @@ class RouteTables:
 
     def table(self, directory: ServiceDirectory) -> RouteTable:
         services = sorted(directory.services.values(), key=_priority)
-        for guid in self._made.keys() - directory.services.keys():
-            del self._made[guid]
+        changes = self._changes.read(directory)
+        for guid in changes.services | changes.instances_of:
+            self._made.pop(guid, None)
         ports = {each.process_guid: self._ports(directory, each) for each in services}
         http: dict[tuple[str, str], HttpRoute] = {}
         tcp: dict[int, TcpRoute] = {}
@@ -100,9 +102,8 @@ class RouteTables:
                 yield [f"{name}.{self._domain}" for name in names], first
 
     def _ports(self, directory: ServiceDirectory, service: Service) -> Mapping[int, ServicePort]:
-        changes = directory.changes(service.process_guid)
         known = self._made.get(service.process_guid)
-        if known is None or known[0] != changes:
+        if known is None:
             instances = sorted(
                 directory.instances(service.process_guid),
                 key=lambda each: (each.index, each.instance_guid),
@@ -117,8 +118,8 @@ class RouteTables:
                 )
                 for port in service.ports
             }
-            known = self._made[service.process_guid] = (changes, made)
-        return known[1]
+            known = self._made[service.process_guid] = made
+        return known
 
     def _targets(
         self, service: Service, port: PortMapping, instances: Sequence[ServiceInstance]

@@ -6,6 +6,7 @@ Does not belong here: how that information is used (`cellruntime.services`, `rou
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping
 from contextlib import suppress
+from ipaddress import IPv4Address
 from typing import Protocol
 
 import structlog
@@ -13,8 +14,12 @@ import structlog
 from diegod.internal.v1.ring_pb2 import WatchServicesReply
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.service_directory import ServiceDirectory
+from diegod.rpc.backoff import RetryDelays
+from diegod.world import Ids, RandomIds
 
-_AGAIN_S = 0.3
+_RETRY_S, _RETRY_MAX_S = 0.3, 3.0
+#: An idle stream may have no replies. It has worked if it stayed open for this long.
+_STABLE_S = 10.0
 #: A machine can get a new address under the same name.
 _REFRESH_S = 30.0
 
@@ -31,12 +36,22 @@ def _straight(host: str, ip: str) -> str:
 
 
 class ServiceFeed:
-    def __init__(self, stream: ServiceStream, way: Callable[[str, str], str] = _straight) -> None:
+    def __init__(
+        self,
+        stream: ServiceStream,
+        way: Callable[[str, str], str] = _straight,
+        ids: Ids | None = None,
+    ) -> None:
         """`way` to a cell's host, which has this IP address: the address to go by; "": none."""
         self._stream = stream
         self._way = way
+        self._delays = RetryDelays(ids or RandomIds(), _RETRY_S, _RETRY_MAX_S)
         self._is_way_another = False
         self._ips: dict[str, str] = {}
+        self._all_ways: Mapping[str, str] | None = None  # the cached result of `ips`
+        self._hosts_version = 0
+        self._names: set[str] = set()  # the current hosts that are not IP addresses
+        self._unresolved: set[str] = set()
         self._looked_up: set[str] = set()
         self._refresh: asyncio.Task[None] | None = None
         self._refreshed_at = 0.0
@@ -46,13 +61,16 @@ class ServiceFeed:
 
     async def follow(self) -> None:
         """For ever."""
+        time = asyncio.get_running_loop().time
         while True:
+            opened_at = time()
             try:
                 async for reply in self._stream.watch_services(self.directory.revision):
                     if self.directory.take(reply):
                         self.news.set()
                     if self.directory.is_whole:
                         self.whole.set()
+                        self._delays.reset()
             except DomainError as error:
                 _log.info("services.watch_ended", why=error.message)
                 if error.reason is Reason.COMPACTED:
@@ -62,7 +80,9 @@ class ServiceFeed:
                         continue  # a member is available, and the cell's routes are waiting
             if not self.directory.is_whole:  # the next snapshot must not include these rows
                 self.directory.forget_place()
-            await asyncio.sleep(_AGAIN_S)
+            elif time() - opened_at > _STABLE_S:
+                self._delays.reset()
+            await asyncio.sleep(self._delays.next_s())
 
     def ip_of(self, host: str) -> str:
         """By which a cell's host is reached; "": it could not be found, or nothing may go there."""
@@ -73,28 +93,31 @@ class ServiceFeed:
         """Return the host's own address, even if `ip_of` leads through the mesh, or ""."""
         return self._ips.get(host, "")
 
-    def ips(self) -> dict[str, str]:
-        """Return `ip_of` for every known host."""
-        return {host: self.ip_of(host) for host in self._ips}
+    def ips(self) -> Mapping[str, str]:
+        """Return `ip_of` for every known host. It is the same object until an address changes."""
+        if self._all_ways is None:
+            self._all_ways = {host: self.ip_of(host) for host in self._ips}
+        return self._all_ways
 
     def lead_anew(self) -> None:
-        """`way` says something else now."""
-        self._is_way_another = True
+        """Call this when the results of `way` have changed."""
+        self._is_way_another, self._all_ways = True, None
         self.news.set()
 
     async def find_hosts(self) -> bool:
-        """Cells may say where they are by a name. Whether `ip_of` says something else now."""
-        directory, found = self.directory, self._is_way_another
-        self._is_way_another = False
-        wanted = {e.address for guid in directory.services for e in directory.instances(guid)}
-        wanted.update(peer.node.host for peer in directory.peers.values())
-        new = wanted - self._looked_up
-        self._looked_up = wanted
-        for host in new:
-            found |= await self._resolve(host)
+        """Resolve the hosts of cells. Returns whether a result of `ip_of` has changed."""
+        found, self._is_way_another = self._is_way_another, False
+        new: set[str] = set()
+        if self._hosts_version != self.directory.hosts_version:
+            self._hosts_version, wanted = self.directory.hosts_version, set(self.directory.hosts)
+            new, self._looked_up = wanted - self._looked_up, wanted
+            for host in new:
+                found |= await self._resolve(host)
+            self._names = {host for host in wanted if self._ips.get(host) != host}
+            self._unresolved = self._names - self._ips.keys()
         now = asyncio.get_running_loop().time()
         is_due = now - self._refreshed_at >= _REFRESH_S
-        stale = {host for host in wanted - new if is_due or host not in self._ips}
+        stale = (self._names if is_due else self._unresolved) - new
         if stale and (self._refresh is None or self._refresh.done()):
             self._refresh = asyncio.create_task(self._resolve_again(stale))
             self._refreshed_at = now if is_due else self._refreshed_at
@@ -106,14 +129,17 @@ class ServiceFeed:
 
     def remember(self, named_ips: Mapping[str, str]) -> None:
         """Use these addresses of an earlier process for as long as the names do not resolve."""
-        self._ips = {**named_ips, **self._ips}
+        self._ips, self._all_ways = {**named_ips, **self._ips}, None
 
     async def _resolve(self, host: str) -> bool:
         """Return whether the address has changed. A failed lookup keeps the last one."""
         before = self._ips.get(host)
-        if before != host and (ip := await _ip_of(host, before)):
-            self._ips[host] = ip
-        return self._ips.get(host) != before
+        ip = host if before == host else await _ip_of(host, before)
+        if ip in ("", before):
+            return False
+        self._ips[host], self._all_ways = ip, None
+        self._unresolved.discard(host)
+        return True
 
     async def _resolve_again(self, hosts: Iterable[str]) -> None:
         """Runs in the background, because a failing lookup can take many seconds."""
@@ -124,6 +150,8 @@ class ServiceFeed:
 
 async def _ip_of(host: str, current: str | None) -> str:
     """A name with several addresses keeps its current one."""
+    with suppress(ValueError):
+        return str(IPv4Address(host))
     with suppress(OSError, UnicodeError):
         found = await asyncio.get_running_loop().getaddrinfo(host, None)
         # Containers and their host ports have only IPv4, so it is preferred.

@@ -18,6 +18,7 @@ from diegod.rpc.ring import RingClient
 from diegod.rpc.service_feed import ServiceFeed
 from diegod.v1.domain_pb2 import SetDomainAccessRequest
 from diegod.v1.record_pb2 import ActualLrp, Change, NetworkNode, Task
+from diegod.world.ids import SeededIds
 from tests.expected_directory import differences
 from tests.sim.host import Process
 from tests.sim.people_lrps import DOMAIN
@@ -47,7 +48,8 @@ class ClusterNetwork:
         """Called for each new process of a cell."""
         process.main(self._keep_joining(cell, bbs))
         if cell in self._ring.cells[:_FOLLOWERS]:
-            feed = self._feeds[cell.name] = feed_of(bbs, None, for_cell=True)
+            ids = SeededIds(f"feed of {cell.name}")
+            feed = self._feeds[cell.name] = feed_of(bbs, None, for_cell=True, ids=ids)
             process.main(feed.follow())
 
     async def _keep_joining(self, cell: "SimCell", bbs: RingClient) -> None:

@@ -7,7 +7,7 @@ working rules of its predecessor in place until it can replace them with equal o
 
 import asyncio
 from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from ipaddress import IPv4Address
 from typing import Any
 
@@ -30,7 +30,7 @@ from diegod.cellruntime.network.liveness import Reach
 from diegod.cellruntime.network.local_containers import LocalContainer
 from diegod.cellruntime.network.membership import NetworkMembership
 from diegod.cellruntime.network.path_checks import PathChecks, PathTargets
-from diegod.cellruntime.network.paths import PeerPath, Tunnel, choose_path, is_same_machine
+from diegod.cellruntime.network.peer_paths import PeerPaths
 from diegod.cellruntime.network.peer_reports import PeerReports
 from diegod.cellruntime.network.probes import PeerProbes
 from diegod.cellruntime.network.programs import NetworkError
@@ -40,13 +40,14 @@ from diegod.cellruntime.network.table import KernelTable
 from diegod.cellruntime.network.tunnels import TunnelEnd
 from diegod.contracts.backend import BackendError
 from diegod.contracts.network import BridgeNetwork, ClusterNetwork, SupportsClusterNetwork
-from diegod.models.network.feed_rows import routed_subnets
 from diegod.models.network.reachability import Scope
+from diegod.models.network.service_directory import ServiceDirectory
 from diegod.models.network.services import NETWORK as SERVICE_RANGE
 from diegod.rpc.service_feed import ServiceFeed
 from diegod.rpc.traffic import Counts
 from diegod.v1.cluster_pb2 import Alarm
-from diegod.v1.record_pb2 import NetworkNode, PeerProblem
+from diegod.v1.record_pb2 import PeerProblem
+from diegod.world.time_slices import run_in_slices
 
 #: One in this many checks also compares the host's routes and firewall.
 _CHECKS_PER_FULL_CHECK = 5
@@ -82,21 +83,20 @@ class CellNetwork:
         self._settings = settings
         self._plan = ForwardingPlan()
         self._table = KernelTable(settings.table)
-        self._counts = ServiceCounts(self._table)
+        self._counts = ServiceCounts(self._table, self._plan.service_at)
         self._firewall = HostFirewall(settings.short_id)
         self._probes = PeerProbes(membership.description.cell_id, feed.news.set)
         self._flows = FlowReview(self._plan, self.bridges)
-        self._paths: dict[str, PeerPath] = {}
-        self._paths_inputs: object = None
+        self._peers = PeerPaths(feed)
+        self._firewall_inputs: object = None
         self._tunnel_inputs: object = None
         self._tunnel_problem = ""
-        #: If this cell is not routed: a routed cell of its machine, which manages the tunnels.
-        self._tunnel_owner: NetworkNode | None = None
         self._bridge_inputs: object = None
         self._backend_inputs: object = None
         self._routes_bridges = True
         self._is_ready = False
         self._has_written = False
+        self._has_started_empty = False
         self._checks = 0
         self._firewall_notice = ""  # of the last full check
         self.problem = ""  # with the host's firewall
@@ -149,7 +149,7 @@ class CellNetwork:
         problems = [each for each in self._problems() if each.peer_cell_id in present]
         reachable = present - {each.peer_cell_id for each in problems}
         reaches = self._probes.reaches()
-        paths = [self._paths[c] for c in reachable if reaches.get(c) is Reach.DIRECT]
+        paths = [self._peers.paths[c] for c in reachable if reaches.get(c) is Reach.DIRECT]
         return PathTargets(
             self.bridges(), self._probed_bridges, self._interfaces(), paths, problems
         )
@@ -200,7 +200,8 @@ class CellNetwork:
 
         The tunnels come last: peers send traffic as soon as their probes are answered.
         """
-        self._update_paths()
+        if self._peers.update(self.membership.node()):
+            self._probes.follow(self._peers.paths)
         self._is_ready = self._is_ready or self._probes.is_decided
         if self._is_ready or self._has_written or not self._table.exists():
             await self._open_firewall()
@@ -218,19 +219,26 @@ class CellNetwork:
     ) -> None:
         reaches, directory = self._probes.reaches(), self._feed.directory
         own_host = self.membership.description.host
-        topology = Topology(own_host, self._paths, reaches, self._feed.ips(), self._has_ipv6)
-        self._plan.update(directory, topology, containers, resolvers)
+        topology = Topology(own_host, self._peers.paths, reaches, self._feed.ips(), self._has_ipv6)
+        self._has_started_empty |= not self._has_written and not containers
+        # No container starts before the peers are probed. Until then, every service would get rules
+        # for host ports, only to lose them a moment later.
+        planned = (
+            ServiceDirectory() if self._has_started_empty and not self._is_ready else directory
+        )
+        async with self._flows.plan_lock:
+            await run_in_slices(
+                self._plan.update_in_steps(planned, topology, containers, resolvers)
+            )
         self._probes.used = self._plan.used_cells() if containers else ()
         self._admit_probes(containers)
         is_new_table = await self._table.write(self._frame(dns), self._plan.elements)
         if not self._has_written:
             host_view.keep_half_closed_connections()
         self._has_written = True
-        silent = (cell_id for cell_id, reach in reaches.items() if reach is Reach.NONE)
-        peers = directory.peers
-        lost = frozenset(c for c in silent if c in peers and peers[c].missing)
+        lost = frozenset(c for c in directory.missing_cells if reaches.get(c) is Reach.NONE)
         self._flows.review(lost, is_new_table=is_new_table)
-        self._reports.update(self._problems())
+        self._reports.update(self._problems(), len(topology.paths), directory.missing_cells)
 
     def _problems(self) -> list[PeerProblem]:
         problems = self._probes.problems()
@@ -268,32 +276,9 @@ class CellNetwork:
         own = (*bridges, names.vxlan, names.wireguard)
         return await asyncio.to_thread(host_view.read_host, own)
 
-    def _update_paths(self) -> None:
-        feed, own = self._feed, self.membership.node()
-        nodes = {cell_id: peer.node for cell_id, peer in feed.directory.peers.items()}
-        listed = nodes.get(own.cell_id)
-        if listed is not None and not any(each.allotted for each in own.subnets):
-            own = _with_allotment(own, listed)  # the feed was faster than the reply to the join
-        inputs = (nodes | {own.cell_id: own}, feed.ips())
-        if inputs == self._paths_inputs:
-            return
-        own_ip = feed.plain_ip_of(own.host)
-        local = (n for n in inputs[0].values() if is_same_machine(own, n))
-        owner = None if routed_subnets(own) else next(filter(routed_subnets, local), None)
-        self._paths, self._tunnel_owner = {}, owner
-        for cell_id, node in inputs[0].items():
-            found = PeerPath(node, feed.plain_ip_of(node.host), feed.ip_of(node.host))
-            path = choose_path(own, own_ip, found)
-            if owner is not None:  # this cell's table also filters the owner's VXLAN packets
-                path = replace(path, accepts_vxlan=choose_path(owner, own_ip, found).accepts_vxlan)
-            self._paths[cell_id] = path
-        self._paths_inputs = inputs
-        self._probes.follow(self._paths)
-
     def _other_bridges(self) -> tuple[str, ...]:
         own = {each.bridge for each in self.bridges()}
-        local = (path for path in self._paths.values() if path.tunnel is Tunnel.SAME_MACHINE)
-        return tuple(sorted({each.bridge for path in local for each in path.node.subnets} - own))
+        return tuple(sorted(self._peers.local_bridges - own))
 
     def _interfaces(self) -> tuple[str, ...]:
         """The interfaces, apart from its own bridges, by which this cell reaches containers."""
@@ -315,17 +300,20 @@ class CellNetwork:
 
     async def _open_firewall(self) -> None:
         """A failure is reported, but the rest of the network does not depend on it."""
-        if not self._settings.manages_firewall:
+        inputs = (self._peers.paths, self.bridges(), [*self.router_ips()])
+        if not self._settings.manages_firewall or inputs == self._firewall_inputs:
             return
         self._firewall.ipv6_bridges = [each.bridge for each in self.bridges() if each.has_ipv6]
-        machines = sorted({ip for p in self._paths.values() for ip in (p.ip, p.ports_ip) if ip})
+        machines = sorted(
+            {ip for p in self._peers.paths.values() for ip in (p.ip, p.ports_ip) if ip}
+        )
         bridges = [each.bridge for each in self.bridges()]
         try:
             await self._firewall.apply(bridges, self._interfaces(), [*machines, *self.router_ips()])
         except BackendError as error:
-            self.problem = str(error)
+            self.problem, self._firewall_inputs = str(error), None
         else:
-            self.problem = ""
+            self.problem, self._firewall_inputs = "", inputs
 
     async def _sync_bridges(self) -> None:
         bridges = self.bridges()
@@ -364,11 +352,13 @@ class CellNetwork:
         """Without a tunnel, the probes fail, and connections use the peers' host ports."""
         ip = self._feed.plain_ip_of(self.membership.description.host)
         end = TunnelEnd(ip, ip in self.membership.host.addresses, self.bridges()[0].gateway)
-        paths, names = list(self._paths.values()), self._settings.tunnels
-        if (end, paths) == self._tunnel_inputs or self._tunnel_owner is not None:
+        paths, names = self._peers.paths, self._settings.tunnels
+        if (end, paths) == self._tunnel_inputs or self._peers.tunnel_owner is not None:
             return
         try:
-            self._probes.tunnel_mtus = await asyncio.to_thread(tunnels.sync, names, end, paths)
+            self._probes.tunnel_mtus = await asyncio.to_thread(
+                tunnels.sync, names, end, paths.values()
+            )
             self._tunnel_problem = ""
         except (NetworkError, OSError) as error:
             if str(error) != self._tunnel_problem:
@@ -383,10 +373,3 @@ def remove(settings: CellNetworkSettings) -> None:
     probe_endpoint.remove_veths(probe_endpoint.veth_prefix(settings.short_id))
     tunnels.remove(settings.tunnels)
     host_firewall.remove(settings.short_id)
-
-
-def _with_allotment(own: NetworkNode, listed: NetworkNode) -> NetworkNode:
-    allotted = {each.backend: each.allotted for each in listed.subnets}
-    for subnet in own.subnets:
-        subnet.allotted = allotted.get(subnet.backend, "")
-    return own

@@ -30,13 +30,14 @@ class Elements:
 
     def replace(self, owner: Hashable, elements: Iterable[Element]) -> None:
         before, after = self._of_owner.pop(owner, frozenset()), frozenset(elements)
-        if after:
-            self._of_owner[owner] = after
-        for element in after - before:
+        added, removed = after - before, before - after
+        if after:  # unchanged elements retain their objects, which `_owners` has too
+            self._of_owner[owner] = before - removed | added if before else after
+        for element in added:
             self._owners[element] += 1
             if self._owners[element] == 1:
                 _note(element, self._added, self._removed)
-        for element in before - after:
+        for element in removed:
             self._owners[element] -= 1
             if not self._owners[element]:
                 del self._owners[element]

@@ -27,6 +27,8 @@ class FlowReview:
         self._lost_cells: frozenset[str] = frozenset()
         self._checks_access = False
         self._is_due = asyncio.Event()
+        #: Hold this while the plan is updated. An incomplete plan would cut permitted connections.
+        self.plan_lock = asyncio.Lock()
 
     def review(self, lost_cells: frozenset[str], *, is_new_table: bool) -> None:
         """Call this after the plan has been written to the kernel.
@@ -74,4 +76,6 @@ class FlowReview:
             action = self._plan.judge_access(flow) if checks_access else FlowAction.KEEP
             return judge_target(flow) if action is FlowAction.KEEP else action
 
-        await asyncio.to_thread(conntrack.run_commands, conntrack.commands(flows, judge))
+        async with self.plan_lock:
+            commands = conntrack.commands(flows, judge)
+        await asyncio.to_thread(conntrack.run_commands, commands)

@@ -1,10 +1,12 @@
 """Computes the elements of the cell's table from the services, the peers and its containers. Pure.
 
-A service is computed again only if it, its callers, the policy or the way to a cell has changed.
+A service or task is computed again only if it, its callers, its policy or the way to one of its
+cells has changed.
 """
 
 import itertools
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Network, collapse_addresses, ip_address
 
@@ -14,14 +16,22 @@ from diegod.cellruntime.network.elements import Element, Elements
 from diegod.cellruntime.network.liveness import Reach
 from diegod.cellruntime.network.local_containers import LocalContainer
 from diegod.cellruntime.network.paths import PeerPath, Tunnel
-from diegod.cellruntime.network.rotation import CellWay, FlowTarget, Rotation, place, rotation_of
+from diegod.cellruntime.network.rotation import CellWay, FlowTarget, place, rotation_of
 from diegod.contracts.network import DOCKER_RESOLVER
-from diegod.internal.v1.ring_pb2 import Service, ServiceInstance
+from diegod.internal.v1.ring_pb2 import Service, ServiceInstance, TaskAddress
 from diegod.models.network.container_ipv6 import ipv4_of, ipv6_of
 from diegod.models.network.feed_rows import task_callee
-from diegod.models.network.reachability import UDP, AccessPolicy, Callee, NetworkPort, Scope
-from diegod.models.network.service_directory import ServiceDirectory
+from diegod.models.network.reachability import (
+    UDP,
+    AccessPolicy,
+    Callee,
+    NetworkPort,
+    Scope,
+    changed_domains,
+)
+from diegod.models.network.service_directory import ChangeReader, ServiceDirectory
 from diegod.models.network.services import NETWORK as SERVICE_RANGE
+from diegod.models.network.services import service_address
 from diegod.v1.record_pb2 import NetworkPolicy
 
 _DNS_PORT = 53
@@ -41,10 +51,18 @@ class Topology:
 
 @dataclass
 class _PlannedService:
-    inputs: object = None  # what it was computed from; None: it is out of date
-    rotation: Rotation = field(default_factory=Rotation)
+    targets: frozenset[FlowTarget] = frozenset()
+    order: Sequence[str] = ()
     cells: frozenset[str] = frozenset()
-    domain: str = ""
+    virtual_address: str = ""
+
+
+@dataclass
+class _Outdated:
+    """Everything in these domains, or on these cells, must be computed again."""
+
+    domains: set[str] = field(default_factory=set)
+    cells: set[str] = field(default_factory=set)
 
 
 class ForwardingPlan:
@@ -54,6 +72,9 @@ class ForwardingPlan:
         self.has_lost_targets = True
         self.has_new_policy = True
         self._services: dict[str, _PlannedService] = {}
+        self._changes = ChangeReader()
+        self._guids: dict[str, str] = {}  # by virtual IP
+        self._used_cells: Counter[str] = Counter()  # cell id -> the number of its services
         self._numbers: dict[Scope, int] = {}
         self._next_number = itertools.count(1)
         self._topology = Topology("", {}, {}, {})
@@ -74,21 +95,42 @@ class ForwardingPlan:
         resolvers: Mapping[Scope, str],
     ) -> None:
         """`resolvers`: every scope that needs rules, with its DNS server or ""."""
-        is_cluster_new = directory.policy != self._policy_message or topology != self._topology
+        for _ in self.update_in_steps(directory, topology, containers, resolvers):
+            pass
+
+    def update_in_steps(
+        self,
+        directory: ServiceDirectory,
+        topology: Topology,
+        containers: Collection[LocalContainer],
+        resolvers: Mapping[Scope, str],
+    ) -> Iterator[None]:
+        """The plan is valid only after the last step.
+
+        The first step reads all rows, so the directory may change between steps.
+        """
+        outdated, by_address = _Outdated(), {each.address: each for each in containers}
+        is_cluster_new = self._update_policy(directory, outdated)
+        is_cluster_new |= self._update_ways(topology, outdated)
+        has_new_scopes = self._update_scopes(resolvers, outdated)
         if is_cluster_new:
-            self._update_cluster(directory.policy, topology)
-        has_new_scopes = resolvers.keys() != self._numbers.keys()
-        self._update_scopes(resolvers)
+            self._update_cluster()
         if is_cluster_new or has_new_scopes:
             self.elements.replace("published", self._of_published())
-        for guid in self._services.keys() - directory.services.keys():
-            self.has_lost_targets |= bool(self._services.pop(guid).rotation.targets)
-            self.elements.replace(("service", guid), ())
-        for service in directory.services.values():
-            self._update_service(directory, service)
-        self._containers = {each.address: each for each in containers}
-        self.elements.replace("containers", self._of_containers())
-        self.elements.replace("tasks", self._of_tasks(directory))
+        if is_cluster_new or has_new_scopes or by_address != self._containers:
+            self._containers = by_address
+            self.elements.replace("containers", self._of_containers())
+        service_guids, task_guids = self._outdated_guids(directory, outdated)
+        services = [
+            (g, directory.services.get(g), [*directory.instances(g)]) for g in service_guids
+        ]
+        tasks = [(guid, directory.tasks.get(guid)) for guid in task_guids]
+        for guid, service, instances in services:
+            self._update_service(guid, service, instances)
+            yield
+        for guid, task in tasks:
+            self.elements.replace(("task", guid), self._of_task(task) if task else ())
+            yield
 
     @property
     def has_containers(self) -> bool:
@@ -96,12 +138,16 @@ class ForwardingPlan:
 
     def is_container(self, address: IPv4Address) -> bool:
         """Whether the address is in a cell's subnet. The first one there is the cell's own."""
-        subnets = (IPv4Network(e) for path in self._topology.paths.values() for e in path.subnets)
+        subnets = (each for path in self._topology.paths.values() for each in path.networks)
         return any(address in subnet and address > subnet[1] for subnet in subnets)
 
-    def used_cells(self) -> frozenset[str]:
+    def used_cells(self) -> Collection[str]:
         """Return the cells that have an instance which this cell may send traffic to."""
-        return frozenset().union(*(each.cells for each in self._services.values()))
+        return self._used_cells.keys()
+
+    def service_at(self, address: str) -> str:
+        """Return the guid of the service whose block contains this virtual IP, or ""."""
+        return self._guids.get(service_address(IPv4Address(address)), "")
 
     def flow_judge(
         self, lost_cells: Collection[str], gateways: Collection[str] = ()
@@ -111,9 +157,8 @@ class ForwardingPlan:
         `lost_cells` are silent and missing. A connection to one would hang for many minutes.
         `gateways` are the addresses of this cell's bridges.
         """
-        targets = {each for one in self._services.values() for each in one.rotation.targets}
-        paths = [path for each, path in self._topology.paths.items() if each in lost_cells]
-        lost = [IPv4Network(subnet) for path in paths for subnet in path.subnets]
+        paths = [path for each in lost_cells if (path := self._topology.paths.get(each))]
+        lost = [subnet for path in paths for subnet in path.networks]
         lost += [IPv4Network(ip) for path in paths for ip in _ipv4([path.ports_ip])]
 
         def judge(flow: TrackedFlow) -> FlowAction:
@@ -123,10 +168,13 @@ class ForwardingPlan:
             if IPv4Address(flow.destination) not in SERVICE_RANGE:
                 is_stale = is_movable and self._has_other_resolver(flow, gateways)
             elif is_movable:
+                planned = self._services.get(self.service_at(flow.destination))
+                targets = planned.targets if planned else frozenset()
                 to = FlowTarget(flow.destination, flow.target)
                 is_stale = to not in targets and to._replace(port=flow.target_port) not in targets
             else:
-                is_stale = any(IPv4Address(flow.target) in each for each in lost)
+                target = IPv4Address(flow.target)
+                is_stale = any(target in each for each in lost)
             return FlowAction.FORGET if is_stale else FlowAction.KEEP
 
         return judge
@@ -165,43 +213,58 @@ class ForwardingPlan:
         is_for_cell = is_redirected or flow.destination in (*gateways, DOCKER_RESOLVER)
         return flow.port == _DNS_PORT and is_for_cell and resolver not in ("", flow.target)
 
-    def _update_cluster(self, policy: NetworkPolicy, topology: Topology) -> None:
-        self._update_policy(policy)
-        self._update_ways(topology)
-        paths = topology.paths.values()
-        subnets = [IPv4Network(subnet) for path in paths for subnet in path.subnets]
+    def _outdated_guids(
+        self, directory: ServiceDirectory, outdated: _Outdated
+    ) -> tuple[set[str], set[str]]:
+        """Return those of the services and those of the tasks."""
+        changes, domains, cells = self._changes.read(directory), outdated.domains, outdated.cells
+        services, tasks = changes.services | changes.instances_of, changes.tasks
+        services.update(guid for domain in domains for guid in directory.services_in(domain))
+        if not self._used_cells.keys().isdisjoint(cells):
+            services.update(g for g, each in self._services.items() if each.cells & cells)
+        if domains or cells:
+            rows = directory.tasks.items()
+            tasks.update(g for g, each in rows if each.domain in domains or each.cell_id in cells)
+        return services, tasks
+
+    def _update_cluster(self) -> None:
+        paths = self._topology.paths.values()
+        subnets = [subnet for path in paths for subnet in path.networks]
         self._subnets = list(collapse_addresses(subnets))
         ranges = [range(p.node.first_host_port, p.node.last_host_port + 1) for p in paths]
         self._guarded = _merged(ranges) if self._policy.isolates_any else []
         self.elements.replace("cluster", self._of_cluster())
 
-    def _update_policy(self, message: NetworkPolicy) -> None:
-        if message == self._policy_message:
-            return
-        before, after = ({d.domain: d for d in m.domains} for m in (self._policy_message, message))
-        changed = {name for name in before | after if before.get(name) != after.get(name)}
-        policy = AccessPolicy(message)
-        changes_all = (
+    def _update_policy(self, directory: ServiceDirectory, outdated: _Outdated) -> bool:
+        """Return whether it has changed."""
+        before, after = self._policy_message, directory.policy
+        self._policy_message = after
+        if before is after or before == after:
+            return False
+        policy = AccessPolicy(after)
+        outdated.domains |= changed_domains(before, after)
+        if (
             policy.isolates_any != self._policy.isolates_any
-            or message.isolate_by_default != self._policy_message.isolate_by_default
-        )
-        for planned in self._services.values():
-            if changes_all or planned.domain in changed:
-                planned.inputs = None
-        self._policy_message, self._policy, self._callers = message, policy, {}
-        self.has_new_policy = True
+            or before.isolate_by_default != after.isolate_by_default
+        ):
+            outdated.domains.update(each.domain for each in directory.services.values())
+        self._policy, self._callers, self.has_new_policy = policy, {}, True
+        return True
 
-    def _update_ways(self, topology: Topology) -> None:
-        """A cell without a path counts as changed, because the address of its host may have."""
+    def _update_ways(self, topology: Topology, outdated: _Outdated) -> bool:
+        """Return whether more than the reach of some cells has changed."""
+        before, self._topology = self._topology, topology
+        if topology == before:
+            return False
         ways = {
             c: _way(path, topology.reaches.get(c), has_ipv6=topology.has_ipv6)
             for c, path in topology.paths.items()
         }
-        same = {cell_id for cell_id, way in ways.items() if self._ways.get(cell_id) == way}
-        for planned in self._services.values():
-            if not planned.cells <= same:
-                planned.inputs = None
-        self._topology, self._ways = topology, ways
+        outdated.cells.update(c for c in ways | self._ways if ways.get(c) != self._ways.get(c))
+        # A cell without a path counts as changed, because the address of its host may have.
+        outdated.cells |= self._used_cells.keys() - ways.keys()
+        self._ways = ways
+        return (topology.paths, topology.has_ipv6) != (before.paths, before.has_ipv6)
 
     def _of_cluster(self) -> Iterator[Element]:
         yield from (Element(ruleset.SUBNETS, str(each)) for each in self._subnets)
@@ -223,14 +286,19 @@ class ForwardingPlan:
             if way := self._ways.get(closed.cell_id):
                 yield from permissions.of_published(self._numbers, closed, way.hosts)
 
-    def _update_scopes(self, resolvers: Mapping[Scope, str]) -> None:
+    def _update_scopes(self, resolvers: Mapping[Scope, str], outdated: _Outdated) -> bool:
+        """Return whether a scope or its DNS server has changed."""
+        if resolvers == self._resolvers:
+            return False
         self.has_lost_targets |= any(
             self._resolvers.get(s, at) != at for s, at in resolvers.items()
         )
         self._resolvers = dict(resolvers)
-        if resolvers.keys() != self._numbers.keys():
-            known, self._callers = self._numbers, {}
-            self._numbers = {s: known.get(s) or next(self._next_number) for s in resolvers}
+        for domain, _ in resolvers.keys() ^ self._numbers.keys():
+            outdated.domains.update((domain, *self._policy.domains_allowing(domain)))
+        known, self._callers = self._numbers, {}
+        self._numbers = {s: known.get(s) or next(self._next_number) for s in resolvers}
+        return True
 
     def _callers_of(self, domain: str) -> Mapping[Scope, int]:
         """The scopes that may have more access to this domain than every container has, or less."""
@@ -242,19 +310,28 @@ class ForwardingPlan:
             }
         return self._callers[domain]
 
-    def _update_service(self, directory: ServiceDirectory, service: Service) -> None:
-        guid, callers = service.process_guid, self._callers_of(service.domain)
-        inputs = (directory.changes(guid), callers)
-        earlier = self._services.get(guid) or _PlannedService()
-        if inputs == earlier.inputs:
-            return
-        placed = place(directory.instances(guid), self._way_to)
-        rotation = rotation_of(service, placed, earlier.rotation.order)
-        self.has_lost_targets |= not earlier.rotation.targets <= rotation.targets
-        access = permissions.of_service(self._policy, callers, service, placed)
-        self.elements.replace(("service", guid), rotation.elements.union(access))
-        cells = frozenset(each.instance.cell_id for each in placed)
-        self._services[guid] = _PlannedService(inputs, rotation, cells, service.domain)
+    def _update_service(
+        self, guid: str, service: Service | None, instances: Iterable[ServiceInstance]
+    ) -> None:
+        earlier, planned = self._services.pop(guid, _PlannedService()), _PlannedService()
+        if self._guids.get(earlier.virtual_address) == guid:
+            del self._guids[earlier.virtual_address]
+        elements: set[Element] = set()
+        if service is not None:
+            placed, callers = place(instances, self._way_to), self._callers_of(service.domain)
+            rotation, vip = rotation_of(service, placed, earlier.order), service.virtual_address
+            access = permissions.of_service(self._policy, callers, service, placed)
+            elements = rotation.elements.union(access)
+            cells = frozenset(each.instance.cell_id for each in placed)
+            planned = _PlannedService(frozenset(rotation.targets), rotation.order, cells, vip)
+            self._services[guid], self._guids[vip] = planned, guid
+        self.elements.replace(("service", guid), elements)
+        self.has_lost_targets |= not earlier.targets <= planned.targets
+        self._used_cells.update(planned.cells - earlier.cells)
+        for cell_id in earlier.cells - planned.cells:
+            self._used_cells[cell_id] -= 1
+            if not self._used_cells[cell_id]:
+                del self._used_cells[cell_id]
 
     def _way_to(self, instance: ServiceInstance) -> CellWay:
         """A cell of an earlier release has no path, and an earlier BBS names no cell."""
@@ -277,10 +354,9 @@ class ForwardingPlan:
                 yield Element(ruleset.RESOLVERS, address, resolver)
             yield from self._of_address(Callee(scope), address)
 
-    def _of_tasks(self, directory: ServiceDirectory) -> Iterator[Element]:
-        for task in directory.tasks.values():
-            if (way := self._ways.get(task.cell_id)) and way.routes_to(task.container_address):
-                yield from self._of_address(task_callee(task), task.container_address)
+    def _of_task(self, task: TaskAddress) -> Iterator[Element]:
+        if (way := self._ways.get(task.cell_id)) and way.routes_to(task.container_address):
+            yield from self._of_address(task_callee(task), task.container_address)
 
     def _of_address(self, callee: Callee, address: str) -> Iterator[Element]:
         callers = self._callers_of(callee.scope.domain)
@@ -297,12 +373,12 @@ def _guarded_host_port(address: str, port: int) -> Element:
 
 def _way(path: PeerPath, reach: Reach | None, *, has_ipv6: bool) -> CellWay:
     is_local = path.tunnel is Tunnel.SAME_MACHINE
-    gateways = [str(IPv4Network(each)[1]) for each in path.subnets] if is_local else []
+    gateways = [str(each[1]) for each in path.networks] if is_local else []
     hosts = {path.ip, path.ports_ip, *path.node.host_addresses, *gateways} - {""}
     return CellWay(
         reach or Reach.DIRECT,  # this cell does not probe itself
         next(_ipv4([path.ports_ip]), ""),
-        tuple(map(IPv4Network, path.subnets)) if path.tunnel is not Tunnel.NONE else (),
+        path.networks if path.tunnel is not Tunnel.NONE else (),
         hosts=tuple(sorted(hosts if has_ipv6 else _ipv4(hosts))),
         is_probed=not is_local,
     )

@@ -15,6 +15,8 @@ ROUND_S = 0.3
 MISSES_MAX = 4
 #: A peer that receives no traffic from this cell is probed once in this many rounds.
 IDLE_ROUNDS = 10
+#: If more peers than this receive traffic, they take turns.
+USED_PEERS_PER_ROUND = 100
 #: A new peer needs a moment to add its routes, and a WireGuard handshake may take seconds.
 _ROUNDS_BEFORE_REPORT = 20
 
@@ -51,9 +53,19 @@ class _LaneState:
         return self.has_answered and not self.is_silent
 
 
+def rounds_per_probe(used_peers: int) -> int:
+    """Return a divisor of IDLE_ROUNDS, so that every full round is also one of a peer's turns."""
+    fitting = (each for each in (1, 2, 5) if used_peers <= each * USED_PEERS_PER_ROUND)
+    return next(fitting, IDLE_ROUNDS)
+
+
 class PeerLiveness:
-    def __init__(self, path: PeerPath) -> None:
+    def __init__(self, path: PeerPath, phase: int = 0) -> None:
+        """Peers with different phases have their turns in different rounds."""
         self.path = path
+        #: No probe is in flight or in doubt, so nothing changes before the peer's next turn.
+        self.is_resting = False
+        self._phase = phase
         self._states = {lane: _LaneState() for lane in Lane}
         self._rounds = 0
         self._has_answered = False
@@ -67,18 +79,25 @@ class PeerLiveness:
             return path.ip if path.is_meshed else ""
         return path.gateway
 
-    def next_round(self, *, is_used: bool) -> list[Lane]:
-        """Count the unanswered probes of the last round, and return the lanes to probe now."""
+    def next_round(self, *, is_used: bool, used_rounds: int = 1) -> list[Lane]:
+        """Count the unanswered probes of the last round, and return the lanes to probe now.
+
+        A used peer has its turn once in `used_rounds`. After a miss, it is probed in each round.
+        """
+        number = self._rounds + self._phase
+        self._rounds += 1
+        is_full_round = number % IDLE_ROUNDS == 0
+        has_turn = is_full_round or (is_used and number % used_rounds == 0)
+        if self.is_resting and not has_turn:
+            return []
         for state in self._states.values():
             state.misses += state.is_awaited
             state.is_awaited = False
-        is_full_round = self._rounds % IDLE_ROUNDS == 0
-        self._rounds += 1
         due = []
         for lane in filter(self.address_of, (Lane.TUNNEL, Lane.HOST_PORTS, Lane.MACHINE)):
             state = self._states[lane]
             is_in_doubt = not state.is_silent and (state.misses or not state.has_answered)
-            if is_used or is_full_round or is_in_doubt or self._is_new:
+            if has_turn or is_in_doubt or (self._is_new and not state.is_up):
                 due.append(lane)
             if state.has_answered and not state.misses:
                 self._forget_after(lane)
@@ -87,11 +106,12 @@ class PeerLiveness:
             due.append(Lane.LARGE)
         for lane in due:
             self._states[lane].is_awaited = True
+        self.is_resting = not due and not self._is_new
         return due
 
     def note_answer(self, lane: Lane) -> None:
         self._states[lane] = _LaneState(has_answered=True)
-        self._has_answered = True
+        self._has_answered, self.is_resting = True, False
 
     @property
     def is_decided(self) -> bool:

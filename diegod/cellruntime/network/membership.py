@@ -22,6 +22,8 @@ _RETRY_S, _RETRY_MAX_S = 0.2, 5.0
 _FAILURES_MAX = 5
 #: A conflict with another cell's subnet can disappear. An unchanged report writes nothing.
 _REPEAT_S = 60.0
+#: Without a conflict, `check` finds each reason to report, except for a change of `in_use`.
+_ROUTED_REPEAT_S = 1800.0
 _LARGEST_PREFIX, _SMALLEST_PREFIX = 16, 23
 
 _log = structlog.get_logger(__name__)
@@ -112,11 +114,16 @@ class NetworkMembership:
                 attempts = 0
                 await asyncio.sleep(_RETRY_S)
                 with suppress(TimeoutError):
-                    async with asyncio.timeout(_REPEAT_S):
+                    async with asyncio.timeout(self._repeat_s()):
                         await self._is_due.wait()
             else:
                 await asyncio.sleep(min(_RETRY_S * 2 ** min(attempts, 10), _RETRY_MAX_S))
                 attempts += 1
+
+    def _repeat_s(self) -> float:
+        subnets = self._stored.subnets if self._stored else ()
+        has_conflict = any(each.conflict or each.allotted != each.subnet for each in subnets)
+        return _REPEAT_S if has_conflict else _ROUTED_REPEAT_S
 
     async def _join(self, report: Callable[[str], None]) -> bool:
         if not await self._send():

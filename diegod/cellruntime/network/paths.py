@@ -7,6 +7,7 @@ separate question, which the probes answer (`liveness`).
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from enum import Enum
+from functools import cached_property
 from ipaddress import IPv4Network, ip_address
 
 from diegod.models.network.feed_rows import routed_subnets
@@ -39,11 +40,15 @@ class PeerPath:
     def is_meshed(self) -> bool:
         return self.ports_ip != self.ip
 
-    @property
+    @cached_property
+    def networks(self) -> tuple[IPv4Network, ...]:
+        return tuple(map(IPv4Network, self.subnets))
+
+    @cached_property
     def gateway(self) -> str:
         """The peer's own address at the far end of the tunnel, or "" if there is none."""
         has_tunnel = self.tunnel in (Tunnel.VXLAN, Tunnel.WIREGUARD)
-        return str(IPv4Network(self.subnets[0])[1]) if has_tunnel else ""
+        return str(self.networks[0][1]) if has_tunnel else ""
 
 
 def is_same_machine(own: NetworkNode, peer: NetworkNode) -> bool:

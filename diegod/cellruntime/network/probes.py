@@ -9,13 +9,15 @@ import itertools
 import os
 import socket
 import struct
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import suppress
+from copy import copy
 
-from diegod.cellruntime.network.liveness import ROUND_S, Lane, PeerLiveness, Reach
+from diegod.cellruntime.network.liveness import ROUND_S, Lane, PeerLiveness, Reach, rounds_per_probe
 from diegod.cellruntime.network.paths import PeerPath, Tunnel
 from diegod.v1.record_pb2 import PeerProblem
 from diegod.world.host_sockets import has_interface
+from diegod.world.time_slices import run_in_slices
 
 _ECHO_REQUEST, _ECHO_REPLY = 8, 0
 _ECHO = struct.Struct("!BBHHH")  # type, code, checksum, identifier, sequence number
@@ -23,6 +25,8 @@ _IP_HEADER_BYTES = 20
 _SEQUENCES = 1 << 16
 _RECEIVE_BUFFER_BYTES = 1 << 20
 _CONNECT_S = 1.0
+#: The kernel may limit the receive buffer to 200 kB, so answers are read during a round too.
+_PROBES_PER_READ = 32
 
 
 class PeerProbes:
@@ -39,7 +43,11 @@ class PeerProbes:
         self._icmp_misses: set[tuple[str, Lane]] = set()
         self._connecting: set[asyncio.Task[None]] = set()
         self._has_peers = asyncio.Event()
-        self._summary: object = None
+        self._reaches: dict[str, Reach] = {}
+        self._reaches_copy: Mapping[str, Reach] | None = None
+        self._problems: dict[str, PeerProblem] = {}
+        self._undecided: set[str] = set()
+        self._has_changed = False
         self.used: Collection[str] = ()  # the cells that receive this cell's traffic
         self.tunnel_mtus: Mapping[Tunnel, int] = {}
 
@@ -52,28 +60,56 @@ class PeerProbes:
             if path.tunnel is Tunnel.SAME_MACHINE:
                 self._neighbours[cell_id] = path
                 continue
-            self._peers[cell_id] = known.get(cell_id) or PeerLiveness(path)
-            self._peers[cell_id].path = path
+            peer = self._peers[cell_id] = known.get(cell_id) or PeerLiveness(path, len(self._peers))
+            if cell_id not in known or peer.path is not path:
+                peer.path, peer.is_resting = path, False
+                self._assess(peer)
+        for cell_id in self._reaches.keys() - self._peers.keys():
+            del self._reaches[cell_id]
+            self._problems.pop(cell_id, None)
+            self._undecided.discard(cell_id)
+            self._reaches_copy = None
 
     @property
     def is_decided(self) -> bool:
-        return all(peer.is_decided for peer in self._peers.values())
+        return not self._undecided
 
-    def reaches(self) -> dict[str, Reach]:
-        """A cell of this machine is not probed. It is down if its bridges are gone."""
-        found = {cell_id: peer.reach for cell_id, peer in self._peers.items()}
-        for cell_id, path in self._neighbours.items():
-            is_up = all(has_interface(each.bridge) for each in path.node.subnets)
-            found[cell_id] = Reach.DIRECT if is_up else Reach.NONE
-        return found
+    def reaches(self) -> Mapping[str, Reach]:
+        """Return the reach of each other cell. It is the same object until one changes."""
+        self._assess_neighbours()
+        if self._reaches_copy is None:
+            self._reaches_copy = dict(self._reaches)
+        return self._reaches_copy
 
     def problems(self) -> list[PeerProblem]:
-        found = [problem for peer in self._peers.values() if (problem := peer.problem())]
-        for problem in found:
-            if problem.cause == PeerProblem.PACKETS_TOO_LARGE:
-                mtu = self.tunnel_mtus.get(self._peers[problem.peer_cell_id].path.tunnel)
-                problem.detail = f"the tunnel's MTU is {mtu}"
-        return found
+        return [copy(self._problems[cell_id]) for cell_id in sorted(self._problems)]
+
+    def _assess(self, peer: PeerLiveness) -> None:
+        """Record what follows from the peer's probes so far."""
+        cell_id, problem = peer.path.node.cell_id, peer.problem()
+        if self._peers.get(cell_id) is not peer:  # it was removed while a probe was in flight
+            return
+        self._set_reach(cell_id, peer.reach)
+        if problem is not None and problem.cause == PeerProblem.PACKETS_TOO_LARGE:
+            problem.detail = f"the tunnel's MTU is {self.tunnel_mtus.get(peer.path.tunnel)}"
+        self._has_changed |= problem != self._problems.pop(cell_id, None)
+        if problem is not None:
+            self._problems[cell_id] = problem
+        if not peer.is_decided:
+            self._undecided.add(cell_id)
+        elif cell_id in self._undecided:
+            self._undecided.remove(cell_id)
+            self._has_changed |= self.is_decided
+
+    def _assess_neighbours(self) -> None:
+        """A cell of this machine is not probed. It is down if its bridges are gone."""
+        for cell_id, path in self._neighbours.items():
+            is_up = all(has_interface(each.bridge) for each in path.node.subnets)
+            self._set_reach(cell_id, Reach.DIRECT if is_up else Reach.NONE)
+
+    def _set_reach(self, cell_id: str, reach: Reach) -> None:
+        if self._reaches.get(cell_id) is not reach:
+            self._reaches[cell_id], self._reaches_copy, self._has_changed = reach, None, True
 
     async def keep_probing(self) -> None:
         await self._has_peers.wait()
@@ -85,7 +121,8 @@ class PeerProbes:
             try:
                 while True:
                     self._receive(icmp)  # answers may have waited for a busy agent
-                    self._send_round(icmp)
+                    await run_in_slices(self._send_round(icmp))
+                    self._assess_neighbours()
                     self._announce()
                     await asyncio.sleep(ROUND_S)
             finally:
@@ -93,17 +130,23 @@ class PeerProbes:
                 for task in self._connecting:
                     task.cancel()
 
-    def _send_round(self, icmp: socket.socket) -> None:
+    def _send_round(self, icmp: socket.socket) -> Iterator[None]:
         self._earlier, self._sent = self._sent, {}
         self._icmp_misses |= {
             (peer.path.node.cell_id, lane) for peer, lane in self._earlier.values()
         }
+        used_rounds = rounds_per_probe(len(self.used))
         for cell_id, peer in self._peers.items():
-            for lane in peer.next_round(is_used=cell_id in self.used):
+            was_resting = peer.is_resting
+            for lane in peer.next_round(is_used=cell_id in self.used, used_rounds=used_rounds):
                 self._send_echo(icmp, peer, lane)
                 is_outside = lane in (Lane.HOST_PORTS, Lane.MACHINE)
                 if is_outside and (cell_id, lane) in self._icmp_misses:
                     self._start_connecting(peer, lane)
+            if not was_resting:
+                self._assess(peer)
+            if not peer.is_resting:
+                yield
 
     def _send_echo(self, icmp: socket.socket, peer: PeerLiveness, lane: Lane) -> None:
         sequence = next(self._sequence)
@@ -112,29 +155,29 @@ class PeerProbes:
         padding = bytes(max(0, size - _IP_HEADER_BYTES - _ECHO.size))
         with suppress(OSError):  # no route, or an IPv6 address: the probe stays unanswered
             icmp.sendto(_echo(self._identifier, sequence) + padding, (peer.address_of(lane), 0))
+        if sequence % _PROBES_PER_READ == 0:
+            self._receive(icmp)
 
     def _receive(self, icmp: socket.socket) -> None:
-        is_news = False
         with suppress(OSError):
             while True:
                 packet, (sender, _) = icmp.recvfrom(128)
                 header = packet[(packet[0] & 0x0F) * 4 :][: _ECHO.size].ljust(_ECHO.size, b"\xff")
                 kind, _, _, identifier, sequence = _ECHO.unpack(header)
                 if kind == _ECHO_REPLY and identifier == self._identifier:
-                    is_news |= self._note_reply(sequence, sender)
-        if is_news:
-            self._announce()
+                    self._note_reply(sequence, sender)
+        self._announce()
 
-    def _note_reply(self, sequence: int, sender: str) -> bool:
+    def _note_reply(self, sequence: int, sender: str) -> None:
         probe = self._sent.get(sequence) or self._earlier.get(sequence)
         if probe is None or sender != probe[0].address_of(probe[1]):
-            return False
+            return
         peer, lane = probe
         self._sent.pop(sequence, None)
         self._icmp_misses.discard((peer.path.node.cell_id, lane))
-        before = peer.reach, peer.is_decided
         peer.note_answer(lane)
-        return before != (peer.reach, peer.is_decided)
+        if self._reaches.get(peer.path.node.cell_id) is not Reach.DIRECT:
+            self._assess(peer)  # other changes can wait for the next round
 
     def _start_connecting(self, peer: PeerLiveness, lane: Lane) -> None:
         for port in filter(None, (peer.path.node.cell_port, peer.path.node.last_host_port)):
@@ -143,9 +186,8 @@ class PeerProbes:
             task.add_done_callback(self._connecting.discard)
 
     def _announce(self) -> None:
-        summary = (self.reaches(), self.problems(), self.is_decided)
-        if summary != self._summary:
-            self._summary = summary
+        if self._has_changed:
+            self._has_changed = False
             self._on_change()
 
 

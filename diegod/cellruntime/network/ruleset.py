@@ -194,7 +194,7 @@ def bridge_table_text(table: str, bridges: Iterable[tuple[BridgeNetwork, str]]) 
 
 def _by_set(elements: Iterable[Element]) -> dict[str, list[Element]]:
     found = defaultdict(list)
-    for element in sorted(elements):
+    for element in elements:
         found[element.set_name].append(element)
     return found
 

@@ -1,16 +1,17 @@
 """Adds up the kernel's counters of connections to each service, for the traffic metrics."""
 
-from ipaddress import IPv4Address
+from collections.abc import Callable
 
 from diegod.cellruntime.network import ruleset
 from diegod.cellruntime.network.table import KernelTable
 from diegod.models.network.service_directory import ServiceDirectory
-from diegod.models.network.services import service_address
 from diegod.models.network.traffic import RequestCounts
 
 
 class ServiceCounts:
-    def __init__(self, table: KernelTable) -> None:
+    def __init__(self, table: KernelTable, service_at: Callable[[str], str]) -> None:
+        """`service_at` returns the process guid for a virtual IP, or ""."""
+        self._service_at = service_at
         self._table = table
         self._last: dict[str, dict[str, int]] = {ruleset.CONNECTIONS: {}, ruleset.REFUSALS: {}}
         self.totals: dict[str, RequestCounts] = {}  # by process guid
@@ -20,10 +21,9 @@ class ServiceCounts:
         if not connections:
             return self.totals
         refusals = await self._gained(ruleset.REFUSALS)
-        guids = {each.virtual_address: guid for guid, each in directory.services.items()}
         totals = {guid: each for guid, each in self.totals.items() if guid in directory.services}
         for address in connections.keys() | refusals.keys():
-            if guid := guids.get(service_address(IPv4Address(address))):
+            if guid := self._service_at(address):
                 gained = RequestCounts(connections.get(address, 0), refusals.get(address, 0))
                 totals[guid] = totals.get(guid, RequestCounts()) + gained
         self.totals = totals

@@ -3,11 +3,13 @@
 The tables outlive the agent, so traffic continues while it is down.
 """
 
+import asyncio
 import json
 import socket
 import struct
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
+from functools import partial
 from typing import Any
 
 from diegod.cellruntime.network import programs, ruleset
@@ -39,18 +41,18 @@ class KernelTable:
                 return False
             self._frame = None
             with suppress(NetworkError):  # the table was flushed: replace it
-                await _nft(ruleset.changes_text(self.name, removed, added))
+                await _nft(partial(ruleset.changes_text, self.name, removed, added))
                 self._frame = frame
                 return False
         self._frame = None
-        await _nft(ruleset.table_text(frame, elements.all()))
+        await _nft(partial(ruleset.table_text, frame, [*elements.all()]))
         self._frame = frame
         return True
 
     async def write_bridge_table(self, text: str) -> None:
         """Raises NetworkError."""
         if text != self._bridge_text:
-            await _nft(text)
+            await _nft(lambda: text)
             self._bridge_text = text
 
     def exists(self) -> bool:
@@ -94,8 +96,9 @@ def _has_rules(family: int, table: str, chain: str) -> bool:
     return bool(first_type == _NEW_RULE)
 
 
-async def _nft(commands: str) -> None:
-    await programs.run("nft", ["-f", "-"], commands)
+async def _nft(render: Callable[[], str]) -> None:
+    """The commands are rendered in the thread too, because a large table has many megabytes."""
+    await asyncio.to_thread(lambda: programs.run_blocking("nft", ["-f", "-"], render()))
 
 
 def _counters(entries: list[Mapping[str, Any]]) -> Iterator[tuple[str, int]]:

@@ -7,12 +7,20 @@ names of a scope add to them, override them or hide them.
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
+from functools import cached_property
 
 from diegod.internal.v1.ring_pb2 import Service
 from diegod.models.network.feed_rows import service_callee, service_name
-from diegod.models.network.reachability import AccessPolicy, AccessRule, Callee, Scope
-from diegod.models.network.service_directory import ServiceDirectory
+from diegod.models.network.reachability import (
+    AccessPolicy,
+    AccessRule,
+    Callee,
+    Scope,
+    changed_domains,
+)
+from diegod.models.network.service_directory import ChangeReader, ServiceDirectory
 from diegod.models.network.services import INSTANCE_INDEX_MAX, ZONE, instance_address
+from diegod.v1.record_pb2 import NetworkPolicy
 
 #: The IPv4 addresses of each name, which is in lower case. A name without addresses is hidden.
 DnsNames = Mapping[str, tuple[str, ...]]
@@ -24,23 +32,73 @@ _NAME_BYTES_MAX = 253
 @dataclass(frozen=True)
 class _Entry:
     service: Service
-    callee: Callee
-    instances: Mapping[int, str]  # the virtual IP of each index
+    surplus: frozenset[int]  # the indexes of instances beyond the desired number
+
+    @cached_property
+    def callee(self) -> Callee:
+        return service_callee(self.service)
+
+    @cached_property
+    def priority(self) -> tuple[bool, bool, str]:
+        """DNS ignores case. Of names that differ only in case, the one in lower case wins."""
+        domain, name = self.service.domain, service_name(self.service)
+        return domain != domain.lower(), name != name.lower(), self.service.process_guid
+
+    @cached_property
+    def instances(self) -> Mapping[int, str]:
+        """The virtual IP of each index.
+
+        It includes instances that have not started, so that no client caches a negative answer.
+        """
+        vip, count = self.service.virtual_address, self.service.instances
+        indexes = self.surplus.union(range(min(count, INSTANCE_INDEX_MAX + 1)))
+        return {i: address for i in sorted(indexes) if (address := instance_address(vip, i))}
+
+
+@dataclass(frozen=True)
+class _Sources:
+    """What the names of a scope were computed from."""
+
+    domains: frozenset[str]
+    names: frozenset[str]  # a public service with one of them has its instances hidden
 
 
 class ClusterNames:
-    """The names of one state of the service directory. Later changes to it have no effect."""
+    """The names as of the last `update`. Another thread may read them between two updates."""
 
-    def __init__(self, directory: ServiceDirectory) -> None:
-        self._policy = AccessPolicy(directory.policy)
-        entries = [
-            _Entry(service, service_callee(service), _instances(directory, service))
-            for service in sorted(directory.services.values(), key=_priority)
-        ]
-        self._by_domain: dict[str, list[_Entry]] = {}
-        for entry in entries:
-            self._by_domain.setdefault(entry.service.domain, []).append(entry)
-        self._public = _foreign(e for e in entries if self._policy.public_ports(e.callee))
+    def __init__(self) -> None:
+        self._changes = ChangeReader()
+        self._policy_message = NetworkPolicy()
+        self._policy = AccessPolicy(self._policy_message)
+        self._entries: dict[str, _Entry] = {}  # by process guid
+        self._by_domain: dict[str, dict[str, _Entry]] = {}
+        self._public: dict[str, _Entry] = {}  # by name
+        self._claims: dict[str, dict[str, _Entry]] = {}  # all services that want each public name
+        self._sources: dict[Scope, _Sources] = {}
+
+    def update(self, directory: ServiceDirectory) -> set[Scope | None]:
+        """Return the scopes whose names must be read again. None stands for the public names."""
+        changes, earlier = self._changes.read(directory), self._policy
+        reassessed = self._update_policy(directory)
+        domains: set[str] = set()
+        names: set[str] = set()
+        for guid in changes.services | changes.instances_of | reassessed:
+            old, new = self._entries.get(guid), _entry(directory, guid)
+            if old == new and guid not in reassessed:
+                continue
+            if old is not None:
+                names.update(self._remove(old, earlier))
+            if new is not None:
+                names.update(self._add(new))
+            domains.update(each.service.domain for each in (old, new) if each)
+        for name in names:
+            self._choose_owner(name)
+        if not domains and earlier is self._policy:
+            return set()
+        outdated = [s for s in self._sources if self._is_affected(s, domains, names)]
+        for scope in outdated:
+            del self._sources[scope]
+        return {*outdated, None} if names else {*outdated}
 
     def public(self) -> DnsNames:
         return _addresses(self._public)
@@ -49,12 +107,14 @@ class ClusterNames:
         """Return the names that take precedence over the public ones for this scope."""
         reachable: list[_Entry] = []
         separated: list[_Entry] = []
-        for entry in self._by_domain.get(scope.domain, ()):
+        for entry in self._entries_in(scope.domain):
             is_reachable = self._policy.access(scope, entry.callee).is_any
             (reachable if is_reachable else separated).append(entry)
         own, aliases = _own(reachable), _aliases(reachable)
         hidden = [*_own(separated), *_aliases(separated, with_dots=False)]
-        allowed = _foreign(self._allowed(scope))
+        allowed = _foreign(_by_priority(self._allowed(scope)))
+        claimed = (*own, *aliases, *hidden)
+        self._sources[scope] = _Sources(self._domains_of(scope), frozenset(claimed))
 
         names = _addresses(own)
         for alias, addresses in aliases.items():
@@ -62,7 +122,7 @@ class ClusterNames:
         for name in hidden:
             names.setdefault(name, ())
         # `2.db.internal` must not resolve to another domain's `db` that has more instances.
-        for name in (*own, *aliases, *hidden):
+        for name in claimed:
             for other in filter(None, (self._public.get(name), allowed.get(name))):
                 for instance_name, _ in _instance_names(name, other):
                     names.setdefault(instance_name, ())
@@ -71,25 +131,77 @@ class ClusterNames:
         return names
 
     def _allowed(self, scope: Scope) -> Iterator[_Entry]:
-        for domain, entries in self._by_domain.items():
-            if self._policy.has_allow_rules(scope.domain, domain):
-                for entry in entries:
-                    if self._policy.access(scope, entry.callee).rule is AccessRule.ALLOW_RULE:
-                        yield entry
+        for domain in self._policy.domains_allowing(scope.domain):
+            for entry in self._entries_in(domain):
+                if self._policy.access(scope, entry.callee).rule is AccessRule.ALLOW_RULE:
+                    yield entry
+
+    def _entries_in(self, domain: str) -> list[_Entry]:
+        return _by_priority(self._by_domain.get(domain, {}).values())
+
+    def _domains_of(self, scope: Scope) -> frozenset[str]:
+        return frozenset((scope.domain, *self._policy.domains_allowing(scope.domain)))
+
+    def _is_affected(self, scope: Scope, domains: set[str], public_names: set[str]) -> bool:
+        sources = self._sources[scope]
+        has_changes = bool(sources.domains & domains or sources.names & public_names)
+        return has_changes or sources.domains != self._domains_of(scope)
+
+    def _update_policy(self, directory: ServiceDirectory) -> set[str]:
+        """Return the services to which other rules apply now."""
+        before, after = self._policy_message, directory.policy
+        if before is after:
+            return set()
+        self._policy_message, self._policy = after, AccessPolicy(after)
+        if before.isolate_by_default != after.isolate_by_default:
+            return set(directory.services)
+        return {
+            g for domain in changed_domains(before, after) for g in directory.services_in(domain)
+        }
+
+    def _add(self, entry: _Entry) -> Iterable[str]:
+        """Return its public names."""
+        guid = entry.service.process_guid
+        self._entries[guid] = self._by_domain.setdefault(entry.service.domain, {})[guid] = entry
+        names = _public_names(entry, self._policy)
+        for name in names:
+            self._claims.setdefault(name, {})[guid] = entry
+        return names
+
+    def _remove(self, entry: _Entry, policy: AccessPolicy) -> Iterable[str]:
+        """Return the public names that it had under this policy."""
+        guid, domain = entry.service.process_guid, entry.service.domain
+        del self._entries[guid], self._by_domain[domain][guid]
+        if not self._by_domain[domain]:
+            del self._by_domain[domain]
+        names = _public_names(entry, policy)
+        for name in names:
+            del self._claims[name][guid]
+        return names
+
+    def _choose_owner(self, name: str) -> None:
+        match [*self._claims[name].values()]:
+            case []:
+                del self._claims[name], self._public[name]
+            case [only]:
+                self._public[name] = only
+            case several:
+                self._public[name] = _foreign(_by_priority(several))[name]
 
 
-def _priority(service: Service) -> tuple[bool, bool, str]:
-    """DNS ignores case. Of names that differ only in case, the one in lower case wins."""
-    domain, name = service.domain, service_name(service)
-    return domain != domain.lower(), name != name.lower(), service.process_guid
+def _entry(directory: ServiceDirectory, guid: str) -> _Entry | None:
+    if (service := directory.services.get(guid)) is None:
+        return None
+    indexes = (each.index for each in directory.instances(guid))
+    return _Entry(service, frozenset(i for i in indexes if i >= service.instances))
 
 
-def _instances(directory: ServiceDirectory, service: Service) -> dict[int, str]:
-    """Includes instances that have not started, so that no client caches a negative answer."""
-    running = {each.index for each in directory.instances(service.process_guid)}
-    indexes = running.union(range(min(service.instances, INSTANCE_INDEX_MAX + 1)))
-    addresses = ((i, instance_address(service.virtual_address, i)) for i in sorted(indexes))
-    return {index: address for index, address in addresses if address}
+def _by_priority(entries: Iterable[_Entry]) -> list[_Entry]:
+    return sorted(entries, key=lambda entry: entry.priority)
+
+
+def _public_names(entry: _Entry, policy: AccessPolicy) -> Iterable[str]:
+    return _foreign([entry]) if policy.public_ports(entry.callee) else ()
 
 
 def _own(entries: list[_Entry]) -> dict[str, _Entry]:

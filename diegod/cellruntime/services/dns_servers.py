@@ -59,13 +59,12 @@ class DnsServers:
         self.shared_address = next(_candidate_addresses(owner_id, _SHARED))
         self._servers: dict[str, Dnsmasq] = {}  # by name
         self._owners: dict[str, str] = {}  # the server that has, or last had, each address
-        self._served: dict[str, ClusterNames] = {}  # what each server has loaded
+        self._served: set[str] = set()  # the servers that have loaded their current names
         self._clock: Clock = SystemClock()  # it times real processes
         self._is_exact = True
         self._handover_at_s: float | None = None
         self._lock = threading.Lock()  # a cancelled call's thread continues
-        self._names: ClusterNames | None = None
-        self._names_version: object = None
+        self._names = ClusterNames()
         self._addresses: Mapping[Scope, str] | None = None  # None: the servers need an update
 
     async def open(self) -> None:
@@ -76,14 +75,13 @@ class DnsServers:
         self, services: ServiceDirectory, scopes: Collection[Scope]
     ) -> Mapping[Scope, str]:
         """Serve the current names to exactly these scopes. Returns each scope's address."""
-        version = (services, services.names_changes, len(services.services))
-        if self._names is None or version != self._names_version:
-            self._names, self._names_version = ClusterNames(services), version
+        for scope in self._names.update(services):
+            self._served.discard(_SHARED if scope is None else _server_name(scope))
             self._addresses = None
         wanted = frozenset(scopes)
         if self._addresses is None or self._addresses.keys() != wanted:
             self._addresses = None
-            await self._run(partial(self._update, self._names, wanted))
+            await self._run(partial(self._update, wanted))
             self._addresses = self.up_to_date(wanted)
         return self._addresses
 
@@ -92,11 +90,10 @@ class DnsServers:
 
         If that update failed, these scopes were not affected.
         """
-        current = {name for name, names in self._served.items() if names is self._names}
-        if _SHARED not in current:
+        if _SHARED not in self._served:
             return {}
         by_scope = {scope: _server_name(scope) for scope in scopes}
-        return {s: self._servers[n].addresses[0] for s, n in by_scope.items() if n in current}
+        return {s: self._servers[n].addresses[0] for s, n in by_scope.items() if n in self._served}
 
     async def keep_running(self) -> None:
         """Restart the servers that have exited. Call this every few seconds."""
@@ -122,23 +119,22 @@ class DnsServers:
         if not background.running(dnsmasq.PROGRAM, self._previous_config):
             self._take_over_gateways()
 
-    def _update(self, names: ClusterNames, scopes: Collection[Scope]) -> None:
+    def _update(self, scopes: Collection[Scope]) -> None:
         """The scopes come first, so that they hide a new public name before it exists."""
         wanted = {_server_name(scope): scope for scope in scopes}
         unused = [n for n in self._servers if n.startswith(_SCOPE_PREFIX) and n not in wanted]
-        outdated = [name for name in (*wanted, _SHARED) if self._served.get(name) is not names]
-        steps = [partial(self._serve, name, names, wanted.get(name)) for name in outdated]
+        outdated = [name for name in (*wanted, _SHARED) if name not in self._served]
+        steps = [partial(self._serve, name, wanted.get(name)) for name in outdated]
         _run_all([*steps, *(partial(self._remove, name) for name in unused)])
         if self._handover_at_s is None:
             self._handover_at_s = self._clock.monotonic() + HANDOVER_S
 
-    def _serve(self, name: str, names: ClusterNames, scope: Scope | None) -> None:
-        self._served.pop(name, None)
+    def _serve(self, name: str, scope: Scope | None) -> None:
         if scope is None:
-            self._serve_public(names.public())
+            self._serve_public(self._names.public())
         else:
-            self._serve_scope(name, names.of_scope(scope))
-        self._served[name] = names
+            self._serve_scope(name, self._names.of_scope(scope))
+        self._served.add(name)
 
     def _serve_scope(self, name: str, names: DnsNames) -> None:
         """dnsmasq 2.85 can claim a name only with its subdomains. There, a scope claims only its
@@ -200,7 +196,7 @@ class DnsServers:
         )
 
     def _remove(self, name: str) -> None:
-        self._served.pop(name, None)
+        self._served.discard(name)
         self._servers[name].remove()
         del self._servers[name]
 

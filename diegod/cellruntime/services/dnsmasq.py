@@ -93,7 +93,7 @@ class Dnsmasq:
         self._pid_file = directory / f"{name}.pid"
         self._port = port
         self._clock: Clock = SystemClock()  # it times a real process
-        self._loaded: tuple[DnsNames, str] | None = None
+        self._loaded = b""  # the digest of the files that the process has loaded
         self._outdated_since_s: dict[int, float] = {}  # by the pid of a child process
         self._silent_ticks: int | None = None
         self._silent_since_s = 0.0
@@ -106,17 +106,19 @@ class Dnsmasq:
         if text != _read(self._config):
             self.stop()
             if not self._hosts.exists():
-                self._write_names({}, "")
+                self._write_names("", "", _digest("", ""))
             _write(self._config, text)
         self.addresses = list(addresses)
 
     def serve(self, names: DnsNames, servers_text: str) -> None:
         """Return when the process answers with these names. Raises BackgroundError."""
-        if self._loaded == (names, servers_text):
+        hosts = "".join(f"{ip} {name}\n" for name, addresses in names.items() for ip in addresses)
+        digest = _digest(hosts, servers_text)
+        if self._loaded == digest:
             self.keep_running()
             return
-        self._loaded = None
-        self._write_names(names, servers_text)
+        self._loaded = b""
+        self._write_names(hosts, servers_text, digest)
         if pid := self._pid():
             with suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGHUP)  # it reloads both files and clears its cache
@@ -125,7 +127,7 @@ class Dnsmasq:
         else:
             for child in _read(Path(f"/proc/{pid}/task/{pid}/children")).split():
                 self._outdated_since_s.setdefault(int(child), self._clock.monotonic())
-        self._loaded = names, servers_text
+        self._loaded = digest
 
     def is_running(self) -> bool:
         return bool(self._pid())
@@ -204,10 +206,8 @@ class Dnsmasq:
         ]
         return "".join(f"{line}\n" for line in lines)
 
-    def _write_names(self, names: DnsNames, servers_text: str) -> None:
-        hosts = "".join(f"{ip} {name}\n" for name, addresses in names.items() for ip in addresses)
-        digest = hashlib.blake2b((hosts + servers_text).encode(), digest_size=3).digest()
-        checksum = socket.inet_ntoa(b"\0" + digest)
+    def _write_names(self, hosts: str, servers_text: str, digest: bytes) -> None:
+        checksum = socket.inet_ntoa(b"\0" + digest[:3])
         _write(self._servers, servers_text)
         _write(self._hosts, f"{checksum} {_CHECKSUM_NAME}\n{hosts}")
 
@@ -254,6 +254,10 @@ def exact_claims(names: DnsNames) -> str:
 def subtree_claims(names: Sequence[str]) -> str:
     """Return a servers file that forwards no query for these names or their subdomains."""
     return "".join(f"server=/{name}/\n" for name in names)
+
+
+def _digest(hosts: str, servers_text: str) -> bytes:
+    return hashlib.blake2b((hosts + servers_text).encode()).digest()
 
 
 def _read(file: Path) -> str:

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from diegod.haproxy.state import ProxyBackend, ProxyServer, ProxyState
 from diegod.internal.v1.ring_pb2 import Service, ServiceInstance
 from diegod.models.network.instance_preference import preferred
-from diegod.models.network.service_directory import ServiceDirectory
+from diegod.models.network.service_directory import ChangeReader, ServiceDirectory
 from diegod.models.network.services import instance_address
 
 #: Of the loopback address, where slot 0 is.
@@ -63,8 +63,9 @@ class ProxyStateBuilder:
 
     def __init__(self, files: MapFiles, ip_of: Callable[[str], str]) -> None:
         self._files = files
+        self._changes = ChangeReader()
         self._ip_of = ip_of
-        self._made: dict[str, tuple[int, Mapping[int, _Port]]] = {}  # by process guid
+        self._made: dict[str, Mapping[int, _Port]] = {}  # by process guid
 
     def forget(self) -> None:
         """`ip_of` says something else now."""
@@ -80,8 +81,9 @@ class ProxyStateBuilder:
         backends = {slot_name(number): ProxyBackend() for number in range(slot_count)}
         by_service: dict[str, str] = {}
         by_instance: dict[str, str] = {}
-        for guid in self._made.keys() - directory.services.keys():
-            del self._made[guid]
+        changes = self._changes.read(directory)
+        for guid in changes.services | changes.instances_of:
+            self._made.pop(guid, None)
         for service in directory.services.values():
             for port, made in self._ports(directory, service).items():
                 name = slot_name(slots[port_name(service, port)])
@@ -98,14 +100,13 @@ class ProxyStateBuilder:
         )
 
     def _ports(self, directory: ServiceDirectory, service: Service) -> Mapping[int, _Port]:
-        changes = directory.changes(service.process_guid)
         known = self._made.get(service.process_guid)
-        if known is None or known[0] != changes:
+        if known is None:
             instances = list(directory.instances(service.process_guid))
             ports = (each.container_port for each in service.ports)
             made = {port: self._port(service, port, instances) for port in ports}
-            known = self._made[service.process_guid] = (changes, made)
-        return known[1]
+            known = self._made[service.process_guid] = made
+        return known
 
     def _port(self, service: Service, port: int, instances: Sequence[ServiceInstance]) -> _Port:
         chosen = preferred(instances)

@@ -18,6 +18,7 @@ from diegod.cellruntime.network.container_ledger import ContainerLedger
 from diegod.cellruntime.network.local_containers import LocalContainer, local_container
 from diegod.cellruntime.services import dns_servers, dnsmasq, known_hosts, service_proxy
 from diegod.cellruntime.services.dns_servers import DNS_PORT, DnsServers
+from diegod.cellruntime.services.dns_updates import DnsResult, DnsUpdates
 from diegod.cellruntime.services.service_proxy import RedirectingBackend, ServiceProxy
 from diegod.cellruntime.services.variables import named_place, service_variables
 from diegod.contracts.adapters import as_service_routing, as_udp_forwarding
@@ -66,7 +67,7 @@ class CellServices:
         self._hindrance = hindrance
         self._proxy = ServiceProxy(feed, directory, owner_id, network.membership.description.host)
         self._dns: DnsServers | None = None
-        self._resolvers: Mapping[Scope, str] = {}
+        self._dns_updates = DnsUpdates(feed.directory, feed.news.set)
         self._admitted: Mapping[str, LocalContainer] = {}  # the containers that have their rules
         self._has_new_hosts = False
         self._progress = asyncio.Event()  # set for a moment after each pass
@@ -164,9 +165,12 @@ class CellServices:
         if self.is_open:
             loops += [self._feed.follow(), self._keep_applying(report, containers)]
             loops += [self._keep_checking(report), self._ledger.keep_saving()]
-        async with asyncio.TaskGroup() as group:
-            for loop in loops:
-                group.create_task(loop)
+        try:
+            async with asyncio.TaskGroup() as group:
+                for loop in loops:
+                    group.create_task(loop)
+        finally:
+            self._dns_updates.cancel()
 
     async def joined(self) -> None:
         """Return once the BBS has answered this cell's request to join the network."""
@@ -267,32 +271,25 @@ class CellServices:
             if containers is None:
                 return ""
             own_id = self._network.membership.description.cell_id
-            missing = [c for c, peer in directory.peers.items() if peer.missing and c != own_id]
-            self._ledger.update(containers, missing, self._subnets())
+            self._ledger.update(containers, directory.missing_cells - {own_id}, self._subnets())
         local, scopes = dict(self._ledger.containers.by_handle), [*self._ledger.containers.scopes()]
-        served = {scope for scope in scopes if directory.serves(scope.domain)}
-        dns_problem = await _problem_of(self._apply_dns(scopes))
-        if dns_problem and self._dns is not None:
-            working = self._dns.up_to_date(scopes)
-            self._resolvers = {**self._resolvers, **working}
-            served &= working.keys()
+        served = {h: each for h, each in local.items() if directory.serves(each.scope.domain)}
+        dns = DnsResult(containers=served)
+        if self._dns is not None:
+            dns = await self._dns_updates.update(self._dns, scopes, served)
+        resolvers = {scope: dns.resolvers.get(scope, "") for scope in scopes}
         try:
-            if self._network.is_active and not await self._apply_network(local, scopes):
-                return dns_problem
+            if self._network.is_active and not await self._apply_network(local, resolvers):
+                return dns.problem
         except _ERRORS as error:
             return str(error)
-        self._admitted = {h: each for h, each in local.items() if each.scope in served}
+        self._admitted = {h: each for h, each in served.items() if dns.containers.get(h) == each}
         has_new_hosts, self._has_new_hosts = self._has_new_hosts, False
-        return await _problem_of(self._proxy.apply(has_new_hosts=has_new_hosts)) or dns_problem
-
-    async def _apply_dns(self, scopes: Sequence[Scope]) -> None:
-        if self._dns is not None:
-            self._resolvers = await self._dns.update(self._feed.directory, scopes)
+        return await _problem_of(self._proxy.apply(has_new_hosts=has_new_hosts)) or dns.problem
 
     async def _apply_network(
-        self, local: Mapping[str, LocalContainer], scopes: Sequence[Scope]
+        self, local: Mapping[str, LocalContainer], resolvers: Mapping[Scope, str]
     ) -> bool:
-        resolvers = {scope: self._resolvers.get(scope, "") for scope in scopes}
         dns = (self._dns.shared_address if self._dns is not None else "", DNS_PORT)
         async with self.preparing():
             return await self._network.apply([*local.values()], resolvers, dns)

@@ -14,7 +14,7 @@ def service_variables(
     directory: ServiceDirectory, domain: str, place_of: Callable[[Service, int], str]
 ) -> dict[str, str]:
     """Return a variable for each declared port in the domain, by name and by guid."""
-    own = (each for each in directory.services.values() if each.domain == domain and each.ports)
+    own = (each for each in directory.services_in(domain).values() if each.ports)
     services = sorted(own, key=lambda each: each.process_guid)[:_SERVICES_MAX]
     found: dict[str, str] = {}
     for name_of in (lambda each: each.process_guid, service_name):  # a name wins over a guid

@@ -4,7 +4,7 @@ Cells derive their firewall rules and DNS names from this, the BBS decides which
 receives, and `diegod explain` reports the rule that applied.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import Enum
 from typing import NamedTuple
@@ -88,10 +88,14 @@ class AccessPolicy:
         for domain in policy.domains:
             for rule in domain.allow_rules:
                 self._rules.setdefault((rule.from_domain, domain.domain), []).append(rule)
+        self.isolates_any = self._default or any(self._isolated.values())
+        self._allowing: dict[str, list[str]] = {}
+        for from_domain, to_domain in self._rules:
+            self._allowing.setdefault(from_domain, []).append(to_domain)
 
-    @property
-    def isolates_any(self) -> bool:
-        return self._default or any(self._isolated.values())
+    def domains_allowing(self, from_domain: str) -> Sequence[str]:
+        """Return the domains that have an allow rule for this one."""
+        return self._allowing.get(from_domain, ())
 
     def is_isolated(self, domain: str) -> bool:
         return self._isolated.get(domain, self._default)
@@ -117,6 +121,12 @@ class AccessPolicy:
             return NetworkAccess(AccessRule.ALLOW_RULE, allowed)
         is_isolated = self.is_isolated(domain)
         return NetworkAccess(AccessRule.ISOLATED if is_isolated else AccessRule.OPEN_DOMAIN, public)
+
+
+def changed_domains(before: NetworkPolicy, after: NetworkPolicy) -> set[str]:
+    """Return the domains whose own entries differ. This ignores `isolate_by_default`."""
+    old, new = ({each.domain: each for each in policy.domains} for policy in (before, after))
+    return {name for name in old | new if old.get(name) != new.get(name)}
 
 
 def _allowed_by(rule: AllowRule, callee: Callee) -> frozenset[NetworkPort]:

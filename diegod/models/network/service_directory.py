@@ -1,6 +1,9 @@
 """A local copy of all services and their instances' addresses, as the BBS reports them. Pure."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import TypeVar
+from weakref import WeakSet
 
 from diegod.internal.v1.ring_pb2 import (
     NetworkPeer,
@@ -11,54 +14,114 @@ from diegod.internal.v1.ring_pb2 import (
 )
 from diegod.v1.record_pb2 import NetworkPolicy, RouteMaintenance
 
+_Row = TypeVar("_Row")
+
+
+@dataclass
+class DirectoryChanges:
+    """The keys of the rows that were added, changed or removed."""
+
+    services: set[str] = field(default_factory=set)
+    instances_of: set[str] = field(default_factory=set)  # process guids
+    tasks: set[str] = field(default_factory=set)
+    maintenance: set[str] = field(default_factory=set)  # domains
+
+    def add(self, other: "DirectoryChanges") -> None:
+        self.services |= other.services
+        self.instances_of |= other.instances_of
+        self.tasks |= other.tasks
+        self.maintenance |= other.maintenance
+
+
+class ChangeReader:
+    """Collects a directory's changes for one consumer, which then updates only those parts."""
+
+    def __init__(self) -> None:
+        self.unread = DirectoryChanges()
+        self._directory: ServiceDirectory | None = None
+
+    def read(self, directory: "ServiceDirectory") -> DirectoryChanges:
+        """Return the changes since the last call. In a new directory, every row has changed."""
+        if directory is not self._directory:
+            if self._directory is not None:
+                self._directory.readers.discard(self)
+                self.unread.add(self._directory.all_keys())
+            self._directory = directory
+            directory.readers.add(self)
+            self.unread.add(directory.all_keys())
+        changes, self.unread = self.unread, DirectoryChanges()
+        return changes
+
+
+@dataclass
+class _Update:
+    """The last version of each row in one or more replies. None: the row was removed."""
+
+    services: dict[str, Service | None] = field(default_factory=dict)
+    instances: dict[str, ServiceInstance | None] = field(default_factory=dict)
+    tasks: dict[str, TaskAddress | None] = field(default_factory=dict)
+    peers: dict[str, NetworkPeer | None] = field(default_factory=dict)
+    maintenance: dict[str, list[RouteMaintenance] | None] = field(default_factory=dict)
+    policy: NetworkPolicy | None = None
+    served: frozenset[str] | None = None
+
 
 class ServiceDirectory:
+    """Rows are replaced when they change, and never modified."""
+
     def __init__(self) -> None:
         self.services: dict[str, Service] = {}
+        self._of_domain: dict[str, dict[str, Service]] = {}
         self._instances: dict[str, ServiceInstance] = {}  # by their guids
         self._of_service: dict[str, dict[str, ServiceInstance]] = {}
-        self._beginning: list[WatchServicesReply] = []
+        self._update = _Update()  # an incomplete snapshot
         self.revision = 0
         self.is_whole = False  # also of a cluster in which nothing has happened yet: revision 0
-        self.names_changes = 0  # how often something has changed that names depend on
-        self._changes: dict[str, int] = {}
         self.tasks: dict[str, TaskAddress] = {}  # by task guid
         self.peers: dict[str, NetworkPeer] = {}  # by cell id, including this cell
-        self.policy = NetworkPolicy()  # replaced when it changes, never modified
+        self.missing_cells: set[str] = set()
+        self.hosts: dict[str, int] = {}  # host -> the number of instances and peers on it
+        #: These increase whenever a peer changes, and whenever a host is added or removed.
+        self.peers_version = self.hosts_version = 0
+        self.policy = NetworkPolicy()
         self.maintenance: dict[str, list[RouteMaintenance]] = {}  # by domain; only for routers
         self._served: frozenset[str] | None = None  # None: the BBS sends all services
+        self.readers: WeakSet[ChangeReader] = WeakSet()
 
     def serves(self, domain: str) -> bool:
         """Whether everything that the containers of this domain may reach is known."""
         return self._served is None or domain in self._served
 
     def forget_place(self) -> None:
-        """What comes next is a beginning; until it is whole, what is known stays."""
+        """Expect a new snapshot. The current rows remain until it is complete."""
         self.revision, self.is_whole = 0, False
-        self._beginning = []
+        self._update = _Update()
 
     def take(self, reply: WatchServicesReply) -> bool:
-        """Whether something is different now."""
-        if self.is_whole:
-            self.revision = max(self.revision, reply.revision)
-            return self._note(reply)
-        self._beginning.append(reply)
-        if not reply.rows_end:
+        """Return whether something has changed, or a snapshot is complete."""
+        self._collect(reply)
+        if not self.is_whole and not reply.rows_end:
             return False
-        self.services, self._instances, self._of_service = {}, {}, {}
-        self.tasks, self.peers, self.policy, self._served = {}, {}, NetworkPolicy(), None
-        self.maintenance = {}
-        for each in self._beginning:
-            self._note(each)
-        self._beginning, self.revision, self.is_whole = [], reply.revision, True
+        update, self._update = self._update, _Update()
+        self.revision = max(self.revision, reply.revision)
+        if self.is_whole:
+            return self._apply(update)
+        _remove_absent(update.services, self.services)
+        _remove_absent(update.instances, self._instances)
+        _remove_absent(update.tasks, self.tasks)
+        _remove_absent(update.peers, self.peers)
+        _remove_absent(update.maintenance, self.maintenance)
+        update.policy = update.policy or NetworkPolicy()
+        self._served, self.is_whole = None, True
+        self._apply(update)
         return True
 
     def instances(self, process_guid: str) -> Iterable[ServiceInstance]:
         return self._of_service.get(process_guid, {}).values()
 
-    def changes(self, process_guid: str) -> int:
-        """How often something of this service has changed: what is made of it is good till then."""
-        return self._changes.get(process_guid, 0)
+    def services_in(self, domain: str) -> Mapping[str, Service]:
+        """Return the services of one domain, by process guid."""
+        return self._of_domain.get(domain, {})
 
     def ports(self) -> Iterator[tuple[Service, int]]:
         """Every port of every service."""
@@ -66,59 +129,109 @@ class ServiceDirectory:
             for port in service.ports:
                 yield service, port.container_port
 
-    def _note(self, reply: WatchServicesReply) -> bool:
-        before = len(self.services), len(self._instances)
-        changed = False
+    def all_keys(self) -> DirectoryChanges:
+        return DirectoryChanges(
+            {*self.services}, {*self._of_service}, {*self.tasks}, {*self.maintenance}
+        )
+
+    def _collect(self, reply: WatchServicesReply) -> None:
+        update = self._update
         for service in reply.services:
-            guid = service.process_guid
-            self._count(guid)
-            self.names_changes += 1
-            if not service.virtual_address:
-                self.services.pop(guid, None)
-            elif self.services.get(guid) != service:
-                self.services[guid] = service
-                changed = True
+            update.services[service.process_guid] = service if service.virtual_address else None
         for instance in reply.instances:
-            changed |= self._note_instance(instance)
-        changed |= self._note_network(reply)
-        for each in reply.maintenance:
-            changed |= self.maintenance.pop(each.domain, []) != list(each.routes)
-            if each.routes:
-                self.maintenance[each.domain] = list(each.routes)
-        return changed or before != (len(self.services), len(self._instances))
-
-    def _note_network(self, reply: WatchServicesReply) -> bool:
+            guid = instance.instance_guid
+            known = self._instances.get(guid)
+            row = None if instance.state == ServiceInstance.GONE else instance
+            # Compared now, so that the last reply of a snapshot does not compare all instances.
+            update.instances[guid] = known if known == row else row
         for task in reply.tasks:
-            if task.container_address:
-                self.tasks[task.task_guid] = task
-            else:
-                self.tasks.pop(task.task_guid, None)
+            update.tasks[task.task_guid] = task if task.container_address else None
         for peer in reply.peers:
-            if peer.HasField("node"):
-                self.peers[peer.cell_id] = peer
-            else:
-                self.peers.pop(peer.cell_id, None)
+            update.peers[peer.cell_id] = peer if peer.HasField("node") else None
+        for each in reply.maintenance:
+            update.maintenance[each.domain] = list(each.routes) or None
         if reply.HasField("policy"):
-            self.policy = reply.policy
-            self.names_changes += 1
+            update.policy = reply.policy
         if reply.HasField("served"):
-            self._served = frozenset(reply.served.domains)
-        has_settings = reply.HasField("policy") or reply.HasField("served")
-        return bool(reply.tasks or reply.peers) or has_settings
+            update.served = frozenset(reply.served.domains)
 
-    def _note_instance(self, instance: ServiceInstance) -> bool:
-        guid = instance.instance_guid
-        known = self._instances.pop(guid, None)
-        if known is not None:
-            del self._of_service[known.process_guid][guid]
-            self._count(known.process_guid)
-        if instance.state != ServiceInstance.GONE:
-            self._instances[guid] = instance
-            self._of_service.setdefault(instance.process_guid, {})[guid] = instance
-            self._count(instance.process_guid)
-            service = self.services.get(instance.process_guid)
-            self.names_changes += service is None or instance.index >= service.instances
-        return known != instance and (known is not None or instance.state != ServiceInstance.GONE)
+    def _apply(self, update: _Update) -> bool:
+        before = self.peers_version, self.policy, self._served
+        changes = DirectoryChanges(
+            set(self._store_services(update.services)),
+            set(self._store_instances(update.instances)),
+            {guid for guid, _, _ in _store(self.tasks, update.tasks)},
+            {domain for domain, _, _ in _store(self.maintenance, update.maintenance)},
+        )
+        self._store_peers(update.peers)
+        if update.policy is not None and update.policy != self.policy:
+            self.policy = update.policy
+        if update.served is not None:
+            self._served = update.served
+        for reader in self.readers:
+            reader.unread.add(changes)
+        after = self.peers_version, self.policy, self._served
+        return changes != DirectoryChanges() or before != after
 
-    def _count(self, process_guid: str) -> None:
-        self._changes[process_guid] = self._changes.get(process_guid, 0) + 1
+    def _store_services(self, rows: Mapping[str, Service | None]) -> Iterator[str]:
+        for guid, old, new in _store(self.services, rows):
+            if old is not None:
+                _remove_from_group(self._of_domain, old.domain, guid)
+            if new is not None:
+                self._of_domain.setdefault(new.domain, {})[guid] = new
+            yield guid
+
+    def _store_instances(self, rows: Mapping[str, ServiceInstance | None]) -> Iterator[str]:
+        """Yield the guids of their services."""
+        for guid, old, new in _store(self._instances, rows):
+            if old is not None:
+                _remove_from_group(self._of_service, old.process_guid, guid)
+                self._count_host(old.address, -1)
+                yield old.process_guid
+            if new is not None:
+                self._of_service.setdefault(new.process_guid, {})[guid] = new
+                self._count_host(new.address, 1)
+                yield new.process_guid
+
+    def _store_peers(self, rows: Mapping[str, NetworkPeer | None]) -> None:
+        for cell_id, old, new in _store(self.peers, rows):
+            self.peers_version += 1
+            self.missing_cells.discard(cell_id)
+            if new is not None:
+                self._count_host(new.node.host, 1)
+                if new.missing:
+                    self.missing_cells.add(cell_id)
+            if old is not None:
+                self._count_host(old.node.host, -1)
+
+    def _count_host(self, host: str, step: int) -> None:
+        before = self.hosts.pop(host, 0)
+        if after := before + step:
+            self.hosts[host] = after
+        if not before or not after:
+            self.hosts_version += 1
+
+
+def _store(
+    rows: dict[str, _Row], update: Mapping[str, _Row | None]
+) -> Iterator[tuple[str, _Row | None, _Row | None]]:
+    """Apply the update. Yields the key, the old version and the new one of each changed row."""
+    for key, new in update.items():
+        old = rows.get(key)
+        if old is new or old == new:
+            continue
+        if new is None:
+            del rows[key]
+        else:
+            rows[key] = new
+        yield key, old, new
+
+
+def _remove_absent(snapshot: dict[str, _Row | None], rows: Mapping[str, _Row]) -> None:
+    snapshot.update(dict.fromkeys([key for key in rows if key not in snapshot]))
+
+
+def _remove_from_group(groups: dict[str, dict[str, _Row]], group: str, key: str) -> None:
+    del groups[group][key]
+    if not groups[group]:
+        del groups[group]

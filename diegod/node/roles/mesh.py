@@ -12,6 +12,7 @@ from diegod.rpc.ring import RingClient
 from diegod.rpc.service_feed import ServiceFeed
 from diegod.wireguard import link
 from diegod.wireguard.mesh import Mesh, MeshPlace
+from diegod.world import Ids
 
 
 def make_mesh(settings: Settings, bbs: RingClient) -> Mesh | None:
@@ -24,12 +25,14 @@ def make_mesh(settings: Settings, bbs: RingClient) -> Mesh | None:
     return Mesh(bbs, interface, place, _ip_of)
 
 
-def feed_of(bbs: RingClient, mesh: Mesh | None, *, for_cell: bool = False) -> ServiceFeed:
+def feed_of(
+    bbs: RingClient, mesh: Mesh | None, *, for_cell: bool = False, ids: Ids | None = None
+) -> ServiceFeed:
     """`for_cell`: request the cluster network as this cell may reach it, not a router's view."""
     stream = _AfterMesh(bbs, mesh, for_cell)
     if mesh is None:
-        return ServiceFeed(stream)
-    feed = ServiceFeed(stream, mesh.way)
+        return ServiceFeed(stream, ids=ids)
+    feed = ServiceFeed(stream, mesh.way, ids)
     mesh.on_change.append(feed.lead_anew)
     return feed
 

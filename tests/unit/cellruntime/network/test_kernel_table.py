@@ -114,7 +114,7 @@ def test_connections_between_the_containers_of_one_bridge(any_host):
             listener.listen()
             assert is_refused(blog, address, 9000)
             assert not is_refused(shop, address, 9000)
-    counts = any_host.run(ServiceCounts(any_host.table).read(view.directory))
+    counts = any_host.run(ServiceCounts(any_host.table, view.plan.service_at).read(view.directory))
     assert counts == {"web": RequestCounts(requests=9, failed=1)}
 
 

@@ -134,11 +134,7 @@ def test_only_what_changed_is_made_anew() -> None:
     made = directory(service(), service("db", "240.0.16.0"), instance("a"), instance("b", of="db"))
     proxying, slots = ProxyStateBuilder(FILES, lambda host: host), {"web:8080": 0, "db:8080": 1}
     before = proxying.state(made, slots, 16, DOORS)
-    names = made.names_changes
     assert made.take(reply(instance("a", DRAINING), revision=2))
     after = proxying.state(made, slots, 16, DOORS)
     assert after.backends["s10000"].servers["a"].is_draining
     assert after.backends["s10001"] is before.backends["s10001"]
-    assert made.names_changes == names
-    made.take(reply(instance("c", index=5), revision=3))
-    assert made.names_changes > names

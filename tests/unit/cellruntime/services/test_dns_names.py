@@ -51,7 +51,8 @@ def view(
     directory.take(
         WatchServicesReply(services=services, instances=instances, policy=policy, rows_end=True)
     )
-    names = ClusterNames(directory)
+    names = ClusterNames()
+    names.update(directory)
     layered = {**names.public(), **names.of_scope(scope)}
     return {name: " ".join(addresses) for name, addresses in layered.items() if addresses}
 
