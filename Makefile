@@ -49,7 +49,7 @@ export PYTHON
 export DIEGOD_TEST_PART := $(PART)
 export PATH := $(ENGINE:%=%:)$(CURDIR)/.cache/bin:$(PATH):/usr/local/sbin:/usr/sbin:/sbin
 
-.PHONY: help setup shellcheck demo test test-long test-docker test-programs test-apps test-compose test-ingress test-push test-windows test-packages test-vm lint types sim fuzz mutants chaos storm powercuts failovers soak steady bench bench-bbs docs reference packages clean environment machine
+.PHONY: help setup shellcheck demo test test-long test-crun test-docker test-programs test-apps test-compose test-ingress test-push test-windows test-packages test-vm lint types sim fuzz mutants chaos storm powercuts failovers soak steady bench bench-bbs docs reference packages clean environment machine
 
 define HELP
 Get started
@@ -66,6 +66,7 @@ Daily work
 
 Before a release
   make test-long      run the simulations, fault tests and console examples
+  make test-crun      run the conformance suite of the runc backend with crun as its runtime
   make test-docker    test the docker backend against a private Docker Engine
   make test-programs  test with the newest external programs (PROGRAMS=oldest)
   make test-apps      run the examples of etcd, Redis and PostgreSQL, and lose a machine
@@ -126,6 +127,13 @@ test: machine
 test-long: machine
 	@sh tools/chromium.sh
 	@$(call tests,-m long --ignore=plugins/docker/tests)
+
+WITH_CRUN = conformance crun options recovery userns
+
+test-crun: machine
+	@$(call tests,$(if $(ARGS),,$(WITH_CRUN:%=plugins/runc/tests/test_%.py)))
+
+test-crun: export DIEGOD_TEST_CRUN = 1
 
 test-docker: machine
 	@$(call tests,-p tests.conftest plugins/docker/tests)

@@ -42,6 +42,7 @@ dnsmasq       dnsmasq-base     cell
 conntrack     conntrack        cell
 wg            wireguard-tools  cell
 wireguard-go  wireguard-go     cell
+crun          crun             tests
 bwrap         bubblewrap       tests
 END
 }

@@ -49,6 +49,12 @@ class BackendPlugin:
     #: Returns the prerequisites that this host lacks, for `diegod doctor`.
     problems: Callable[[], Sequence[Finding]] | None = None
     programs: Sequence[OutsideProgram] = ()  # `diegod doctor` checks their versions
+    #: If `problems` or `programs` depend on `[backends.NAME]`: returns the plugin for these values.
+    for_settings: "Callable[[Mapping[str, object]], BackendPlugin] | None" = None
+
+    def configured(self, backends: Mapping[str, Mapping[str, object]]) -> "BackendPlugin":
+        """Return the plugin with the `problems` and `programs` of a machine's `[backends]`."""
+        return self.for_settings(backends.get(self.name, {})) if self.for_settings else self
 
 
 @dataclass(frozen=True)

@@ -7,7 +7,7 @@ network follow. The command changes nothing.
 import os
 import platform
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
@@ -143,7 +143,7 @@ def _asked(check: str, name: str) -> Iterator[Row]:
     """The backend's own findings, then the versions of its programs."""
     from diegod.node.plugins import load_all_plugins
 
-    backend = load_all_plugins().backends[name]
+    backend = load_all_plugins().backends[name].configured(_backend_settings())
     findings = backend.problems() if backend.problems is not None else ()
     versions = [*_versions(backend.programs)]
     if _is_ready(versions) and not any(finding.hinders for finding in findings):
@@ -152,6 +152,16 @@ def _asked(check: str, name: str) -> Iterator[Row]:
         state = "LACKING" if finding.hinders else "note"
         yield Row(check, state, finding.what, finding.why, finding.cure)
     yield from versions
+
+
+def _backend_settings() -> Mapping[str, Mapping[str, object]]:
+    from diegod.config.errors import ConfigError
+    from diegod.config.load import load_settings
+
+    try:
+        return load_settings(None, os.environ).settings.backends
+    except ConfigError:  # `config check` reports that
+        return {}
 
 
 def _versions(programs: Sequence[OutsideProgram]) -> Iterator[Row]:

@@ -1,6 +1,8 @@
 """The runc container backend for diegod. This module holds only the hook that registers it."""
 
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from diegod.contracts.backend import ContainerBackend, Finding, Owner
@@ -13,10 +15,20 @@ def _make(owner: Owner, state_dir: Path, settings: Mapping[str, object]) -> Cont
     return RuncBackend(owner, state_dir, settings)
 
 
-def _problems() -> Sequence[Finding]:
+def _problems(runtime: str = "runc") -> Sequence[Finding]:
     from diegod_runc.doctor import problems
 
-    return problems()
+    return problems(runtime)
+
+
+def _for_settings(settings: Mapping[str, object]) -> BackendPlugin:
+    from diegod_runc.programs import used_with
+    from diegod_runc.runtime_choice import kind_of
+
+    [plugin] = diegod_backends()
+    runtime = str(settings.get("runtime", "runc"))
+    programs = used_with(runtime, kind_of(runtime))
+    return replace(plugin, problems=partial(_problems, runtime), programs=programs)
 
 
 @hookimpl
@@ -33,4 +45,5 @@ def diegod_backends() -> Iterator[BackendPlugin]:
         platforms=("linux",),
         problems=_problems,
         programs=PROGRAMS,
+        for_settings=_for_settings,
     )

@@ -70,6 +70,7 @@ from diegod_runc.names import Names
 from diegod_runc.network import Network
 from diegod_runc.network_modes import Attachment
 from diegod_runc.record import Record, Records, bundle_of
+from diegod_runc.runc import ContainerPausedError
 from diegod_runc.settings import RuncSettings
 
 _TOOLS_AT_ONCE = 2 * (os.cpu_count() or 2)  # more only take one another's processor
@@ -99,7 +100,7 @@ class RuncBackend:
     # --- the backend's own life ---
 
     async def open(self) -> None:
-        found = host.tools()
+        found = host.tools(self._settings.runtime)
         resolv_conf = host.resolver(self._settings.name_servers)
         ready = opening.ready(found, self._names, self._settings, resolv_conf)
         self._make_folders()
@@ -112,6 +113,8 @@ class RuncBackend:
         except BackendError:
             if not self._records.handles():  # nobody needs the bridge, and nobody may come back
                 await self._network.sweep()
+                if not ready.runtimes.handles():
+                    ready.runtimes.unmount()
             raise
         ready.cgroups.hold(self._names.cgroup)
         await exec_process.end_strays(ready.cgroups, self._names.cgroup)
@@ -176,7 +179,7 @@ class RuncBackend:
     async def handles(self) -> Sequence[str]:
         ready = self._ready
         cgroups = ready.cgroups.children(self._names.cgroup)
-        return sorted({*self._records.handles(), *ready.runc.handles(), *cgroups})
+        return sorted({*self._records.handles(), *ready.runtimes.handles(), *cgroups})
 
     async def sweep(self) -> None:
         ends = (self.destroy(handle) for handle in await self.handles())
@@ -187,6 +190,7 @@ class RuncBackend:
         await self._ready.cgroups.remove(self._names.cgroup)
         await self._ready.cgroups.remove(self._names.conmon_cgroup)
         self._ready.cgroups.remove_if_empty(self._names.cgroup_root)
+        self._ready.runtimes.unmount()
         shutil.rmtree(self._names.run_dir, ignore_errors=True)
         shutil.rmtree(self._state_dir / "containers", ignore_errors=True)
         userns.remove_all(self._names.own_ids(), self._state_dir / "owners")
@@ -389,7 +393,7 @@ class RuncBackend:
             streams = standard_input.options_of(spec.options)
             if spec.options.standard_input:
                 standard_input.begin_to_wait(folder)
-            process = await ready.conmon.create(spec.handle, files, log, socket, streams)
+            process = await ready.conmon.create(spec, files, log, socket, streams)
         if max_pids := bundle.max_pids(spec, ready.host):
             cgroup = self._names.container_cgroup(spec.handle)
             ready.cgroups.limit_processes(cgroup, max_pids)
@@ -416,7 +420,7 @@ class RuncBackend:
             )
         record = replace(record, start_called=True)
         self._records.save(record)
-        await ready.runc.start(handle, process, Files(bundle_of(directory)).runc_log)
+        await ready.runtimes.of(handle).start(handle, process, Files(bundle_of(directory)).runc_log)
         return await self._status(record, directory)
 
     async def inspect(self, handle: str) -> ContainerStatus | None:
@@ -436,7 +440,7 @@ class RuncBackend:
         if not record.start_called:
             return known
         if process is not None and process.alive():
-            if ready.runc.waits_for_start(handle, process):
+            if ready.runtimes.of(handle).waits_for_start(handle, process):
                 return known
             return ContainerStatus(handle, ContainerState.RUNNING, process.pid, record.address)
         files, conmon = Files(bundle_of(directory)), record.conmon(ready.boot_id)
@@ -486,7 +490,21 @@ class RuncBackend:
         self, handle: str, argv: Sequence[str], env: Mapping[str, str], timeout_s: float
     ) -> ExecResult:
         folder = await self._running_bundle(handle)
-        return await execution.execute(self._ready.runc, handle, folder, argv, env, timeout_s)
+        runtime, loop = self._ready.runtimes.of(handle), asyncio.get_running_loop()
+        deadline = loop.time() + timeout_s
+        while True:
+            with suppress(ContainerPausedError):
+                return await execution.execute(
+                    runtime, handle, folder, argv, env, deadline - loop.time()
+                )
+            async with asyncio.timeout_at(deadline):
+                await self._wait_while_paused(handle)
+
+    async def _wait_while_paused(self, handle: str) -> None:
+        """A backup pauses containers for a limited time, and crun rejects commands meanwhile."""
+        cgroup = self._names.container_cgroup(handle)
+        while self._ready.cgroups.is_frozen(cgroup):  # noqa: ASYNC110 (cgroup v1 has no event)
+            await asyncio.sleep(_NOT_YET_PAUSE_S)
 
     async def start_exec(
         self, handle: str, argv: Sequence[str], env: Mapping[str, str], streams: StandardStreams
@@ -503,9 +521,13 @@ class RuncBackend:
     ) -> exec_process.RuncExecProcess:
         ready, folder = self._ready, await self._running_bundle(handle)
         cgroup = self._names.container_cgroup(handle)
-        where = exec_process.Surroundings(ready.runc, ready.cgroups, handle, folder, cgroup)
-        async with self._tools_at_once:
-            return await exec_process.begin(where, argv, env, streams, overrides)
+        runtime = ready.runtimes.of(handle)
+        where = exec_process.Surroundings(runtime, ready.cgroups, handle, folder, cgroup)
+        while True:
+            await self._wait_while_paused(handle)
+            with suppress(ContainerPausedError):
+                async with self._tools_at_once:
+                    return await exec_process.begin(where, argv, env, streams, overrides)
 
     async def attach(self, handle: str, streams: StandardStreams) -> standard_input.Attached:
         folder, process = await self._running_bundle(handle), self._process(handle)
@@ -564,7 +586,7 @@ class RuncBackend:
         if directory is not None:
             folder: Path | None = bundle_of(directory)
         elif handle in await self.handles():  # its record was lost, the container was not
-            folder = await self._ready.runc.bundle(handle)
+            folder = await self._ready.runtimes.of(handle).bundle(handle)
         else:
             return
         await self._end(handle, folder, self._records.load(handle))
@@ -586,7 +608,8 @@ class RuncBackend:
         elif folder is not None and Files(folder).begun:
             await end_makers(folder)
         async with self._tools_at_once:
-            if ready.runc.knows(handle):
-                await ready.runc.delete(handle, self._names.run_dir / "runc.log")
+            runtime = ready.runtimes.of(handle)
+            if runtime.knows(handle):
+                await runtime.delete(handle, self._names.run_dir / "runc.log")
         await end_cgroup(ready.cgroups, self._names.container_cgroup(handle))
         ready.conmon.remove_socket(self._names.socket(handle))

@@ -148,6 +148,14 @@ class Cgroups:
                 kills += int(dict(line.split() for line in lines).get("oom_kill", 0))
         return kills
 
+    def is_frozen(self, path: str) -> bool:
+        file, thawed = ("cgroup.freeze", "0") if self.version == 2 else ("freezer.state", "THAWED")
+        for root in self.roots:
+            if self.version == 2 or "freezer" in root.name.split(","):
+                with suppress(OSError):  # the cgroup was removed
+                    return (root / path.lstrip("/") / file).read_text().strip() != thawed
+        return False
+
     def writable(self) -> bool:
         return bool(self.roots) and all(os.access(root, os.W_OK) for root in self.roots)
 

@@ -6,24 +6,21 @@ where the next agent finds them.
 """
 
 import asyncio
-import fcntl
 import json
 import os
 import stat
 import subprocess
-import sys
-import termios
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
 
-from diegod.contracts.backend import BackendError
+from diegod.contracts.backend import BackendError, ContainerSpec
 
 from diegod_runc import processes, small_files
 from diegod_runc.procfs import Process, find, readable
-from diegod_runc.runc import Runc, last_error, refusal
+from diegod_runc.runc import Runc, last_error
 
 _CREATE_TIMEOUT_S = 60.0
 _EXIT_PAUSE_S = 0.005
@@ -103,7 +100,7 @@ class Conmon:
     sockets: Path  # must exist: conmon dies without a word if it doesn't
 
     async def create(
-        self, handle: str, files: Files, log: Path, socket: str, streams: Sequence[str] = ()
+        self, spec: ContainerSpec, files: Files, log: Path, socket: str, streams: Sequence[str] = ()
     ) -> Process:
         """Make the container; returns its first process, which waits for `runc start`.
 
@@ -113,11 +110,11 @@ class Conmon:
         try:
             files.exits.mkdir()
         except FileExistsError:
-            files.remove_results(handle)
+            files.remove_results(spec.handle)
         said = os.open(files.said, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
         answer, ours = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
         try:
-            argv = [*self._argv(handle, files, log, socket), *streams]
+            argv = [*self._argv(spec, files, log, socket), *streams]
             child = self._spawn(argv, files, said, ours)
         except BackendError:
             os.close(answer)
@@ -126,7 +123,7 @@ class Conmon:
             os.close(ours)
             os.close(said)
         try:
-            return await self._created(files, answer)
+            return await self._created(files, answer, spec.argv[0])
         finally:
             os.close(answer)
             await processes.ended(child)  # conmon has forked away from it by now
@@ -148,33 +145,34 @@ class Conmon:
             pass_fds=(sync_pipe,),
         )
 
-    def _argv(self, handle: str, files: Files, log: Path, socket: str) -> list[str]:
-        runc_options = [
-            part
-            for option in self.runc.options(files.runc_log)
-            for part in ("--runtime-arg", option)
-        ]
+    def _argv(self, spec: ContainerSpec, files: Files, log: Path, socket: str) -> list[str]:
+        runtime, *options = self.runc.create_command(
+            files.runc_log, user_namespace=spec.options.user_namespace
+        )
+        runc_options = [part for option in options for part in ("--runtime-arg", option)]
         return [
-            *(self.path, "--api-version", "1", "--cid", handle, "--cuuid", socket),
-            *("--bundle", str(files.bundle), "--runtime", self.runc.path, *runc_options),
+            *(self.path, "--api-version", "1", "--cid", spec.handle, "--cuuid", socket),
+            *("--bundle", str(files.bundle), "--runtime", runtime, *runc_options),
             *("--container-pidfile", str(files.container_pid), "--conmon-pidfile", str(files.pid)),
             *("--exit-dir", str(files.exits), "--socket-dir-path", str(self.sockets)),
             *("--log-path", f"k8s-file:{log}", "--log-size-max", "-1", "--no-sync-log"),
             *("--log-level", "error"),
         ]
 
-    async def _created(self, files: Files, answer: int) -> Process:
+    async def _created(self, files: Files, answer: int, program: str) -> Process:
         """conmon tells the pid, or what runc had to say, on the pipe."""
         try:
             async with asyncio.timeout(_CREATE_TIMEOUT_S):
                 line = await _line(answer)
         except TimeoutError:
-            raise BackendError(f"runc create timed out after {_CREATE_TIMEOUT_S:g} s") from None
+            raise BackendError(
+                f"{self.runc.name} create timed out after {_CREATE_TIMEOUT_S:g} s"
+            ) from None
         told = json.loads(line) if line else {}
         pid = told.get("data", -1)
         process = find(pid) if pid > 0 else None
         if process is None:
-            raise refusal(_why(told, files))
+            raise self.runc.error(_why(told, files), program)
         _let_all_write(pid)
         return process
 
@@ -212,7 +210,7 @@ class Conmon:
             before = log.stat()
             if before.st_nlink < 2:
                 return
-            if not _unread_bytes(control):  # else an agent that died has asked just now
+            if not processes.unread_bytes(control):  # else an agent that died has asked just now
                 os.write(control, _REOPEN_LOG)
             async with asyncio.timeout(_REOPEN_TIMEOUT_S):
                 while log.stat().st_ino == before.st_ino:  # noqa: ASYNC110 (conmon tells nobody)
@@ -235,10 +233,6 @@ def _let_all_write(pid: int) -> None:
         with suppress(FileNotFoundError):  # it has ended
             if stat.S_ISFIFO(os.stat(output).st_mode):
                 os.chmod(output, 0o622)  # noqa: S103
-
-
-def _unread_bytes(fifo: int) -> int:
-    return int.from_bytes(fcntl.ioctl(fifo, termios.FIONREAD, bytes(4)), sys.byteorder)
 
 
 async def _line(descriptor: int) -> bytes:

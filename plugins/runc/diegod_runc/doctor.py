@@ -11,7 +11,7 @@ from pathlib import Path
 
 from diegod.contracts.backend import Finding
 
-from diegod_runc import etc, host
+from diegod_runc import etc, host, runtime_choice
 from diegod_runc.cgroups import Cgroups
 from diegod_runc.processes import TOOL_ENVIRONMENT
 
@@ -20,10 +20,11 @@ _TIMEOUT_S = 10
 _OURS = "diegod_"  # what our own tables' names begin with
 
 
-def problems() -> list[Finding]:
+def problems(runtime: str = "runc") -> list[Finding]:
     """Everything found, the worst first."""
     found = [
-        *_missing_tools(host.missing()),
+        *_missing_tools(host.missing(runtime)),
+        *filter(None, [runtime_choice.problem(runtime)]),
         *_missing_busybox(),
         *_missing_bash(),
         *_missing_init(host.init()),

@@ -25,8 +25,9 @@ from diegod_runc.cgroups import Cgroups
 from diegod_runc.ending import end_cgroup
 from diegod_runc.exec_overrides import overridden
 from diegod_runc.execution import end_child
-from diegod_runc.runc import Runc, last_error, refusal
+from diegod_runc.runc import Runc, last_error
 from diegod_runc.signalling import signal_number
+from diegod_runc.terminal_relay import TerminalRelay
 
 #: Of its folder in the bundle, and of its control group.
 _PREFIX = "beside-"
@@ -49,7 +50,14 @@ class Surroundings:
 class RuncExecProcess:
     """Implements `diegod.contracts.exec.ExecProcess`. Made by `begin`."""
 
-    def __init__(self, host: Surroundings, own: Path, child: "subprocess.Popen[bytes]") -> None:
+    def __init__(
+        self,
+        host: Surroundings,
+        own: Path,
+        child: "subprocess.Popen[bytes]",
+        relay: TerminalRelay | None,
+    ) -> None:
+        self._relay = relay
         self._host = host
         self._own = own
         self._child = child
@@ -65,11 +73,23 @@ class RuncExecProcess:
         number = signal_number(signal)
         if self._program is not None and self._program.alive():
             with suppress(ProcessLookupError):
-                os.killpg(self._program.pid, number)
+                self._signal_group(os.getpgid(self._program.pid), number)
+
+    def _signal_group(self, group: int, number: int) -> None:
+        """crun 1.8 leaves the command in crun's own process group, and must not get the signal."""
+        if group != self._child.pid:
+            os.killpg(group, number)
+            return
+        for pid in self._host.cgroups.pids(self._cgroup):
+            with suppress(ProcessLookupError):
+                if os.getpgid(pid) == group:
+                    os.kill(pid, number)
 
     async def resized(self) -> None:
         """runc looks at the size of our terminal, and gives it to the container's."""
-        if not self._runc_ended.done():
+        if self._relay is not None:
+            self._relay.resize()
+        elif not self._runc_ended.done():
             self._child.send_signal(signals.SIGWINCH)
 
     async def kill(self) -> None:
@@ -80,23 +100,30 @@ class RuncExecProcess:
         _, going_on = await asyncio.wait([self._over], timeout=_LAST_WORDS_S)
         if going_on:  # runc still has output that nobody reads
             self._child.kill()
+            if self._relay is not None:
+                self._relay.cancel()
             await asyncio.wait([self._over])
 
     @property
     def _cgroup(self) -> str:
         return f"{self._host.cgroup}/{self._own.name}"
 
-    async def begun(self) -> None:
+    async def begun(self, program: str) -> None:
         """Raises what runc has to say when it does not run."""
+        runtime = self._host.runc
         try:
             async with asyncio.timeout(_BEGINS_S):
                 while not (pid := _pid(self._own)):
                     if self._runc_ended.done():
                         why = last_error(self._own / "runc.log")
-                        raise refusal(why or "runc exec exited without a message")
+                        raise runtime.error(
+                            why or f"{runtime.name} exec exited without a message", program
+                        )
                     await asyncio.sleep(_PAUSE_S)
         except TimeoutError:
-            raise BackendError(f"runc exec timed out after {_BEGINS_S:g} s") from None
+            raise BackendError(f"{runtime.name} exec timed out after {_BEGINS_S:g} s") from None
+        if self._relay is not None:
+            self._relay.start()
         self._program = procfs.find(pid)
         self._over = asyncio.create_task(self._until_over())
 
@@ -106,6 +133,8 @@ class RuncExecProcess:
             await self._program.gone()
         await end_cgroup(self._host.cgroups, self._cgroup)
         status = await self._runc_ended
+        if self._relay is not None:
+            await self._relay.close()
         shutil.rmtree(self._own, ignore_errors=True)  # destroy may have been faster
         return status
 
@@ -120,20 +149,27 @@ async def begin(
     """Start a process like the container's main process, except for `overrides`."""
     main = await asyncio.to_thread(overridden, host.folder, overrides)
     own = Path(tempfile.mkdtemp(prefix=_PREFIX, dir=host.folder))
+    relay = None
     try:
         described = bundle.exec_process(main, argv, env) | {"terminal": streams.is_terminal}
+        if streams.is_terminal and not host.runc.relays_terminal:
+            relay = TerminalRelay(own, streams.stdin)
+            size = os.get_terminal_size(streams.stdin)
+            described["consoleSize"] = {"height": size.lines, "width": size.columns}
         (own / "process.json").write_text(json.dumps(described))
         host.cgroups.make_below(host.cgroup, own.name)
         if streams.is_terminal:  # the program gets one of the container; runc stands in between
             tty.setraw(streams.stdin)
         child = host.runc.spawn_beside(host.handle, own, streams)
     except BaseException:
+        if relay is not None:
+            await relay.close()
         shutil.rmtree(own, ignore_errors=True)
         await host.cgroups.remove(f"{host.cgroup}/{own.name}")
         raise
-    program = RuncExecProcess(host, own, child)
+    program = RuncExecProcess(host, own, child, relay)
     try:
-        await program.begun()
+        await program.begun(argv[0])
     except BaseException:
         await asyncio.shield(program.kill())
         raise

@@ -14,7 +14,7 @@ from pathlib import Path
 from diegod.contracts.backend import ExecResult
 
 from diegod_runc import bundle, config_file, processes, procfs
-from diegod_runc.runc import Runc, last_error, refusal
+from diegod_runc.runc import Runc, last_error
 
 OUTPUT_MAX = 64 * 1024
 _BURIAL_S = 2.0
@@ -34,7 +34,10 @@ async def execute(
         main = config_file.process(folder)
         described = own / "process.json"
         described.write_text(json.dumps(bundle.exec_process(main, argv, env)))
-        return await _run(runc, handle, described, own / "runc.log", timeout_s)
+        result = await _run(runc, handle, described, own / "runc.log", timeout_s)
+        if result.status != 0 and (message := last_error(own / "runc.log")):
+            raise runc.error(message, argv[0])
+        return result
     finally:
         shutil.rmtree(own, ignore_errors=True)  # destroy may have been faster
 
@@ -48,9 +51,6 @@ async def _run(runc: Runc, handle: str, described: Path, log: Path, timeout_s: f
         status, output = await _finished(child, reading, timeout_s)
     finally:
         os.close(reading)
-    said = last_error(log)
-    if status != 0 and said:
-        raise refusal(said)
     return ExecResult(status, output)
 
 

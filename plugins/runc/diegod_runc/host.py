@@ -18,7 +18,7 @@ from diegod_runc.capabilities import ULIMITS, names_of
 from diegod_runc.processes import TOOL_ENVIRONMENT
 
 #: Program -> the Debian package that has it.
-PACKAGES = {"runc": "runc", "conmon": "conmon", "nft": "nftables"}
+PACKAGES = {"runc": "runc", "crun": "crun", "conmon": "conmon", "nft": "nftables"}
 
 _ROUTES = Path("/proc/net/route")
 _SECCOMP = Path("/proc/sys/kernel/seccomp")
@@ -32,7 +32,6 @@ _SYSTEMD_RESOLVED = Path("/run/systemd/resolve/resolv.conf")
 
 @dataclass(frozen=True)
 class Tools:
-    runc: str
     conmon: str
     nft: str
 
@@ -42,22 +41,23 @@ def find(program: str) -> str | None:
     return shutil.which(program) or shutil.which(program, path=TOOL_ENVIRONMENT["PATH"])
 
 
-def missing() -> list[str]:
-    return [program for program in PACKAGES if find(program) is None]
+def missing(runtime: str) -> list[str]:
+    """Return the required programs that are not in PATH. A runtime's path is not checked here."""
+    required = (runtime, "conmon", "nft")
+    return [program for program in required if program in PACKAGES and find(program) is None]
 
 
-def tools() -> Tools:
+def tools(runtime: str) -> Tools:
     """The tools, or one BackendError that names what is missing and how to get it."""
     if os.geteuid() != 0:
         raise BackendError("the runc backend requires root: start the cell as root")
-    if lacking := missing():
+    if lacking := missing(runtime):
         packages = " ".join(PACKAGES[program] for program in lacking)
         raise BackendError(
             f"not found in PATH: {', '.join(lacking)}."
             f" On Debian: apt-get install --no-install-recommends --no-remove {packages}"
         )
-    runc, conmon, nft = (str(find(program)) for program in PACKAGES)
-    return Tools(runc, conmon, nft)
+    return Tools(str(find("conmon")), str(find("nft")))
 
 
 def init() -> str:

@@ -79,6 +79,11 @@ class Names:
         return self.run_dir / "runc"
 
     @property
+    def runtimes(self) -> Path:
+        """Contains a directory for each OCI runtime other than the default."""
+        return self.run_dir / "runtimes"
+
+    @property
     def sockets(self) -> Path:
         """Where conmon puts its attach sockets."""
         return self.run_dir / "s"

@@ -13,7 +13,7 @@ from diegod_runc.capabilities import Allowed
 from diegod_runc.cgroups import Cgroups
 from diegod_runc.conmon import Conmon
 from diegod_runc.names import Names
-from diegod_runc.runc import Runc
+from diegod_runc.runtimes import Runtimes
 from diegod_runc.seccomp import Kernel
 from diegod_runc.seccomp_profile import profile
 from diegod_runc.settings import RuncSettings
@@ -34,7 +34,7 @@ WITHOUT_INIT = replace(CAPABILITIES, options=CAPABILITIES.options - {"init"})
 class Ready:
     """What `open` has found out and made."""
 
-    runc: Runc
+    runtimes: Runtimes
     conmon: Conmon
     cgroups: Cgroups
     host: bundle.Host
@@ -44,11 +44,11 @@ class Ready:
 
 def ready(found: host.Tools, names: Names, settings: RuncSettings, resolv_conf: str) -> Ready:
     cgroups = Cgroups.detect()
-    runc = Runc(found.runc, names.runc_root)
-    conmon = Conmon(found.conmon, runc, names.sockets)
     what_is_there = _host(settings, cgroups)
+    runtimes = Runtimes(names, settings.runtime)
+    conmon = Conmon(found.conmon, runtimes.selected, names.sockets)
     cgroups.make_room()
-    return Ready(runc, conmon, cgroups, what_is_there, procfs.boot_id(), resolv_conf)
+    return Ready(runtimes, conmon, cgroups, what_is_there, procfs.boot_id(), resolv_conf)
 
 
 def _host(settings: RuncSettings, cgroups: Cgroups) -> bundle.Host:

@@ -16,7 +16,7 @@ from diegod.rootfs.identity import ProcessUser
 from diegod_runc import config_file, syscalls
 
 #: A bound, not a reservation: as much as is written there is used.
-_OPTIONS = "size=64m,mode=0700"
+_SIZE = "64m"
 
 
 def furnish(
@@ -30,12 +30,7 @@ def furnish(
         return []
     remove(place)
     place.mkdir(mode=0o700, parents=True)
-    try:
-        _mount(place)
-    except OSError as error:
-        raise BackendError(
-            f"cannot set up in-memory storage for secrets: {error.strerror}"
-        ) from None
+    mount(place, _SIZE)
     config_file.keep_in(place, bundle)
     written = []
     for number, file in enumerate(spec.secret_files):
@@ -66,14 +61,24 @@ def remove(place: Path) -> None:
         place.rmdir()
 
 
-def _mount(place: Path) -> None:
+def mount(place: Path, size: str) -> None:
+    """Mount a tmpfs that only root can read."""
+    try:
+        _mount(place, f"size={size},mode=0700")
+    except OSError as error:
+        raise BackendError(
+            f"cannot set up in-memory storage for secrets: {error.strerror}"
+        ) from None
+
+
+def _mount(place: Path, options: str) -> None:
     """Memory may be swapped to a disk, where the kernel (before 6.4) can't be told to keep it."""
     try:
-        syscalls.mount_tmpfs(place, f"{_OPTIONS},noswap", executable=False)
+        syscalls.mount_tmpfs(place, f"{options},noswap", executable=False)
     except OSError as error:
         if error.errno != errno.EINVAL:
             raise
-        syscalls.mount_tmpfs(place, _OPTIONS, executable=False)
+        syscalls.mount_tmpfs(place, options, executable=False)
 
 
 def _write(path: Path, file: SecretFile, owner: ProcessUser) -> None:

@@ -5,9 +5,12 @@ loop does the same with one system call, and does not need the loop's child watc
 """
 
 import asyncio
+import fcntl
 import os
 import subprocess
+import sys
 import tempfile
+import termios
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -54,6 +57,10 @@ def spawn(
         )
     except OSError as error:
         raise BackendError(f"cannot run {argv[0]}: {error.strerror}") from None
+
+
+def unread_bytes(fifo: int) -> int:
+    return int.from_bytes(fcntl.ioctl(fifo, termios.FIONREAD, bytes(4)), sys.byteorder)
 
 
 async def ended(child: "subprocess.Popen[bytes]") -> int:

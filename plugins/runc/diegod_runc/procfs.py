@@ -12,6 +12,7 @@ from diegod.world import linux
 from diegod_runc import small_files
 
 _PROC = Path("/proc")
+_PF_FORKNOEXEC = 0x40
 
 
 def boot_id() -> str:
@@ -32,6 +33,10 @@ class Process:
     def name(self) -> str:
         stat = _stat(self.pid)
         return stat[0] if stat else ""
+
+    def has_called_exec(self) -> bool:
+        stat = _stat(self.pid)
+        return stat is not None and not int(stat[1][6]) & _PF_FORKNOEXEC
 
     def has_children(self) -> bool:
         """Also true where the kernel doesn't tell (it is built without CONFIG_PROC_CHILDREN)."""

@@ -1,12 +1,18 @@
 """The external commands that this backend runs, with their supported versions."""
 
+from dataclasses import replace
+
 from diegod.contracts.programs import OutsideProgram
+
+from diegod_runc.settings import RUNTIMES
 
 # fmt: off
 PROGRAMS = (
     # `runc exec --cgroup` is new in 1.1.
     OutsideProgram("runc", "running containers", "runc",
                    "1.1", "1.4", "runc version "),
+    OutsideProgram("crun", "running containers, if `runtime` selects it", "crun",
+                   "1.8", "1.8", "crun version "),
     OutsideProgram("conmon", "container output and exit statuses", "conmon",
                    "2.0.25", "2.2", "conmon version "),
     OutsideProgram("nft", "container networking", "nftables",
@@ -17,3 +23,12 @@ PROGRAMS = (
                    "0.19", "0.19", "tini version "),
 )
 # fmt: on
+
+
+def used_with(runtime: str, kind: str) -> list[OutsideProgram]:
+    """Return the programs for a value of the setting `runtime`, whose kind is runc or crun."""
+    return [
+        replace(each, name=runtime, purpose="running containers") if each.name == kind else each
+        for each in PROGRAMS
+        if each.name == kind or each.name not in RUNTIMES
+    ]

@@ -1,4 +1,4 @@
-"""Runs `runc` and interprets its output. No other module does.
+"""Runs `runc` and interprets its output. `crun` overrides what differs for crun.
 
 Every command gets `--log FILE --log-format json`. The last error in that log is reported to the
 user.
@@ -13,6 +13,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
+from typing import ClassVar
 
 from diegod.contracts.backend import (
     DEFAULT_PATH,
@@ -26,6 +27,7 @@ from diegod_runc import processes
 from diegod_runc.procfs import Process
 
 _INIT = "runc:[2:INIT]"  # the name of a container's first process until its program is run
+_CACHE = ".cache"  # crun stores compiled seccomp profiles next to the containers
 _NOISE = re.compile(
     r"^(runc \w+ failed: |unable to start container process: |exec failed: "
     r"|error during container init: )+"  # from runc 1.2 on
@@ -40,18 +42,39 @@ _NOT_FOUND = (
 _NOT_EXECUTABLE = ("permission denied", "is a directory", "exec format error")
 _NO_PROGRAM = re.compile(r'^exec: "(?P<program>.*)": (stat .*: )?(?P<why>.*)$')
 
-#: If a backup has paused the container, the command starts when the container resumes.
-_EXEC = ("exec", "--ignore-paused")
+EXITED_EARLY = "the container exited before its command started"
+CONSOLE_SOCKET = "console"
+
+
+class ContainerPausedError(BackendError):
+    """The runtime did not start a command, because the container is paused."""
 
 
 @dataclass(frozen=True)
 class Runc:
+    name: ClassVar[str] = "runc"
+    #: If a backup has paused the container, the command starts when the container resumes.
+    exec_options: ClassVar[tuple[str, ...]] = ("--ignore-paused",)
+    #: If false, `spawn_beside` sends the container's terminal to a `TerminalRelay`.
+    relays_terminal: ClassVar[bool] = True
+
     path: str
     root: Path  # where it keeps its state; whoever lists it sees only this owner's containers
 
     def options(self, log: Path) -> list[str]:
         """What stands before the command, also when conmon is the one who runs it."""
         return ["--root", str(self.root), "--log", str(log), "--log-format", "json"]
+
+    def create_command(self, log: Path, *, user_namespace: bool) -> list[str]:
+        """Return the command to which conmon appends `create` and its arguments."""
+        return [self.path, *self.options(log)]
+
+    def is_installed(self) -> bool:
+        return os.path.isabs(self.path) and os.access(self.path, os.X_OK)
+
+    def error(self, message: str, program: str = "") -> BackendError:
+        """Convert the runtime's error message. `program` is the command that it tried to run."""
+        return refusal(message)
 
     async def start(self, handle: str, process: Process, log: Path) -> None:
         """Let a created container run its program.
@@ -67,7 +90,7 @@ class Runc:
             return
         try:
             if not await _written_to(descriptor, process):
-                raise BackendError("the container exited before its command started")
+                raise BackendError(EXITED_EARLY)
             with suppress(FileNotFoundError):
                 os.unlink(fifo)  # by this runc knows that the program runs
         finally:
@@ -75,10 +98,15 @@ class Runc:
 
     async def delete(self, handle: str, log: Path) -> None:
         """Remove what runc knows of a container, whether it runs, ended or was half made."""
-        await self._run("delete", ["--force", handle], log)
+        if self.is_installed():
+            await self._run("delete", ["--force", handle], log)
+        else:  # the caller kills the processes and removes the cgroup
+            shutil.rmtree(self.root / handle, ignore_errors=True)
 
     async def bundle(self, handle: str) -> Path | None:
         """Where a container's bundle is, from runc's own memory; None for an unknown handle."""
+        if not self.is_installed():
+            return None
         told = await processes.run([self.path, "--root", str(self.root), "state", handle])
         if told.status != 0:
             return None
@@ -88,8 +116,9 @@ class Runc:
         self, handle: str, process: Path, log: Path, output: int
     ) -> "subprocess.Popen[bytes]":
         """Begin to run another process, described by a file, in a container."""
-        command = [*_EXEC, "--process", str(process), handle]
-        return processes.spawn([self.path, *self.options(log), *command], output=output)
+        command = ["exec", *self.exec_options, "--process", str(process), handle]
+        streams = StandardStreams(subprocess.DEVNULL, output, output)
+        return self._spawn([self.path, *self.options(log), *command], streams, Path("/"))
 
     def spawn_beside(
         self, handle: str, own: Path, streams: StandardStreams
@@ -100,19 +129,31 @@ class Runc:
         told, and passes that on to the program.
         """
         setpriv = shutil.which("setpriv", path=DEFAULT_PATH)
+        sends_terminal = streams.is_terminal and not self.relays_terminal
         command = [
             *([setpriv, "--pdeathsig", "TERM"] if setpriv else []),
-            *(self.path, *self.options(own / "runc.log"), *_EXEC, "--cgroup", own.name),
+            *(self.path, *self.options(own / "runc.log"), "exec", *self.exec_options),
+            *("--cgroup", own.name),
+            *(["--console-socket", CONSOLE_SOCKET] if sends_terminal else []),
             *("--process", str(own / "process.json"), "--pid-file", str(own / "pid"), handle),
         ]
+        return self._spawn(command, streams, own if sends_terminal else Path("/"))
+
+    def _spawn(
+        self, argv: list[str], streams: StandardStreams, directory: Path
+    ) -> "subprocess.Popen[bytes]":
         return processes.spawn(
-            command, stdin=streams.stdin, output=streams.stdout, errors=streams.stderr
+            argv,
+            stdin=streams.stdin,
+            output=streams.stdout,
+            errors=streams.stderr,
+            directory=directory,
         )
 
     def handles(self) -> list[str]:
         if not self.root.is_dir():
             return []
-        return sorted(entry.name for entry in self.root.iterdir())
+        return sorted(entry.name for entry in self.root.iterdir() if entry.name != _CACHE)
 
     def knows(self, handle: str) -> bool:
         return (self.root / handle).exists()
@@ -133,7 +174,7 @@ class Runc:
         finished = await processes.run(argv)
         if finished.status != 0:
             why = last_error(log) or finished.output.strip()
-            raise refusal(why or f"runc {command} exited with status {finished.status}")
+            raise self.error(why or f"{self.name} {command} exited with status {finished.status}")
 
 
 async def _written_to(fifo: int, process: Process) -> bool:

@@ -12,6 +12,7 @@ from diegod.contracts.backend import BackendError
 from diegod_runc.capabilities import ALL, CAPABILITIES, ULIMITS
 from diegod_runc.seccomp_profile import DEFAULT, UNCONFINED
 
+RUNTIMES = ("runc", "crun")
 _LINK = re.compile(r"[\w.@-]{1,15}")
 
 
@@ -50,6 +51,8 @@ class RuncSettings:
     address: str = ""
     #: Whether containers and host ports also have IPv6. None: if the host depends on IPv6.
     ipv6: bool | None = None
+    #: The OCI runtime for new containers: one of `RUNTIMES`, or the path of one.
+    runtime: str = "runc"
 
     @classmethod
     def parse(cls, given: Mapping[str, object]) -> "RuncSettings":
@@ -82,6 +85,13 @@ SCHEMA: Mapping[str, object] = {
             "additionalProperties": {"type": "string", "format": "path"},
             "description": (
                 "root file systems for `preloaded:NAME`, as NAME = directory or tar file"
+            ),
+        },
+        "runtime": {
+            "type": "string",
+            "default": "runc",
+            "description": (
+                "the OCI runtime for new containers: runc, crun, or the absolute path of either"
             ),
         },
         "run_dir": {
@@ -251,6 +261,12 @@ def _seccomp(value: object) -> str:
     return str(value) if value in (DEFAULT, UNCONFINED) else str(_absolute(value))
 
 
+def _runtime(value: object) -> str:
+    if not isinstance(value, str) or not (value in RUNTIMES or value.startswith("/")):
+        raise ValueError('expected "runc", "crun" or an absolute path')
+    return value
+
+
 def _count(value: object) -> int:
     if not isinstance(value, int) or isinstance(value, bool) or value < 0:
         raise ValueError("expected an integer, 0 or more")
@@ -265,6 +281,7 @@ def _yes_or_no(value: object) -> bool:
 
 _READERS: Mapping[str, Callable[[object], object]] = {
     "preloaded": _preloaded,
+    "runtime": _runtime,
     "run_dir": _absolute,
     "subnet": _subnet,
     "spare_networks": _count,

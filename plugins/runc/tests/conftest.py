@@ -14,6 +14,7 @@ import pytest
 import pytest_asyncio
 from diegod.contracts.backend import ContainerSpec, Limits, Owner, PortSpec
 from diegod.testing.backend_bench import Bench
+from tests.crun_host import host_for_crun
 
 from diegod_runc.backend import RuncBackend
 from diegod_runc.rootfs import build_busybox
@@ -60,12 +61,27 @@ async def bench(tmp_path: Path, make_backend: MakeBackend) -> AsyncIterator[Benc
 
 
 @pytest.fixture
-def make_backend(tmp_path: Path, busybox: Path, run_dir: Path) -> MakeBackend:
+def crun() -> Iterator[str]:
+    if shutil.which("crun") is None:
+        pytest.skip("needs crun")
+    with host_for_crun():
+        yield "crun"
+
+
+@pytest.fixture
+def runtime(request: pytest.FixtureRequest) -> str:
+    """The OCI runtime of `make_backend`. `make test-crun` selects crun for all tests."""
+    return request.getfixturevalue("crun") if os.environ.get("DIEGOD_TEST_CRUN") else "runc"
+
+
+@pytest.fixture
+def make_backend(tmp_path: Path, busybox: Path, run_dir: Path, runtime: str) -> MakeBackend:
     """Makes backends over one state an owner; takes more settings."""
 
     def make(owner: Owner, **more: object) -> RuncBackend:
         settings = {"preloaded": {"busybox": str(busybox)}, "run_dir": str(run_dir), **more}
         settings.setdefault("spare_networks", 1)  # most tests make one container
+        settings.setdefault("runtime", runtime)
         return RuncBackend(owner, tmp_path / "state" / owner.cell_id, settings)
 
     return make

@@ -31,6 +31,12 @@ def after_a_restart_of_the_machine(directory: Path) -> None:
     file.write_text(json.dumps({**json.loads(file.read_text()), "boot_id": "an earlier one"}))
 
 
+def cgroups() -> list[str]:
+    """Omit the plain directories that crun creates in the tmpfs of `host_for_crun`."""
+    markers = {"cgroup.controllers", "notify_on_release"}  # every v2 cgroup, every v1 cgroup
+    return [path for path, _, files in os.walk("/sys/fs/cgroup") if markers.intersection(files)]
+
+
 def traces(names: Names, tmp_path: Path) -> dict[str, list[str]]:
     """All of this host that a backend touches, as far as it is this test's."""
     tables = subprocess.run(["nft", "list", "tables"], capture_output=True, check=True, text=True)
@@ -40,7 +46,7 @@ def traces(names: Names, tmp_path: Path) -> dict[str, list[str]]:
     return {
         "links": [name for name in os.listdir("/sys/class/net") if names.short in name],
         "tables": [line for line in tables.stdout.splitlines() if names.short in line],
-        "cgroups": [path for path, _, _ in os.walk("/sys/fs/cgroup") if names.short in path],
+        "cgroups": [path for path in cgroups() if names.short in path],
         "mounts": [mount for mount in mounts if mount.startswith(ours)],
         "forwarding": [mark.name for mark in marks],
     }
