@@ -1,16 +1,23 @@
 """Tasks: one-off jobs that are started at most once."""
 
+import asyncio
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from itertools import groupby
 from typing import Any
 
 from diegod.client.bulk import in_bulk
+from diegod.client.cluster_format import require_format_4
 from diegod.client.interfaces import Cluster, begun_within, time_to_desire
+from diegod.models.arrays.elements import submittable_definition
+from diegod.models.arrays.indexes import format_indexes
+from diegod.models.arrays.outcomes import unsuccessful_indexes
 from diegod.models.errors import DomainError, Reason
 from diegod.v1 import definition_pb2, record_pb2, task_pb2
 from diegod.v1.event_pb2 import WatchRequest
 from diegod.world import Ids
 
 _SERVICE = "diegod.v1.TaskService"
+_ARRAY_POLL_S = 0.2
 #: The states of a finished task. In RESOLVING, a callback or a client is handling its result.
 ENDED = (record_pb2.Task.COMPLETED, record_pb2.Task.RESOLVING)
 
@@ -24,8 +31,20 @@ def task_definition(
     domain: str = "",
     memory_mb: int | None = None,
     execution_timeout_ms: int | None = None,
+    array: str | Iterable[int] | None = None,
+    max_running: int = 0,
 ) -> definition_pb2.TaskDefinition:
-    """Return a task definition that runs `argv`. Unspecified fields use their defaults."""
+    """Return a task definition that runs `argv`. Unspecified fields use their defaults.
+
+    With `array`, such as "1-100" or `range(100)`, it is a task array with one element per index, of
+    which at most `max_running` run at a time (0: no limit).
+    """
+    elements = None
+    if array is not None:
+        indexes = array if isinstance(array, str) else format_indexes(array)
+        elements = definition_pb2.ArrayDefinition(indexes=indexes, max_running=max_running)
+    elif max_running:
+        raise ValueError("max_running requires array")
     run = definition_pb2.RunAction(path=argv[0], args=argv[1:])
     return definition_pb2.TaskDefinition(
         task_guid=guid,
@@ -35,7 +54,31 @@ def task_definition(
         environment_variables=env or {},
         memory_mb=memory_mb,
         execution_timeout_ms=execution_timeout_ms,
+        array=elements,
     )
+
+
+def rerun_definition(
+    task: record_pb2.Task, guid: str, *, failed_only: bool = False
+) -> definition_pb2.TaskDefinition | None:
+    """Return a definition that repeats `task`, a result of `Tasks.get`, under a new name.
+
+    With `failed_only`, an array retains only the indexes that did not succeed, and the result is
+    None if there is nothing to repeat. Raise DomainError if the task has not finished in that case.
+    """
+    definition = submittable_definition(task)
+    definition.task_guid, definition.name = guid, ""
+    if not failed_only:
+        return definition
+    if task.state not in ENDED or task.array.active:
+        raise DomainError(
+            Reason.INVALID_STATE_TRANSITION,
+            f"task {task.task_guid} has not finished: wait for it, or cancel it",
+        )
+    if task.HasField("array"):
+        definition.array.indexes = format_indexes(unsuccessful_indexes(task))
+        return definition if definition.array.indexes else None
+    return definition if task.failed else None
 
 
 class Tasks:
@@ -60,8 +103,14 @@ class Tasks:
         domain: str = "",
         memory_mb: int | None = None,
         execution_timeout_ms: int | None = None,
+        array: str | Iterable[int] | None = None,
+        max_running: int = 0,
     ) -> record_pb2.Task:
-        """Submit a task, wait for it to finish, and return it. A failed task does not raise."""
+        """Submit a task, wait for it to finish, and return it. A failed task does not raise.
+
+        With `array`, such as "1-100" or `range(100)`, run a task array. The field `array` of the
+        result summarizes the outcomes of its elements.
+        """
         definition = task_definition(
             guid or self.new_guid(),
             rootfs=rootfs,
@@ -70,6 +119,8 @@ class Tasks:
             domain=domain,
             memory_mb=memory_mb,
             execution_timeout_ms=execution_timeout_ms,
+            array=array,
+            max_running=max_running,
         )
         await self.desire(definition)
         return await self.wait(definition.task_guid)
@@ -88,6 +139,8 @@ class Tasks:
         as a guid, the task gets a generated guid, which the reply contains. If `app_lock_token` is
         not 0, the task is rejected unless the lock of its app has that token.
         """
+        if definition.HasField("array"):
+            await self._require_arrays()
         request = task_pb2.DesireTaskRequest(
             request_id=self._ids.new_id(),
             definition=definition,
@@ -113,14 +166,45 @@ class Tasks:
         DomainError with UNKNOWN_OUTCOME if that makes no progress within the client's timeout.
         `by_name` is as in `desire`, but a task is rejected if a concurrent one takes its guid.
         """
+        # The stream restarts once, at the first array, after a check that the BBS supports arrays.
+        seen_array = False
+
+        def from_first_array(definition: definition_pb2.TaskDefinition) -> bool:
+            nonlocal seen_array
+            seen_array = seen_array or definition.HasField("array")
+            return seen_array
+
+        for has_arrays, group in groupby(definitions, from_first_array):
+            if has_arrays:
+                await self._require_arrays()
+            async for reply in self._desire_bulk(group, cause, by_name):
+                yield reply
+
+    async def _require_arrays(self) -> None:
+        """A BBS of an earlier release would ignore `array`, and run the task once."""
+        await require_format_4(self._cluster, "task arrays", self._timeout_s)
+
+    def _desire_bulk(
+        self, definitions: Iterable[definition_pb2.TaskDefinition], cause: str, by_name: bool
+    ) -> AsyncIterator[task_pb2.DesireTaskReply]:
         requests = (
             task_pb2.DesireTaskRequest(
                 request_id=self._ids.new_id(), definition=definition, cause=cause, by_name=by_name
             )
             for definition in definitions
         )
-        async for reply in in_bulk(self._cluster, requests, self._timeout_s):
-            yield reply
+        return in_bulk(self._cluster, requests, self._timeout_s)
+
+    async def rerun(
+        self, guid: str, *, failed_only: bool = False, new_guid: str = ""
+    ) -> record_pb2.Task | None:
+        """Submit the definition of a task or an array as a new one, and return its record.
+
+        With `failed_only`, repeat only what did not succeed, and return None if everything did.
+        """
+        task = await self.get(guid)
+        definition = rerun_definition(task, new_guid or self.new_guid(), failed_only=failed_only)
+        return None if definition is None else (await self.desire(definition)).task
 
     async def get(self, guid: str, *, in_domain: str = "") -> record_pb2.Task:
         """Return a task. Raise DomainError with RESOURCE_NOT_FOUND if it does not exist.
@@ -148,9 +232,20 @@ class Tasks:
         domain: str = "",
         cell_id: str = "",
         state: record_pb2.Task.State.ValueType = record_pb2.Task.INVALID,
+        array_guid: str = "",
+        without_elements: bool = False,
     ) -> list[record_pb2.Task]:
-        """Return every task that matches the filters, from one revision."""
-        request = task_pb2.ListTasksRequest(domain=domain, cell_id=cell_id, state=state)
+        """Return every task that matches the filters, from one revision.
+
+        `array_guid` selects the elements of one task array. `without_elements` omits all elements.
+        """
+        request = task_pb2.ListTasksRequest(
+            domain=domain,
+            cell_id=cell_id,
+            state=state,
+            array_guid=array_guid,
+            without_elements=without_elements,
+        )
         replies = self._cluster.stream(f"{_SERVICE}/List", request)
         return [
             task async for reply in begun_within(replies, self._timeout_s) for task in reply.tasks
@@ -207,7 +302,20 @@ class Tasks:
         last = record_pb2.Task()
         async for task in self.follow(guid):
             last = task
-        return last
+        return await self._with_summary(last)
+
+    async def _with_summary(self, task: record_pb2.Task) -> record_pb2.Task:
+        """Add an array's final counts and failed indexes, unless its record has expired already."""
+        if task.HasField("array"):
+            try:
+                task.array.CopyFrom((await self.get(task.task_guid)).array)
+                while task.array.active:  # the elements of a cancelled array stop in batches
+                    await asyncio.sleep(_ARRAY_POLL_S)
+                    task.array.CopyFrom((await self.get(task.task_guid)).array)
+            except DomainError as error:
+                if error.reason not in (Reason.RESOURCE_NOT_FOUND, Reason.PERMISSION_DENIED):
+                    raise
+        return task
 
     async def as_completed(self, guids: Iterable[str]) -> AsyncIterator[record_pb2.Task]:
         """Yield each of these tasks as it finishes, using a single watch stream.
@@ -231,7 +339,7 @@ class Tasks:
                     raise _no_task(change.task.task_guid)
                 if change.task.state in ENDED:
                     waiting.discard(change.task.task_guid)
-                    yield change.task
+                    yield await self._with_summary(change.task)
             if not waiting:
                 return
             if reply.rows_end and (lost := sorted(waiting - seen)):

@@ -85,6 +85,12 @@ RELEASE_DESCRIPTION_BYTES_MAX = 1024  # the description of a release; longer one
 APP_EXPIRY_MS_MAX = 3650 * DAY_MS  # `push --expires`
 APP_PROCESS_TYPES_MAX = 32  # process types of an app
 MANIFEST_APPLICATIONS_MAX = 100  # `applications` of a Cloud Foundry manifest
+ARRAY_SIZE_MAX = 100_000  # elements of a task array
+ARRAY_INDEX_MAX = 999_999_999  # an index of a task array
+#: The name of a task array. The names of its elements consist of this name and an index.
+ARRAY_NAME_BYTES_MAX = NAME_BYTES_MAX - 10
+ARRAY_PENDING_MAX = 1000  # pending elements of a task array; the others are created later
+ARRAY_BATCH_MAX = 200  # elements of a task array that one command creates, cancels or deletes
 STEPS_MAX = 32  # steps of a schedule
 RETRIES_MAX = 10  # `retries` of a schedule
 INSTANCES_MAX = 10_000  # instances of an LRP

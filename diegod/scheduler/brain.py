@@ -12,6 +12,7 @@ from typing import Any
 import structlog
 
 from diegod.contracts.strategy import PlacementFilter, PlacementStrategy
+from diegod.models.arrays.elements import TASK_ARRAYS
 from diegod.models.lifecycle.apps import APP_EXPIRY
 from diegod.models.lifecycle.autoscaling import AUTOSCALING
 from diegod.models.lifecycle.dependencies import WAITING_VERSIONS
@@ -203,7 +204,7 @@ def settings_of(
 ) -> BrainSettings:
     """What a brain goes by, as it is written beside its lock."""
     return BrainSettings(
-        features=[WAITING_VERSIONS, STANDBYS, AUTOSCALING, APP_EXPIRY],
+        features=[WAITING_VERSIONS, STANDBYS, AUTOSCALING, APP_EXPIRY, TASK_ARRAYS],
         strategy=default_strategy,
         mass_loss_percent=limits.mass_loss_percent,
         mass_loss_cells_min=limits.mass_loss_cells_min,

@@ -1,5 +1,6 @@
 """Computes the status of a task."""
 
+from diegod.models.arrays.outcomes import summary_text
 from diegod.models.timestamps import seconds
 from diegod.status.facts import (
     RecordStatus,
@@ -17,6 +18,9 @@ RESOLVING_S = 30.0
 
 
 def of_task(task: Task, facts: StatusFacts, now: float) -> RecordStatus:
+    if task.HasField("array") and (task.state == Task.RUNNING or task.array.removing):
+        reason = f"array: {summary_text(task.array)}"
+        return at_rest(reason) if task.array.active else in_next_pass(facts, reason, now)
     if task.state == Task.PENDING:
         return _pending(task, facts, now)
     if task.state == Task.RUNNING:

@@ -1390,6 +1390,7 @@ class TaskDefinition(_message.Message):
     NETWORKS_FIELD_NUMBER: _builtins.int
     APP_FIELD_NUMBER: _builtins.int
     OUTPUT_IMAGE_FIELD_NUMBER: _builtins.int
+    ARRAY_FIELD_NUMBER: _builtins.int
     task_guid: _builtins.str
     """The task's identifier in the cluster, of the characters [A-Za-z0-9_-]. It is also the idempotency key. In a spec file without `name`, it is the task's name"""
     domain: _builtins.str
@@ -1500,6 +1501,10 @@ class TaskDefinition(_message.Message):
     def output_image(self) -> Global___ImageOutput:
         """Store the task's output as an image, which the task's record then names in `built_image`"""
 
+    @_builtins.property
+    def array(self) -> Global___ArrayDefinition:
+        """Run the task once for each index, as a task array"""
+
     def __init__(
         self,
         *,
@@ -1542,10 +1547,11 @@ class TaskDefinition(_message.Message):
         networks: _abc.Iterable[_builtins.str] | None = ...,
         app: _builtins.str = ...,
         output_image: Global___ImageOutput | None = ...,
+        array: Global___ArrayDefinition | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_cpu_weight", b"_cpu_weight", "_disk_mb", b"_disk_mb", "_execution_timeout_ms", b"_execution_timeout_ms", "_max_pids", b"_max_pids", "_max_placement_attempts", b"_max_placement_attempts", "_memory_mb", b"_memory_mb", "_priority", b"_priority", "_retention_ms", b"_retention_ms", "_start_deadline_ms", b"_start_deadline_ms", "_stop_timeout_ms", b"_stop_timeout_ms", "action", b"action", "callback_policy", b"callback_policy", "container", b"container", "cpu_weight", b"cpu_weight", "disk_mb", b"disk_mb", "execution_timeout_ms", b"execution_timeout_ms", "max_pids", b"max_pids", "max_placement_attempts", b"max_placement_attempts", "memory_mb", b"memory_mb", "output_image", b"output_image", "placement", b"placement", "priority", b"priority", "retention_ms", b"retention_ms", "run_before", b"run_before", "start_deadline_ms", b"start_deadline_ms", "stop_timeout_ms", b"stop_timeout_ms"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_cpu_weight", b"_cpu_weight", "_disk_mb", b"_disk_mb", "_execution_timeout_ms", b"_execution_timeout_ms", "_max_pids", b"_max_pids", "_max_placement_attempts", b"_max_placement_attempts", "_memory_mb", b"_memory_mb", "_priority", b"_priority", "_retention_ms", b"_retention_ms", "_start_deadline_ms", b"_start_deadline_ms", "_stop_timeout_ms", b"_stop_timeout_ms", "action", b"action", "array", b"array", "callback_policy", b"callback_policy", "container", b"container", "cpu_weight", b"cpu_weight", "disk_mb", b"disk_mb", "execution_timeout_ms", b"execution_timeout_ms", "max_pids", b"max_pids", "max_placement_attempts", b"max_placement_attempts", "memory_mb", b"memory_mb", "output_image", b"output_image", "placement", b"placement", "priority", b"priority", "retention_ms", b"retention_ms", "run_before", b"run_before", "start_deadline_ms", b"start_deadline_ms", "stop_timeout_ms", b"stop_timeout_ms"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_cpu_weight", b"_cpu_weight", "_disk_mb", b"_disk_mb", "_execution_timeout_ms", b"_execution_timeout_ms", "_max_pids", b"_max_pids", "_max_placement_attempts", b"_max_placement_attempts", "_memory_mb", b"_memory_mb", "_priority", b"_priority", "_retention_ms", b"_retention_ms", "_start_deadline_ms", b"_start_deadline_ms", "_stop_timeout_ms", b"_stop_timeout_ms", "action", b"action", "annotation", b"annotation", "app", b"app", "callback_policy", b"callback_policy", "completion_callback_url", b"completion_callback_url", "container", b"container", "cpu_weight", b"cpu_weight", "depends_on", b"depends_on", "disk_mb", b"disk_mb", "domain", b"domain", "egress_rules", b"egress_rules", "environment_variables", b"environment_variables", "execution_timeout_ms", b"execution_timeout_ms", "extra_hosts", b"extra_hosts", "hostname", b"hostname", "max_pids", b"max_pids", "max_placement_attempts", b"max_placement_attempts", "memory_mb", b"memory_mb", "metric_tags", b"metric_tags", "name", b"name", "networks", b"networks", "output_image", b"output_image", "placement", b"placement", "placement_tags", b"placement_tags", "preempt", b"preempt", "priority", b"priority", "result_file", b"result_file", "retention_ms", b"retention_ms", "rootfs", b"rootfs", "run_before", b"run_before", "secrets", b"secrets", "standard_input", b"standard_input", "start_deadline_ms", b"start_deadline_ms", "stop_signal", b"stop_signal", "stop_timeout_ms", b"stop_timeout_ms", "task_guid", b"task_guid", "terminal", b"terminal", "volume_mounted_files", b"volume_mounted_files", "volume_mounts", b"volume_mounts"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_cpu_weight", b"_cpu_weight", "_disk_mb", b"_disk_mb", "_execution_timeout_ms", b"_execution_timeout_ms", "_max_pids", b"_max_pids", "_max_placement_attempts", b"_max_placement_attempts", "_memory_mb", b"_memory_mb", "_priority", b"_priority", "_retention_ms", b"_retention_ms", "_start_deadline_ms", b"_start_deadline_ms", "_stop_timeout_ms", b"_stop_timeout_ms", "action", b"action", "annotation", b"annotation", "app", b"app", "array", b"array", "callback_policy", b"callback_policy", "completion_callback_url", b"completion_callback_url", "container", b"container", "cpu_weight", b"cpu_weight", "depends_on", b"depends_on", "disk_mb", b"disk_mb", "domain", b"domain", "egress_rules", b"egress_rules", "environment_variables", b"environment_variables", "execution_timeout_ms", b"execution_timeout_ms", "extra_hosts", b"extra_hosts", "hostname", b"hostname", "max_pids", b"max_pids", "max_placement_attempts", b"max_placement_attempts", "memory_mb", b"memory_mb", "metric_tags", b"metric_tags", "name", b"name", "networks", b"networks", "output_image", b"output_image", "placement", b"placement", "placement_tags", b"placement_tags", "preempt", b"preempt", "priority", b"priority", "result_file", b"result_file", "retention_ms", b"retention_ms", "rootfs", b"rootfs", "run_before", b"run_before", "secrets", b"secrets", "standard_input", b"standard_input", "start_deadline_ms", b"start_deadline_ms", "stop_signal", b"stop_signal", "stop_timeout_ms", b"stop_timeout_ms", "task_guid", b"task_guid", "terminal", b"terminal", "volume_mounted_files", b"volume_mounted_files", "volume_mounts", b"volume_mounts"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__cpu_weight: _TypeAlias = _typing.Literal["cpu_weight"]  # noqa: Y015
     _WhichOneofArgType__cpu_weight: _TypeAlias = _typing.Literal["_cpu_weight", b"_cpu_weight"]  # noqa: Y015
@@ -1589,6 +1595,32 @@ class TaskDefinition(_message.Message):
     def WhichOneof(self, oneof_group: _WhichOneofArgType__stop_timeout_ms) -> _WhichOneofReturnType__stop_timeout_ms | None: ...
 
 Global___TaskDefinition: _TypeAlias = TaskDefinition  # noqa: Y015
+
+@_typing.final
+class ArrayDefinition(_message.Message):
+    """The elements of a task array. Each is a task named NAME_INDEX, with its index in DIEGOD_ARRAY_INDEX."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    INDEXES_FIELD_NUMBER: _builtins.int
+    MAX_RUNNING_FIELD_NUMBER: _builtins.int
+    indexes: _builtins.str
+    """Numbers and inclusive ranges with an optional step, separated by commas: "1-100", "1,5,10-20" or "0-90:10" """
+    max_running: _builtins.int
+    """The maximum number of elements that are pending or running at a time. 0: no limit"""
+    def __init__(
+        self,
+        *,
+        indexes: _builtins.str = ...,
+        max_running: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["indexes", b"indexes", "max_running", b"max_running"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ArrayDefinition: _TypeAlias = ArrayDefinition  # noqa: Y015
 
 @_typing.final
 class TaskParameter(_message.Message):

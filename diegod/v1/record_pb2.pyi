@@ -1094,6 +1094,8 @@ class Task(_message.Message):
         """Its writable layer exceeded disk_mb"""
         IMAGE_NOT_STORED: Task._Failure.ValueType  # 16
         """Its process succeeded, but the cell could not store its `output_image`"""
+        ELEMENTS_FAILED: Task._Failure.ValueType  # 17
+        """It is an array, and at least one element did not succeed"""
 
     class Failure(_Failure, metaclass=_FailureEnumTypeWrapper):
         """The machine-readable reason why a task failed. `failure_reason` has the text for users."""
@@ -1128,6 +1130,8 @@ class Task(_message.Message):
     """Its writable layer exceeded disk_mb"""
     IMAGE_NOT_STORED: Task.Failure.ValueType  # 16
     """Its process succeeded, but the cell could not store its `output_image`"""
+    ELEMENTS_FAILED: Task.Failure.ValueType  # 17
+    """It is an array, and at least one element did not succeed"""
 
     TASK_GUID_FIELD_NUMBER: _builtins.int
     DOMAIN_FIELD_NUMBER: _builtins.int
@@ -1172,6 +1176,8 @@ class Task(_message.Message):
     GRANTS_FIELD_NUMBER: _builtins.int
     APP_FIELD_NUMBER: _builtins.int
     BUILT_IMAGE_FIELD_NUMBER: _builtins.int
+    ARRAY_FIELD_NUMBER: _builtins.int
+    ELEMENT_FIELD_NUMBER: _builtins.int
     task_guid: _builtins.str
     domain: _builtins.str
     state: Global___Task.State.ValueType
@@ -1261,6 +1267,14 @@ class Task(_message.Message):
     def grants(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The grants of its domain on its cell. Sent only to the cell that it is placed on"""
 
+    @_builtins.property
+    def array(self) -> Global___ArrayStatus:
+        """Set if this is a task array. An array has no container and no cell"""
+
+    @_builtins.property
+    def element(self) -> Global___ArrayElement:
+        """Set if this is an element of a task array"""
+
     def __init__(
         self,
         *,
@@ -1307,14 +1321,119 @@ class Task(_message.Message):
         grants: _abc.Iterable[_builtins.str] | None = ...,
         app: _builtins.str = ...,
         built_image: _builtins.str = ...,
+        array: Global___ArrayStatus | None = ...,
+        element: Global___ArrayElement | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["callback", b"callback", "completed_at", b"completed_at", "created_at", b"created_at", "definition", b"definition", "needs", b"needs", "placed_at", b"placed_at", "provenance", b"provenance", "since", b"since", "slot", b"slot", "started_at", b"started_at"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["array", b"array", "callback", b"callback", "completed_at", b"completed_at", "created_at", b"created_at", "definition", b"definition", "element", b"element", "needs", b"needs", "placed_at", b"placed_at", "provenance", b"provenance", "since", b"since", "slot", b"slot", "started_at", b"started_at"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "attempt", b"attempt", "built_image", b"built_image", "callback", b"callback", "cell_id", b"cell_id", "cell_incarnation", b"cell_incarnation", "completed_at", b"completed_at", "container_address", b"container_address", "created_at", b"created_at", "definition", b"definition", "depends_on", b"depends_on", "domain", b"domain", "domain_egress_rules", b"domain_egress_rules", "domain_memory_mb", b"domain_memory_mb", "execution_timeout_ms", b"execution_timeout_ms", "exit_status", b"exit_status", "exit_status_known", b"exit_status_known", "failed", b"failed", "failure", b"failure", "failure_reason", b"failure_reason", "fencing_token", b"fencing_token", "grants", b"grants", "max_placement_attempts", b"max_placement_attempts", "name", b"name", "needs", b"needs", "networks", b"networks", "outcome_unknown", b"outcome_unknown", "placed_at", b"placed_at", "placed_cell_id", b"placed_cell_id", "placement_error", b"placement_error", "placement_obstacle", b"placement_obstacle", "provenance", b"provenance", "rejection_count", b"rejection_count", "rejection_reason", b"rejection_reason", "result", b"result", "retention_ms", b"retention_ms", "schedule_name", b"schedule_name", "since", b"since", "slot", b"slot", "start_deadline_ms", b"start_deadline_ms", "started_at", b"started_at", "state", b"state", "task_guid", b"task_guid"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "array", b"array", "attempt", b"attempt", "built_image", b"built_image", "callback", b"callback", "cell_id", b"cell_id", "cell_incarnation", b"cell_incarnation", "completed_at", b"completed_at", "container_address", b"container_address", "created_at", b"created_at", "definition", b"definition", "depends_on", b"depends_on", "domain", b"domain", "domain_egress_rules", b"domain_egress_rules", "domain_memory_mb", b"domain_memory_mb", "element", b"element", "execution_timeout_ms", b"execution_timeout_ms", "exit_status", b"exit_status", "exit_status_known", b"exit_status_known", "failed", b"failed", "failure", b"failure", "failure_reason", b"failure_reason", "fencing_token", b"fencing_token", "grants", b"grants", "max_placement_attempts", b"max_placement_attempts", "name", b"name", "needs", b"needs", "networks", b"networks", "outcome_unknown", b"outcome_unknown", "placed_at", b"placed_at", "placed_cell_id", b"placed_cell_id", "placement_error", b"placement_error", "placement_obstacle", b"placement_obstacle", "provenance", b"provenance", "rejection_count", b"rejection_count", "rejection_reason", b"rejection_reason", "result", b"result", "retention_ms", b"retention_ms", "schedule_name", b"schedule_name", "since", b"since", "slot", b"slot", "start_deadline_ms", b"start_deadline_ms", "started_at", b"started_at", "state", b"state", "task_guid", b"task_guid"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___Task: _TypeAlias = Task  # noqa: Y015
+
+@_typing.final
+class ArrayStatus(_message.Message):
+    """The progress of a task array. The six counts from `waiting` to `unknown` add up to `size`. They are exact in the reply
+    of Get, and about a second old in lists and watches.
+    """
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    SIZE_FIELD_NUMBER: _builtins.int
+    MAX_RUNNING_FIELD_NUMBER: _builtins.int
+    CREATED_FIELD_NUMBER: _builtins.int
+    WAITING_FIELD_NUMBER: _builtins.int
+    ACTIVE_FIELD_NUMBER: _builtins.int
+    SUCCEEDED_FIELD_NUMBER: _builtins.int
+    FAILED_FIELD_NUMBER: _builtins.int
+    CANCELLED_FIELD_NUMBER: _builtins.int
+    UNKNOWN_FIELD_NUMBER: _builtins.int
+    COUNTED_AT_FIELD_NUMBER: _builtins.int
+    REMOVING_FIELD_NUMBER: _builtins.int
+    REMOVED_FIELD_NUMBER: _builtins.int
+    FAILED_INDEXES_FIELD_NUMBER: _builtins.int
+    CANCELLED_INDEXES_FIELD_NUMBER: _builtins.int
+    UNKNOWN_INDEXES_FIELD_NUMBER: _builtins.int
+    size: _builtins.int
+    """The number of indexes"""
+    max_running: _builtins.int
+    """Copied from the definition"""
+    created: _builtins.int
+    """The number of elements created so far, in ascending order of index"""
+    waiting: _builtins.int
+    """Elements that are not created yet"""
+    active: _builtins.int
+    """Elements that are pending or running"""
+    succeeded: _builtins.int
+    failed: _builtins.int
+    cancelled: _builtins.int
+    unknown: _builtins.int
+    """Elements that may or may not have run to completion"""
+    removing: _builtins.bool
+    """The array is deleted as soon as all its elements are"""
+    removed: _builtins.int
+    """While `removing`: the number of elements deleted so far"""
+    failed_indexes: _builtins.str
+    """This field and the next two are set only by Get, in the syntax of `array.indexes`"""
+    cancelled_indexes: _builtins.str
+    unknown_indexes: _builtins.str
+    @_builtins.property
+    def counted_at(self) -> _timestamp_pb2.Timestamp: ...
+    def __init__(
+        self,
+        *,
+        size: _builtins.int = ...,
+        max_running: _builtins.int = ...,
+        created: _builtins.int = ...,
+        waiting: _builtins.int = ...,
+        active: _builtins.int = ...,
+        succeeded: _builtins.int = ...,
+        failed: _builtins.int = ...,
+        cancelled: _builtins.int = ...,
+        unknown: _builtins.int = ...,
+        counted_at: _timestamp_pb2.Timestamp | None = ...,
+        removing: _builtins.bool = ...,
+        removed: _builtins.int = ...,
+        failed_indexes: _builtins.str = ...,
+        cancelled_indexes: _builtins.str = ...,
+        unknown_indexes: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["counted_at", b"counted_at"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["active", b"active", "cancelled", b"cancelled", "cancelled_indexes", b"cancelled_indexes", "counted_at", b"counted_at", "created", b"created", "failed", b"failed", "failed_indexes", b"failed_indexes", "max_running", b"max_running", "removed", b"removed", "removing", b"removing", "size", b"size", "succeeded", b"succeeded", "unknown", b"unknown", "unknown_indexes", b"unknown_indexes", "waiting", b"waiting"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ArrayStatus: _TypeAlias = ArrayStatus  # noqa: Y015
+
+@_typing.final
+class ArrayElement(_message.Message):
+    """The place of a task in its array."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ARRAY_GUID_FIELD_NUMBER: _builtins.int
+    INDEX_FIELD_NUMBER: _builtins.int
+    POSITION_FIELD_NUMBER: _builtins.int
+    array_guid: _builtins.str
+    index: _builtins.int
+    position: _builtins.int
+    """The number of lower indexes in the array"""
+    def __init__(
+        self,
+        *,
+        array_guid: _builtins.str = ...,
+        index: _builtins.int = ...,
+        position: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["array_guid", b"array_guid", "index", b"index", "position", b"position"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ArrayElement: _TypeAlias = ArrayElement  # noqa: Y015
 
 @_typing.final
 class TaskSchedule(_message.Message):

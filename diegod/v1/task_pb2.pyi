@@ -191,6 +191,8 @@ class ListTasksRequest(_message.Message):
     STALE_FIELD_NUMBER: _builtins.int
     PAGE_SIZE_FIELD_NUMBER: _builtins.int
     PAGE_TOKEN_FIELD_NUMBER: _builtins.int
+    ARRAY_GUID_FIELD_NUMBER: _builtins.int
+    WITHOUT_ELEMENTS_FIELD_NUMBER: _builtins.int
     domain: _builtins.str
     cell_id: _builtins.str
     state: _record_pb2.Task.State.ValueType
@@ -200,6 +202,10 @@ class ListTasksRequest(_message.Message):
     """The number of rows per reply. 0: 500"""
     page_token: _builtins.str
     """Resume after the last row of an earlier list"""
+    array_guid: _builtins.str
+    """List only the elements of this task array"""
+    without_elements: _builtins.bool
+    """Omit the elements of task arrays"""
     def __init__(
         self,
         *,
@@ -209,10 +215,12 @@ class ListTasksRequest(_message.Message):
         stale: _builtins.bool = ...,
         page_size: _builtins.int = ...,
         page_token: _builtins.str = ...,
+        array_guid: _builtins.str = ...,
+        without_elements: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "domain", b"domain", "page_size", b"page_size", "page_token", b"page_token", "stale", b"stale", "state", b"state"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["array_guid", b"array_guid", "cell_id", b"cell_id", "domain", b"domain", "page_size", b"page_size", "page_token", b"page_token", "stale", b"stale", "state", b"state", "without_elements", b"without_elements"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -4,7 +4,7 @@ cells with a backend that does nothing. So what is measured is ours, and no cont
 
 import os
 import time
-from collections.abc import Iterator
+from collections.abc import Awaitable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -14,6 +14,7 @@ from tests.bench.cluster import Bench, cluster
 from tests.bench.specs import a_task
 
 _COUNT = 3_000
+_ARRAY_SIZE = 10_000
 
 #: Found by the processes of the cluster as any plugin is, by its entry point.
 _MODULE = """
@@ -35,18 +36,29 @@ async def run() -> Iterator[str]:
     with _plugin(Path(__file__).parents[2] / ".cache" / "bench-plugin"):
         async with cluster(members=3, cells=2, backend="nothing") as bench:
             await _completed(bench, "warm", 20)
-            before = _cpu_s(bench)
-            began = time.perf_counter()
-            await _completed(bench, "task", _COUNT)
-            took_s = time.perf_counter() - began
-            spent = {part: after - before[part] for part, after in _cpu_s(bench).items()}
-    each_ms = {part: 1000 * spent_s / _COUNT for part, spent_s in spent.items()}
-    lines = [
-        f"{_COUNT / took_s:,.0f} tasks a second from desire to COMPLETED",
+            lines = await _measured(bench, "tasks", _COUNT, _completed(bench, "task", _COUNT))
+            lines += await _measured(bench, "array elements", _ARRAY_SIZE, _array_completed(bench))
+    return iter(lines)
+
+
+async def _measured(bench: Bench, noun: str, count: int, running: Awaitable[None]) -> list[str]:
+    before, began = _cpu_s(bench), time.perf_counter()
+    await running
+    took_s = time.perf_counter() - began
+    each_ms = {part: 1000 * (after - before[part]) / count for part, after in _cpu_s(bench).items()}
+    return [
+        f"{count / took_s:,.0f} {noun} a second from desire to COMPLETED",
         f"{sum(each_ms.values()):.2f} ms of CPU each: "
         + ", ".join(f"{part} {ms:.2f}" for part, ms in sorted(each_ms.items())),
     ]
-    return iter(lines)
+
+
+async def _array_completed(bench: Bench) -> None:
+    tasks, definition = Tasks(bench.client, RandomIds(), timeout_s=60.0), a_task("array")
+    definition.array.indexes = f"1-{_ARRAY_SIZE}"
+    await tasks.desire(definition)
+    array = await tasks.wait("array")
+    assert array.array.succeeded == _ARRAY_SIZE, array.failure_reason
 
 
 async def _completed(bench: Bench, name: str, count: int) -> None:

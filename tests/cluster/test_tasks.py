@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 
 from diegod.client import Client
+from diegod.client.tasks import task_definition
 from diegod.v1.record_pb2 import Task
 from diegod.v1.stream_pb2 import LogChunk
 from tests.cluster import golden
@@ -324,3 +325,30 @@ def test_the_client_does_what_the_manual_shows(dev: Dev, example: str, said: str
     )
     assert (done.returncode, done.stderr) == (0, "")
     assert done.stdout.endswith(said)
+
+
+async def test_an_array_runs_each_index_and_reruns_the_failed_ones(dev: Dev) -> None:
+    argv = ["sh", "-c", "echo $DIEGOD_ARRAY_INDEX; exit $((DIEGOD_ARRAY_INDEX % 2))"]
+    async with dev.client() as client:
+        tasks = client.tasks
+        array = await tasks.run(
+            rootfs="preloaded:busybox", argv=argv, array=range(4), max_running=2
+        )
+        assert (array.failed, array.array.succeeded, array.array.failed_indexes) == (True, 2, "1,3")
+        await tasks.delete(f"{array.task_guid}_1")
+        await tasks.rerun(array.task_guid, failed_only=True, new_guid="odd")
+        logs = await asyncio.to_thread(dev.run, "task", "logs", "-f", "odd")
+        assert (logs.status, logs.out) == (0, "odd_1  1\nodd_3  3\n")
+        await tasks.delete(array.task_guid)
+        assert await tasks.list(array_guid=array.task_guid) == []
+
+
+async def test_waiting_for_a_cancelled_array_returns_final_counts(dev: Dev) -> None:
+    definition = task_definition("unplaced", rootfs="preloaded:none", argv=["true"], array="1-600")
+    async with dev.client() as client:
+        await client.tasks.desire(definition)
+        async for array in client.tasks.follow("unplaced"):
+            if array.array.active == 600:
+                await client.tasks.cancel("unplaced")
+        assert (await client.tasks.wait("unplaced")).array.cancelled_indexes == "1-600"
+        await client.tasks.delete("unplaced")

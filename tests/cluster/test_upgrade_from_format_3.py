@@ -287,6 +287,8 @@ async def test_an_upgrade_from_format_3(mixed):
         await _check_names_are_rejected(admin, "upgrade every BBS member")
         await _check_newer_fields_are_rejected(admin)
         await _check_traffic_changes_are_rejected(admin)
+        with pytest.raises(DomainError, match="task arrays need cluster format 4"):
+            await admin.tasks.run(rootfs="preloaded:busybox", argv=["true"], array="1-3")
     assert too_new.value.reason is Reason.INVALID_REQUEST
     await _compare_states(mixed)
     assert {await mixed.cluster_format(id_) for id_ in MEMBERS} == {3}

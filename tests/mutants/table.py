@@ -1,6 +1,7 @@
 """All mutants, by name."""
 
 from tests.mutants.apps import APPS
+from tests.mutants.arrays import ARRAYS
 from tests.mutants.at_rest import AT_REST
 from tests.mutants.autoscaling import AUTOSCALING
 from tests.mutants.backups import BACKUPS
@@ -45,6 +46,7 @@ MUTANTS = _by_name(
     MAINTENANCE,
     REFILLS,
     REPLICATION,
+    ARRAYS,
     *(LEASES, GUARDS, ISOLATION, MACHINES, OWNERS, SHARED_VOLUMES, SPEAKERS, STANDBYS, LIVES),
     MEMBER_HOSTS,
     ROUTE_MOVES,

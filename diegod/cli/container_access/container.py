@@ -34,6 +34,9 @@ async def find_workload(client: "Client", ref: str, command: str) -> Subject:
         task = subject.task
         named(typed, [task.task_guid, name_of(task)], "task", command)
         check_domain(client, task, command)
+        if task.HasField("array"):
+            name = name_of(task)
+            raise CliError(f"{name} is an array: specify an element, as {name}_INDEX", NOT_FOUND)
         if task.state != Task.RUNNING:
             state = Task.State.Name(task.state)
             raise CliError(f"task {task.task_guid} is not running ({state})", NOT_FOUND)

@@ -10,7 +10,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from diegod.cli.record.refs import chosen, not_found, split_instance
-from diegod.cli.record.workloads import caller_domain, or_none, references
+from diegod.cli.record.workloads import caller_domain, or_none, references, reject_missing_element
 from diegod.cli.terminal.errors import NOT_FOUND, USAGE, CliError, one_line
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.cell_pb2 import CellStatus
@@ -125,6 +125,7 @@ async def _known(client: "Client", ref: str, kinds: Sequence[str]) -> dict[str, 
         lrps = references(client, ref, await client.lrps.list())
         known |= {word: (LRP, guid) for word, guid in lrps.items()}
     if TASK in kinds:
-        tasks = references(client, ref, await client.tasks.list())
+        await reject_missing_element(client, ref)
+        tasks = references(client, ref, await client.tasks.list(without_elements=True))
         known |= {word: (TASK, guid) for word, guid in tasks.items()}
     return known

@@ -10,6 +10,7 @@ from google.protobuf.timestamp_pb2 import Timestamp
 
 from diegod.cli.terminal.quantities import age, amount_mb
 from diegod.cli.terminal.render import Column, RecordView
+from diegod.models.arrays.outcomes import summary_text
 from diegod.models.lifecycle.autoscaling import bounds_text
 from diegod.models.lifecycle.instance_health import EXITED, has_crashed, health_label
 from diegod.models.lifecycle.listening import is_reachable, listening_problem
@@ -39,6 +40,8 @@ def has_own_status(task: Task) -> bool:
 
 def task_result(task: Task) -> str:
     """How a task ended, or why it has not begun."""
+    if task.HasField("array"):
+        return summary_text(task.array)
     if task.state == Task.PENDING:
         return task.placement_error or task.rejection_reason
     if task.state not in (Task.COMPLETED, Task.RESOLVING):

@@ -11,7 +11,10 @@ from typing import TYPE_CHECKING, TypeVar
 from diegod.cli.record.refs import chosen, named
 from diegod.cli.terminal.errors import NOT_FOUND, CliError, one_line
 from diegod.cli.terminal.session import FlaggedDomain
+from diegod.models.arrays.elements import split_element_name
+from diegod.models.arrays.indexes import parse_indexes
 from diegod.models.errors import DomainError, Reason
+from diegod.models.lifecycle.dependencies import has_completed
 from diegod.models.network.workload_names import distinct_name, guid_of, name_of
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
@@ -52,10 +55,32 @@ async def find_task(client: "Client", ref: str, command: str = "") -> Task:
     """Return the task. `command` is the command that will change it; "" for a read-only one."""
     found = await or_none(client.tasks.find(ref, caller_domain(client)))
     if found is None:
-        guid = _by_prefix(client, ref, await client.tasks.list(), "task", command)
+        await reject_missing_element(client, ref)
+        tasks = await client.tasks.list(without_elements=True)
+        guid = _by_prefix(client, ref, tasks, "task", command)
         found = await client.tasks.get(guid)
     check_domain(client, found, command)
     return found
+
+
+async def reject_missing_element(client: "Client", ref: str) -> None:
+    """Raise CliError (3) with the reason if `ref`, which has no record, belongs to a task array."""
+    if (parts := split_element_name(ref)) is None:
+        return
+    name, index = parts
+    array = await or_none(client.tasks.find(name, caller_domain(client)))
+    if array is None or not array.HasField("array"):
+        return
+    indexes = parse_indexes(array.definition.array.indexes)
+    if index not in indexes:
+        why = f"array {name} has no index {index}"
+    elif indexes.index(index) < array.array.created:
+        why = "it has finished, and its record was deleted"
+    elif has_completed(array):
+        why = f"array {name} stopped before creating it"
+    else:
+        why = f"array {name} has not created it yet"
+    raise CliError(f'task "{ref}" not found: {why}. See diegod task show {name}', NOT_FOUND)
 
 
 def check_domain(client: "Client", row: Row, command: str) -> None:

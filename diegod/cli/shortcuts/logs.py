@@ -43,7 +43,7 @@ async def logs(
         # Print the last 20 lines of a task
         diegod logs --tail 20 nightly-report
     """
-    from diegod.cli.terminal.output import copy_output
+    from diegod.cli.task.logs import print_task_logs
 
     check_flags(flags, previous=previous)
     async with session.client() as client:
@@ -55,4 +55,4 @@ async def logs(
         if previous:
             guid = subject.task.task_guid
             raise CliError(f"--previous only applies to LRPs, and {guid} is a task", USAGE)
-        await copy_output(client.logs(subject.task, follow=flags.follow, tail_lines=flags.tail))
+        await print_task_logs(session, client, subject.task, flags)

@@ -40,7 +40,8 @@ async def cancel(
 ) -> int:
     """Cancel pending or running tasks.
 
-    A pending task never starts. A running task is stopped.
+    A pending task never starts. A running task is stopped. Cancelling a task array cancels all its
+    unfinished elements.
     """
     if not refs and not domain:
         raise CliError("specify either task names or -d DOMAIN", USAGE)
@@ -69,7 +70,7 @@ async def _cancel_domain(session: Session, client: "Client", domain: str, *, yes
     """All that have not ended; asks first on a terminal."""
     going_on = [
         task
-        for task in await client.tasks.list(domain=domain)
+        for task in await client.tasks.list(domain=domain, without_elements=True)
         if task.state in (Task.PENDING, Task.RUNNING)
     ]
     running = sum(task.state == Task.RUNNING for task in going_on)
@@ -122,7 +123,8 @@ async def _few_at_a_time(works: list[Callable[[], Awaitable[T]]]) -> list[T]:
 async def rm(session: Session, refs: GuidsArgument) -> None:
     """Delete the records of finished tasks.
 
-    The name of a deleted task cannot be reused for one day.
+    The name of a deleted task cannot be reused for one day. Deleting a task array also deletes its
+    elements, in the background if there are more than 200.
     """
     async with session.client() as client:
         tasks = [await find_task(client, ref, "diegod task rm") for ref in refs]

@@ -14,11 +14,12 @@ from diegod.cli.terminal.log_flags import LogFlags
 from diegod.cli.terminal.render import print_fields, print_json, print_row, print_rows, print_yaml
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import CellOption, DomainOption, verb
+from diegod.models.arrays.elements import submittable_definition
 from diegod.specs.json_form import json_form, spec_form
 from diegod.v1.record_pb2 import Task
 
 
-@verb(app, "ls", aliases=["list"])
+@verb(app, "ls", aliases=["list"], finds_names=True)
 async def ls(
     session: Session,
     domain: DomainOption = None,
@@ -31,8 +32,13 @@ async def ls(
         ),
     ] = "",
     cell: CellOption = "",
+    array: Annotated[
+        str, typer.Option("--array", metavar="REF", help="List the elements of this task array.")
+    ] = "",
 ) -> None:
     """List tasks.
+
+    A task array is one row. Its elements are listed only with --array or --cell.
 
     Examples:
         # List the running tasks
@@ -40,7 +46,16 @@ async def ls(
     """
     wanted = _state(state)
     async with session.client() as client:
-        tasks = await client.tasks.list(domain=session.domain(domain), cell_id=cell, state=wanted)
+        parent = await find_task(client, array) if array else Task()
+        if array and not parent.HasField("array"):
+            raise CliError(f"--array: task {parent.task_guid} is not an array", USAGE)
+        tasks = await client.tasks.list(
+            domain=parent.domain or session.domain(domain),
+            cell_id=cell,
+            state=wanted,
+            array_guid=parent.task_guid,
+            without_elements=not (array or cell),
+        )
         now, statuses = session.clock.wall(), None
         if session.output is Output.WIDE:
             statuses = await statuses_of_tasks(client, tasks, now)
@@ -63,7 +78,7 @@ async def show(session: Session, ref: RefArgument) -> None:
     async with session.client() as client:
         task = await find_task(client, ref)
     if session.output is Output.YAML:
-        print_yaml(spec_form(task.definition))
+        print_yaml(spec_form(submittable_definition(task)))
     elif session.output is Output.JSON:
         print_json(json_form(task, secrets=True))
     elif session.output is Output.NAME:
@@ -77,6 +92,7 @@ async def logs(session: Session, ref: RefArgument, flags: LogFlags) -> None:
     """Print the logs of a task.
 
     The task's stdout and stderr are printed unchanged. --follow continues until the task finishes.
+    For a task array, the elements are printed in order of index, with their names on each line.
 
     Examples:
         # Follow a task until it finishes
@@ -85,11 +101,11 @@ async def logs(session: Session, ref: RefArgument, flags: LogFlags) -> None:
         # Print the last 20 lines
         diegod task logs nightly-report --tail 20
     """
-    from diegod.cli.terminal.output import copy_output
+    from diegod.cli.task.logs import print_task_logs
 
     async with session.client() as client:
         task = await find_task(client, ref)
-        await copy_output(client.logs(task, follow=flags.follow, tail_lines=flags.tail))
+        await print_task_logs(session, client, task, flags)
 
 
 @verb(app, "wait", finds_names=True)

@@ -24,6 +24,8 @@ from diegod.cli.terminal.errors import (
 from diegod.cli.terminal.help import Command
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import WorkDomainOption, verb
+from diegod.models.arrays.indexes import IndexesError, parse_indexes
+from diegod.models.limits import ARRAY_SIZE_MAX
 from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.world import RandomIds
 
@@ -48,6 +50,20 @@ def _say_what_d_is(domain: str) -> None:
             "To run in the background, use --detach",
             file=sys.stderr,
         )
+
+
+def _set_array(definition: TaskDefinition, indexes: str | None, max_running: int) -> None:
+    if indexes is None:
+        if max_running:
+            raise CliError("--max-running requires --array", USAGE)
+        return
+    if definition.standard_input:
+        raise CliError("-i cannot be used with --array", USAGE)
+    try:
+        parse_indexes(indexes)
+    except IndexesError as error:
+        raise CliError(f"--array: {one_line(str(error))}", USAGE) from None
+    definition.array.indexes, definition.array.max_running = indexes, max_running
 
 
 @verb(app, "run", cls=_Run, runs_a_program=True)
@@ -94,6 +110,25 @@ async def run(
             help="Send a POST request to this URL when the task finishes.",
         ),
     ] = "",
+    array: Annotated[
+        str | None,
+        typer.Option(
+            "--array",
+            metavar="INDEXES",
+            help="Run once for each index, such as 1-100, 1,5,9 or 0-90:10, with the index in "
+            f"DIEGOD_ARRAY_INDEX. At most {ARRAY_SIZE_MAX:,} indexes.",
+        ),
+    ] = None,
+    max_running: Annotated[
+        int,
+        typer.Option(
+            "--max-running",
+            metavar="N",
+            min=0,
+            max=ARRAY_SIZE_MAX,
+            help="With --array, run at most this many elements at a time; 0 means no limit.",
+        ),
+    ] = 0,
     domain: WorkDomainOption = None,
     detach: Annotated[
         bool, typer.Option("--detach", help="Run in the background and print the task's name.")
@@ -108,6 +143,8 @@ async def run(
     statuses: 124 (timed out), 125 (could not run, or the outcome is unknown), 126 (the command is
     not executable) and 127 (the command was not found). Options must come before COMMAND.
 
+    With --array, prints a summary instead, and exits with 1 unless every element succeeded.
+
     Examples:
         # Run a command and print its output
         diegod task run --image alpine:3 echo hello
@@ -117,6 +154,9 @@ async def run(
 
         # Run a named job in the background, with a volume and a secret
         diegod task run --detach --guid load -v data:/data --secret db/url=DB_URL --image etl:2
+
+        # Run 100 elements, 10 at a time
+        diegod task run --array 1-100 --max-running 10 sh -c 'echo $DIEGOD_ARRAY_INDEX'
     """
     session.invocation.passes_status = not detach
     guid = guid or f"task-{RandomIds().new_id()[:12]}"
@@ -138,9 +178,14 @@ async def run(
     if interactive and tty and not sys.stdin.isatty():
         raise CliError("standard input is not a terminal. Remove -t", USAGE)
     definition.standard_input, definition.terminal = interactive, tty
+    _set_array(definition, array, max_running)
     admitted(definition)
     if detach:
         return await desired(session, [definition], wait=False)
+    if array is not None:
+        from diegod.cli.task.array_run import run_array
+
+        return await run_array(session, definition, remove=remove)
     from diegod.cli.definition.attached import run_attached
 
     status = await run_attached(session, definition, remove=remove)

@@ -16,8 +16,8 @@ from diegod.cli.terminal.errors import FAILED, NO_ANSWER, CliError, status_of
 from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
-from diegod.models.limits import NAME_BYTES_MAX
-from diegod.models.network.workload_names import name_of, set_identity
+from diegod.models.limits import ARRAY_NAME_BYTES_MAX, NAME_BYTES_MAX
+from diegod.models.network.workload_names import name_of
 from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.v1.record_pb2 import Task
 from diegod.v1.task_pb2 import DesireTaskReply
@@ -50,24 +50,51 @@ async def submit(
 
 
 @verb(app, "rerun", finds_names=True)
-async def rerun(session: Session, ref: GuidArgument, wait: WaitOption = False) -> int:
+async def rerun(
+    session: Session,
+    ref: GuidArgument,
+    wait: WaitOption = False,
+    failed: Annotated[
+        bool,
+        typer.Option(
+            "--failed",
+            help="Run only the elements of an array that did not succeed, or a task only if it "
+            "failed.",
+        ),
+    ] = False,
+) -> int:
     """Run a task's definition again as a new task.
 
-    Each task is started at most once, so the new task gets a new name.
+    Each task is started at most once, so the new task gets a new name. --failed includes elements
+    that were cancelled, and those with an unknown outcome, which may have run already.
+
+    Examples:
+        # Run the failed elements of an array again, and wait for them
+        diegod task rerun render --failed --wait
     """
+    from diegod.client.tasks import rerun_definition
+
     async with session.client() as client:
         before = await find_task(client, ref, "diegod task rerun")
-    definition = TaskDefinition()
-    definition.CopyFrom(before.definition)
-    set_identity(definition, rerun_guid(name_of(before), RandomIds().new_id()[:6]), "")
+    is_array = before.HasField("array") or before.HasField("element")
+    bytes_max = ARRAY_NAME_BYTES_MAX if is_array else NAME_BYTES_MAX
+    guid = rerun_guid(name_of(before), RandomIds().new_id()[:6], bytes_max)
+    definition = rerun_definition(before, guid, failed_only=failed)
+    if definition is None:
+        session.say(f"nothing to run again: {name_of(before)} has no failures")
+        return 0
+    if failed and before.array.unknown:
+        session.say(
+            f"{before.array.unknown} of the elements may have run already: their outcome is unknown"
+        )
     session.say(f"creating a new task with the definition of {before.task_guid}")
     return await desired(session, [definition], wait=wait, cause="diegod task rerun")
 
 
-def rerun_guid(guid: str, letters: str) -> str:
+def rerun_guid(guid: str, letters: str, bytes_max: int = NAME_BYTES_MAX) -> str:
     """`NAME-rerun-3fa912`; of a rerun as of the task that it repeats."""
     ending = f"-rerun-{letters}"
-    return _RERUN.sub("", guid)[: NAME_BYTES_MAX - len(ending)] + ending
+    return _RERUN.sub("", guid)[: bytes_max - len(ending)] + ending
 
 
 async def desired(

@@ -17,6 +17,7 @@ def task_fields(task: Task) -> Iterator[tuple[str, str]]:
     yield "app", task.app
     yield "state", Task.State.Name(task.state)
     yield "result", task_result(task)
+    yield from _array_fields(task)
     yield "built image", task.built_image
     yield "cell", task.cell_id or task.placed_cell_id
     yield "attempt", str(task.attempt or "")
@@ -41,6 +42,16 @@ def task_fields(task: Task) -> Iterator[tuple[str, str]]:
     yield "revision", str(task.provenance.revision)
     yield "last changed by", task.provenance.by
     yield "cause", task.provenance.cause
+
+
+def _array_fields(task: Task) -> Iterator[tuple[str, str]]:
+    yield "array", task.element.array_guid
+    yield "index", str(task.element.index) if task.HasField("element") else ""
+    yield "indexes", shortened(task.definition.array.indexes, 200)
+    yield "max running", str(task.array.max_running or "")
+    yield "failed", shortened(task.array.failed_indexes, 200)
+    yield "cancelled", shortened(task.array.cancelled_indexes, 200)
+    yield "outcome unknown", shortened(task.array.unknown_indexes, 200)
 
 
 def _callback(callback: Callback) -> str:

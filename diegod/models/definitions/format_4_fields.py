@@ -45,6 +45,8 @@ def format_4_fields(definition: Message) -> str:
     for feature, fields in FIELDS_OF_FEATURE.items():
         if feature in used:
             return fields
+    if isinstance(definition, TaskDefinition) and definition.HasField("array"):
+        return "task arrays"
     if definition.app:
         return "values for app"
     if any(each.optional or each.condition == Dependency.STARTED for each in definition.depends_on):

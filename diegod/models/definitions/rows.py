@@ -3,6 +3,7 @@
 The definition itself is stored separately, encoded. `apply` sets states, times and revisions.
 """
 
+from diegod.models.arrays.indexes import parse_indexes
 from diegod.models.definitions import features
 from diegod.models.definitions.actions import disk_mb, memory_mb
 from diegod.models.definitions.built_images import platform_constraints
@@ -31,7 +32,13 @@ def task_row(definition: definition_pb2.TaskDefinition) -> record_pb2.Task:
         app=definition.app,
         name=definition.name,
         networks=definition.networks,
+        array=_array_status(definition.array) if definition.HasField("array") else None,
     )
+
+
+def _array_status(array: definition_pb2.ArrayDefinition) -> record_pb2.ArrayStatus:
+    size = len(parse_indexes(array.indexes))
+    return record_pb2.ArrayStatus(size=size, waiting=size, max_running=array.max_running)
 
 
 def schedule_row(definition: definition_pb2.TaskScheduleDefinition) -> record_pb2.TaskSchedule:

@@ -35,6 +35,25 @@ TRANSITIONS: dict[tuple[State.ValueType | None, str], tuple[State.ValueType | No
     (Task.RESOLVING, "delete_task"): (None,),
 }
 
+#: The additional transitions of a task array, which is never placed or started itself.
+ARRAY_TRANSITIONS: dict[tuple[State.ValueType, str], tuple[State.ValueType | None, ...]] = {
+    (Task.PENDING, "extend_array"): (Task.RUNNING, Task.COMPLETED),
+    (Task.RUNNING, "extend_array"): (Task.RUNNING, Task.COMPLETED),
+    (Task.RUNNING, "reconcile_array"): (Task.RUNNING, Task.COMPLETED),
+    (Task.COMPLETED, "reconcile_array"): (Task.COMPLETED, None),
+    (Task.RESOLVING, "reconcile_array"): (Task.RESOLVING, None),
+}
+#: A brain of an earlier release would place an array, or fail it because it has no cell.
+_NOT_FOR_ARRAYS = frozenset(
+    {(Task.PENDING, "place_task"), (Task.PENDING, "refuse_task"), (Task.RUNNING, "fail_task")}
+)
+
+
+def allows_array(state: State.ValueType, command: str) -> bool:
+    if (state, command) in _NOT_FOR_ARRAYS:
+        return False
+    return (state, command) in ARRAY_TRANSITIONS or allows(state, command)
+
 
 def allows(state: State.ValueType, command: str) -> bool:
     return (state, command) in TRANSITIONS

@@ -18,6 +18,7 @@ from diegod.models.validation import field_rules as rules
 from diegod.models.validation import network_rules, schedule_rules
 from diegod.models.validation.action_rules import actions
 from diegod.models.validation.allow_rules import allow_rule_problems
+from diegod.models.validation.array_rules import array_problems
 from diegod.models.validation.autoscale_rules import autoscale_policy
 from diegod.models.validation.constraint_rules import placement_constraints
 from diegod.models.validation.container_rules import container_options
@@ -52,6 +53,8 @@ def problems(definition: Definition) -> list[Problem]:
     """Everything that is wrong with a definition, in the order of its fields; [] means admitted."""
     if isinstance(definition, definition_pb2.TaskDefinition):
         found = [*rules.guid("task_guid", definition.task_guid), *_task(definition)]
+        if definition.HasField("array"):
+            found += array_problems(definition)
     elif isinstance(definition, definition_pb2.TaskScheduleDefinition):
         found = [*_schedule(definition)]
     elif isinstance(definition, definition_pb2.DomainDefinition):
@@ -85,6 +88,10 @@ def _schedule(schedule: definition_pb2.TaskScheduleDefinition) -> Iterator[Probl
             )
         if task.HasField("output_image"):
             yield Problem(f"{path}.output_image", "cannot be used in a schedule")
+        if task.HasField("array"):
+            yield Problem(
+                f"{path}.array", "cannot be used in a schedule: use steps, or `task submit`"
+            )
         if task.name:
             yield Problem(f"{path}.name", "must be omitted: a schedule generates its tasks' names")
         if task.app:

@@ -27,7 +27,7 @@ from diegod.raftbbs.raft.journal import (
     write_hard_state,
 )
 from diegod.raftbbs.replica import Replica
-from diegod.raftbbs.store import stories
+from diegod.raftbbs.store import arrays, stories
 from diegod.raftbbs.store.counters import HASH_BYTES, Counters
 from diegod.raftbbs.store.environment import Environment, Table, WriteTransaction
 from diegod.raftbbs.store.identity import META_TABLE, StoreIdentity, Voter
@@ -187,6 +187,8 @@ class _Carrying:
                     self._count(row)
                 if (carried := self._carried(row)) is not None:
                     rows.put(self._transaction, number, carried)
+                if isinstance(carried, Task):
+                    arrays.record_outcome(self._tables, self._transaction, carried)
             after = some[-1][0]
 
     def _keyed(self, rows: KeyedRows[R]) -> None:

@@ -5,6 +5,7 @@ current. Each record kind declares what happens to its rows (`RecordKind.on_new_
 
 * An unfinished task may have run since, even if it is PENDING here. It fails with an unknown
   outcome and never runs again. A RESOLVING task returns to COMPLETED for another client to resolve.
+* An unfinished task array fails in the same way, and creates no more elements.
 * A schedule continues from now, because it is unknown which slots were fired or retried since.
 * A cell is MISSING until it registers, which it does within a second or two of reaching the BBS.
 * The BBS itself holds every lock and renews none, so each is free after one lease TTL. That gives

@@ -28,6 +28,7 @@ differ and one of them is quarantined. So each change to a rule applies only fro
         Routes have options and a maintenance mode, and can move between LRPs. Canaries can have a
         share of the traffic. Instances report their open ports, and can finish their requests.
         The cluster stores apps and their releases, and tasks and LRPs can belong to an app.
+        A task can be an array, whose elements share its definition.
 
 A rule checks `view.cluster_format() >= FORMAT_3`; a whole command or record kind declares
 `from_format`. The leader raises the format once every member supports the next one. A new cluster

@@ -25,7 +25,16 @@ RECOVERED = "quorum recovered"
 
 TASK_CANCELLED = "task was cancelled"
 DEPLOYMENT_ABANDONED = "task was cancelled, because its deployment was interrupted"
+ARRAY_STOPPED = "task was cancelled, because its array was stopped"
 APP_REMOVED = "task was cancelled, because its app was removed"
+
+
+def elements_failed(count: int, size: int) -> str:
+    return f"{count} of {size} elements did not succeed"
+
+
+def element_guid_taken(guid: str) -> str:
+    return f"element {guid} cannot be created, because another task has or had that guid"
 
 
 def task_not_started(placements: int, last_rejection: str) -> str:

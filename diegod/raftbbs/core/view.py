@@ -50,6 +50,12 @@ class View(Protocol):
 
     def task_definition(self, task_guid: str) -> bytes | None: ...
 
+    def array_outcomes(self, array: Task) -> bytes:
+        """Return one `ElementOutcome` for each element that the array has created, by position."""
+
+    def guids_like_elements(self, array_guid: str) -> Iterator[str]:
+        """Yield the guids of tasks and tombstones that have the form ARRAY_INDEX."""
+
     def tombstone(self, task_guid: str) -> int | None:
         """Until when, in replicated time, the guid of a deleted task is kept; None: it is free."""
 

@@ -17,6 +17,7 @@ from diegod.internal.v1.command_pb2 import (
     StoredSecret,
     StoredToken,
 )
+from diegod.models.arrays.elements import element_definition
 from diegod.models.cluster.outages import Standstill
 from diegod.models.network.routes import claims
 from diegod.models.timestamps import stamp
@@ -27,8 +28,8 @@ from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.core.kinds import KIND_OF, key_of
 from diegod.raftbbs.core.resources.secrets import secret_key
 from diegod.raftbbs.core.view import Claimant
+from diegod.raftbbs.store import arrays, members, schedules, stories, tombstones, versions
 from diegod.raftbbs.store import claims as claim_index
-from diegod.raftbbs.store import members, schedules, stories, tombstones, versions
 from diegod.raftbbs.store import outages as standstills
 from diegod.raftbbs.store.counters import CLUSTER_FORMAT, HASH_BYTES, Counters
 from diegod.raftbbs.store.environment import ReadTransaction, WriteTransaction
@@ -113,7 +114,17 @@ class StateView:
         number = self.tables.tasks.number(self.transaction, task_guid)
         if number is None:
             return None
-        return self.transaction.get(self.tables.task_definitions, number)
+        stored = self.transaction.get(self.tables.task_definitions, number)
+        if stored is not None or (task := self.tables.tasks.at(self.transaction, number)) is None:
+            return stored
+        shared = self.task_definition(task.element.array_guid)
+        return shared and element_definition(shared, task).SerializeToString(deterministic=True)
+
+    def array_outcomes(self, array: Task) -> bytes:
+        return arrays.read_outcomes(self.tables, self.transaction, array)
+
+    def guids_like_elements(self, array_guid: str) -> Iterator[str]:
+        return arrays.guids_like_elements(self.tables, self.transaction, array_guid)
 
     def tombstone(self, task_guid: str) -> int | None:
         return tombstones.read(self.tables, self.transaction, task_guid)
@@ -173,6 +184,12 @@ class StateView:
 
     def instances_at(self, process_guid: str, index: int) -> Sequence[ActualLrp]:
         return self._instances_under(_index_prefix(process_guid, index))
+
+    def instance_numbers(self, process_guid: str) -> Iterator[bytes]:
+        """Yield the keys of an LRP's instance rows, without reading the rows."""
+        prefix = _process_prefix(process_guid)
+        for key, _ in self.transaction.scan(self.tables.instances_of_process, prefix):
+            yield key[-8:]
 
     def has_instances(self, process_guid: str) -> bool:
         return next(self._each_instance(_process_prefix(process_guid)), None) is not None
@@ -405,9 +422,11 @@ class StateWriter(StateView):
         tasks, transaction = self.tables.tasks, self.transaction
         if not is_new:
             tasks.update(transaction, row.task_guid, row)
+            arrays.record_outcome(self.tables, transaction, row)
             return
         number = tasks.insert(transaction, self._next_number(), row.task_guid, row)
-        transaction.put(self.tables.task_definitions, number, definition or b"", append=True)
+        if not row.HasField("element"):
+            transaction.put(self.tables.task_definitions, number, definition or b"", append=True)
         if tombstones.remove(self.tables, transaction, row.task_guid):
             stories.forget(self.tables, transaction, row)  # it was another task's
 
@@ -454,6 +473,8 @@ class StateWriter(StateView):
                 number = self.tables.tasks.delete(transaction, row.task_guid)
                 if number is not None:
                     transaction.delete(self.tables.task_definitions, number)
+                if row.HasField("array"):
+                    arrays.delete_outcomes(self.tables, transaction, row)
             case DesiredLrp():
                 self._free_routes(row.process_guid)
                 number = self.tables.desired_lrps.delete(transaction, row.process_guid)

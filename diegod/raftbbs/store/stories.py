@@ -82,6 +82,8 @@ def tell(state: StoryState, verb: Change.Verb.ValueType, row: Row, at: Timestamp
     is_new = verb == Change.CREATED
     if not prefix or (is_new and isinstance(row, Task)):
         return  # a task's guid is never another one's while there is a story of it
+    if verb == Change.CHANGED and _is_array_progress(row, at):
+        return
     transaction, table = state.transaction, state.tables.stories
     last = _last(state, prefix)
     if last is None:
@@ -97,6 +99,11 @@ def tell(state: StoryState, verb: Change.Verb.ValueType, row: Row, at: Timestamp
     transaction.put(table, prefix + _ORDINAL.pack(ordinal), _closed(now))
     if ordinal >= KEPT:
         transaction.delete(table, prefix + _ORDINAL.pack(ordinal - KEPT))
+
+
+def _is_array_progress(row: Row, at: Timestamp) -> bool:
+    """Updates of an array's counts would displace its state changes from the story."""
+    return isinstance(row, Task) and row.HasField("array") and row.since != at
 
 
 def began_at(row: Row) -> Timestamp:

@@ -136,7 +136,8 @@ class Tables:
     """
 
     tasks: NumberedRows[Task]
-    task_definitions: Table
+    task_definitions: Table  # number -> definition; an element of an array has none
+    array_outcomes: Table  # see store/arrays.py
     tombstones: Table  # guid of a deleted task -> until when it is reserved
     tombstones_by_end: Table  # until when, guid -> nothing
     task_schedules: KeyedRows[TaskSchedule]
@@ -168,6 +169,7 @@ class Tables:
         return Tables(
             tasks=NumberedRows(Task, table("task"), table("task_number")),
             task_definitions=table("task_definition"),
+            array_outcomes=table("array_outcome"),
             tombstones=table("tombstone"),
             tombstones_by_end=table("tombstone_by_end"),
             task_schedules=KeyedRows(TaskSchedule, table("task_schedule")),

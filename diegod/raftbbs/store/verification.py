@@ -26,6 +26,7 @@ from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.core.kinds import key_of
 from diegod.raftbbs.store import claims as claim_index
 from diegod.raftbbs.store import freshness, tombstones
+from diegod.raftbbs.store.arrays import OutcomeCheck
 from diegod.raftbbs.store.counters import HASH_BYTES, Counters
 from diegod.raftbbs.store.envelope import EnvelopeError
 from diegod.raftbbs.store.environment import Environment, ReadTransaction, Table
@@ -153,9 +154,12 @@ class Verification:
 
     def _tasks(self) -> None:
         tables, numbers = self._tables, _Sum()
+        outcomes = OutcomeCheck(tables, self._transaction)
 
         def look(number: bytes, row: Task) -> str:
-            numbers.add(number)
+            if not row.HasField("element"):
+                numbers.add(number)
+            _require(outcomes.matches_row(row), tables.array_outcomes, "does not match the tasks")
             return row.task_guid
 
         self._numbered(tables.tasks, look)
@@ -163,6 +167,8 @@ class Verification:
         for key, _ in self._scan(tables.task_definitions):
             definitions.add(key)
         _require(definitions == numbers, tables.task_definitions, "does not match the tasks")
+        matches = outcomes.matches_chunks(self._scan(tables.array_outcomes))
+        _require(matches, tables.array_outcomes, "does not match the arrays")
 
     def _tombstones(self) -> None:
         """By guid and by end they are the same ones."""

@@ -19,6 +19,7 @@ from diegod.internal.v1.command_pb2 import (
     ExpireApp,
     ExpireAppLock,
     ExpireTask,
+    ExtendArray,
     FailRollout,
     FailTask,
     FinishCallback,
@@ -28,6 +29,7 @@ from diegod.internal.v1.command_pb2 import (
     PlaceInstance,
     PlaceTask,
     PlanReplication,
+    ReconcileArray,
     RefuseInstance,
     RefuseTask,
     ReinstateInstance,
@@ -53,6 +55,8 @@ OnTask: TypeAlias = (
     | ClaimCallback
     | FinishCallback
     | ReopenTask
+    | ExtendArray
+    | ReconcileArray
 )
 OnSchedule: TypeAlias = FireSchedule | SkipSlots | RetrySlot
 OnApp: TypeAlias = ExpireApp | ExpireAppLock

@@ -21,6 +21,7 @@ from diegod.models.replication.directories import is_replicated
 from diegod.models.settings.table import SettingsTable
 from diegod.models.timestamps import seconds
 from diegod.models.validation.defaults import DEFAULT_MAX_PIDS
+from diegod.scheduler.core.array_index import ArrayIndex
 from diegod.scheduler.core.auction.withheld_capacity import HeldRoom
 from diegod.scheduler.core.volume_users import VolumeUsers
 from diegod.v1.definition_pb2 import Dependency, DomainQuota, LrpDefinition
@@ -131,6 +132,8 @@ class ClusterSnapshot:
         #: The names of the replicated volumes.
         self.replicated: dict[str, None] = {}
         self.volume_users = VolumeUsers()
+        self.array_index = ArrayIndex()
+        self.default_quota = DomainQuota()  # as stored with the brain lock
         self.settings = SettingsTable()
         #: The cells that are present and not drained: what runs there may stay.
         self.steady: dict[str, None] = {}
@@ -148,6 +151,9 @@ class ClusterSnapshot:
         self.unclaimed: dict[str, ActualLrp] = {}
         #: Instances that evacuate so that other work has their room.
         self.making_way: dict[str, ActualLrp] = {}
+        #: For alerts and metrics: instances that have crashed, and those that get no traffic.
+        self.with_crashes: dict[str, ActualLrp] = {}
+        self.not_serving: dict[str, ActualLrp] = {}
         self._instances_of: dict[str, dict[str, ActualLrp]] = {}
         self._unclaimed_of: dict[str, dict[str, None]] = {}
         #: How many instances on missing cells there are, by process and index.
@@ -192,6 +198,8 @@ class ClusterSnapshot:
                     keys.update(self._note_name(key, task, removed))
                     if self._may_bring_a_retry(task):
                         keys[Key(SCHEDULE, task.schedule_name)] = None
+                    if task.HasField("element"):
+                        keys[Key(TASK, task.element.array_guid)] = None
                     if task.app:  # a release command delays the expiry of its app
                         keys[Key(APP, app_key(task.domain, task.app))] = None
                     room_grew |= self._set_task(task, removed)
@@ -223,6 +231,7 @@ class ClusterSnapshot:
                     self._set_domain(change.domain, removed)
                 case "lock" if change.lock.name == BRAIN_LOCK:
                     self.told = tuple(change.lock.alerts)
+                    self.default_quota.CopyFrom(change.lock.brain.quota)
                 case "volume":  # what waits for it may have a place now
                     self._set_volume(change.volume, removed)
                     if change.volume.name in self.replicated:
@@ -397,12 +406,15 @@ class ClusterSnapshot:
             self._hold(before)
         self.pending.pop(task.task_guid, None)
         self._index(before, task, removed)
+        self.array_index.update(before, None if removed else task)
         if task.needs.network_of:
             is_over = removed or task.state not in (Task.PENDING, Task.RUNNING)
             self._note_guest(Key(TASK, task.task_guid), before, None if is_over else task)
         if removed:
             return room_grew
         self.tasks[task.task_guid] = task
+        if task.HasField("array"):  # only its elements are placed
+            return False
         if task.state == Task.PENDING and not task.placed_cell_id:
             self.pending[task.task_guid] = task
         if task.state == Task.RUNNING:
@@ -414,6 +426,8 @@ class ClusterSnapshot:
         guid = row.instance_guid
         old = self.instances.pop(guid, None)
         self.making_way.pop(guid, None)
+        self.with_crashes.pop(guid, None)
+        self.not_serving.pop(guid, None)
         room_grew = self._leave(old)
         if self.unclaimed.pop(guid, None) is not None:
             _drop(self._unclaimed_of, row.process_guid, guid)
@@ -430,6 +444,10 @@ class ClusterSnapshot:
                 del self._instances_of[row.process_guid]
             return room_grew
         self.instances[guid] = siblings[guid] = row
+        if row.crash_count:
+            self.with_crashes[guid] = row
+        if row.state != ActualLrp.RUNNING or not row.routable:
+            self.not_serving[guid] = row
         if row.makes_way_for and row.presence == ActualLrp.EVACUATING:
             self.making_way[guid] = row
         self._count_in_domain(row, 1)

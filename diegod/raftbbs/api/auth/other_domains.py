@@ -46,8 +46,12 @@ VISIBLE: Mapping[type[Message], frozenset[str]] = {
     r.Task: _fields(
         "task_guid domain state needs placed_cell_id attempt placed_at cell_id created_at "
         "started_at completed_at since failed failure outcome_unknown exit_status_known "
-        "exit_status placement_obstacle schedule_name slot name provenance app"
+        "exit_status placement_obstacle schedule_name slot name provenance app array element"
     ),
+    r.ArrayStatus: _fields(
+        "size max_running created waiting active succeeded failed cancelled unknown removing"
+    ),
+    r.ArrayElement: _fields("array_guid index position"),
     r.TaskSchedule: _fields(
         "name domain cron time_zone paused created_at last_slot last_task_guid last_task_guids "
         "fired skipped missed last_outcome provenance"

@@ -190,7 +190,9 @@ def _users(state: StateView, domain: str, name: str) -> Iterator[str]:
         is_user |= waits and name in auth_secrets(lrp.waiting.desired.routes)
         yield f"the waiting version of LRP {lrp.process_guid}" if is_user else ""
     for number, task in state.tables.tasks.scan(state.transaction):
-        may_start = task.state == Task.PENDING and task.domain == domain
+        may_start = task.domain == domain and (
+            task.state == Task.PENDING or (task.state == Task.RUNNING and task.HasField("array"))
+        )
         encoded = b""
         if may_start:
             encoded = state.transaction.get(state.tables.task_definitions, number) or b""

@@ -1,4 +1,4 @@
-"""Rejects the LRP fields that the active brain would ignore, because it runs an earlier release."""
+"""Rejects the fields that the active brain would ignore, because it runs an earlier release."""
 
 from collections.abc import Callable, Mapping
 

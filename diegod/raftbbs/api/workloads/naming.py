@@ -17,6 +17,7 @@ from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.core.resources.scoped_names import generated_guids, lrp_in, task_in
+from diegod.raftbbs.core.tasks.array_names import reserving_array
 from diegod.raftbbs.store.state import StateView
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
 from diegod.v1.lrp_pb2 import DesireLrpRequest
@@ -140,4 +141,6 @@ def _differs_only_in_case(
 
 
 def _row(state: StateView, definition: _Definition, guid: str) -> DesiredLrp | Task | None:
-    return state.desired_lrp(guid) if isinstance(definition, LrpDefinition) else state.task(guid)
+    if isinstance(definition, LrpDefinition):
+        return state.desired_lrp(guid)
+    return state.task(guid) or reserving_array(state, guid)

@@ -5,6 +5,8 @@ from collections.abc import AsyncIterator, Sequence
 from functools import partial
 
 from diegod.internal.v1 import command_pb2 as c
+from diegod.models.arrays.elements import TASK_ARRAYS
+from diegod.models.arrays.outcomes import add_index_lists, update_counts
 from diegod.models.definitions.image_reference import needs_resolving
 from diegod.models.errors import DomainError
 from diegod.models.validation import admission
@@ -15,6 +17,7 @@ from diegod.raftbbs.api.member_handle import (
     unhurried,
 )
 from diegod.raftbbs.api.resources.images import ImageNames
+from diegod.raftbbs.api.workloads.brain_support import require_brain_features
 from diegod.raftbbs.api.workloads.bulk import Answer, Write, in_bulk
 from diegod.raftbbs.api.workloads.naming import check_support, desire_by_name, with_guid
 from diegod.raftbbs.api.workloads.restrictions import restrict
@@ -101,6 +104,10 @@ class TaskService:
             reply.task.CopyFrom(task or Task())
             encoded = state.task_definition(reply.task.task_guid)
             reply.task.definition.CopyFrom(TaskDefinition.FromString(encoded or b""))
+            if reply.task.HasField("array"):
+                outcomes = state.array_outcomes(reply.task)
+                update_counts(reply.task, outcomes)
+                add_index_lists(reply.task, outcomes)
             return reply
 
     async def list(
@@ -111,6 +118,8 @@ class TaskService:
                 request.domain in ("", task.domain)
                 and request.cell_id in ("", task.cell_id, task.placed_cell_id)
                 and request.state in (Task.INVALID, task.state)
+                and (not request.array_guid or request.array_guid == task.element.array_guid)
+                and not (request.without_elements and task.HasField("element"))
             )
 
         pages = self._handle.pages(
@@ -158,6 +167,8 @@ class TaskService:
     async def _desired(self, definition: TaskDefinition, caller: Principal) -> c.Command:
         """The command that stores the definition, encoded, beside the row made of it."""
         await self._handle.admit(definition)
+        if definition.HasField("array"):
+            require_brain_features(self._handle, {"array": TASK_ARRAYS})
         if needs_resolving(definition.rootfs) or definition.HasField("output_image"):
             await self._images.pin([definition], self._images_of(definition.task_guid))
         admission.fill_defaults(definition)

@@ -16,8 +16,7 @@ from diegod.raftbbs.core.apps.locks import app_at_revision, deployment_in_progre
 from diegod.raftbbs.core.apps.records import app_not_found, find_app, lrps_of, releases_of, tasks_of
 from diegod.raftbbs.core.decision import Changed, Decision, Refused, RowChange, changed, removed
 from diegod.raftbbs.core.lrps import desired
-from diegod.raftbbs.core.tasks.commands import GUID_KEPT_NS
-from diegod.raftbbs.core.tasks.rows import failed
+from diegod.raftbbs.core.tasks.rows import GUID_KEPT_NS, failed
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.record_pb2 import App, Change, Task
 

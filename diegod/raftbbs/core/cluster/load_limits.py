@@ -12,12 +12,16 @@ from collections.abc import Set
 from dataclasses import dataclass
 
 MB = 1 << 20
+#: While a write has waited for this long, users are told to submit new workloads later.
+QUEUE_DELAY_S_MAX = 2.0
+RETRY_AFTER_S = 1.0
 
 #: These add rows, so they are refused first.
 NEW_WORK = frozenset(
     {
         *("desire_task", "desire_lrp", "desire_schedule", "fire_schedule", "retry_slot"),
         "create_instance",
+        "extend_array",
     }
 )
 #: These take rows away, or lead to it: a member that is short of everything still serves them.
@@ -29,6 +33,7 @@ MAKES_ROOM = frozenset(
         "expire_task",
         "fail_task",
         "forget_lrp",
+        "reconcile_array",
         "remove_lrp",
         "remove_instance",
         "retire_instance",
@@ -75,6 +80,16 @@ def refusal(kinds: Set[str], load: MemberLoad, limits: LoadLimits) -> str:
             "try again later"
         )
     return _no_disk(kinds, load, limits) or _no_room(kinds, load, limits)
+
+
+def retry_after_s(load: MemberLoad, limits: LoadLimits) -> float:
+    """Return when to repeat a rejected write, or 0 if waiting does not help."""
+    is_busy = (
+        load.queued_writes >= limits.queued_writes
+        or load.queued_bytes >= limits.queued_bytes
+        or load.backlog_entries >= limits.backlog_entries
+    )
+    return RETRY_AFTER_S if is_busy else 0.0
 
 
 def short_of_disk(load: MemberLoad, limits: LoadLimits) -> bool:

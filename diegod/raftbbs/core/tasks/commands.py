@@ -10,7 +10,7 @@ from google.protobuf.message import DecodeError
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
 from diegod.models.lifecycle import callbacks
-from diegod.models.timestamps import NS_PER_S, set_stamp
+from diegod.models.timestamps import set_stamp
 from diegod.models.validation.former_defaults import as_completed_now
 from diegod.raftbbs.core import stored_text
 from diegod.raftbbs.core.apps.membership import app_being_removed
@@ -20,14 +20,12 @@ from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.resources.jobs import retained_success
 from diegod.raftbbs.core.resources.owners import reserved_guid
 from diegod.raftbbs.core.resources.scoped_names import check_task_name
-from diegod.raftbbs.core.tasks.rows import changed_to, failed, illegal, repairable
+from diegod.raftbbs.core.tasks import arrays
+from diegod.raftbbs.core.tasks.array_names import check_array_names
+from diegod.raftbbs.core.tasks.rows import GUID_KEPT_NS, changed_to, failed, illegal, repairable
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.v1.record_pb2 import Task
-
-HOUR_NS = 3600 * NS_PER_S
-#: For so long the guid of a task that was deleted names no other one.
-GUID_KEPT_NS = 24 * HOUR_NS
 
 
 def desire(view: View, command: c.DesireTask, context: CommandContext) -> Decision:
@@ -43,6 +41,7 @@ def desire(view: View, command: c.DesireTask, context: CommandContext) -> Decisi
     refusal = kept_guid(view, command.task.task_guid, context)
     refusal = refusal or reserved_guid(view, command.task, context)
     refusal = refusal or check_task_name(view, command.task)
+    refusal = refusal or check_array_names(view, command.task, context.at_ns)
     refusal = refusal or app_being_removed(view, command.task)
     return refusal or created(pending(command.task, context), command.definition)
 
@@ -100,7 +99,8 @@ def cancel(view: View, command: c.CancelTask, context: CommandContext) -> Decisi
     if task.state in (Task.COMPLETED, Task.RESOLVING):
         return Unchanged(task)
     # What runs may have done its work already: only its end is certain, not its result.
-    return failed(context, task, Task.CANCELLED, stored_text.TASK_CANCELLED)
+    cancelled = failed(context, task, Task.CANCELLED, stored_text.TASK_CANCELLED)
+    return arrays.cancel_elements(view, task, context) if task.HasField("array") else cancelled
 
 
 def resolve(view: View, command: c.ResolveTask, context: CommandContext) -> Decision:
@@ -132,5 +132,7 @@ def expire(view: View, command: c.ExpireTask, context: CommandContext) -> Decisi
 
 
 def _gone(view: View, task: Task, context: CommandContext) -> Changed:
+    if task.HasField("array"):
+        return arrays.delete_elements(view, task, context)
     free_at_ns = context.at_ns + GUID_KEPT_NS
     return Changed((*retained_success(view, task), *removed(task, free_at_ns).changes))

@@ -3,12 +3,14 @@
 from diegod.models import limits
 from diegod.models.errors import Reason
 from diegod.models.lifecycle import task_lifecycle
-from diegod.models.timestamps import set_stamp
+from diegod.models.timestamps import NS_PER_S, set_stamp
 from diegod.raftbbs.core.decision import Changed, Refused, changed
 from diegod.raftbbs.core.guards import not_found, on_another_cell, stale_row
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.record_pb2 import PlacementObstacle, Task
 
+#: How long the guid of a deleted task stays reserved.
+GUID_KEPT_NS = 24 * 3600 * NS_PER_S
 _STATE_NAME = Task.State.Name
 
 
@@ -37,7 +39,8 @@ def held_by_caller(
 
 
 def illegal(task: Task, command: str) -> Refused | None:
-    if task_lifecycle.allows(task.state, command):
+    allows = task_lifecycle.allows_array if task.HasField("array") else task_lifecycle.allows
+    if allows(task.state, command):
         return None
     return Refused(
         Reason.INVALID_STATE_TRANSITION,

@@ -12,6 +12,7 @@ from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed
 from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.resources.imported_images import built_by
+from diegod.raftbbs.core.tasks.arrays import stopped_array
 from diegod.raftbbs.core.tasks.rows import (
     clear_placement,
     completed,
@@ -39,7 +40,7 @@ def start(view: View, command: c.StartTask, context: CommandContext) -> Decision
         return wrong_attempt(task, command.attempt)
     if task.state == Task.RUNNING and task.cell_id == context.caller_id:
         return Unchanged(task)
-    if refusal := illegal(task, "start_task"):
+    if refusal := illegal(task, "start_task") or stopped_array(view, task):
         return refusal
     if task.placed_cell_id != context.caller_id:
         return wrong_attempt(task, command.attempt)

@@ -44,6 +44,9 @@ def body(task: Task) -> bytes:
         "completed_at": task.completed_at.ToJsonString(),
         "exit_status": task.exit_status if task.exit_status_known else None,
     }
+    if task.HasField("array"):
+        counts = ("size", "succeeded", "failed", "cancelled", "unknown")
+        message["array"] = {name: getattr(task.array, name) for name in counts}
     return json.dumps(message, ensure_ascii=False).encode()
 
 

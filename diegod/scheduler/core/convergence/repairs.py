@@ -49,6 +49,7 @@ class RepairPlanner:
     decisions: list[Decision] = field(default_factory=list)
     deadlines: list[Deadline] = field(default_factory=list)
     troubles: list[str] = field(default_factory=list)
+    array_elements: int = 0  # how many elements of task arrays the decisions change
 
     def decide(self, key: Key, action: Action, reason: str) -> None:
         self.decisions.append(Decision(action, reason, key))

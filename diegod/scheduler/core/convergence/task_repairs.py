@@ -14,6 +14,7 @@ from diegod.internal.v1.command_pb2 import (
 )
 from diegod.models.cluster.outages import deadline
 from diegod.models.timestamps import seconds
+from diegod.scheduler.core.convergence.arrays import repair_array
 from diegod.scheduler.core.convergence.dependencies import in_vain, met_at, task_waits_for, vanished
 from diegod.scheduler.core.convergence.placements import not_taken_up
 from diegod.scheduler.core.convergence.repairs import RepairPlanner
@@ -29,6 +30,10 @@ DEPENDENCY_GRACE_S = 30.0
 
 def repair_task(planner: RepairPlanner, task: Task) -> None:
     key = task_key(task.task_guid)
+    if task.HasField("array"):
+        is_late = task.state == Task.PENDING and _fail_if_late(planner, key, task)
+        if is_late or repair_array(planner, task):
+            return
     if task.state == Task.PENDING:
         _repair_pending(planner, key, task)
     elif task.state == Task.RUNNING:

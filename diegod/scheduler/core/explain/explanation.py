@@ -7,6 +7,7 @@ would do. Does not belong here: formatting (`cli`).
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
+from diegod.models.arrays.outcomes import summary_text
 from diegod.models.lifecycle.instance_health import health_label, state_name
 from diegod.models.lifecycle.listening import listening_problem
 from diegod.models.lifecycle.restart import RestartAt, restart
@@ -69,7 +70,7 @@ def explain_task(
         return Explanation(task_guid, "", f"task {task_guid} does not exist")
     due, deadline = _next(snapshot, task_key(task_guid), now, limits)
     placement, waits_for = None, task_waits_for(snapshot, task)
-    if task.state in (Task.PENDING, Task.RUNNING):
+    if task.state in (Task.PENDING, Task.RUNNING) and not task.HasField("array"):
         work_item = pending_task(snapshot, task)
         placement = _placement(snapshot, task, work_item, rules, now)
         waits_for = (
@@ -178,6 +179,11 @@ def _placement(
 def _of_task(
     snapshot: ClusterSnapshot, task: Task, waits_for: str, placement: PlacementView | None
 ) -> str:
+    if task.HasField("array") and task.state in (Task.PENDING, Task.RUNNING):
+        if task.state == Task.PENDING and waits_for:
+            return f"it {waits_for}"
+        hint = f"diegod task ls --array {task.task_guid}"
+        return f"it is an array: {summary_text(task.array)}. To list its elements: {hint}"
     if task.state == Task.PENDING:
         return _why_waiting(snapshot, task, waits_for, placement)
     if task.state == Task.RUNNING:

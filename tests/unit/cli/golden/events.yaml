@@ -175,6 +175,7 @@ task:
     networks: []
     app: ""
     output_image:
+    array:
   cell_incarnation: 0
   result: ""
   failure: NONE
@@ -211,6 +212,8 @@ task:
   grants: []
   app: ""
   built_image: ""
+  array:
+  element:
 desired_lrp:
 actual_lrp:
 cell:

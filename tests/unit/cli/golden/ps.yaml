@@ -250,6 +250,8 @@ domain_memory_mb: 0
 grants: []
 app: ""
 built_image: ""
+array:
+element:
 ---
 kind: task
 name: nightly-report
@@ -352,6 +354,8 @@ domain_memory_mb: 0
 grants: []
 app: ""
 built_image: ""
+array:
+element:
 ---
 kind: task
 name: waiting-one
@@ -454,3 +458,5 @@ domain_memory_mb: 0
 grants: []
 app: ""
 built_image: ""
+array:
+element:

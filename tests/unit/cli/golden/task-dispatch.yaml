@@ -99,3 +99,5 @@ domain_memory_mb: 0
 grants: []
 app: ""
 built_image: ""
+array:
+element:

@@ -99,6 +99,8 @@ domain_memory_mb: 0
 grants: []
 app: ""
 built_image: ""
+array:
+element:
 ---
 task_guid: failed-one
 domain: shop
@@ -200,6 +202,8 @@ domain_memory_mb: 0
 grants: []
 app: ""
 built_image: ""
+array:
+element:
 ---
 task_guid: waiting-one
 domain: shop
@@ -301,3 +305,5 @@ domain_memory_mb: 0
 grants: []
 app: ""
 built_image: ""
+array:
+element:

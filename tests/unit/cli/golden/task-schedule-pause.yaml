@@ -144,6 +144,7 @@ definition:
     networks: []
     app: ""
     output_image:
+    array:
   steps: []
   max_running: 0
   retries: 3

@@ -171,6 +171,7 @@ definition:
   networks: []
   app: ""
   output_image:
+  array:
 cell_incarnation: 0
 result: ""
 failure: NONE
@@ -207,3 +208,5 @@ domain_memory_mb: 0
 grants: []
 app: ""
 built_image: ""
+array:
+element:

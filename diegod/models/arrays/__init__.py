@@ -1,0 +1,1 @@
+"""Task arrays: their indexes, their elements and the outcomes of the elements."""
