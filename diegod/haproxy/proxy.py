@@ -72,6 +72,7 @@ class Haproxy:
         self._control = folder / _CONTROL
         self._threads = threads
         self._pid = 0
+        self._reload: asyncio.Task[None] | None = None
         self._state: ProxyState | None = None  # of the process that runs, as far as we know
         self._is_exact = False  # False: an interrupted change may have altered that state
         self._old = None if old_processes_max is None else OldProcesses(old_processes_max)
@@ -93,6 +94,7 @@ class Haproxy:
 
     async def rejection(self, state: ProxyState) -> str:
         """HAProxy's reason for rejecting this state, or "". Raises HaproxyError."""
+        await self._await_reload()
         try:
             await asyncio.to_thread(self._load, state, only_check=True)
         except ConfigurationRejectedError as error:
@@ -106,6 +108,7 @@ class Haproxy:
 
     async def apply(self, state: ProxyState) -> None:
         """Make it so, without losing a connection. Raises HaproxyError; then all is as before."""
+        await self._await_reload()
         known = self._state
         if known is not None and not self.needs_reload(state):
             self._is_exact = False
@@ -114,13 +117,14 @@ class Haproxy:
             except runtime.RuntimeRefusedError as error:
                 _log.info("haproxy.restarted", why=str(error))
             else:
+                gone = gone_servers(known, state)
                 self._leaving = {
                     (backend, server): is_deletable
                     for (backend, server), is_deletable in self._leaving.items()
                     if server not in state.backends[backend].servers
-                } | dict.fromkeys(gone_servers(known, state), True)
+                } | dict.fromkeys(gone, True)
                 at = asyncio.get_running_loop().time() + SHUTDOWN_AFTER_S
-                self._shutdown_at |= dict.fromkeys(gone_servers(known, state), at)
+                self._shutdown_at |= dict.fromkeys(gone, at)
                 self._state, self._is_exact = state, True
                 with suppress(runtime.RuntimeRefusedError):
                     await self._delete_servers()
@@ -131,6 +135,7 @@ class Haproxy:
     async def keep_running(self) -> None:
         """Begin again if somebody has ended it, and delete servers whose last connection has ended.
         Raises HaproxyError."""
+        await self._await_reload()
         await self._kill_if_frozen()
         if self._state is not None and not await asyncio.to_thread(self.is_running):
             await self._begin(self._state)
@@ -161,6 +166,7 @@ class Haproxy:
         _stop_gracefully(background.running(PROGRAM, self._file))
 
     async def end(self) -> None:
+        await self._await_reload()
         await asyncio.to_thread(background.end, PROGRAM, self._file)
         self._state = None
         self._control.unlink(missing_ok=True)
@@ -182,7 +188,17 @@ class Haproxy:
                 return False
         return background.idle_cpu_ticks(pid) == ticks
 
+    async def _await_reload(self) -> None:
+        if self._reload is not None and not self._reload.done():
+            with suppress(HaproxyError):  # the next attempt reports it
+                await asyncio.shield(self._reload)
+
     async def _begin(self, state: ProxyState) -> None:
+        """A reload continues if its caller times out. A slow one would otherwise never finish."""
+        self._reload = asyncio.create_task(self._replace_process(state))
+        await asyncio.shield(self._reload)
+
+    async def _replace_process(self, state: ProxyState) -> None:
         await self._kill_if_frozen()
         was_exact, self._is_exact = self._is_exact, False
         try:

@@ -13,6 +13,11 @@ _AT_A_TIME = 16
 _SPARE_MIN = 4
 
 
+def with_reserve(count: int) -> int:
+    """Add a quarter, so that reloads become rarer as they become more expensive."""
+    return count + count // (4 * _AT_A_TIME) * _AT_A_TIME
+
+
 class Slots:
     def __init__(self, kept: str = "") -> None:
         """`kept`: the `text` of earlier; what can't be read counts as nothing."""
@@ -32,7 +37,9 @@ class Slots:
     def assign(self, names: Iterable[str]) -> bool:
         """These and no others have slots from now on. True: that is news."""
         wanted = dict.fromkeys(names)
-        before = dict(self._numbers)
+        if wanted.keys() == self._numbers.keys():
+            return False
+        before = self._numbers
         self._numbers = {name: n for name, n in before.items() if name in wanted}
         taken, free = set(self._numbers.values()), 0
         for name in wanted:
@@ -41,7 +48,7 @@ class Slots:
                     free += 1
                 self._numbers[name] = free
                 taken.add(free)
-        return self._numbers != before
+        return True
 
     def count(self) -> int:
         """How many there are to be, some of them for what comes."""

@@ -9,6 +9,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from ipaddress import ip_address
 
+from diegod.haproxy.bucket_map import changed_keys
 from diegod.models.network.host_port import join_host_port
 
 #: On a reload, an idle client connection stays open until it has received one more response.
@@ -47,7 +48,7 @@ class ProxyState:
     files: Mapping[str, bytes] = field(default_factory=dict, repr=False)
     #: The names of all servers that still run. If one of them leaves a backend, as it does when a
     #: route moves, its open connections are not closed.
-    running_servers: frozenset[str] = frozenset()
+    running_servers: Collection[str] = frozenset()
     global_lines: tuple[str, ...] = ()  # added to the section `global`
 
 
@@ -96,7 +97,10 @@ def has_same_frame(before: ProxyState, after: ProxyState) -> bool:
         and before.files == after.files
         and before.global_lines == after.global_lines
         and before.maps.keys() == after.maps.keys()
-        and _sections(before) == _sections(after)
+        and all(
+            _section(before.backends.get(name)) == _section(after.backends.get(name))
+            for name in changed_keys(before.backends, after.backends)
+        )
     )
 
 
@@ -109,8 +113,8 @@ def commands(
 
     New servers come first, and old ones go last: there is always one that answers.
     """
-    for name, backend in after.backends.items():
-        known = before.backends[name].servers
+    for name, old, backend in _changed_backends(before, after):
+        known = old.servers
         for server, wanted in sorted(backend.servers.items(), key=_heaviest_first):
             if (name, server) in in_maintenance:
                 yield from _server_return(f"{name}/{server}", wanted)
@@ -129,14 +133,22 @@ def _heaviest_first(named: tuple[str, ProxyServer]) -> int:
 def gone_servers(before: ProxyState, after: ProxyState) -> list[tuple[str, str]]:
     return [
         (name, server)
-        for name, backend in before.backends.items()
-        for server in backend.servers
-        if server not in after.backends[name].servers
+        for name, old, new in _changed_backends(before, after)
+        for server in old.servers
+        if server not in new.servers
     ]
 
 
-def _sections(state: ProxyState) -> Mapping[str, tuple[object, ...]]:
-    return {name: (each.lines, each.server_options) for name, each in state.backends.items()}
+def _changed_backends(
+    before: ProxyState, after: ProxyState
+) -> list[tuple[str, ProxyBackend, ProxyBackend]]:
+    """Consecutive states share the objects of their unchanged backends."""
+    old, new = before.backends, after.backends
+    return [(name, old[name], new[name]) for name in changed_keys(old, new)]
+
+
+def _section(backend: ProxyBackend | None) -> object:
+    return backend and (backend.lines, backend.server_options)
 
 
 def _server_line(named: tuple[str, ProxyServer], backend: ProxyBackend) -> str:
@@ -172,12 +184,13 @@ def _server_return(name: str, server: ProxyServer) -> Iterator[str]:
 
 
 def _map_changes(file: str, before: Mapping[str, str], after: Mapping[str, str]) -> Iterator[str]:
-    for key, value in after.items():
+    changed = changed_keys(before, after)
+    for key, value in ((key, after[key]) for key in changed if key in after):
         if key not in before:
             yield f"add map {file} {key} {value}"
         elif before[key] != value:
             yield f"set map {file} {key} {value}"
-    for key in before:
+    for key in changed:
         if key not in after:
             yield f"del map {file} {key}"
 

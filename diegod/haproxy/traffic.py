@@ -22,9 +22,13 @@ class BackendCounts:
 
 
 def read_counts(said: str) -> Mapping[str, BackendCounts]:
-    """The answer to `COMMAND`."""
+    """Parse the response to `COMMAND`. Omits the backends that have had no request."""
     found = {}
-    for row in csv.DictReader(said.removeprefix("# ").splitlines()):
+    header, *lines = said.removeprefix("# ").splitlines() or [""]
+    columns = header.split(",")
+    total = columns.index("stot") if lines else 0
+    used = (line for line in lines if line and line.split(",", total + 1)[total] != "0")
+    for row in csv.DictReader(used, columns):
         is_http = row["mode"] == "http"
         failed = row["hrsp_5xx"] if is_http else row["econ"]
         mean_ms = int(row["ctime"] or 0) + int(row["rtime"] or 0) if is_http else 0

@@ -2,17 +2,17 @@
 
 import asyncio
 import os
-from collections.abc import Mapping
-from contextlib import nullcontext, suppress
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager, nullcontext, suppress
 from dataclasses import replace
 from pathlib import Path
 
 import structlog
 
-from diegod.contracts.routes import ALL_OPTIONS, RouteEmitterError, RouteTable
+from diegod.contracts.routes import ALL_OPTIONS, RouteEmitterError, RouteTable, ServicePort
 from diegod.haproxy.proxy import ConfigurationRejectedError, Haproxy, HaproxyError
 from diegod.haproxy.reloads import ReloadPace
-from diegod.haproxy.slots import Slots
+from diegod.haproxy.slots import Slots, with_reserve
 from diegod.haproxy.traffic import ProxyTally
 from diegod.models.network.traffic import RequestCounts
 from diegod.router.access_log.collector import AccessLog
@@ -22,11 +22,13 @@ from diegod.router.haproxy_frontends import HEADER_KB, Listeners
 from diegod.router.haproxy_passthrough import is_passthrough
 from diegod.router.haproxy_ports import Ports, probe_ports
 from diegod.router.haproxy_rejections import Rejections
-from diegod.router.haproxy_state import RouterProxy, port_name, router_proxy
+from diegod.router.haproxy_routes import RouteBackends, port_name
+from diegod.router.haproxy_state import RouterProxy, route_context, router_proxy
 from diegod.router.haproxy_upgrade import taking_over
 from diegod.router.rules.https import HttpsDefaults
 from diegod.security.https_certificates import new_placeholder
 from diegod.world import RandomIds, SystemClock
+from diegod.world.time_slices import run_in_slices
 
 _HSTS_DAYS_MAX, _DAY_S = 3650, 86_400
 _HEADER_KB_RANGE = (16, 512)
@@ -135,7 +137,9 @@ class HaproxyEmitter:
         self._pace = ReloadPace()
         self._rejections = Rejections()
         self._route_problems: dict[str, str] = {}
+        self._http = RouteBackends()
         self._slots = Slots()
+        self._catch_all_ports: list[str] = []  # of the TCP routes that have a slot
         self._slot_count = 0  # never decreases, which would need a reload
         self._tally = ProxyTally()
         self._owners: Mapping[str, str] = {}  # backend -> process guid
@@ -164,7 +168,8 @@ class HaproxyEmitter:
         if not table.certificates:
             listeners = replace(listeners, https_port=0)
         tcp_ports = [each.external_port for each in table.tcp]
-        tls_ports = [self._listeners.https_port] if any(map(is_passthrough, table.http)) else []
+        self._http.follow(table)
+        tls_ports = [self._listeners.https_port] if self._http.passthrough_routes else []
         ports = probe_ports(listeners, tcp_ports + tls_ports, wants_ipv6=self._wants_ipv6)
         if tls_ports and tls_ports[0] not in ports.unusable:
             listeners = replace(listeners, passthrough_port=tls_ports[0])
@@ -173,16 +178,11 @@ class HaproxyEmitter:
             listeners = replace(listeners, https_port=0)
         tcp = tuple(each for each in table.tcp if each.external_port not in ports.unusable)
         table = replace(table, tcp=tcp)
-        own = [each for each in tcp if each.external_port in listeners.ports]
-        services = [port_name(each.to) for each in table.http] + [port_name(x.to) for x in own]
-        # A slot is reused only after its routes are gone, or they would reach the new service.
-        self._slots.assign([*self._slots.numbers, *services])
-        self._slot_count = max(self._slot_count, self._slots.count())
         try:
-            has_reloaded = await self._apply_accepted(table, listeners)
+            with self._assigning_slots([e.to for e in tcp if e.external_port in listeners.ports]):
+                has_reloaded = await self._apply_accepted(table, listeners)
         except HaproxyError as error:
             raise RouteEmitterError(str(error)) from None
-        self._slots.assign(services)
         # An error would make the router unready, so one route must not cause one.
         only_for_passthrough = (
             tls_ports and not table.certificates and tls_ports[0] not in tcp_ports
@@ -220,16 +220,33 @@ class HaproxyEmitter:
             if "DroppedLogs" in (info := await self._proxy.info()):
                 self.access_log.count_dropped(int(info["Pid"]), int(info["DroppedLogs"]))
 
+    @contextmanager
+    def _assigning_slots(self, catch_all: Iterable[ServicePort]) -> Iterator[None]:
+        """A slot is reused only after its routes are gone, or they would reach the new service."""
+        earlier, self._catch_all_ports = self._catch_all_ports, [*map(port_name, catch_all)]
+        self._http.has_other_ports |= earlier != self._catch_all_ports
+        if not self._http.has_other_ports and self._slot_count:
+            yield
+            return
+        names = [*self._http.port_names, *self._catch_all_ports]
+        self._slots.assign([*self._slots.numbers, *names])
+        if (needed := self._slots.count()) > self._slot_count:
+            self._slot_count = with_reserve(needed)
+        yield
+        self._slots.assign(names)
+        self._http.has_other_ports = False
+
     async def _apply_accepted(self, table: RouteTable, listeners: Listeners) -> bool:
         """Applies every part of the table that HAProxy accepts. Returns whether it reloaded."""
 
         async def check(part: RouteTable) -> str:
-            return await self._proxy.rejection(self._wanted(part, listeners).state)
+            wanted = await self._wanted(part, listeners, RouteBackends())
+            return await self._proxy.rejection(wanted.state)
 
         self._rejections.update(table)
         while True:
             try:
-                has_reloaded = await self._apply(self._wanted(table, listeners))
+                has_reloaded = await self._apply(await self._wanted(table, listeners, self._http))
             except ConfigurationRejectedError:
                 if not await self._rejections.search(table, check):
                     raise
@@ -237,19 +254,26 @@ class HaproxyEmitter:
                 self._rejections.accept(table)
                 return has_reloaded
 
-    def _wanted(self, table: RouteTable, listeners: Listeners) -> RouterProxy:
+    async def _wanted(
+        self, table: RouteTable, listeners: Listeners, http: RouteBackends
+    ) -> RouterProxy:
         reason = self._rejections.reason
         certificates = tuple(each for each in table.certificates if not reason(each))
         if listeners.https_port and not certificates:
             tcp = tuple(each for each in table.tcp if each.external_port != listeners.https_port)
             table, listeners = replace(table, tcp=tcp), replace(listeners, https_port=0)
+        rejected = [*map(route_backend, self._rejections.routes())]
+        context = route_context(listeners, rejected)
+        http.follow(table)
+        await run_in_slices(http.convert(context, self._slots.numbers, self._slot_count))
         return router_proxy(
             replace(table, certificates=certificates),
             listeners,
             self._slots.numbers,
             self._slot_count,
             self._proxy.map_file("routes"),
-            rejected={route_backend(each) for each in table.http if reason(each)},
+            rejected,
+            http,
         )
 
     async def _apply(self, wanted: RouterProxy) -> bool:
@@ -266,9 +290,8 @@ class HaproxyEmitter:
         """`tls_problem`: why HAProxy cannot listen on the port for TLS passthrough, or ""."""
         problems = {
             each.hostname: f"route {each.hostname}{each.path} responds with status 503, because"
-            f" HAProxy rejects its options; change them ({reason})"
-            for each in table.http
-            if (reason := self._rejections.reason(each))
+            f" HAProxy rejects its options; change them ({self._rejections.reason(each)})"
+            for each in self._rejections.routes()
         }
         for each in filter(is_passthrough, table.http if tls_problem else ()):
             problems[each.hostname] = (

@@ -1,6 +1,6 @@
 """Finds the routes and certificates that HAProxy rejects, so that all others can be served."""
 
-from collections.abc import Awaitable, Callable, Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 
 from diegod.contracts.routes import Certificate, HttpRoute, RouteTable
@@ -15,21 +15,26 @@ class Rejections:
 
     def __init__(self) -> None:
         self._rejected: dict[str, tuple[Part, str]] = {}
-        self._accepted: dict[str, Part] = {}
+        self._served = RouteTable()
+        self._omitted: Collection[str] = ()  # the keys of its parts that were rejected
 
     def update(self, table: RouteTable) -> None:
         """Forgets the parts that have changed, or are no longer in the table."""
         if self._rejected:
-            current = {_key(each): _without_targets(each) for each in _parts(table)}
+            current = {_key(e): _without_targets(e) for e in _parts(table) if self.reason(e)}
             kept = self._rejected.items()
             self._rejected = {key: each for key, each in kept if current.get(key) == each[0]}
 
     def reason(self, part: Part) -> str:
         return self._rejected.get(_key(part), (part, ""))[1]
 
+    def routes(self) -> list[HttpRoute]:
+        """Return the rejected routes, without their targets."""
+        return [part for part, _ in self._rejected.values() if isinstance(part, HttpRoute)]
+
     def accept(self, table: RouteTable) -> None:
         """Records that HAProxy serves all parts of this table that are not rejected."""
-        self._accepted = {_key(each): each for each in _parts(table) if not self.reason(each)}
+        self._served, self._omitted = table, set(self._rejected)
 
     async def search(self, table: RouteTable, check: Check) -> bool:
         """Returns whether it found a part to reject. If two parts conflict, the older one stays."""
@@ -37,17 +42,14 @@ class Rejections:
             return False
         count = len(self._rejected)
         parts = [each for each in _parts(table) if not self.reason(each)]
-        old = [each for each in parts if self._was_accepted(each)]
-        new = [each for each in parts if not self._was_accepted(each)]
+        accepted = {_key(e): e for e in _parts(self._served) if _key(e) not in self._omitted}
+        old = [each for each in parts if _is_among(each, accepted)]
+        new = [each for each in parts if not _is_among(each, accepted)]
         # A few parts alone make a small configuration, which is checked quickly.
         await self._bisect(table, None, new, check)
         if len(self._rejected) == count:
             await self._bisect(table, [], old + new, check)
         return len(self._rejected) > count
-
-    def _was_accepted(self, part: Part) -> bool:
-        before = self._accepted.get(_key(part))
-        return before is not None and _without_targets(before) == _without_targets(part)
 
     async def _bisect(
         self, table: RouteTable, good: list[Part] | None, suspects: Sequence[Part], check: Check
@@ -63,6 +65,11 @@ class Rejections:
             middle = len(suspects) // 2
             await self._bisect(table, good, suspects[:middle], check)
             await self._bisect(table, good, suspects[middle:], check)
+
+
+def _is_among(part: Part, parts: Mapping[str, Part]) -> bool:
+    other = parts.get(_key(part))
+    return other is not None and _without_targets(other) == _without_targets(part)
 
 
 def _parts(table: RouteTable) -> tuple[Part, ...]:

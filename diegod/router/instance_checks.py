@@ -8,13 +8,14 @@ import asyncio
 import socket
 import struct
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 
-from diegod.contracts.routes import RouteTable, RouteTarget
+from diegod.contracts.routes import RouteTable, RouteTarget, ServicePort
 from diegod.models.cluster.probe_failures import ROUND_S, ProbeFailures
 from diegod.models.network.service_directory import ServiceDirectory
 from diegod.v1.cluster_pb2 import Alarm
+from diegod.world.time_slices import run_in_slices
 
 CELLS_PER_ROUND = 32
 _TIMEOUT_S = 2.5
@@ -33,19 +34,20 @@ class InstanceChecks:
     async def keep_checking(
         self, read_table: Callable[[], RouteTable], directory: ServiceDirectory
     ) -> None:
-        table, targets = None, {}
+        table, targets = None, CellTargets()
         await asyncio.sleep(ROUND_S)
         while sys.platform == "linux":
             if read_table() is not table:
                 table = read_table()
-                targets = _targets_by_cell(table, directory)
-            await asyncio.gather(self.check(targets), asyncio.sleep(ROUND_S))
+                await run_in_slices(targets.update_in_steps(table, directory))
+            by_host = {host: each.values() for host, each in targets.by_host.items()}
+            await asyncio.gather(self.check(by_host), asyncio.sleep(ROUND_S))
 
-    async def check(self, targets: dict[str, list[RouteTarget]]) -> None:
+    async def check(self, targets: Mapping[str, Collection[RouteTarget]]) -> None:
         """The instances of a cell take turns, so one overloaded instance raises no alarm."""
         self._rounds += 1
         cells = self._failures.choose(targets, CELLS_PER_ROUND)
-        chosen = {cell: targets[cell][self._rounds % len(targets[cell])] for cell in cells}
+        chosen = {cell: [*targets[cell]][self._rounds % len(targets[cell])] for cell in cells}
         results = await asyncio.gather(*(is_reachable(t.address, t.port) for t in chosen.values()))
         for host, has_passed in zip(chosen, results, strict=True):
             self._failures.note(host, has_passed=has_passed)
@@ -71,19 +73,39 @@ async def is_reachable(address: str, port: int) -> bool:
     return False
 
 
-def _targets_by_cell(
-    table: RouteTable, directory: ServiceDirectory
-) -> dict[str, list[RouteTarget]]:
-    """By the cell's host. Instances on missing cells are omitted: `status` reports those cells."""
-    found: dict[str, list[RouteTarget]] = {}
-    routed = [*(each.to for each in table.http), *(each.to for each in table.tcp)]
-    for port in {each.process_guid: each for each in routed}.values():
+class CellTargets:
+    """The routed instances. Those on missing cells are omitted: `status` reports those cells."""
+
+    def __init__(self) -> None:
+        self.by_host: dict[str, dict[str, RouteTarget]] = {}  # and then by instance guid
+        self._ports: Mapping[str, ServicePort] = {}  # by process guid
+        self._hosts: dict[str, dict[str, str]] = {}  # by process guid and instance guid
+
+    def update_in_steps(self, table: RouteTable, directory: ServiceDirectory) -> Iterator[None]:
+        routed = [*(each.to for each in table.http), *(each.to for each in table.tcp)]
+        before, self._ports = self._ports, {each.process_guid: each for each in routed}
+        for guid, port in before.items():
+            if self._ports.get(guid) is not port:
+                self._remove(guid)
+        for guid, port in self._ports.items():
+            if before.get(guid) is not port:
+                self._add(port, directory)
+                yield
+
+    def _add(self, port: ServicePort, directory: ServiceDirectory) -> None:
         instances = directory.instances(port.process_guid)
-        cells = {e.instance_guid: e.address for e in instances if not e.suspect}
+        hosts = {e.instance_guid: sys.intern(e.address) for e in instances if not e.suspect}
+        added = self._hosts[port.process_guid] = {}
         for target in port.targets:
-            if target.instance_guid in cells and not target.is_draining:
-                found.setdefault(cells[target.instance_guid], []).append(target)
-    return found
+            if target.instance_guid in hosts and not target.is_draining:
+                host = added[target.instance_guid] = hosts[target.instance_guid]
+                self.by_host.setdefault(host, {})[target.instance_guid] = target
+
+    def _remove(self, process_guid: str) -> None:
+        for guid, host in self._hosts.pop(process_guid).items():
+            del self.by_host[host][guid]
+            if not self.by_host[host]:
+                del self.by_host[host]
 
 
 def _alarm(host: str) -> Alarm:

@@ -22,7 +22,7 @@ from diegod.models.errors import DomainError, Reason
 from diegod.models.limits import BASIC_AUTH_DOMAIN_LOAD_MS_MAX
 from diegod.models.network.basic_auth import cost_ms
 from diegod.models.network.routes import route_name
-from diegod.models.network.service_directory import ServiceDirectory
+from diegod.models.network.service_directory import ChangeReader, ServiceDirectory
 
 _POLL_S = 2.0
 _RETRY_S = 0.3
@@ -55,6 +55,9 @@ class RouteUserCache:
         """Without a `source`, every route with basic authentication is closed."""
         self._source = source
         self._directory = directory
+        self._changes = ChangeReader()
+        self._protected: dict[str, Service] = {}  # the services whose routes name a secret
+        self._secrets: dict[_Key, str] = {}
         self._known: dict[_Key, tuple[BasicAuth, str]] = {}  # with the secret's problem
         self._usable: Mapping[_Key, tuple[BasicAuth, str]] = {}  # see `_within_load_limit`
         self._requested: set[_Key] = set()
@@ -70,7 +73,8 @@ class RouteUserCache:
         """Return why routes are closed, by host name."""
         found = {}
         unread = f"the router cannot read it: {self._error.message}" if self._error else ""
-        for service in self._directory.services.values():
+        self._read_changes()
+        for service in self._protected.values():
             for route in service.routes.http:
                 known = self._usable.get((service.domain, route.basic_auth_secret))
                 if route.basic_auth_secret and (why := known[1] if known else unread):
@@ -143,8 +147,19 @@ class RouteUserCache:
 
     def _wanted(self) -> dict[_Key, str]:
         """Return each secret that a route names, with one LRP that has such a route."""
-        services = self._directory.services.values()
-        return {key: each.process_guid for each in services for key in _secrets_of(each)}
+        self._read_changes()
+        return self._secrets
+
+    def _read_changes(self) -> None:
+        has_changed = False
+        for guid in sorted(self._changes.read(self._directory).services):
+            has_changed |= self._protected.pop(guid, None) is not None
+            if (service := self._directory.services.get(guid)) and any(_secrets_of(service)):
+                self._protected[guid], has_changed = service, True
+        if has_changed:
+            self._secrets = {
+                key: g for g, each in self._protected.items() for key in _secrets_of(each)
+            }
 
 
 def _within_load_limit(

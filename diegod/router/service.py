@@ -29,6 +29,7 @@ from diegod.rpc.traffic import Counts
 from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.ingress_pb2 import IngressCertificate
 from diegod.world import SystemClock
+from diegod.world.time_slices import run_in_slices
 
 _LOOK_EVERY_S = 2.0
 _CALL_MAX_S = 30.0
@@ -155,13 +156,14 @@ class Router:
                 if await self._feed.find_hosts():
                     self._tables.forget()
                 await self._users.read_new()
+                await run_in_slices(self._tables.update_in_steps(self._feed.directory))
                 self._table = self._whole_table()
                 for emitting in self._emitting.values():
                     emitting.news.set()
 
     def _whole_table(self) -> RouteTable:
         return replace(
-            self._tables.table(self._feed.directory),
+            self._tables.latest,
             certificates=self._https.certificates,
             acme_thumbprint=self._https.thumbprint,
         )

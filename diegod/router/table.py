@@ -3,8 +3,10 @@
 Does not belong here: how the table is used (the emitters).
 """
 
+from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from typing import Any, TypeVar
 
 from diegod.contracts.routes import (
     BasicAuth,
@@ -21,13 +23,17 @@ from diegod.models.network.maintenance import entry_for
 from diegod.models.network.service_directory import ChangeReader, ServiceDirectory
 from diegod.models.network.services import automatic_names
 from diegod.models.network.traffic_split import weights
-from diegod.router.protection import automatic_routes, maintenance_mode, with_protected_paths
+from diegod.router.host_routes import HostClaims, HostRoutes
+from diegod.router.protection import maintenance_mode
 from diegod.router.route_options import options_of
+from diegod.router.table_changes import service_order
 from diegod.v1 import definition_pb2
 from diegod.v1.definition_pb2 import PortMapping
+from diegod.v1.record_pb2 import RouteMaintenance
 
 #: Returns the users in a secret, given its domain and name.
 _AuthOf = Callable[[str, str], BasicAuth]
+_Item = TypeVar("_Item")
 
 
 def _no_users(domain: str, secret: str) -> BasicAuth:
@@ -35,7 +41,7 @@ def _no_users(domain: str, secret: str) -> BasicAuth:
 
 
 class RouteTables:
-    """Of a service that has not changed, its part is what was made before.
+    """Computes only the services that have changed, and the host names that they affect.
 
     `ip_of` a cell's host; "": it can't be found, so its instances get nothing. `domain`: each
     service is reached by its name in it, without a route; "": by its routes alone.
@@ -48,84 +54,131 @@ class RouteTables:
         self._ip_of = ip_of
         self._domain = domain
         self._changes = ChangeReader()
-        self._made: dict[str, Mapping[int, ServicePort]] = {}  # by process guid
+        self._hosts = HostRoutes()
+        self._ports: list[ServicePort] = []  # sorted, as in the table
+        self._http: list[HttpRoute] = []
+        self._tcp: dict[str, list[TcpRoute]] = {}  # by process guid
+        self._ips: dict[str, str] = {}  # the results of `ip_of` that are in use
+        self._moved_hosts: set[str] = set()
+        self._auths: dict[tuple[str, str], BasicAuth] = {}  # the same for `auth_of`
+        self.latest = RouteTable()
 
     def forget(self) -> None:
-        """`ip_of` says something else now."""
-        self._made.clear()
+        """Call this when a result of `ip_of` has changed."""
+        for host in [host for host, ip in self._ips.items() if self._ip_of(host) != ip]:
+            del self._ips[host]
+            self._moved_hosts.add(host)
 
     def table(self, directory: ServiceDirectory) -> RouteTable:
-        services = sorted(directory.services.values(), key=_priority)
+        for _ in self.update_in_steps(directory):
+            pass
+        return self.latest
+
+    def update_in_steps(self, directory: ServiceDirectory) -> Iterator[None]:
+        """Set `latest`. The first step reads all rows, so the directory may change between steps.
+
+        Otherwise, a route that moves to another service could be missing from both.
+        """
+        guids = sorted(self._outdated(directory), key=service_order)
+        rows = [(g, directory.services.get(g), [*directory.instances(g)]) for g in guids]
+        maintenance, has_tcp_changes = dict(directory.maintenance), False
+        for guid, service, instances in rows:
+            ports = self._service_ports(service, instances) if service else {}
+            _replace_run(self._ports, _port_order, service_order(guid), [*ports.values()])
+            has_tcp_changes |= self._tcp.pop(guid, None) is not None
+            claims = None
+            if service and ports:
+                claims = self._claims(service, ports, maintenance.get(service.domain, ()))
+                if tcp := _tcp_routes(service, ports):
+                    self._tcp[guid], has_tcp_changes = tcp, True
+            self._hosts.replace(guid, claims)
+            yield
+        for hostname in sorted(self._hosts.take_affected()):
+            routes = self._hosts.routes_of(hostname)
+            _replace_run(self._http, lambda each: each.hostname, hostname, routes)
+            yield
+        all_tcp = self._winning_tcp_routes() if has_tcp_changes else self.latest.tcp
+        self.latest = RouteTable(tuple(self._ports), tuple(self._http), all_tcp)
+
+    def _outdated(self, directory: ServiceDirectory) -> set[str]:
         changes = self._changes.read(directory)
-        for guid in changes.services | changes.instances_of:
-            self._made.pop(guid, None)
-        ports = {each.process_guid: self._ports(directory, each) for each in services}
-        http: dict[tuple[str, str], HttpRoute] = {}
-        tcp: dict[int, TcpRoute] = {}
-        for service in services:
-            own = ports[service.process_guid]
-            for route in service.routes.http:
-                if to := own.get(route.port):
-                    key = (route.hostname, route.path)
-                    http.setdefault(key, HttpRoute(*key, to, self._options(directory, to, route)))
-            for each in service.routes.tcp:
-                if to := own.get(each.port):
-                    made = TcpRoute(each.external_port, to, each.proxy_protocol)
-                    tcp.setdefault(each.external_port, made)
-        for hostnames, to in self._by_name(services, ports):
-            _add_automatic(http, hostnames, to, directory)
-        return RouteTable(
-            ports=tuple(port for each in ports.values() for port in each.values()),
-            http=tuple(with_protected_paths([http[key] for key in sorted(http)])),
-            tcp=tuple(tcp[port] for port in sorted(tcp)),
-        )
+        guids, domains = changes.services | changes.instances_of, changes.maintenance
+        for key in [key for key, auth in self._auths.items() if self._auth_of(*key) != auth]:
+            del self._auths[key]
+            domains.add(key[0])
+        guids.update(guid for domain in domains for guid in directory.services_in(domain))
+        moved, self._moved_hosts = self._moved_hosts, set()
+        for guid in directory.services if moved else ():
+            if any(each.address in moved for each in directory.instances(guid)):
+                guids.add(guid)
+        return guids
+
+    def _winning_tcp_routes(self) -> tuple[TcpRoute, ...]:
+        by_port: dict[int, TcpRoute] = {}
+        for guid in sorted(self._tcp, key=service_order):
+            for route in self._tcp[guid]:
+                by_port.setdefault(route.external_port, route)
+        return tuple(by_port[port] for port in sorted(by_port))
+
+    def _claims(
+        self,
+        service: Service,
+        ports: Mapping[int, ServicePort],
+        maintenance: Sequence[RouteMaintenance],
+    ) -> HostClaims:
+        routes = [
+            HttpRoute(each.hostname, each.path, to, self._options(maintenance, to, each))
+            for each in service.routes.http
+            if (to := ports.get(each.port))
+        ]
+        names = automatic_names(service.process_guid, service.name, service.domain)
+        hostnames = [f"{name}.{self._domain}" for name in names if self._domain]
+        entries = (entry_for(maintenance, each, "/") for each in hostnames)
+        closed = maintenance_mode(next(filter(None, entries), None))
+        return HostClaims(routes, hostnames, next(iter(ports.values())), closed, bool(service.name))
 
     def _options(
-        self, directory: ServiceDirectory, to: ServicePort, route: definition_pb2.HttpRoute
+        self,
+        maintenance: Sequence[RouteMaintenance],
+        to: ServicePort,
+        route: definition_pb2.HttpRoute,
     ) -> HttpOptions:
         secret = route.basic_auth_secret
-        entry = entry_for(directory.maintenance.get(to.domain, ()), route.hostname, route.path)
+        entry = entry_for(maintenance, route.hostname, route.path)
         return replace(
             options_of(route),
-            basic_auth=self._auth_of(to.domain, secret) if secret else None,
+            basic_auth=self._auth(to.domain, secret) if secret else None,
             maintenance=maintenance_mode(entry),
         )
 
-    def _by_name(
-        self, services: Sequence[Service], ports: Mapping[str, Mapping[int, ServicePort]]
-    ) -> Iterator[tuple[list[str], ServicePort]]:
-        # A generated guid comes last, so that its name takes no host name from another guid.
-        for service in sorted(services, key=lambda each: bool(each.name)) if self._domain else ():
-            first = next(iter(ports[service.process_guid].values()), None)
-            if first is not None:
-                names = automatic_names(service.process_guid, service.name, service.domain)
-                yield [f"{name}.{self._domain}" for name in names], first
+    def _auth(self, domain: str, secret: str) -> BasicAuth:
+        return self._auths.setdefault((domain, secret), self._auth_of(domain, secret))
 
-    def _ports(self, directory: ServiceDirectory, service: Service) -> Mapping[int, ServicePort]:
-        known = self._made.get(service.process_guid)
-        if known is None:
-            instances = sorted(
-                directory.instances(service.process_guid),
-                key=lambda each: (each.index, each.instance_guid),
+    def _ip(self, host: str) -> str:
+        if host not in self._ips:
+            self._ips[host] = self._ip_of(host)
+        return self._ips[host]
+
+    def _service_ports(
+        self, service: Service, instances: Sequence[ServiceInstance]
+    ) -> Mapping[int, ServicePort]:
+        instances = sorted(instances, key=lambda each: (each.index, each.instance_guid))
+        return {
+            port.container_port: ServicePort(
+                service.process_guid,
+                service.domain,
+                port.name,
+                port.container_port,
+                tuple(self._targets(service, port, instances)),
             )
-            made = {
-                port.container_port: ServicePort(
-                    service.process_guid,
-                    service.domain,
-                    port.name,
-                    port.container_port,
-                    tuple(self._targets(service, port, instances)),
-                )
-                for port in service.ports
-            }
-            known = self._made[service.process_guid] = made
-        return known
+            for port in service.ports
+        }
 
     def _targets(
         self, service: Service, port: PortMapping, instances: Sequence[ServiceInstance]
     ) -> Iterator[RouteTarget]:
         chosen = preferred(instances)
-        places = ((each, self._ip_of(each.address), _host_port(port, each)) for each in instances)
+        places = ((each, self._ip(each.address), _host_port(port, each)) for each in instances)
         reachable = [(each, ip, host_port) for each, ip, host_port in places if ip and host_port]
         ready = (each for each, _, _ in reachable if each.instance_guid in chosen)
         shares = weights(service.split, {e.instance_guid: e.definition_revision for e in ready})
@@ -137,20 +190,16 @@ class RouteTables:
             yield RouteTarget(guid, each.index, ip, host_port, is_draining, weight, is_canary)
 
 
-def _add_automatic(
-    http: dict[tuple[str, str], HttpRoute],
-    hostnames: Sequence[str],
-    to: ServicePort,
-    directory: ServiceDirectory,
+def _tcp_routes(service: Service, ports: Mapping[int, ServicePort]) -> list[TcpRoute]:
+    routes = (each for each in service.routes.tcp if each.port in ports)
+    return [TcpRoute(each.external_port, ports[each.port], each.proxy_protocol) for each in routes]
+
+
+def _replace_run(
+    items: list[_Item], key_of: Callable[[_Item], Any], key: Any, new: Sequence[_Item]
 ) -> None:
-    """Add the routes of an LRP's automatic host names, unless a name has a route for `/`."""
-    stored = directory.services[to.process_guid].routes.http
-    own = [http[key] for each in stored if (key := (each.hostname, each.path)) in http]
-    entries = (entry_for(directory.maintenance.get(to.domain, ()), e, "/") for e in hostnames)
-    closed = maintenance_mode(next(filter(None, entries), None))
-    for hostname in (each for each in hostnames if (each, "/") not in http):
-        for route in automatic_routes(hostname, to, own, closed):
-            http.setdefault((hostname, route.path), route)
+    """Replace the items of a sorted list that have this key."""
+    items[bisect_left(items, key, key=key_of) : bisect_right(items, key, key=key_of)] = new
 
 
 def _host_port(port: PortMapping, instance: ServiceInstance) -> int:
@@ -164,6 +213,5 @@ def _host_port(port: PortMapping, instance: ServiceInstance) -> int:
     return only[0].host_port if only else 0
 
 
-def _priority(service: Service) -> tuple[bool, str]:
-    """Names differ in more than case to us, and not to DNS: who is written so comes first."""
-    return service.process_guid != service.process_guid.lower(), service.process_guid
+def _port_order(port: ServicePort) -> tuple[bool, str]:
+    return service_order(port.process_guid)

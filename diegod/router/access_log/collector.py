@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Protocol, runtime_checkable
 
@@ -13,6 +13,7 @@ from diegod.internal.v1.ring_pb2 import AccessLogQuery
 from diegod.router.access_log import queries
 from diegod.router.access_log.buffers import RouteBuffers
 from diegod.router.access_log.forwarding import LogForwarder
+from diegod.router.access_log.instance_names import InstanceNames
 from diegod.router.access_log.log_format import SEPARATOR, UNSET, line_of_failed_connection
 from diegod.router.access_log.pipe import LogPipe
 from diegod.v1.access_log_pb2 import AccessLogLine, RouterAccessLog
@@ -21,8 +22,6 @@ from diegod.world import Clock, Ids
 #: Lines are read in batches, which costs far less than reading each line when it arrives.
 _BATCH_S = 0.05
 _REPORT_EVERY_S = 10.0
-#: Lines outlive their instances, so this many names of removed instances are retained.
-_FORMER_INSTANCES_MAX = 10_000
 
 _log = structlog.get_logger("router")
 
@@ -34,18 +33,12 @@ class AccessLog:
         self._run_id = ids.new_id()
         self._buffers = RouteBuffers()
         self._forwarder = LogForwarder(forwarded_per_s, self._name_instance)
-        self._instance_names: dict[str, str] = {}  # by guid; the current instances are last
+        self._instance_names = InstanceNames()
         self._dropped_by_pid: dict[int, int] = {}
         self._dropped_lines = 0
 
-    def know_instances(self, ports: Iterable[ServicePort]) -> None:
-        current = {
-            target.instance_guid: f"{port.process_guid}/{target.index}"
-            for port in ports
-            for target in port.targets
-        }
-        former = [each for each in self._instance_names.items() if each[0] not in current]
-        self._instance_names = dict(former[-_FORMER_INSTANCES_MAX:]) | current
+    def know_instances(self, ports: Sequence[ServicePort]) -> None:
+        self._instance_names.follow(ports)
 
     def count_dropped(self, pid: int, total: int) -> None:
         """`total`: the lines that this HAProxy process has dropped since it started."""
@@ -90,7 +83,7 @@ class AccessLog:
             self._forwarder.forward(by_tag, self._clock.monotonic())
 
     def _name_instance(self, line: AccessLogLine) -> None:
-        line.instance = self._instance_names.get(line.instance_guid, "")
+        line.instance = self._instance_names.name_of(line.instance_guid)
 
     async def _report_skipped(self) -> None:
         reported = self._forwarder.skipped_lines

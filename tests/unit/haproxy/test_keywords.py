@@ -30,7 +30,8 @@ from diegod.haproxy.state import (
 from diegod.models.network.service_directory import ServiceDirectory
 from diegod.node.programs import PROGRAMS
 from diegod.router.haproxy_frontends import Listeners
-from diegod.router.haproxy_state import port_name, router_proxy
+from diegod.router.haproxy_routes import port_name
+from diegod.router.haproxy_state import router_proxy
 
 CHECKED_AGAINST = "2.4"
 DIRECTIVES = {

@@ -283,3 +283,12 @@ async def test_a_failed_reload_leaves_the_working_files_and_process(folder: Path
         await proxy.apply(replace(good, files=files))
         assert contents().keys() ^ working.keys() == {"added", "unused", "of-the-caller"}
         assert {(folder / name).stat().st_mode & 0o777 for name in files} == {0o600}
+
+
+async def test_a_reload_continues_when_its_caller_is_cancelled(folder):
+    proxy, state = Haproxy(folder), ProxyState(frame(free_port()), {"web": ProxyBackend({}, LINES)})
+    applying = asyncio.create_task(proxy.apply(state))
+    await asyncio.sleep(0)
+    applying.cancel()
+    await proxy.keep_running()
+    assert not proxy.needs_reload(state)

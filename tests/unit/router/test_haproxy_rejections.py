@@ -15,7 +15,7 @@ from diegod.contracts.routes import (
     RouteTable,
 )
 from diegod.haproxy.proxy import PROGRAM
-from diegod.router import haproxy_state
+from diegod.router import haproxy_routes
 from diegod.router.haproxy_emitter import HaproxyEmitter
 from diegod.router.rules.parts import RouteRules
 from diegod.testing.backend_bench import free_port
@@ -42,7 +42,7 @@ def raw_rules(monkeypatch: pytest.MonkeyPatch) -> None:
             return RouteRules(sections=tuple(lines))
         return RouteRules(tuple(lines))
 
-    monkeypatch.setattr(haproxy_state, "rules_of", rules_of)
+    monkeypatch.setattr(haproxy_routes, "rules_of", rules_of)
 
 
 @pytest.mark.usefixtures("raw_rules")

@@ -10,6 +10,7 @@ from diegod.internal.v1.ring_pb2 import (
     ReadRouteUsersRequest,
     RouteUser,
     Service,
+    WatchServicesReply,
 )
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.service_directory import ServiceDirectory
@@ -27,12 +28,17 @@ def route(path: str = "/", hostname: str = "a.test", port: int = 80, **options) 
     return HttpRoute(hostname=hostname, path=path, port=port, **options)
 
 
-def directory_of(*routes: HttpRoute) -> ServiceDirectory:
-    directory = ServiceDirectory()
-    web = directory.services["web"] = Service(process_guid="web", domain="shop")
+def set_routes(directory: ServiceDirectory, *routes: HttpRoute) -> None:
+    web = Service(process_guid="web", domain="shop", virtual_address="240.0.8.0")
     web.ports.add(container_port=80)
     web.ports.add(container_port=9100)
     web.routes.http.extend(routes)
+    directory.take(WatchServicesReply(services=[web], rows_end=True))
+
+
+def directory_of(*routes: HttpRoute) -> ServiceDirectory:
+    directory = ServiceDirectory()
+    set_routes(directory, *routes)
     return directory
 
 
@@ -112,7 +118,8 @@ async def test_users_are_awaited_at_startup_and_retained_in_an_outage(
     await cache.load()
     assert cache.auth_of("shop", "staff").users
     source.reasons = [Reason.UNAVAILABLE]
-    directory.services["web"].routes.http.append(route("/", "b.test", basic_auth_secret="new"))
+    new = route("/", "b.test", basic_auth_secret="new")
+    set_routes(directory, route(basic_auth_secret="staff"), new)
     await cache.read_new()
     assert cache.auth_of("shop", "staff").users
     assert not cache.auth_of("shop", "new").users
@@ -159,6 +166,6 @@ async def test_the_slow_hashes_of_a_domain_are_limited_in_total() -> None:
     assert cache.auth_of("blog", "z").users
     assert cache.problems().keys() == {"c.test"}
     assert "lower the cost" in cache.problems()["c.test"]
-    del directory.services["web"].routes.http[0]
+    set_routes(directory, *directory.services["web"].routes.http[1:])
     await cache.load()
     assert cache.auth_of("shop", "c").users
