@@ -8,6 +8,7 @@ here: allocating blocks (`raftbbs.core.lrps.virtual_addresses`), and proxying co
 import hashlib
 import re
 from collections.abc import Iterator
+from functools import lru_cache
 from ipaddress import IPv4Address, IPv4Network
 
 NETWORK = IPv4Network("240.0.0.0/5")
@@ -37,7 +38,13 @@ def instance_address(virtual_address: str, index: int) -> str:
     """Of one instance of the service; "": it has none."""
     if index > INSTANCE_INDEX_MAX:
         return ""
-    return str(IPv4Address(virtual_address) + index + 1)
+    return str(IPv4Address(_number_of(virtual_address) + index + 1))
+
+
+@lru_cache(maxsize=16)
+def _number_of(virtual_address: str) -> int:
+    """Callers request all instances of one service in a row."""
+    return int(IPv4Address(virtual_address))
 
 
 def names(process_guid: str, domain: str) -> list[str]:

@@ -2,12 +2,15 @@
 
 import asyncio
 import socket
+from contextlib import closing, suppress
 
 from diegod.internal.v1.ring_pb2 import NetworkPeer, Service, WatchServicesReply
 from diegod.models.errors import DomainError, Reason
 from diegod.rpc import service_feed
 from diegod.rpc.service_feed import ServiceFeed
 from diegod.v1.record_pb2 import NetworkNode
+from diegod.world.ids import SeededIds
+from tests.sim.loop import VirtualLoop
 
 
 class InterruptedStream:
@@ -31,6 +34,25 @@ async def test_an_interrupted_snapshot_leaves_no_rows():
     await feed.whole.wait()
     following.cancel()
     assert not feed.directory.services
+
+
+class UnavailableStream:
+    def __init__(self):
+        self.attempts_at = []
+
+    def watch_services(self, from_revision):
+        self.attempts_at.append(asyncio.get_running_loop().time())
+        raise DomainError(Reason.UNAVAILABLE, "the member stopped")
+
+
+def test_feeds_retry_less_often_and_at_different_times():
+    one, two = streams = UnavailableStream(), UnavailableStream()
+    for seed, stream in enumerate(streams):
+        following = ServiceFeed(stream, ids=SeededIds(seed)).follow()
+        with closing(VirtualLoop()) as loop, suppress(TimeoutError):
+            loop.run_until_complete(asyncio.wait_for(following, 30))
+    assert 10 < len(one.attempts_at) < 25
+    assert set(one.attempts_at[1:]).isdisjoint(two.attempts_at)
 
 
 class Resolver:

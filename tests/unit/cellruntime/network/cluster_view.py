@@ -70,6 +70,7 @@ class ClusterView:
     reaches: dict = field(default_factory=lambda: {"cell-2": Reach.DIRECT, "cell-3": Reach.DIRECT})
     directory: ServiceDirectory = field(default_factory=ServiceDirectory)
     plan: ForwardingPlan = field(default_factory=ForwardingPlan)
+    cells: tuple = (1, 2, 3)
 
     def receive(self, *rows, **fields):
         """Apply a reply of the service feed, and return the updated plan."""
@@ -84,12 +85,15 @@ class ClusterView:
         return self.update(self.plan)
 
     def update(self, plan):
-        paths = {f"cell-{number}": path_to(node(number)) for number in (1, 2, 3)}
+        plan.update(*self.inputs())
+        return plan
+
+    def inputs(self):
+        paths = {f"cell-{number}": path_to(node(number)) for number in self.cells}
         ips = {path.ip: path.ip for path in paths.values()}
         topology = Topology("192.168.7.1", paths, dict(self.reaches), ips)
         resolvers = {each.scope: "127.1.1.1" for each in self.containers}
-        plan.update(self.directory, topology, self.containers, resolvers)
-        return plan
+        return self.directory, topology, self.containers, resolvers
 
     def values(self, set_name):
         """Return the elements of one map or set of the plan, by key."""

@@ -8,7 +8,7 @@ from diegod.cellruntime.network import ruleset
 from diegod.cellruntime.network.conntrack import FlowAction, TrackedFlow
 from diegod.cellruntime.network.forwarding_plan import ForwardingPlan
 from diegod.cellruntime.network.liveness import Reach
-from diegod.internal.v1.ring_pb2 import ServiceInstance, TaskAddress
+from diegod.internal.v1.ring_pb2 import ServiceInstance, TaskAddress, WatchServicesReply
 from diegod.v1.record_pb2 import AllowRule, Domain, NetworkPolicy
 from tests.unit.cellruntime.network.cluster_view import (
     VIP,
@@ -172,7 +172,7 @@ def random_changes(view, chance, count):
         guid, cell, slot = chance.choice([*vips]), chance.randint(1, 3), chance.randint(5, 8)
         networks = chance.sample(["default", "back"], chance.randint(0, 2))
         rows, fields = [], {}
-        match chance.randrange(8):
+        match chance.randrange(10):
             case 0:
                 vip = chance.choice([vips[guid], vips[guid], ""])
                 rows = [service(guid, chance.choice(domains), vip, networks=networks)]
@@ -184,6 +184,16 @@ def random_changes(view, chance, count):
             case 5:
                 rules = [AllowRule(from_domain="blog", port=chance.choice([0, 9]))]
                 fields = {"policy": chance.choice([NetworkPolicy(), isolated(), isolated(*rules)])}
+                fields["policy"].isolate_by_default = chance.random() < 0.2
+            case 6:
+                task = TaskAddress(task_guid=guid, cell_id=f"cell-{cell}", networks=networks)
+                task.domain = chance.choice(domains)
+                task.container_address = chance.choice(["", f"10.48.{cell}.{slot}"])
+                fields = {"tasks": [task]}
+            case 7:
+                view.cells = chance.choice([(1, 2), (1, 2, 3), (1, 2, 3)])
+                if chance.random() < 0.2:
+                    view.directory.forget_place()
             case _:
                 new = container(slot, chance.choice(domains), networks)
                 kept = [each for each in view.containers if each.address != new.address]
@@ -210,10 +220,33 @@ def meaning(plan, view):
 def test_a_plan_that_follows_changes_equals_a_new_one(seed):
     view, written = ClusterView(), set()
     for plan in random_changes(view, random.Random(seed), 150):
-        assert meaning(plan, view) == meaning(view.update(ForwardingPlan()), view)
+        new = view.update(ForwardingPlan())
+        assert meaning(plan, view) == meaning(new, view)
+        assert (plan.used_cells(), plan.service_at(VIP)) == (new.used_cells(), new.service_at(VIP))
         removed, added = plan.elements.take_changes()
         assert removed <= written
         assert not added & written
         written = written - removed | added
         assert written == set(plan.elements.all())
         assert len({(each.set_name, each.key) for each in written}) == len(written)
+
+
+def test_only_the_affected_services_are_computed_again():
+    view = ClusterView()
+    others = [service(f"s{n}", f"team-{n}", f"240.{n}.0.0") for n in range(1, 50)]
+    view.receive(service(), instance(2, 5), instance(3, 5, guid="s1"), *others, policy=isolated())
+
+    def steps(**fields):
+        view.directory.take(WatchServicesReply(**fields))
+        return len([*view.plan.update_in_steps(*view.inputs())])
+
+    assert steps(instances=[instance(2, 6, index=1)]) == 1
+    assert steps(policy=isolated(AllowRule(from_domain="team-7"))) == 1
+    view.containers.append(container(3))
+    assert steps() == 0
+    view.containers.append(container(4, "team-7"))
+    assert steps() == 2
+    view.reaches["cell-3"] = Reach.NONE
+    assert steps() == 1
+    view.cells = (1, 2, 3, 4)
+    assert steps() == 0

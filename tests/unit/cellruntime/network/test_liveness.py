@@ -2,7 +2,7 @@
 
 import pytest
 
-from diegod.cellruntime.network.liveness import ROUND_S, Lane, PeerLiveness, Reach
+from diegod.cellruntime.network.liveness import ROUND_S, Lane, PeerLiveness, Reach, rounds_per_probe
 from diegod.v1.record_pb2 import NetworkNode, PeerProblem
 from tests.unit.cellruntime.network.cluster_view import node, path_to
 
@@ -10,11 +10,11 @@ ALL = set(Lane)
 OUTSIDE = {Lane.HOST_PORTS, Lane.MACHINE}
 
 
-def run(peer, answering, rounds=60, is_used=True):
+def run(peer, answering, rounds=60, is_used=True, used_peers=1):
     """Return the reach after each round, and the number of probes."""
     reaches, probes = [], 0
     for _ in range(rounds):
-        for lane in peer.next_round(is_used=is_used):
+        for lane in peer.next_round(is_used=is_used, used_rounds=rounds_per_probe(used_peers)):
             probes += 1
             if lane in answering:
                 peer.note_answer(lane)
@@ -86,3 +86,13 @@ def test_an_unused_peer_is_probed_rarely(answering):
     run(peer, answering, is_used=False)
     assert run(peer, answering, rounds=100, is_used=False)[1] <= 20
     assert (peer.problem() is None) == (answering == ALL)
+
+
+@pytest.mark.parametrize(("used_peers", "rounds"), [(100, 5), (200, 6), (500, 9), (1000, 14)])
+def test_many_used_peers_take_turns(used_peers, rounds):
+    for phase in range(10):
+        peer = PeerLiveness(path_to(node(2)), phase)
+        run(peer, ALL)
+        probes = run(peer, ALL, rounds=100, used_peers=used_peers)[1]
+        assert probes * used_peers / 100 <= 200  # in one round
+        assert run(peer, set(), rounds, used_peers=used_peers)[0][-1] is Reach.NONE

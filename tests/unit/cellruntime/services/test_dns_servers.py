@@ -10,8 +10,10 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
+from diegod.cellruntime.network.local_containers import LocalContainer
 from diegod.cellruntime.services import dns_servers, dnsmasq
 from diegod.cellruntime.services.dns_servers import DNS_PORT, DnsServers
+from diegod.cellruntime.services.dns_updates import DnsUpdates
 from diegod.contracts.backend import DNS_QUERIES_PER_S_MAX
 from diegod.internal.v1.ring_pb2 import Service, WatchServicesReply
 from diegod.models.network.reachability import Scope
@@ -323,3 +325,20 @@ async def test_a_missing_dnsmasq_is_reported(
     monkeypatch.setattr(dnsmasq, "PROGRAM", "no-such-dnsmasq")
     with pytest.raises(background.BackgroundError, match="apt-get install dnsmasq-base"):
         await DnsServers(directory, "cell").open()
+
+
+async def test_a_slow_reload_delays_only_new_containers(
+    servers: DnsServers, directory: Path
+) -> None:
+    services, has_finished = directory_of(), asyncio.Event()
+    updates, containers = DnsUpdates(services, has_finished.set), {"a": LocalContainer("", SHOP)}
+    first = await updates.update(servers, [SHOP], {})
+    services.take(WatchServicesReply(services=[service("db", "shop", 1)]))
+    os.kill(pids(directory)["shared"], signal.SIGSTOP)
+    try:
+        assert await updates.update(servers, [SHOP], containers) == first
+    finally:
+        os.kill(pids(directory)["shared"], signal.SIGCONT)
+    await asyncio.wait_for(has_finished.wait(), 30)
+    assert (await updates.update(servers, [SHOP], containers)).containers == containers
+    assert lookup(first.resolvers[SHOP], "db") == "240.1.0.0"

@@ -1,0 +1,103 @@
+"""A directory and the DNS names that follow changes equal those of a new snapshot."""
+
+import random
+
+import pytest
+
+from diegod.cellruntime.services.dns_names import ClusterNames
+from diegod.internal.v1.ring_pb2 import Service, ServiceInstance, WatchServicesReply
+from diegod.models.network.reachability import Scope
+from diegod.models.network.service_directory import ChangeReader, DirectoryChanges, ServiceDirectory
+from tests.unit.cellruntime.services.test_directory import directory, instance, reply
+from tests.unit.cellruntime.services.test_dns_names import BLOG, SHOP, service
+
+GUIDS, DOMAINS = ("db", "DB", "web", "shop", "0"), ("shop", "Shop", "blog")
+SCOPES = (None, SHOP, BLOG, Scope.of("shop", ["back"]), Scope.of("other"))
+
+
+def random_reply(generator):
+    """It may have several versions of a row, and remove rows that never existed."""
+    choice, result = generator.choice, WatchServicesReply(rows_end=True)
+    for _ in range(choice((1, 1, 6))):
+        guid, host = choice(GUIDS), choice(("one", "two", "three"))
+        match generator.randrange(8):
+            case 0 | 1 | 2:
+                row = service(guid, choice(DOMAINS), GUIDS.index(guid), has_port=choice((0, 1, 1)))
+                row.name, row.instances = choice(("", "db", "web")), choice((0, 1, 2))
+                row.aliases.extend(choice(([], ["db"], ["web.blog.internal"])))
+                row.networks.extend(choice(([], [], ["back"])))
+                result.services.append(choice((row, row, row, Service(process_guid=guid))))
+            case 3:
+                result.policy.Clear()
+                result.policy.isolate_by_default = choice((False, False, True))
+                rules = [{"from_domain": choice(("blog", "other")), "port": choice((0, 9))}]
+                result.policy.domains.add(
+                    domain=choice(DOMAINS), isolated=choice((None, True, False)), allow_rules=rules
+                )
+            case 4:
+                node = choice((None, {"host": host}))
+                result.peers.add(cell_id=choice("ab"), node=node, missing=choice((False, True)))
+            case _:
+                result.instances.append(
+                    instance(choice("abc"), choice((0, 1)), choice((0, 3)), guid)
+                )
+                result.instances[-1].address = host
+    return result
+
+
+def contents(known):
+    instances = {g: {e.instance_guid: e for e in known.instances(g)} for g in GUIDS}
+    domains = [known.services_in(each) for each in DOMAINS]
+    return known.services, instances, domains, known.hosts, known.peers, known.missing_cells
+
+
+def read(names, scopes):
+    return {scope: names.of_scope(scope) if scope else names.public() for scope in scopes}
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_following_changes_equals_a_new_snapshot(seed):
+    generator, followed, names = random.Random(seed), ServiceDirectory(), ClusterNames()
+    history, served = WatchServicesReply(), read(names, SCOPES)
+    for step in range(120):
+        if step % 40 == 39:
+            followed.forget_place()
+            history = WatchServicesReply()
+        change = random_reply(generator)
+        followed.take(change)
+        served |= read(names, names.update(followed))
+
+        if change.HasField("policy"):
+            history.ClearField("policy")
+        history.MergeFrom(change)
+        new, new_names = ServiceDirectory(), ClusterNames()
+        new.take(history)
+        new_names.update(new)
+        assert contents(followed) == contents(new)
+        assert served == read(new_names, SCOPES)
+
+
+def test_a_change_affects_only_the_servers_that_have_its_names():
+    known, names = directory(service("web", "shop", 1, instances=1)), ClusterNames()
+    names.update(known)
+    read(names, (SHOP, BLOG))
+    for row, affected in (
+        (instance("a"), set()),
+        (instance("surplus", index=5), {SHOP, None}),
+        (service("db", "blog", 2, has_port=False), {BLOG}),
+        (service("db2", "other", 3), {None}),
+    ):
+        known.take(reply(row))
+        assert names.update(known) == affected
+        read(names, affected)
+
+
+def test_rows_that_return_unchanged_are_no_change():
+    rows = service("web", "shop", 1), instance("a")
+    known, reader = directory(*rows), ChangeReader()
+    assert reader.read(known) == DirectoryChanges({"web"}, {"web"})
+    removals = Service(process_guid="web"), ServiceInstance(instance_guid="a")
+    assert not known.take(reply(*removals, *rows, Service(process_guid="unknown")))
+    known.forget_place()
+    known.take(reply(*rows, rows_end=True))
+    assert reader.read(known) == DirectoryChanges()
