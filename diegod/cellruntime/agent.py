@@ -500,7 +500,7 @@ class Agent:
 
     async def _keep_deciding(self) -> None:
         while True:
-            deadline = self.machine.next_deadline()  # looks at every container
+            deadline = self.machine.next_deadline()
             if deadline is not None and deadline <= self._clock.monotonic():
                 self._handle(e.TimerDue())
                 deadline = self.machine.next_deadline()

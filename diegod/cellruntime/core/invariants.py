@@ -17,10 +17,20 @@ _HOLDS_NOTHING = (State.WAITING, State.GONE)
 
 def violations(machine: CellMachine) -> list[str]:
     state = machine.state
-    found = [*_of_allocations(state), *_of_tasks(state), *_of_sets(state)]
+    found = [*_of_allocations(state), *_of_tasks(state), *_of_sets(state), *_of_index(machine)]
     for container in state.containers.values():
         found += [f"{container.handle} ({container.state}): {text}" for text in _of(container)]
     return found
+
+
+def _of_index(machine: CellMachine) -> Iterator[str]:
+    state = machine.state
+    times = (each.next_deadline() for each in state.at_work.values())
+    if machine.next_deadline() != min((at for at in times if at is not None), default=None):
+        yield "the index has missed the change of a timer"
+    unassigned = {handle for handle, each in state.containers.items() if each.is_away}
+    if machine.leaving().keys() != unassigned & state.allocations.holdings.keys():
+        yield "the index has missed a container that became unassigned"
 
 
 def _of(c: Container) -> Iterator[str]:

@@ -24,6 +24,7 @@ from diegod.cellruntime.core import events as e
 from diegod.cellruntime.core import instructions as i
 from diegod.cellruntime.core.allocations import Allocations, Reservation
 from diegod.cellruntime.core.container import Container
+from diegod.cellruntime.core.container_index import ContainerIndex
 from diegod.cellruntime.core.container_record import Phase
 from diegod.cellruntime.core.instructions import Instruction
 from diegod.cellruntime.core.lifecycle import MAY_RUN, State
@@ -37,6 +38,7 @@ class CellMachine:
 
     def __init__(self, facts: CellFacts, capacity: Resources, host_ports: range) -> None:
         self.state = CellState(facts, Allocations(capacity, host_ports))
+        self._index = ContainerIndex()
 
     @property
     def containers(self) -> Mapping[str, Container]:
@@ -48,11 +50,8 @@ class CellMachine:
 
     def leaving(self) -> dict[str, Reservation]:
         """What is held here by containers that no row asks for any more."""
-        return {
-            handle: holding
-            for handle, holding in self.state.allocations.holdings.items()
-            if (container := self.state.containers.get(handle)) and container.is_away
-        }
+        holdings = self.state.allocations.holdings
+        return {handle: holdings[handle] for handle in self._index.unassigned if handle in holdings}
 
     def handle(self, event: e.Event, now: float) -> list[Instruction]:
         """What is to be done now that this has happened."""
@@ -61,13 +60,13 @@ class CellMachine:
         shared_networks.stop_orphans(self.state)
         starting.admit_waiting(self.state)
         _drop_gone(self.state, watched_before, gone_before)
+        self._index.update(self.state, event)
         out, self.state.out = self.state.out, []
         return out
 
     def next_deadline(self) -> float | None:
         """When the machine wants to hear `TimerDue`, if nothing happens before."""
-        times = [container.next_deadline() for container in self.state.at_work.values()]
-        return min((time for time in times if time is not None), default=None)
+        return min(self._index.deadlines.values(), default=None)
 
     def take_moves(self) -> list[StateChange]:
         """Every change of state since the last call, for the log."""

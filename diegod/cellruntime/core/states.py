@@ -83,6 +83,8 @@ class CellState:
     #: Handles that the backend has and that no record explains; until the rows have been listed.
     strays: tuple[str, ...] = ()
     host_shuts_down: bool = False
+    #: The handles that the `ContainerIndex` has to read again.
+    changed: dict[str, None] = field(default_factory=dict)
     out: list[Instruction] = field(default_factory=list)
     moves: list[StateChange] = field(default_factory=list)
     notes: list[Note] = field(default_factory=list)
@@ -104,6 +106,7 @@ class CellState:
 
     def drop(self, container: Container) -> None:
         del self.containers[container.handle]
+        self.changed[container.handle] = None
         self.at_work.pop(container.handle, None)
         self.gone.pop(container.handle, None)
         self.network_guests.pop(container.handle, None)
@@ -128,6 +131,7 @@ class CellState:
     def _sort(self, container: Container) -> None:
         """Into the set of its state, and out of the others."""
         handle = container.handle
+        self.changed[handle] = None
         if container.state is State.WAITING:
             return
         self.queue.remove(handle)
