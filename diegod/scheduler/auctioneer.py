@@ -17,8 +17,14 @@ from diegod.scheduler.core.rebalancing.preemption import claims
 from diegod.scheduler.core.snapshot import ClusterSnapshot, Key
 from diegod.scheduler.core.steps import Steps
 
-#: So many at once; the brain has a lease to renew in between.
-_AT_ONCE_MAX = 500
+_BATCH_MIN = 500
+#: A cell receives, claims and reports the workloads of one auction together.
+_BATCH_PER_CELL = 5
+
+
+def batch_size(snapshot: ClusterSnapshot) -> int:
+    """Return the number of workloads in one auction. Repairs run between auctions."""
+    return max(_BATCH_MIN, _BATCH_PER_CELL * snapshot.present_count)
 
 
 class Auctioneer:
@@ -40,6 +46,9 @@ class Auctioneer:
     def has_turns(self) -> bool:
         return self._queue.has_turns()
 
+    def backlog(self) -> int:
+        return self._queue.backlog()
+
     def run_in_steps(
         self, snapshot: ClusterSnapshot, in_flight: InFlight, now: float, *, hold_replacements: bool
     ) -> Steps[PlacementPlan]:
@@ -52,7 +61,7 @@ class Auctioneer:
         held = claims(snapshot, cells)
         view = AuctionView(snapshot, now, in_flight.rows(), hold_replacements, use, held)
         auction = Auction(cells, self._rules)
-        return (yield from self._queue.auction_in_steps(auction, view, _AT_ONCE_MAX))
+        return (yield from self._queue.auction_in_steps(auction, view, batch_size(snapshot)))
 
 
 def refusals_to_write(plan: PlacementPlan, *, with_figures: bool) -> list[Decision]:

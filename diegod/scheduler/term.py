@@ -14,14 +14,16 @@ from diegod.internal.v1.command_pb2 import Command, Outcome
 from diegod.models.cluster.brain_lock import BRAIN_LOCK
 from diegod.models.cluster.mass_loss import MassLoss, mass_loss
 from diegod.models.errors import DomainError, Reason
-from diegod.scheduler.auctioneer import Auctioneer, refusals_to_write
+from diegod.scheduler.auctioneer import Auctioneer, batch_size, refusals_to_write
 from diegod.scheduler.callbacks.posting import Callbacks
 from diegod.scheduler.core.auction.cell_table import CellTable
+from diegod.scheduler.core.auction.claim_window import ClaimWindow
 from diegod.scheduler.core.auction.placement_plan import Placement, PlacementPlan
 from diegod.scheduler.core.auction.run import PlacementRules
 from diegod.scheduler.core.convergence.deadlines import DeadlineQueue
 from diegod.scheduler.core.convergence.dependencies import DependencyWatch
 from diegod.scheduler.core.convergence.in_flight import InFlight
+from diegod.scheduler.core.convergence.new_lrps import NewLrpQueue
 from diegod.scheduler.core.convergence.repairs import Repairs
 from diegod.scheduler.core.convergence.run import all_keys, converge_in_steps, sliced
 from diegod.scheduler.core.decision import Decision
@@ -37,6 +39,8 @@ from diegod.world import Clock, Ids
 
 _REOPENED_EVERY_S = 0.1
 _COMMANDS_MAX = 200
+_CATCH_UP_S = 2.0
+_CHECK_CLAIMS_S = 0.5
 
 T = TypeVar("T")
 PlannedDecision = tuple[Decision, Placement | None]
@@ -77,6 +81,10 @@ class Term:
         self._breaks = StepRunner(clock)
         self._rules = rules
         self._auctioneer = Auctioneer(rules)
+        self._claims = ClaimWindow()
+        self._new_lrps = NewLrpQueue()
+        self._has_more_turns = self._owes_figures = False
+        self._written_revision = 0
         self._full_pass_at = 0.0
         self._began_at: float | None = None  # in replicated time, which the first round knows
         self._dependencies = DependencyWatch()
@@ -114,7 +122,7 @@ class Term:
         woken.clear()
 
     def _idle_s(self) -> float:
-        if self._overdue:
+        if self._overdue or self._has_more_turns or self._new_lrps:
             return 0.0
         elapsed = self._clock.monotonic()
         idle_s = self._full_pass_at - elapsed
@@ -144,9 +152,11 @@ class Term:
         is_full = snapshot_watch.take_began() or elapsed >= self._full_pass_at
         if is_full:
             self._full_pass_at = elapsed + self._limits.full_pass_s
+            self._new_lrps.forget_started(snapshot_watch.snapshot)
         await self._tell_of_callbacks()
-        await self._converge(all_keys(snapshot_watch.snapshot) if is_full else keys)
-        await self._hold_auction(keys, is_full)
+        due = all_keys(snapshot_watch.snapshot) if is_full else keys
+        await self._converge(self._new_lrps.without_new(snapshot_watch.snapshot, due))
+        await self._hold_auction(keys + await self._admit_new_lrps(), is_full)
         await self._share_with_joined_cells(keys)
 
     async def _land(self) -> None:
@@ -179,6 +189,7 @@ class Term:
                     self._limits,
                     self._began_at,
                     self.in_flight,
+                    self._new_lrps.queued_until,
                 )
             )
 
@@ -200,10 +211,22 @@ class Term:
             log.warning("mass_loss.ended")
             self._full_pass_at = 0.0  # what was held back is due now
 
+    async def _admit_new_lrps(self) -> list[Key]:
+        """Their instances are created no faster than the auctions can place them."""
+        watch = self._snapshot_watch
+        room = batch_size(watch.snapshot) - self._auctioneer.backlog()
+        if admitted := self._new_lrps.admit(watch.snapshot, room, watch.now()):
+            await self._converge(admitted)
+        if self._new_lrps:  # the auction must include these instances
+            await watch.catch_up(self._written_revision, _CATCH_UP_S)
+        return admitted
+
     async def _hold_auction(self, keys: Sequence[Key], is_full: bool) -> None:
+        """One batch. The next round makes its repairs before it continues."""
         await self._review(keys, is_full)
-        reached, worked_s = True, 0.0
-        while reached and self._auctioneer.has_turns():
+        self._has_more_turns = False
+        self._owes_figures |= is_full
+        if self._auctioneer.has_turns():
             await self._land()  # what need not be booked any more
             with self._snapshot_watch.held():
                 auction = self._auctioneer.run_in_steps(
@@ -213,17 +236,23 @@ class Term:
                     hold_replacements=self._is_mass_loss(),
                 )
                 plan = await self._breaks.over(auction)
-            worked_s += self._breaks.worked_s
-            self._note_faults(plan)
-            planned_decisions: list[PlannedDecision] = [
-                (each.decision(), each) for each in plan.placements
-            ]
-            refusals = refusals_to_write(plan, with_figures=is_full)
-            reached = await self._carry_out(planned_decisions + [(each, None) for each in refusals])
-            if reached and (moves := self._preemption(plan)):
-                reached = await self._carry_out([(each, None) for each in moves])
-            await asyncio.sleep(0)
-        self._reopens_at = max(self._reopens_at, self._clock.monotonic() + 10 * worked_s)
+            worked_s = self._breaks.worked_s
+            self._has_more_turns = await self._write(plan) and self._auctioneer.has_turns()
+            self._reopens_at = max(self._reopens_at, self._clock.monotonic() + 10 * worked_s)
+        self._owes_figures &= self._has_more_turns
+
+    async def _write(self, plan: PlacementPlan) -> bool:
+        """Return whether all of it reached the BBS."""
+        self._note_faults(plan)
+        placements = list(plan.placements)
+        if len(placements) > _COMMANDS_MAX:  # each cell then receives one message
+            placements.sort(key=lambda each: each.cell_id)
+        planned: list[PlannedDecision] = [(each.decision(), each) for each in placements]
+        refusals = refusals_to_write(plan, with_figures=self._owes_figures)
+        reached = await self._carry_out(planned + [(each, None) for each in refusals])
+        if reached and (moves := self._preemption(plan)):
+            reached = await self._carry_out([(each, None) for each in moves])
+        return reached
 
     def _preemption(self, plan: PlacementPlan) -> list[Decision]:
         """What was just placed takes its room already. Never while many cells are away."""
@@ -293,6 +322,8 @@ class Term:
         for chunk in _slices(planned_decisions, _COMMANDS_MAX):
             await asyncio.sleep(0)
             placements = {decision.about: placement for decision, placement in chunk}
+            if reached and (placed := [*filter(None, placements.values())]):
+                await self._await_claims(placed)
             new = self.in_flight.new(decision for decision, _ in chunk)
             decisions = self.callbacks.admitted(new)
             for decision in decisions:
@@ -303,6 +334,12 @@ class Term:
             elif decisions:
                 reached = await self._submit(decisions)
         return reached
+
+    async def _await_claims(self, placements: Sequence[Placement]) -> None:
+        watch = self._snapshot_watch
+        while self._claims.is_full(watch.snapshot, self._clock.monotonic()):
+            await watch.catch_up(watch.snapshot.revision + 1, _CHECK_CLAIMS_S)
+        self._claims.note_sent(placements, self._clock.monotonic())
 
     async def _submit(self, decisions: Sequence[Decision]) -> bool:
         if self._lease.left_s(self._clock.boottime()) <= 0:
@@ -325,6 +362,7 @@ class Term:
     def _answered(self, decision: Decision, outcome: Outcome) -> None:
         if outcome.reason == Reason.LOCK_COLLISION:
             raise LockLostError(outcome.message)
+        self._written_revision = max(self._written_revision, outcome.revision)
         self.in_flight.answered(decision, outcome, self._clock.monotonic())
         self.callbacks.answered(decision, outcome, self._snapshot_watch.snapshot)
         if outcome.reason:

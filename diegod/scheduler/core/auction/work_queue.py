@@ -97,6 +97,10 @@ class WorkQueue:
         """Whether an auction would come to anything."""
         return bool(self._untold) or any(self._open_lines())
 
+    def backlog(self) -> int:
+        """Return about how many workloads the next auctions can place."""
+        return sum(len(line.waiting) for _, line in self._open_lines())
+
     def auction_in_steps(
         self, auction: Auction, view: AuctionView, at_most: int
     ) -> Steps[PlacementPlan]:

@@ -1,6 +1,6 @@
 """The result of a convergence pass, and the planner that collects it."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from diegod.models.cluster.mass_loss import MassLoss
@@ -46,6 +46,7 @@ class RepairPlanner:
     mass_loss: MassLoss | None
     tended_since: float = 0.0  # before that there may have been no brain to do anything
     sent: Collection[RowVersion] = ()  # decided before, and not yet seen to have happened
+    queued_until: Mapping[str, float] = field(default_factory=dict)  # see `new_lrps`
     decisions: list[Decision] = field(default_factory=list)
     deadlines: list[Deadline] = field(default_factory=list)
     troubles: list[str] = field(default_factory=list)

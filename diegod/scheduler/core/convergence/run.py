@@ -4,7 +4,7 @@ A full pass calls the same function in slices, so a change triggers exactly the 
 pass would find. Does not belong here: placement (`auction`).
 """
 
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 
 from diegod.models.cluster.mass_loss import mass_loss
 from diegod.scheduler.core.convergence.apps import repair_app
@@ -54,10 +54,11 @@ def converge_in_steps(
     limits: ConvergenceLimits = _DEFAULTS,
     tended_since: float = 0.0,
     sent: Collection[RowVersion] = (),
+    queued_until: Mapping[str, float] | None = None,
 ) -> Steps[Repairs]:
     """The same, step by step: also one process may be more than a brain can do in one go."""
     loss = mass_loss(snapshot.missing, snapshot.present_count, now, limits, snapshot.standstills)
-    planner = RepairPlanner(snapshot, now, limits, loss, tended_since, sent)
+    planner = RepairPlanner(snapshot, now, limits, loss, tended_since, sent, queued_until or {})
     reviewed = tuple(sorted(dict.fromkeys(opened(snapshot, keys))))
     for key in reviewed:
         yield

@@ -171,6 +171,7 @@ def _too_slow(
     latest = max([seconds(row.since) + rules.min_healthy_s for row in healthy], default=0.0)
     ready_at = met_at(process.snapshot, first_gates(process.desired), process.desired.domain)
     since = max(seconds(rollout.began_at), ready_at, latest, process.planner.tended_since)
+    since = max(since, process.planner.queued_until.get(process.key.guid, 0.0))
     if not process.planner.is_due(
         process.key, process.planner.deadline(since, rules.progress_deadline_s)
     ):
