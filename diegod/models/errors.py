@@ -65,12 +65,15 @@ class DomainError(Exception):
         *,
         problems: Sequence[Problem] = (),
         leader_address: str = "",
+        retry_after_s: float = 0.0,
     ) -> None:
         super().__init__(message)
         self.reason = reason
         self.message = message
         self.problems = tuple(problems)
         self.leader_address = leader_address
+        #: If not 0, the server is overloaded, and the request may be repeated after this time.
+        self.retry_after_s = retry_after_s
 
     @property
     def applied(self) -> str:

@@ -28,6 +28,7 @@ from diegod.raftbbs.api.cluster.node_alarms import NodeAlarmService
 from diegod.raftbbs.api.cluster.service import ClusterService
 from diegod.raftbbs.api.cluster.settings import PluginValueCheck, SettingService
 from diegod.raftbbs.api.cluster.settings_rollout import SettingsRollout
+from diegod.raftbbs.api.instance_index import InstanceIndex
 from diegod.raftbbs.api.internal.certificates import CertificateService
 from diegod.raftbbs.api.internal.isolation_default import IsolationDefaultService
 from diegod.raftbbs.api.internal.load import LoadService
@@ -196,6 +197,7 @@ def assemble(
 
     permissions, caller_rules = Permissions(MemberHandle(member)), CallerRules()
     offsite = OffsiteBackupService(MemberHandle(member), settings, dialer, clock, outside.ids)
+    instances = InstanceIndex()
 
     def loops() -> list[Coroutine[Any, Any, None]]:
         return [
@@ -209,6 +211,7 @@ def assemble(
             look_at_disk(member),
             address_earlier_services(member),
             report_isolation_setting(MemberHandle(member), dialer, isolate_domains),
+            instances.keep_current(MemberHandle(member)),
             review_cells(MemberHandle(member)),
             keep_collecting_images(MemberHandle(member), clock.wall),
             end_when_removed(member, dialer, clock),
@@ -224,7 +227,14 @@ def assemble(
     api = permissions.guarded(
         {
             **handlers(
-                member, dialer, links.up, leases.ttl_s, clock.wall, earlier_routers, check_setting
+                member,
+                dialer,
+                links.up,
+                leases.ttl_s,
+                clock.wall,
+                earlier_routers,
+                check_setting,
+                instances,
             ),
             **MachineService(MemberHandle(member), clock.wall, links.up).handlers(),
             **NetworkNodeService(MemberHandle(member), container_ranges).handlers(),
@@ -251,6 +261,7 @@ def handlers(
     wall: Callable[[], float],
     earlier_routers: EarlierRouters | None = None,
     check_setting: PluginValueCheck | None = None,
+    instances: InstanceIndex | None = None,
 ) -> Handlers:
     """Every method of a member's API."""
     handle = MemberHandle(member)
@@ -268,23 +279,23 @@ def handlers(
         **AppService(handle).handlers(),
         **TaskService(handle, images).handlers(),
         **TaskScheduleService(handle, images).handlers(),
-        **DomainService(handle).handlers(),
+        **DomainService(handle, instances).handlers(),
         **IsolationDefaultService(handle).handlers(),
         **VolumeService(handle, dialer, wall).handlers(),
         **ReplicatedVolumeService(handle, wall).handlers(),
         **VolumeRepositoryService(handle, dialer, wall).handlers(),
-        **LrpService(handle, images).handlers(),
-        **CellService(handle).handlers(),
+        **LrpService(handle, images, instances).handlers(),
+        **CellService(handle, instances).handlers(),
         **EventService(handle).handlers(),
         **StoryService(handle).handlers(),
-        **RingService(handle, ttl_s, dialer).handlers(),
+        **RingService(handle, ttl_s, dialer, connected).handlers(),
         **ServiceWatch(handle, earlier_routers).handlers(),
         **CertificateService(handle).handlers(),
         **RouteUserService(handle).handlers(),
         **MaintenanceService(handle).handlers(),
         **MeshService(handle).handlers(),
         **RouterService(handle).handlers(),
-        **ClusterService(handle, connected, dialer).handlers(),
+        **ClusterService(handle, connected, dialer, instances).handlers(),
         **MemberService(handle, connected).handlers(),
         **BackupService(handle).handlers(),
         **LogRelay(handle, dialer).handlers(),

@@ -7,7 +7,7 @@ that it cannot slow down others; it can resume from its last revision.
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from diegod.models.errors import DomainError, Reason
@@ -16,6 +16,7 @@ from diegod.v1.record_pb2 import Change
 
 KINDS = tuple(sorted(kind.name for kind in WATCHED_KINDS))
 _QUEUED_ENTRIES_MAX = 10_000
+_MERGED_CHANGES = 500
 
 #: What an interest has a key of.
 _CELL, _GUID, _NOTHING = "cell", "guid", ""
@@ -71,6 +72,15 @@ class FeedWatcher:
             raise self.ended or DomainError(Reason.UNAVAILABLE, "the watch was closed")
         return entry
 
+    def merged(self, first: FeedEntry) -> FeedEntry:
+        """Return an entry together with those that are queued behind it."""
+        revision, changes = first.revision, [*first.changes]
+        while self.ended is None and not self.entries.empty() and len(changes) < _MERGED_CHANGES:
+            if (entry := self.entries.get_nowait()) is not None:
+                revision = entry.revision
+                changes += entry.changes
+        return FeedEntry(revision, changes)
+
     def end(self, error: DomainError) -> None:
         self.ended = error
         while not self.entries.empty():
@@ -83,12 +93,18 @@ class Feed:
 
     def __init__(self) -> None:
         self.revision = 0
+        #: Each is called with every entry, before the watchers receive it.
+        self.listeners: dict[Callable[[int, Sequence[Change]], None], None] = {}
+        #: For streams without a watcher: the calls of `end_all` so far, and who is notified.
+        self.closures = 0
+        self.close_error = DomainError(Reason.UNAVAILABLE, "the watch was closed")
+        self.on_close: dict[Callable[[], None], None] = {}
         self._watchers: dict[FeedWatcher, None] = {}
         #: By what their key is of, and by the key. None is empty.
         self._channels: dict[str, dict[str, dict[FeedWatcher, None]]] = {}
 
     def __len__(self) -> int:
-        return len(self._watchers)
+        return len(self._watchers) + len(self.on_close)
 
     def subscribe(self, interest: Interest) -> FeedWatcher:
         watcher = FeedWatcher(interest)
@@ -111,6 +127,8 @@ class Feed:
     def publish(self, revision: int, changes: Sequence[Change]) -> None:
         """Tell everybody concerned; called once an entry, after its transaction is on disk."""
         self.revision = revision
+        for listener in self.listeners:
+            listener(revision, changes)
         if not self._watchers:
             return
         heard: defaultdict[FeedWatcher, list[Change]] = defaultdict(list)
@@ -124,6 +142,9 @@ class Feed:
         """This member can't vouch for being up to date: let everybody go elsewhere."""
         for watcher in list(self._watchers):
             watcher.end(error)
+        self.closures, self.close_error = self.closures + 1, error
+        for notify in self.on_close:
+            notify()
 
     def _tell(self, watcher: FeedWatcher, entry: FeedEntry) -> None:
         if watcher.entries.full():

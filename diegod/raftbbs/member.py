@@ -20,11 +20,13 @@ from diegod.raftbbs.core.cluster.load_limits import (
     LoadLimits,
     MemberLoad,
     refusal,
+    retry_after_s,
     short_of_disk,
     short_of_room,
 )
 from diegod.raftbbs.core.cluster.membership import find
 from diegod.raftbbs.feed import Feed
+from diegod.raftbbs.gathering import RequestBatcher
 from diegod.raftbbs.quota_ledger import QuotaLedger
 from diegod.raftbbs.raft.api import Leadership
 from diegod.raftbbs.store.counters import Counters
@@ -38,10 +40,10 @@ from diegod.raftbbs.tick import (
     Inbox,
     LinkChange,
     Renewal,
-    Submission,
     TickResult,
     TransferRequest,
 )
+from diegod.raftbbs.write_queue import Submission
 from diegod.telemetry.health import Durations
 from diegod.v1.cluster_pb2 import Alarm
 
@@ -67,6 +69,7 @@ class Member:
         self.feed = Feed()
         self.quotas = QuotaLedger()
         self.leadership = leadership
+        self.leased_cells = 0
         self.clock_offset_s = 0.0
         self.clock_offsets_s: Mapping[str, float] = {}  # of the voters that speak
         self.clock_alarms: Sequence[str] = ()
@@ -83,6 +86,9 @@ class Member:
         self._wake = wake
         self._limits = limits or LoadLimits()
         self._queued_bytes = 0
+        self._queued_at: dict[int, float] = {}  # by submission, the oldest first
+        self._renewals = RequestBatcher(self._release_renewals)
+        self._submissions = RequestBatcher(self._release_submissions)
         self.noted_alarms: dict[str, str] = {}
         #: Each returns its current alarms, with their fixes. They must not block.
         self.alarm_sources: list[Callable[[], Sequence[Alarm]]] = []
@@ -185,17 +191,18 @@ class Member:
         with self.environment.begin_read() as transaction:
             return StateView(self.tables, transaction).last_comparison()
 
-    async def submit(self, commands: Sequence[Command]) -> Sequence[Outcome]:
+    async def submit(self, commands: Sequence[Command], gather_s: float = 0.0) -> Sequence[Outcome]:
         """One outcome each. Raises NOT_LEADER, UNAVAILABLE or RESOURCE_EXHAUSTED: nothing was
-        applied; or UNKNOWN_OUTCOME."""
+        applied; or UNKNOWN_OUTCOME. It waits up to `gather_s` for others to share its entry."""
         if not self.leadership.leads:
             raise self.not_leader()
         submission = Submission(self._next(), commands)
         if reason := refusal(submission.kinds, self.load, self._limits):
-            raise DomainError(Reason.RESOURCE_EXHAUSTED, reason)
+            wait_s = retry_after_s(self.load, self._limits)
+            raise DomainError(Reason.RESOURCE_EXHAUSTED, reason, retry_after_s=wait_s)
         number, size = submission.id, len(submission.encoded)
-        began_at = asyncio.get_running_loop().time()
-        self._inbox.submissions.append(submission)
+        began_at = self._queued_at[number] = asyncio.get_running_loop().time()
+        self._submissions.add(submission, gather_s)
         self._queued_bytes += size
         try:
             return await self._answer(self._submitted, number)
@@ -203,7 +210,13 @@ class Member:
             raise self._directed(error) from None
         finally:
             self._queued_bytes -= size
+            del self._queued_at[number]
             self.write_durations.note(asyncio.get_running_loop().time() - began_at)
+
+    def queue_delay_s(self) -> float:
+        """Return how long the oldest unanswered write has waited."""
+        now = asyncio.get_running_loop().time()
+        return now - next(iter(self._queued_at.values()), now)
 
     async def barrier(self) -> None:
         """Returns once this member's state has everything that was acknowledged before the call."""
@@ -212,21 +225,33 @@ class Member:
         self._wake()
         await reader
 
-    async def renew(self, key: Key, sequence: int) -> bool:
-        """Whether the lease is held, as confirmed by a majority after the call."""
+    async def renew(self, key: Key, sequence: int, gather_s: float = 0.0) -> bool:
+        """Whether the lease is held, as confirmed by a majority after the call.
+
+        The renewal waits up to `gather_s` for others, which then share one confirmation.
+        """
         if not self.leadership.leads:
             raise self.not_leader()
         number = self._next()
-        self._inbox.renewals.append(Renewal(number, key, sequence))
+        self._renewals.add(Renewal(number, key, sequence), gather_s)
         try:
             return await self._answer(self._renewing, number)
         except DomainError as error:
             raise self._directed(error) from None
 
+    def _release_renewals(self, renewals: list[Renewal]) -> None:
+        self._inbox.renewals += renewals
+        self._wake()
+
+    def _release_submissions(self, submissions: list[Submission]) -> None:
+        self._inbox.submissions += submissions
+        self._wake()
+
     async def transfer(self, to: str) -> None:
         """Returns once this member no longer leads; raises when it goes on leading."""
         number = self._next()
         self._inbox.transfers.append(TransferRequest(number, to))
+        self._wake()
         await self._answer(self._transferring, number)
 
     async def apart(self, work: Callable[[], T]) -> T:
@@ -274,6 +299,7 @@ class Member:
     def deliver(self, result: TickResult) -> None:
         """What came of a tick. Called by the driver, on the event loop."""
         self.leadership = result.leadership
+        self.leased_cells = result.leased_cells
         self.clock_offset_s = result.clock_offset_s
         self.clock_offsets_s = result.clock_offsets_s
         self.clock_alarms = result.clock_alarms
@@ -338,7 +364,6 @@ class Member:
     async def _answer(self, waiting: dict[int, "asyncio.Future[T]"], number: int) -> T:
         answer: asyncio.Future[T] = asyncio.get_running_loop().create_future()
         waiting[number] = answer
-        self._wake()
         try:
             return await answer
         finally:

@@ -36,10 +36,11 @@ from diegod.raftbbs.replica import AppliedEntry
 from diegod.raftbbs.store.environment import Environment
 from diegod.raftbbs.store.state import StateView
 from diegod.raftbbs.store.tables import Tables
+from diegod.raftbbs.write_queue import Submission, WriteQueue
 from diegod.v1.record_pb2 import Cell, Lock
 
-#: The maximum size of one log entry. Waiting writes that do not fit go into the next entry.
-ENTRY_BYTES_MAX = 512 * 1024
+#: Further writes wait in the queue, where they are ordered by urgency.
+_UNANSWERED_COMMANDS_MAX = 1000
 #: A command of the leader's own may be lost with the log being full: it comes again after this.
 _RAISE_AGAIN_S = 10.0
 #: One submission must fit into one entry.
@@ -48,17 +49,6 @@ SUBMISSION_BYTES_MAX = 256 * 1024
 #: read this member's state without a barrier, and expect there what it has answered.
 _ANSWERED_EARLY = frozenset({"desire_task", "start_task", "complete_task"})
 _NOBODY = 0  # as the number of a submission: nobody waits for what comes of it
-
-
-class Submission:
-    """Commands that go into one entry. They are looked at and encoded once, for all who ask."""
-
-    def __init__(self, id: int, commands: Sequence[Command]) -> None:  # noqa: A002 - the caller's
-        self.id = id
-        self.commands = commands
-        self.kinds = {command.WhichOneof("command") or "" for command in commands}
-        #: Messages that follow one another are one message: this is a part of a batch.
-        self.encoded = Batch(commands=commands).SerializeToString()
 
 
 @dataclass(frozen=True)
@@ -116,6 +106,7 @@ class TickResult:
     clock_offset_s: float = 0.0  # of this member's wall clock, ahead of replicated time
     clock_offsets_s: Mapping[str, float] = field(default_factory=dict)  # of all that speak
     clock_alarms: Sequence[str] = ()
+    leased_cells: int = 0  # exact only on the leader
     links_seen: int = 0  # how many changes of links went into this tick and those before it
 
     @property
@@ -143,7 +134,7 @@ class Ticking:
         self._tables = tables
         self._leases = leases
         self._clock = ClusterClock(member_id)
-        self._waiting: list[Submission] = []
+        self._waiting = WriteQueue()
         self._own: list[Command] = []
         self._proposed: dict[int, list[Submission]] = {}
         self._renewing: dict[int, list[Renewal]] = {}
@@ -170,7 +161,8 @@ class Ticking:
 
     def next_deadline(self) -> float:
         """When the next tick is due if nothing comes in."""
-        if (self._waiting or self._own) and not _must_wait(self._log.leadership()):
+        has_writes = self._own or (self._waiting and self._has_room())
+        if has_writes and not _must_wait(self._log.leadership()):
             return float("-inf")
         deadline = self._log.next_deadline()
         return min(deadline, self._leases.next_deadline()) if self._leads_term else deadline
@@ -192,6 +184,7 @@ class Ticking:
         self._keep_leases(step.leadership, monotonic_s)
         self._clock.tell(step.outbox, leads=step.leadership.noop_applied)
         result.clock_offset_s, result.clock_alarms = self._clock.offset_s, self._clock.alarms
+        result.leased_cells = self._leases.cells
         result.clock_offsets_s = self._clock.offsets_s
         return result
 
@@ -205,7 +198,7 @@ class Ticking:
             self._log.request_transfer(transfer.id, transfer.to)
 
     def _proposals(self) -> list[Proposal]:
-        """What waits, as one entry: up to its largest size, in the order it came.
+        """Return the next entry of waiting writes.
 
         A change of members is an entry of its own: the log may have to refuse it.
         """
@@ -215,17 +208,10 @@ class Ticking:
         at_ns = self._clock.stamp() if leadership.leads else 0  # others propose in vain
         changes = [*self._promotions(leadership)]
         own, self._own = self._own, []
-        submissions: list[Submission] = []
-        size = 0
-        while self._waiting and not _changes_members(self._waiting[0]):
-            following = len(self._waiting[0].encoded)
-            if submissions and size + following > ENTRY_BYTES_MAX:
-                break
-            submissions.append(self._waiting.pop(0))
-            size += following
+        submissions = self._waiting.take_entry() if self._has_room() else []
         has_commands = bool(own or submissions)
-        if not has_commands and self._waiting:
-            changes.append(self._waiting.pop(0))
+        if not has_commands and (change := self._waiting.take_member_change()) is not None:
+            changes.append(change)
         # A standstill is written down as soon as it is over, also by an entry without commands.
         is_told = self._proposed or not self._clock.time.stood_still_since_ns
         if not (has_commands or changes) and (is_told or not leadership.leads):
@@ -235,6 +221,11 @@ class Ticking:
         if has_commands or not changes:
             proposals.append(self._proposal(at_ns, own, submissions))
         return proposals
+
+    def _has_room(self) -> bool:
+        proposed = (each for entry in self._proposed.values() for each in entry)
+        is_full = sum(len(each.commands) for each in proposed) >= _UNANSWERED_COMMANDS_MAX
+        return not (is_full and self._leads_term)
 
     def _proposal(
         self, at_ns: int, own: Sequence[Command], submissions: list[Submission]
@@ -335,11 +326,6 @@ class Ticking:
 
 def _is_answered_early(submissions: Sequence[Submission]) -> bool:
     return all(each.kinds <= _ANSWERED_EARLY for each in submissions)
-
-
-def _changes_members(submission: Submission) -> bool:
-    """Whether it is a change of members, which is submitted alone."""
-    return len(submission.commands) == 1 and "change_members" in submission.kinds
 
 
 def _must_wait(leadership: Leadership) -> bool:

@@ -6,10 +6,12 @@ reported as UNKNOWN_OUTCOME.
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from typing import Any
 
 from diegod.models.errors import DomainError, Reason
+from diegod.rpc.assigned_member import AssignedMember
+from diegod.rpc.backoff import RetryDelays
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.methods import Method, method
 from diegod.v1.event_pb2 import WatchReply, WatchRequest
@@ -32,6 +34,13 @@ _PAUSE_S = 0.05
 _PAUSE_S_MAX = 0.5
 #: A member sends a progress mark every 2 s; after three missed ones it is not worth waiting for.
 _WATCH_SILENCE_S = 6.0
+_PROGRESS_S = 2.0
+#: The cells of a large cluster resume their watches at a random point within this time.
+_RECONNECT_SPREAD_S = 2.0
+_LASTED_S = 590.0
+
+#: Wraps the replies of one connection. It may update the request with which the next one resumes.
+StreamAdapter = Callable[[AsyncIterator[Any], Any], AsyncIterator[Any]]
 
 
 class ClusterClient:
@@ -48,6 +57,7 @@ class ClusterClient:
         self._ids = ids
         self._leader = ""
         self._reader = self._addresses[0]
+        self.assigned = AssignedMember(clock, ids)
 
     @property
     def dialer(self) -> Dialer:
@@ -91,7 +101,9 @@ class ClusterClient:
                 uncertain |= error.reason is Reason.UNKNOWN_OUTCOME
                 if uncertain and row.removes and error.reason is Reason.RESOURCE_NOT_FOUND:
                     return row.reply()  # an earlier try removed it; only its answer was lost
-                if error.reason in _UNANSWERED:
+                if error.retry_after_s:
+                    pause_s = 2 * error.retry_after_s
+                elif error.reason in _UNANSWERED:
                     self._learn(address, error)
                 in_time = self._clock.monotonic() + pause_s < deadline
                 if not (in_time and self._worth_repeating(row, error)):
@@ -133,7 +145,9 @@ class ClusterClient:
     def watch(self, request: WatchRequest) -> AsyncIterator[WatchReply]:
         return self.follow("diegod.v1.EventService/Watch", request)
 
-    async def follow(self, name: str, request: Any) -> AsyncIterator[Any]:
+    async def follow(
+        self, name: str, request: Any, adapt: StreamAdapter | None = None
+    ) -> AsyncIterator[Any]:
         """Changes without an end: goes on at another member from the last revision it has seen.
 
         Raises only what trying again would not cure: COMPACTED, or a refusal of the caller. The
@@ -141,42 +155,52 @@ class ClusterClient:
         """
         position = type(request)()
         position.CopyFrom(request)
-        row = method(name)
+        row, delays = method(name), RetryDelays(self._ids, _PAUSE_S, _PAUSE_S_MAX)
         while True:
-            address = self._choose(row)
+            address, opened_at = self._choose(row), self._clock.monotonic()
             replies = self._audible(self._dialer.stream(address, row, position, None))
+            replies = adapt(replies, position) if adapt else replies
             try:
                 async for reply in _whole_beginning(replies, position.from_revision != 0):
                     position.from_revision = reply.revision or position.from_revision
+                    delays.reset()
                     yield reply
+                    if reply.revision and self.assigned.address not in ("", address):
+                        break
+                else:
+                    self.leave(address)
             except DomainError as error:
                 if not self._worth_repeating(row, error):
                     raise
-                self._learn(address, error)
-            else:
-                self.leave(address)
-            await asyncio.sleep(_PAUSE_S)
+                # A stream also ends at its maximum age, which is no reason to change the member.
+                has_lasted = self._clock.monotonic() - opened_at > _LASTED_S
+                if not (has_lasted and address == self.assigned.address):
+                    self._learn(address, error)
+            del replies  # ends the call
+            spread_s = self._ids.uniform(0, _RECONNECT_SPREAD_S) if self.assigned else 0.0
+            await asyncio.sleep(delays.next_s() + spread_s)
 
     async def _audible(self, replies: AsyncIterator[Any]) -> AsyncIterator[Any]:
         """The replies, until there is silence for longer than a member is ever silent."""
-        iterator = replies.__aiter__()
+        iterator, extra_s = replies.__aiter__(), 0.0
         while True:
             try:
                 # Not wait_for: it may lose a cancellation that comes together with a reply or an
                 # error, and whoever cancelled would wait for ever.
-                async with asyncio.timeout(_WATCH_SILENCE_S):
+                async with asyncio.timeout(_WATCH_SILENCE_S + extra_s):
                     reply = await iterator.__anext__()
             except StopAsyncIteration:
                 return
             except TimeoutError:
                 raise DomainError(Reason.UNAVAILABLE, "the BBS member stopped responding") from None
+            extra_s = max(0.0, reply.progress_ms / 1000 - _PROGRESS_S)
             yield reply
 
     def _choose(self, row: Method) -> str:
-        return self.leader_address if row.leader_only else self._reader
+        return self.leader_address if row.leader_only else self.assigned.address or self._reader
 
     def _worth_repeating(self, row: Method, error: DomainError) -> bool:
-        if error.reason in _TRY_ELSEWHERE:
+        if error.reason in _TRY_ELSEWHERE or error.retry_after_s:
             return True
         return error.reason is Reason.UNKNOWN_OUTCOME and row.repeatable
 
@@ -189,6 +213,7 @@ class ClusterClient:
 
     def leave(self, address: str) -> None:
         """Somebody waited for this member in vain: ask another one first."""
+        self.assigned.note_failure(address)
         if address == self._leader:
             self._leader = ""
         if address == self._reader:

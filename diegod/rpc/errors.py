@@ -8,7 +8,7 @@ from collections.abc import Sequence
 
 import grpc
 from google.protobuf.any_pb2 import Any
-from google.rpc.error_details_pb2 import BadRequest, ErrorInfo
+from google.rpc.error_details_pb2 import BadRequest, ErrorInfo, RetryInfo
 from google.rpc.status_pb2 import Status
 
 from diegod.models.errors import DomainError, Problem, Reason
@@ -60,6 +60,10 @@ def details_of(error: DomainError) -> tuple[tuple[str, bytes]]:
     if error.leader_address:
         info.metadata["leader"] = error.leader_address
     _pack(status, info)
+    if error.retry_after_s:
+        retry = RetryInfo()
+        retry.retry_delay.FromMilliseconds(int(error.retry_after_s * 1000))
+        _pack(status, retry)
     violations = BadRequest()
     for problem in error.problems:
         violations.field_violations.add(field=problem.path, description=problem.message)
@@ -84,19 +88,21 @@ def error_of(call: grpc.aio.AioRpcError, address: str) -> DomainError:
     return _without_details(call, address)
 
 
-def _pack(status: Status, detail: ErrorInfo | BadRequest) -> None:
+def _pack(status: Status, detail: ErrorInfo | BadRequest | RetryInfo) -> None:
     packed = Any()
     packed.Pack(detail)
     status.details.append(packed)
 
 
 def _decoded(status: Status) -> DomainError:
-    info, violations = ErrorInfo(), BadRequest()
+    info, violations, retry = ErrorInfo(), BadRequest(), RetryInfo()
     for detail in status.details:
         if detail.Is(ErrorInfo.DESCRIPTOR):
             detail.Unpack(info)
         elif detail.Is(BadRequest.DESCRIPTOR):
             detail.Unpack(violations)
+        elif detail.Is(RetryInfo.DESCRIPTOR):
+            detail.Unpack(retry)
     problems: Sequence[Problem] = [
         Problem(v.field, v.description) for v in violations.field_violations
     ]
@@ -105,6 +111,7 @@ def _decoded(status: Status) -> DomainError:
         status.message,
         problems=problems,
         leader_address=info.metadata.get("leader", ""),
+        retry_after_s=retry.retry_delay.ToMilliseconds() / 1000,
     )
 
 

@@ -12,6 +12,7 @@ from diegod.internal.v1.ring_pb2 import (
     KeepCertificateReply,
     KeepCertificateRequest,
     KeepMeshNodeRequest,
+    ListVersions,
     MeshNode,
     ReadCertificatesReply,
     ReadCertificatesRequest,
@@ -41,6 +42,8 @@ from diegod.internal.v1.ring_pb2 import (
 from diegod.models.definitions.features import CLUSTER_NETWORK, ROUTER_FEATURES
 from diegod.models.errors import DomainError, Reason
 from diegod.rpc.client import ClusterClient
+from diegod.rpc.network_position import complete_updates
+from diegod.rpc.polled_list import PolledList
 from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.event_pb2 import WatchReply, WatchRequest
 from diegod.v1.record_pb2 import NetworkNode, PeerProblem
@@ -65,6 +68,8 @@ _REPORT_ROUTER = "diegod.internal.v1.RingService/ReportRouter"
 _REGISTER_ROUTER = "diegod.internal.v1.RingService/RegisterRouter"
 _SERVE_ACCESS_LOG = "diegod.internal.v1.RingService/ServeAccessLog"
 _RENEW_TIMEOUT_S = 3.0
+#: Any member answers from its own state, which may be behind the version.
+_MESH_AGE_S = 60.0
 
 
 class RingClient:
@@ -73,6 +78,9 @@ class RingClient:
     def __init__(self, client: ClusterClient) -> None:
         self._client = client
         self._renewals: dict[str, _Renewals] = {}
+        #: As of the last renewal of a cell's lease.
+        self.versions = ListVersions()
+        self._mesh = PolledList(self._read_mesh, lambda: self.versions.mesh, lambda _: _MESH_AGE_S)
 
     async def submit(self, commands: Sequence[Command]) -> Sequence[Outcome]:
         """One outcome each, in order. Raises UNAVAILABLE (nothing applied) or UNKNOWN_OUTCOME."""
@@ -91,7 +99,8 @@ class RingClient:
         """
         features = ROUTER_FEATURES | {CLUSTER_NETWORK} if for_cell else ROUTER_FEATURES
         request = WatchServicesRequest(from_revision=from_revision, features=sorted(features))
-        return self._client.follow(_WATCH_SERVICES, request)
+        request.variable_progress = for_cell
+        return self._client.follow(_WATCH_SERVICES, request, complete_updates if for_cell else None)
 
     async def join_network(self, node: NetworkNode) -> NetworkNode | None:
         """Return this cell's node with its allotted subnets, or None if the BBS is too old."""
@@ -150,6 +159,9 @@ class RingClient:
 
     async def read_mesh(self) -> Sequence[MeshNode]:
         """The machines that encrypt what they send one another."""
+        return await self._mesh.poll()
+
+    async def _read_mesh(self) -> Sequence[MeshNode]:
         reply: ReadMeshReply = await self._client.call(_READ_MESH, ReadMeshRequest())
         return reply.nodes
 
@@ -197,7 +209,10 @@ class RingClient:
         renewals = self._renewals.get(key)
         if renewals is None or renewals.ended:
             renewals = self._renewals[key] = _Renewals(self._client)
-        return await renewals.renew(request)
+        reply = await renewals.renew(request)
+        self.versions = reply.versions
+        self._client.assigned.assign(reply.watch_address)
+        return reply
 
     async def close(self) -> None:
         for renewals in self._renewals.values():

@@ -12,6 +12,7 @@ from typing import Any, TypeAlias
 
 import grpc
 import structlog
+from google.protobuf.message import Message
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 from grpc_health.v1._async import HealthServicer
 from grpc_reflection.v1alpha import reflection
@@ -166,8 +167,13 @@ def _grpc_handler(served: Served) -> Any:
     return make(
         behaviour,
         request_deserializer=served.method.request.FromString,
-        response_serializer=served.method.reply.SerializeToString,
+        response_serializer=_encoded,
     )
+
+
+def _encoded(reply: Message | bytes) -> bytes:
+    """A handler returns bytes if it sends the same rows to many callers."""
+    return reply if isinstance(reply, bytes) else reply.SerializeToString()
 
 
 def _unary(served: Served) -> Any:

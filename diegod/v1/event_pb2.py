@@ -26,7 +26,7 @@ from diegod.v1 import record_pb2 as diegod_dot_v1_dot_record__pb2
 from google.protobuf import timestamp_pb2 as google_dot_protobuf_dot_timestamp__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15\x64iegod/v1/event.proto\x12\tdiegod.v1\x1a\x16\x64iegod/v1/record.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9a\x01\n\x0cStoryRequest\x12\x13\n\ttask_guid\x18\x01 \x01(\tH\x00\x12\x16\n\x0cprocess_guid\x18\x02 \x01(\tH\x00\x12\x11\n\x07\x63\x65ll_id\x18\x03 \x01(\tH\x00\x12\x17\n\rschedule_name\x18\x04 \x01(\tH\x00\x12\x12\n\x05index\x18\x05 \x01(\rH\x01\x88\x01\x01\x12\r\n\x05stale\x18\x06 \x01(\x08\x42\x04\n\x02ofB\x08\n\x06_index\"J\n\nStoryReply\x12*\n\x0btransitions\x18\x01 \x03(\x0b\x32\x15.diegod.v1.Transition\x12\x10\n\x08revision\x18\x02 \x01(\x04\"y\n\x0cWatchRequest\x12\x15\n\rfrom_revision\x18\x01 \x01(\x04\x12\r\n\x05kinds\x18\x02 \x03(\t\x12\x0e\n\x06\x64omain\x18\x03 \x01(\t\x12\x0f\n\x07\x63\x65ll_id\x18\x04 \x01(\t\x12\x0c\n\x04guid\x18\x05 \x01(\t\x12\x14\n\x0c\x63hanges_only\x18\x06 \x01(\x08\"\xa1\x01\n\nWatchReply\x12\"\n\x07\x63hanges\x18\x01 \x03(\x0b\x32\x11.diegod.v1.Change\x12\x1f\n\x04rows\x18\x02 \x03(\x0b\x32\x11.diegod.v1.Change\x12\x10\n\x08rows_end\x18\x03 \x01(\x08\x12\x10\n\x08revision\x18\x04 \x01(\x04\x12*\n\x0bstandstills\x18\x05 \x03(\x0b\x32\x15.diegod.v1.Standstill\"h\n\nStandstill\x12,\n\x08\x62\x65gan_at\x18\x01 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12,\n\x08\x65nded_at\x18\x02 \x01(\x0b\x32\x1a.google.protobuf.Timestamp2\x82\x01\n\x0c\x45ventService\x12\x39\n\x05Watch\x12\x17.diegod.v1.WatchRequest\x1a\x15.diegod.v1.WatchReply0\x01\x12\x37\n\x05Story\x12\x17.diegod.v1.StoryRequest\x1a\x15.diegod.v1.StoryReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15\x64iegod/v1/event.proto\x12\tdiegod.v1\x1a\x16\x64iegod/v1/record.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9a\x01\n\x0cStoryRequest\x12\x13\n\ttask_guid\x18\x01 \x01(\tH\x00\x12\x16\n\x0cprocess_guid\x18\x02 \x01(\tH\x00\x12\x11\n\x07\x63\x65ll_id\x18\x03 \x01(\tH\x00\x12\x17\n\rschedule_name\x18\x04 \x01(\tH\x00\x12\x12\n\x05index\x18\x05 \x01(\rH\x01\x88\x01\x01\x12\r\n\x05stale\x18\x06 \x01(\x08\x42\x04\n\x02ofB\x08\n\x06_index\"J\n\nStoryReply\x12*\n\x0btransitions\x18\x01 \x03(\x0b\x32\x15.diegod.v1.Transition\x12\x10\n\x08revision\x18\x02 \x01(\x04\"\x94\x01\n\x0cWatchRequest\x12\x15\n\rfrom_revision\x18\x01 \x01(\x04\x12\r\n\x05kinds\x18\x02 \x03(\t\x12\x0e\n\x06\x64omain\x18\x03 \x01(\t\x12\x0f\n\x07\x63\x65ll_id\x18\x04 \x01(\t\x12\x0c\n\x04guid\x18\x05 \x01(\t\x12\x14\n\x0c\x63hanges_only\x18\x06 \x01(\x08\x12\x19\n\x11variable_progress\x18\x07 \x01(\x08\"\xb6\x01\n\nWatchReply\x12\"\n\x07\x63hanges\x18\x01 \x03(\x0b\x32\x11.diegod.v1.Change\x12\x1f\n\x04rows\x18\x02 \x03(\x0b\x32\x11.diegod.v1.Change\x12\x10\n\x08rows_end\x18\x03 \x01(\x08\x12\x10\n\x08revision\x18\x04 \x01(\x04\x12*\n\x0bstandstills\x18\x05 \x03(\x0b\x32\x15.diegod.v1.Standstill\x12\x13\n\x0bprogress_ms\x18\x06 \x01(\r\"h\n\nStandstill\x12,\n\x08\x62\x65gan_at\x18\x01 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12,\n\x08\x65nded_at\x18\x02 \x01(\x0b\x32\x1a.google.protobuf.Timestamp2\x82\x01\n\x0c\x45ventService\x12\x39\n\x05Watch\x12\x17.diegod.v1.WatchRequest\x1a\x15.diegod.v1.WatchReply0\x01\x12\x37\n\x05Story\x12\x17.diegod.v1.StoryRequest\x1a\x15.diegod.v1.StoryReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -38,12 +38,12 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_STORYREQUEST']._serialized_end=248
   _globals['_STORYREPLY']._serialized_start=250
   _globals['_STORYREPLY']._serialized_end=324
-  _globals['_WATCHREQUEST']._serialized_start=326
-  _globals['_WATCHREQUEST']._serialized_end=447
-  _globals['_WATCHREPLY']._serialized_start=450
-  _globals['_WATCHREPLY']._serialized_end=611
-  _globals['_STANDSTILL']._serialized_start=613
-  _globals['_STANDSTILL']._serialized_end=717
-  _globals['_EVENTSERVICE']._serialized_start=720
-  _globals['_EVENTSERVICE']._serialized_end=850
+  _globals['_WATCHREQUEST']._serialized_start=327
+  _globals['_WATCHREQUEST']._serialized_end=475
+  _globals['_WATCHREPLY']._serialized_start=478
+  _globals['_WATCHREPLY']._serialized_end=660
+  _globals['_STANDSTILL']._serialized_start=662
+  _globals['_STANDSTILL']._serialized_end=766
+  _globals['_EVENTSERVICE']._serialized_start=769
+  _globals['_EVENTSERVICE']._serialized_end=899
 # @@protoc_insertion_point(module_scope)

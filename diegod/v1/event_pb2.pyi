@@ -95,6 +95,7 @@ class WatchRequest(_message.Message):
     CELL_ID_FIELD_NUMBER: _builtins.int
     GUID_FIELD_NUMBER: _builtins.int
     CHANGES_ONLY_FIELD_NUMBER: _builtins.int
+    VARIABLE_PROGRESS_FIELD_NUMBER: _builtins.int
     from_revision: _builtins.int
     """0: send the current rows (`rows`), then the changes. N: send the changes after revision N, or fail with
     COMPACTED if they are no longer retained.
@@ -106,6 +107,8 @@ class WatchRequest(_message.Message):
     """A task's or process's guid"""
     changes_only: _builtins.bool
     """With from_revision 0: start at the current revision, and send no rows"""
+    variable_progress: _builtins.bool
+    """For cells: the caller observes `progress_ms`"""
     @_builtins.property
     def kinds(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """task, desired_lrp, actual_lrp, cell, domain, lock, task_schedule, volume, network_node, setting; empty: all except the last two"""
@@ -119,10 +122,11 @@ class WatchRequest(_message.Message):
         cell_id: _builtins.str = ...,
         guid: _builtins.str = ...,
         changes_only: _builtins.bool = ...,
+        variable_progress: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "changes_only", b"changes_only", "domain", b"domain", "from_revision", b"from_revision", "guid", b"guid", "kinds", b"kinds"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "changes_only", b"changes_only", "domain", b"domain", "from_revision", b"from_revision", "guid", b"guid", "kinds", b"kinds", "variable_progress", b"variable_progress"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -137,10 +141,13 @@ class WatchReply(_message.Message):
     ROWS_END_FIELD_NUMBER: _builtins.int
     REVISION_FIELD_NUMBER: _builtins.int
     STANDSTILLS_FIELD_NUMBER: _builtins.int
+    PROGRESS_MS_FIELD_NUMBER: _builtins.int
     rows_end: _builtins.bool
     """The initial snapshot is complete"""
     revision: _builtins.int
     """Everything up to here has been sent: the resume token"""
+    progress_ms: _builtins.int
+    """For cells: the next reply follows within this time. 0: 2 s"""
     @_builtins.property
     def changes(self) -> _containers.RepeatedCompositeFieldContainer[_record_pb2.Change]:
         """The changes of one log entry, in order"""
@@ -161,10 +168,11 @@ class WatchReply(_message.Message):
         rows_end: _builtins.bool = ...,
         revision: _builtins.int = ...,
         standstills: _abc.Iterable[Global___Standstill] | None = ...,
+        progress_ms: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["changes", b"changes", "revision", b"revision", "rows", b"rows", "rows_end", b"rows_end", "standstills", b"standstills"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["changes", b"changes", "progress_ms", b"progress_ms", "revision", b"revision", "rows", b"rows", "rows_end", b"rows_end", "standstills", b"standstills"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

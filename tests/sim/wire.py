@@ -250,7 +250,7 @@ class Call:
             yield self.method.request.FromString(message)
 
     def _answer(self, reply: Any) -> None:
-        message = reply.SerializeToString(deterministic=True)
+        message = reply if isinstance(reply, bytes) else reply.SerializeToString(deterministic=True)
         self._send(False, "reply", lambda: self._replied(message), message)
 
     def _replied(self, message: bytes) -> None:

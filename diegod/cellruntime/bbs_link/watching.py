@@ -55,7 +55,12 @@ class RowWatcher:
 
     async def _watch(self) -> None:
         self._listing = []
-        request = WatchRequest(kinds=KINDS, cell_id=self._cell_id, from_revision=self._resume_from)
+        request = WatchRequest(
+            kinds=KINDS,
+            cell_id=self._cell_id,
+            from_revision=self._resume_from,
+            variable_progress=True,
+        )
         async for reply in self._bbs.watch(request):
             self._take(reply)
 

@@ -54,6 +54,9 @@ class ImportedImageRecords(Protocol):
 
     async def list(self) -> ListImportedImagesReply: ...
 
+    async def poll(self) -> ListImportedImagesReply:
+        """Like `list`, but a large cluster reports a change only after a few seconds."""
+
     async def report(self, digest: str, held: bool) -> None:
         """Reports whether this cell has the complete image."""
 
@@ -163,7 +166,7 @@ class ImageCopies:
                 _log.warning("images.copy_failed", why=str(error))
 
     async def check(self) -> None:
-        now, listed = self._clock.wall(), await self._bbs.list()
+        now, listed = self._clock.wall(), await self._bbs.poll()
         here = await self._run_blocking(self._kept.digests)
         protected = self._protected(here, listed)
         await self._run_blocking(lambda: self._kept.seen(protected, now))

@@ -158,7 +158,7 @@ class VolumeCopies:
             await self._drop(move)
 
     async def check(self) -> None:
-        statuses = await self._records.statuses()
+        statuses = await self._records.polled_statuses()
         for move in self._copies.keys() - self._moves(each.volume for each in statuses):
             await self._drop(move)
         for status in statuses:

@@ -74,6 +74,9 @@ class VolumeRecords(Protocol):
     async def report_removed(self, name: str, folder_id: str) -> None:
         """Reports that a directory of a volume that is being removed was deleted."""
 
+    async def polled_statuses(self) -> Sequence[VolumeStatus]:
+        """Like `statuses`, but a large cluster reports a change only after a few seconds."""
+
     async def statuses(self) -> Sequence[VolumeStatus]:
         """As `list`, with the addresses of cells whose data moves."""
 

@@ -839,6 +839,8 @@ class RenewReply(_message.Message):
     SECRETS_REVISION_FIELD_NUMBER: _builtins.int
     HAS_USERS_FIELD_NUMBER: _builtins.int
     ROUTER_IPS_FIELD_NUMBER: _builtins.int
+    WATCH_ADDRESS_FIELD_NUMBER: _builtins.int
+    VERSIONS_FIELD_NUMBER: _builtins.int
     nonce: _builtins.int
     held: _builtins.bool
     """False: the lease has expired or has another holder. Register or acquire it again"""
@@ -847,10 +849,16 @@ class RenewReply(_message.Message):
     """For a cell: when a secret was last set; 0: never"""
     has_users: _builtins.bool
     """For a cell: access control is enabled, and the members know that"""
+    watch_address: _builtins.str
+    """The remaining fields are sent only to the cells of a large cluster.
+    The member that should serve this cell's watches
+    """
     @_builtins.property
     def router_ips(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """For a cell: the routers that its firewall must admit to host ports"""
 
+    @_builtins.property
+    def versions(self) -> Global___ListVersions: ...
     def __init__(
         self,
         *,
@@ -860,14 +868,43 @@ class RenewReply(_message.Message):
         secrets_revision: _builtins.int = ...,
         has_users: _builtins.bool = ...,
         router_ips: _abc.Iterable[_builtins.str] | None = ...,
+        watch_address: _builtins.str = ...,
+        versions: Global___ListVersions | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["versions", b"versions"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["has_users", b"has_users", "held", b"held", "nonce", b"nonce", "router_ips", b"router_ips", "secrets_revision", b"secrets_revision", "ttl_ms", b"ttl_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["has_users", b"has_users", "held", b"held", "nonce", b"nonce", "router_ips", b"router_ips", "secrets_revision", b"secrets_revision", "ttl_ms", b"ttl_ms", "versions", b"versions", "watch_address", b"watch_address"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___RenewReply: _TypeAlias = RenewReply  # noqa: Y015
+
+@_typing.final
+class ListVersions(_message.Message):
+    """Each field changes when the list that a cell would poll has changed."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    VOLUMES_FIELD_NUMBER: _builtins.int
+    IMAGES_FIELD_NUMBER: _builtins.int
+    MESH_FIELD_NUMBER: _builtins.int
+    volumes: _builtins.bytes
+    images: _builtins.bytes
+    mesh: _builtins.bytes
+    def __init__(
+        self,
+        *,
+        volumes: _builtins.bytes = ...,
+        images: _builtins.bytes = ...,
+        mesh: _builtins.bytes = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["images", b"images", "mesh", b"mesh", "volumes", b"volumes"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ListVersions: _TypeAlias = ListVersions  # noqa: Y015
 
 @_typing.final
 class ReadLoginRequest(_message.Message):
@@ -1048,21 +1085,34 @@ class WatchServicesRequest(_message.Message):
 
     FROM_REVISION_FIELD_NUMBER: _builtins.int
     FEATURES_FIELD_NUMBER: _builtins.int
+    VARIABLE_PROGRESS_FIELD_NUMBER: _builtins.int
+    SERVED_FIELD_NUMBER: _builtins.int
+    POLICY_DIGEST_FIELD_NUMBER: _builtins.int
     from_revision: _builtins.int
     """0: send the current state first"""
+    variable_progress: _builtins.bool
+    """The caller observes `progress_ms`"""
+    policy_digest: _builtins.bytes
     @_builtins.property
     def features(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The features that the caller supports. Routes that need others are omitted"""
+
+    @_builtins.property
+    def served(self) -> Global___ServedDomains:
+        """To resume the cluster network, a cell repeats the last values that it has received."""
 
     def __init__(
         self,
         *,
         from_revision: _builtins.int = ...,
         features: _abc.Iterable[_builtins.str] | None = ...,
+        variable_progress: _builtins.bool = ...,
+        served: Global___ServedDomains | None = ...,
+        policy_digest: _builtins.bytes = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["served", b"served"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["features", b"features", "from_revision", b"from_revision"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["features", b"features", "from_revision", b"from_revision", "policy_digest", b"policy_digest", "served", b"served", "variable_progress", b"variable_progress"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1081,10 +1131,16 @@ class WatchServicesReply(_message.Message):
     POLICY_FIELD_NUMBER: _builtins.int
     SERVED_FIELD_NUMBER: _builtins.int
     MAINTENANCE_FIELD_NUMBER: _builtins.int
+    POLICY_DIGEST_FIELD_NUMBER: _builtins.int
+    PROGRESS_MS_FIELD_NUMBER: _builtins.int
     rows_end: _builtins.bool
     """The initial state is complete, as of `revision`"""
     revision: _builtins.int
     """The resume token. 0: more replies for the same revision follow"""
+    policy_digest: _builtins.bytes
+    """Identifies the policy by which the rows were selected"""
+    progress_ms: _builtins.int
+    """The next reply follows within this time. 0: 2 s"""
     @_builtins.property
     def services(self) -> _containers.RepeatedCompositeFieldContainer[Global___Service]: ...
     @_builtins.property
@@ -1119,10 +1175,12 @@ class WatchServicesReply(_message.Message):
         policy: _record_pb2.NetworkPolicy | None = ...,
         served: Global___ServedDomains | None = ...,
         maintenance: _abc.Iterable[Global___DomainMaintenance] | None = ...,
+        policy_digest: _builtins.bytes = ...,
+        progress_ms: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["policy", b"policy", "served", b"served"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["instances", b"instances", "maintenance", b"maintenance", "peers", b"peers", "policy", b"policy", "revision", b"revision", "rows_end", b"rows_end", "served", b"served", "services", b"services", "tasks", b"tasks"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["instances", b"instances", "maintenance", b"maintenance", "peers", b"peers", "policy", b"policy", "policy_digest", b"policy_digest", "progress_ms", b"progress_ms", "revision", b"revision", "rows_end", b"rows_end", "served", b"served", "services", b"services", "tasks", b"tasks"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

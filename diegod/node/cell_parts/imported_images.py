@@ -7,6 +7,7 @@ from diegod.cellruntime.images.kept_images import ImportedImageStore
 from diegod.internal.v1.command_pb2 import Command, HoldImage
 from diegod.models.errors import DomainError, Reason
 from diegod.rpc.client import ClusterClient
+from diegod.rpc.polled_list import PolledList
 from diegod.rpc.ring import RingClient
 from diegod.v1.imported_image_pb2 import ListImportedImagesReply, ListImportedImagesRequest
 
@@ -23,8 +24,15 @@ class KeptByBbs:
         self._client = client
         self._bbs = bbs
         self._incarnation = incarnation
+        self._listed = PolledList(self._read, lambda: bbs.versions.images)
 
     async def list(self) -> ListImportedImagesReply:
+        return await self._listed.read()
+
+    async def poll(self) -> ListImportedImagesReply:
+        return await self._listed.poll()
+
+    async def _read(self) -> ListImportedImagesReply:
         reply: ListImportedImagesReply = await self._client.call(_LIST, ListImportedImagesRequest())
         return reply
 
@@ -35,6 +43,7 @@ class KeptByBbs:
             hold_image=HoldImage(digest=digest, held=held),
         )
         (outcome,) = await self._bbs.submit([command])
+        self._listed.invalidate()
         if outcome.reason:
             raise DomainError(Reason(outcome.reason), outcome.message)
 

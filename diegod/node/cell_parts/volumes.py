@@ -1,7 +1,5 @@
 """A cell's BBS client for volumes."""
 
-import asyncio
-import math
 from collections.abc import Callable, Collection, Sequence
 
 from diegod.internal.v1.command_pb2 import (
@@ -23,6 +21,7 @@ from diegod.internal.v1.volume_replication_pb2 import (
 )
 from diegod.models.errors import DomainError, Reason
 from diegod.rpc.client import ClusterClient
+from diegod.rpc.polled_list import AGE_S_MAX, PolledList
 from diegod.rpc.ring import RingClient
 from diegod.v1.record_pb2 import Volume
 from diegod.v1.volume_pb2 import ListVolumesReply, ListVolumesRequest, VolumeStatus
@@ -32,6 +31,15 @@ _LIST_REPLICATED = "diegod.internal.v1.ReplicatedVolumeService/List"
 _OPEN = "diegod.internal.v1.VolumeRepositoryService/Open"
 #: Longer than the interval at which the cell checks for moves, so other loops add no requests.
 _RECENT_S = 3.0
+#: A backup becomes due without a change of its volume.
+_BACKUP_DELAY_S = 60.0
+
+
+def _max_age_s(statuses: Sequence[VolumeStatus]) -> float:
+    """The BBS reports the task of a refill only to its cell, and the task is not in the version."""
+    if any(each.refill_tasks for each in statuses):
+        return 0.0
+    return _BACKUP_DELAY_S if statuses else AGE_S_MAX
 
 
 class VolumesOfBbs:
@@ -44,8 +52,7 @@ class VolumesOfBbs:
         self._client = client
         self._bbs = bbs
         self._incarnation = incarnation
-        self._recent: Sequence[VolumeStatus] = ()
-        self._listed_at = -math.inf
+        self._statuses = PolledList(self._read_statuses, lambda: bbs.versions.volumes, _max_age_s)
 
     async def use(
         self,
@@ -81,13 +88,17 @@ class VolumesOfBbs:
         await self.submit(Command(cause="the volume's data was deleted", drop_volume_folder=drop))
 
     async def statuses(self) -> Sequence[VolumeStatus]:
-        reply: ListVolumesReply = await self._client.call(_LIST, ListVolumesRequest())
-        self._recent, self._listed_at = reply.volumes, asyncio.get_running_loop().time()
-        return reply.volumes
+        return await self._statuses.read()
+
+    async def polled_statuses(self) -> Sequence[VolumeStatus]:
+        return await self._statuses.poll()
 
     async def recent_statuses(self) -> Sequence[VolumeStatus]:
-        is_recent = asyncio.get_running_loop().time() - self._listed_at < _RECENT_S
-        return self._recent if is_recent else await self.statuses()
+        return await self._statuses.poll(_RECENT_S)
+
+    async def _read_statuses(self) -> Sequence[VolumeStatus]:
+        reply: ListVolumesReply = await self._client.call(_LIST, ListVolumesRequest())
+        return reply.volumes
 
     async def list_replicated(self, names: Collection[str]) -> ListReplicatedVolumesReply:
         request = ListReplicatedVolumesRequest(names=names)
@@ -114,7 +125,10 @@ class VolumesOfBbs:
 
     async def submit(self, command: Command) -> Outcome:
         command.cell_incarnation = self._incarnation()
-        (outcome,) = await self._bbs.submit([command])
+        try:
+            (outcome,) = await self._bbs.submit([command])
+        finally:
+            self._statuses.invalidate()
         if outcome.reason:
             raise DomainError(Reason(outcome.reason), outcome.message)
         return outcome

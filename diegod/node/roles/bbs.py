@@ -19,6 +19,7 @@ from diegod.process import folder, identity
 from diegod.process.certificates import keep_alarms
 from diegod.process.encryption_keys import keyring_of
 from diegod.process.live_value import LiveValue
+from diegod.process.open_files import raise_open_files_limit
 from diegod.process.ports import unusable
 from diegod.process.renewal import keep_certificate
 from diegod.process.statuses import FATAL, NOT_CURABLE, REPLACED, WRONG_USAGE, StartError
@@ -50,6 +51,7 @@ async def run(live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready) -
     """Serve until cancelled. Raises StartError when it can't begin."""
     settings = live.current
     _arm_failpoint()
+    raise_open_files_limit()
     who = identity.load(settings, Role.BBS, clock)
     if not failures.is_marked_as_clone(settings):
         try:

@@ -294,7 +294,11 @@ async def _serve(
 
 def _program_watch(settings: Settings) -> host_faults.ProgramWatch:
     backends = (load_all_plugins().backends[name] for name in settings.cell.backends)
-    of_backends = [program for backend in backends for program in backend.programs]
+    of_backends = [
+        program
+        for backend in backends
+        for program in backend.configured(settings.backends).programs
+    ]
     return host_faults.ProgramWatch(_CONTAINER_PROGRAMS if of_backends else (), of_backends)
 
 

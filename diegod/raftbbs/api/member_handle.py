@@ -28,6 +28,7 @@ from diegod.raftbbs.api.resources.secret_references import (
 )
 from diegod.raftbbs.api.workloads.quota_admission import QuotaAdmission
 from diegod.raftbbs.core import FROM_FORMAT
+from diegod.raftbbs.core.cluster.load_limits import NEW_WORK, QUEUE_DELAY_S_MAX, RETRY_AFTER_S
 from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4
 from diegod.raftbbs.core.record_kind import KEY_BYTES_MAX
 from diegod.raftbbs.member import Member
@@ -82,11 +83,20 @@ class MemberHandle:
     async def write(self, caller: Principal, request: Any, command: Command) -> Outcome:
         """The outcome of one command of a client. Raises the refusal, if it is one."""
         command = envelope(caller, request, command)
+        self._defer_new_work(command)
         await self.quotas.admit(self, command)
         self.defer_until_format(FROM_FORMAT.get(command.WhichOneof("command") or "", 0))
         outcome = (await self.member.submit([command]))[0]
         raise_refusal(outcome)
         return outcome
+
+    def _defer_new_work(self, command: Command) -> None:
+        """Raises UNAVAILABLE, which clients of all releases retry. Otherwise the call would time
+        out, and its outcome would be unknown."""
+        delay_s = self.member.queue_delay_s()
+        if delay_s > QUEUE_DELAY_S_MAX and command.WhichOneof("command") in NEW_WORK:
+            message = f"the leader is overloaded (writes wait for {delay_s:.0f} s): try again later"
+            raise DomainError(Reason.UNAVAILABLE, message, retry_after_s=RETRY_AFTER_S)
 
     def has_format(self, needed: int) -> bool:
         """Return whether the cluster has format `needed`. See `defer_until_format` for errors."""

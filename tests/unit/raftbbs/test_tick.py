@@ -32,7 +32,6 @@ from diegod.raftbbs.raft.membership import Membership
 from diegod.raftbbs.store.counters import CLUSTER_FORMAT, Counters
 from diegod.raftbbs.store.state import StateView
 from diegod.raftbbs.tick import (
-    ENTRY_BYTES_MAX,
     Inbox,
     Renewal,
     Submission,
@@ -40,6 +39,7 @@ from diegod.raftbbs.tick import (
     TickResult,
     TransferRequest,
 )
+from diegod.raftbbs.write_queue import ENTRY_BYTES_MAX
 from diegod.v1.record_pb2 import Cell
 from tests.unit.raftbbs.bbs import MEMBER, TTL_S, Parts, parts
 

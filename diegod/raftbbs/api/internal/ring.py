@@ -1,13 +1,14 @@
 """RingService: command batches and leases of brains and cells, and secrets and logins for cells."""
 
-from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
-from typing import Any
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 
 from diegod.internal.v1 import ring_pb2 as api
 from diegod.internal.v1.command_pb2 import Command, Outcome
+from diegod.models.cluster.size import renewal_gather_s, report_gather_s
 from diegod.models.definitions.image_reference import registry_host
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.api.internal.clones import CloneGuard
+from diegod.raftbbs.api.internal.renewal_replies import RenewalReplies
 from diegod.raftbbs.api.member_handle import MemberHandle, refuse_long_words
 from diegod.raftbbs.api.resources.secret_references import (
     LATEST,
@@ -29,10 +30,15 @@ _SERVICE = "diegod.internal.v1.RingService"
 
 class RingService:
     def __init__(
-        self, handle: MemberHandle, lease_ttl_s: float, dialer: Dialer | None = None
+        self,
+        handle: MemberHandle,
+        lease_ttl_s: float,
+        dialer: Dialer | None = None,
+        connected: Callable[[str], bool] = lambda member_id: False,
     ) -> None:
         self._clones = CloneGuard(handle, dialer)
         self._handle = handle
+        self._replies = RenewalReplies(handle, connected)
         self._lease_ttl_s = lease_ttl_s
 
     def handlers(self) -> Handlers:
@@ -85,10 +91,11 @@ class RingService:
         over_quota = await self._over_quota(commands)
         commands = [each for number, each in enumerate(commands) if number not in over_quota]
         is_small = request.ByteSize() + 8 * len(commands) <= SUBMISSION_BYTES_MAX
-        reply = api.SubmitReply()
+        reply, member = api.SubmitReply(), self._handle.member
+        gather_s = report_gather_s(member.leased_cells) if caller.role is Role.CELL else 0.0
         for chunk in [commands] if is_small and commands else [*_chunks(commands)]:
             try:
-                reply.outcomes.extend(await self._handle.member.submit(chunk))
+                reply.outcomes.extend(await member.submit(chunk, gather_s))
             except DomainError as error:
                 if reply.outcomes:  # an earlier part was carried out, so 'nothing was' is not true
                     raise DomainError(Reason.UNKNOWN_OUTCOME, error.message) from error
@@ -116,31 +123,22 @@ class RingService:
     ) -> AsyncIterator[api.RenewReply]:
         async for request in requests:
             key = _key(request, caller)
-            held = not self._is_anothers(key, caller) and await self._handle.member.renew(
-                key, request.sequence
-            )
-            if held and request.cell_id:
-                self._clones.note_renewal(request.cell_id)
-            yield api.RenewReply(
-                nonce=request.nonce,
-                held=held,
-                ttl_ms=int(self._lease_ttl_s * 1000),
-                **(self._for_cells() if key[0] == "cell" else {}),
-            )
-
-    def _for_cells(self) -> Mapping[str, Any]:
-        with self._handle.state() as state:
-            return {
-                "secrets_revision": state.secrets_revision(),
-                "has_users": state.has_users(),
-                "router_ips": [each.ip for each in state.routers() if each.ip],
-            }
+            member, ttl_s = self._handle.member, self._lease_ttl_s
+            if request.cell_id:
+                gather_s = renewal_gather_s(member.leased_cells, ttl_s)
+                if held := await member.renew(key, request.sequence, gather_s):
+                    self._clones.note_renewal(request.cell_id)
+                reply = self._replies.for_cell(request.cell_id)
+            else:
+                is_own = not self._is_anothers(key, caller)
+                held, reply = is_own and await member.renew(key, request.sequence), api.RenewReply()
+            reply.nonce, reply.held, reply.ttl_ms = request.nonce, held, int(ttl_s * 1000)
+            yield reply
 
     def _is_anothers(self, key: Key, caller: Principal) -> bool:
         """Whether a lock is held by another brain than the one that wants to renew it."""
-        kind, name = key
         with self._handle.state() as state:
-            lock = state.lock(name) if kind == "lock" else None
+            lock = state.lock(key[1])
         return lock is not None and lock.owner not in ("", str(caller))
 
 

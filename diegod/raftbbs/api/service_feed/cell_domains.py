@@ -11,7 +11,7 @@ _Place = tuple[str, str]  # cell id, domain
 
 class CellDomains:
     def __init__(self) -> None:
-        self._places: dict[tuple[str, str], _Place] = {}  # by kind and guid of the workload
+        self._places: dict[str, _Place] = {}  # by workload
         self._workloads: Counter[_Place] = Counter()
         self._idle_until: OrderedDict[_Place, float] = OrderedDict()  # the earliest first
         self._domains: dict[str, frozenset[str]] = {}  # by cell id
@@ -19,9 +19,11 @@ class CellDomains:
     def of_cell(self, cell_id: str) -> frozenset[str]:
         return self._domains.get(cell_id, frozenset())
 
-    def place(self, workload: tuple[str, str], cell_id: str, domain: str, now: float) -> bool:
-        """Record a workload's cell ("": none). Return whether the domain is new on that cell."""
+    def place(self, workload: str, cell_id: str, domain: str, now: float) -> bool:
+        """Record a workload's cell ("": none). Return whether it is new on that cell."""
         new = (cell_id, domain)
+        if self._places.get(workload) == new:
+            return False
         old = self._places.pop(workload, None)
         if cell_id:
             self._places[workload] = new
@@ -32,10 +34,9 @@ class CellDomains:
             if not self._workloads[old]:
                 del self._workloads[old]
                 self._idle_until[old] = now + LINGER_S
-        if not cell_id or domain in self.of_cell(cell_id):
-            return False
-        self._domains[cell_id] = self.of_cell(cell_id) | {domain}
-        return True
+        if cell_id and domain not in self.of_cell(cell_id):
+            self._domains[cell_id] = self.of_cell(cell_id) | {domain}
+        return bool(cell_id)
 
     def expire(self, now: float) -> list[str]:
         """Drop the domains that have been idle for `LINGER_S`, and return their cells."""

@@ -1,145 +1,109 @@
-"""Streams the cluster network to cells, from one `NetworkIndex` that all streams of a member share.
-
-The index is loaded for the first stream, follows the change feed, and is dropped after the last.
-"""
+"""Streams the cluster network to cells, from one index that all streams of a member share."""
 
 import asyncio
-from collections.abc import AsyncGenerator, Iterator, Sequence
+from collections.abc import AsyncGenerator, Iterator
 from contextlib import suppress
 
-from diegod.internal.v1.ring_pb2 import WatchServicesReply
+from diegod.internal.v1.ring_pb2 import WatchServicesReply, WatchServicesRequest
+from diegod.models.cluster.size import progress_interval_s
 from diegod.models.errors import DomainError, Reason
-from diegod.raftbbs.api.cluster.network_policy import network_policy
-from diegod.raftbbs.api.member_handle import MemberHandle, unhurried
-from diegod.raftbbs.api.service_feed.network_index import NetworkIndex
-from diegod.raftbbs.api.service_feed.policy_changes import PolicyChanges
+from diegod.raftbbs.api.member_handle import MemberHandle
+from diegod.raftbbs.api.service_feed.delivery import DeliveryQueue
+from diegod.raftbbs.api.service_feed.live_network import LiveNetwork
 from diegod.raftbbs.api.service_feed.subscriber import Subscriber
-from diegod.raftbbs.core.cluster.isolation_default import isolating_members
-from diegod.raftbbs.feed import FeedEntry, Interest
-from diegod.raftbbs.store.state import StateView
-from diegod.v1.record_pb2 import Cell, Change, Domain, NetworkNode
+from diegod.raftbbs.api.service_feed.topics import FeedPosition
+from diegod.raftbbs.api.start_queue import StartQueue
 
 PROGRESS_S = 2.0
-_INTEREST = Interest(
-    frozenset({"desired_lrp", "actual_lrp", "task", "cell", "domain", "network_node"})
-)
+
+
+def snapshot_required() -> DomainError:
+    return DomainError(Reason.COMPACTED, "the cluster network cannot be resumed: load it again")
 
 
 class NetworkStreams:
     def __init__(self, handle: MemberHandle) -> None:
         self._handle = handle
-        self._live: _LiveIndex | None = None
+        self._live = LiveNetwork(handle, self._queue_changes)
+        self._deliveries = DeliveryQueue()
+        self._starts = StartQueue(self._live)
+        self._timer: asyncio.TimerHandle | None = None
 
-    async def stream(self, cell_id: str) -> AsyncGenerator[WatchServicesReply, None]:
-        """Yield a snapshot that includes everything this member has applied, then the changes."""
-        if self._live is None or self._live.ended is not None:
-            self._live = _LiveIndex(self._handle)
-        live, changed = self._live, asyncio.Event()
-        subscriber = Subscriber(cell_id, changed.set)
-        live.streams[subscriber] = changed
+    async def stream(
+        self, request: WatchServicesRequest, cell_id: str
+    ) -> AsyncGenerator[bytes, None]:
+        """Yield what the cell lacks, and then the changes, as encoded replies."""
+        feed, woken = self._handle.member.feed, asyncio.Event()
+        subscriber, closures = Subscriber(cell_id, None, woken.set), feed.closures
+        feed.on_close[woken.set] = None
         try:
-            await live.subscribe(subscriber)
-            is_snapshot = True
-            while live.ended is None:
-                changed.clear()
-                for reply in subscriber.take().replies(live.revision, is_snapshot=is_snapshot):
+            with self._starts.ticket() as ticket:
+                while not await ticket.wait():
+                    yield b""  # the cell must not conclude that this member has stopped
+                subscriber.position = self._position(request, cell_id)
+                interval_s = self._interval_s(request)
+                for reply in self._replies(subscriber, interval_s, is_due=True):
                     yield reply
-                is_snapshot = False
+            clock = asyncio.get_running_loop().time
+            due_at = clock() + interval_s
+            while True:
                 with suppress(TimeoutError):
-                    async with asyncio.timeout(PROGRESS_S):
-                        await changed.wait()
-            raise DomainError(live.ended.reason, live.ended.message)
+                    async with asyncio.timeout_at(due_at):
+                        await woken.wait()
+                if feed.closures != closures:
+                    raise DomainError(feed.close_error.reason, feed.close_error.message)
+                is_due = not woken.is_set() or clock() >= due_at
+                woken.clear()
+                interval_s = self._interval_s(request)
+                for reply in self._replies(subscriber, interval_s, is_due=is_due):
+                    due_at = clock() + interval_s
+                    yield reply
         finally:
-            live.unsubscribe(subscriber)
-            if not live.streams and self._live is live:
-                self._live = None
+            del feed.on_close[woken.set]
+            self._deliveries.remove(subscriber)
 
+    def _position(self, request: WatchServicesRequest, cell_id: str) -> FeedPosition | None:
+        if not request.from_revision:
+            return None
+        position = FeedPosition(request.from_revision, frozenset(request.served.domains))
+        if not self._live.can_resume(cell_id, position, request.policy_digest):
+            raise snapshot_required()
+        return position
 
-class _LiveIndex:
-    def __init__(self, handle: MemberHandle) -> None:
-        self.streams: dict[Subscriber, asyncio.Event] = {}
-        self.revision = 0
-        self.ended: DomainError | None = None
-        self._handle = handle
-        self._index = NetworkIndex()
-        self._policy_changes = PolicyChanges()
-        self._loaded = asyncio.Event()
-        self._subscribing = asyncio.Lock()
-        # Subscribed before anything is read: what happens meanwhile waits in the queue.
-        self._watcher = handle.member.feed.subscribe(_INTEREST)
-        self._task = asyncio.create_task(self._follow())
+    def _interval_s(self, request: WatchServicesRequest) -> float:
+        streams = len(self._deliveries) if request.variable_progress else 0
+        return progress_interval_s(PROGRESS_S, streams)
 
-    async def subscribe(self, subscriber: Subscriber) -> None:
-        await self._loaded.wait()
-        async with self._subscribing:
-            # When another member fails, its cells arrive together. The log's heartbeats must pass.
-            await asyncio.sleep(0)
-            while self.ended is None and not self._watcher.entries.empty():
-                self._apply(await self._watcher.next(PROGRESS_S))
-            if self.ended is None:
-                self._apply(None)
-                self._index.subscribe(subscriber)
+    def _replies(
+        self, subscriber: Subscriber, interval_s: float, *, is_due: bool
+    ) -> Iterator[bytes]:
+        if is_due:
+            self._queue_changes()  # domains also expire in an idle cluster
+        index, position = self._live.index, subscriber.position
+        if position is not None and position.revision < index.topics.oldest:
+            raise snapshot_required()
+        served = index.cell_domains.of_cell(subscriber.cell_id)
+        self._deliveries.note_current(subscriber, served)
+        last = WatchServicesReply(
+            policy_digest=self._live.policy_digest, progress_ms=int(interval_s * 1000)
+        )
+        return subscriber.advance(index.topics, served, last, is_due=is_due)
 
-    def unsubscribe(self, subscriber: Subscriber) -> None:
-        self._index.unsubscribe(subscriber)
-        del self.streams[subscriber]
-        if not self.streams:
-            self._task.cancel()
-            self._handle.member.feed.unsubscribe(self._watcher)
+    def _queue_changes(self) -> None:
+        index = self._live.index
+        index.expire(asyncio.get_running_loop().time())
+        for subscriber in self._deliveries.of_cells(index.take_waiting_cells()):
+            subscriber.wake()
+        if changed := index.topics.take_changed():
+            self._deliveries.note_changed(changed)
+            if self._timer is None or any(changed.values()):
+                self._deliver()
 
-    async def _follow(self) -> None:
-        ended = DomainError(Reason.UNAVAILABLE, "the service feed was closed")
-        try:
-            await self._load()
-            self._loaded.set()
-            while self._watcher.ended is None:
-                self._apply(await self._watcher.next(PROGRESS_S))
-        except DomainError as error:
-            ended = error
-        finally:
-            self.ended = self._watcher.ended or ended
-            self._loaded.set()
-            for changed in self.streams.values():
-                changed.set()
-
-    async def _load(self) -> None:
-        now = asyncio.get_running_loop().time()
-        async with self._handle.snapshot() as state:
-            self.revision = state.counters().revision
-            self._index.set_policy(network_policy(state))
-            async for change in unhurried(_rows(state)):
-                self._index.apply(change, now)
-                self._policy_changes.note(change)
-            self._index.set_policy(self._policy_changes.with_host_ports(network_policy(state)))
-
-    def _apply(self, entry: FeedEntry | None) -> None:
-        now = asyncio.get_running_loop().time()
-        if entry is not None:
-            changes = [each for each in entry.changes if each.revision > self.revision]
-            self._update_policy(changes)
-            for change in changes:
-                self._index.apply(change, now)
-            self.revision = max(self.revision, entry.revision)
-        if self._watcher.entries.empty():  # later entries changed only other kinds of records
-            self.revision = max(self.revision, self._handle.member.feed.revision)
-        self._index.expire(now)
-
-    def _update_policy(self, changes: Sequence[Change]) -> None:
-        has_new_rules = sum(map(self._policy_changes.note, changes)) > 0
-        # A change of the default is announced by a change of a domain.
-        if has_new_rules or any(each.HasField("domain") for each in changes):
-            with self._handle.state() as state:
-                default = bool(isolating_members(state))
-                if has_new_rules or default != self._index.policy.isolate_by_default:
-                    policy = self._policy_changes.with_host_ports(network_policy(state))
-                    self._index.set_policy(policy)
-
-
-def _rows(state: StateView) -> Iterator[Change]:
-    tables, transaction = state.tables, state.transaction
-    yield from (Change(domain=row) for row in state.scan(Domain))
-    yield from (Change(cell=row) for row in state.scan(Cell))
-    yield from (Change(network_node=row) for row in state.scan(NetworkNode))
-    yield from (Change(desired_lrp=row) for _, row in tables.desired_lrps.scan(transaction))
-    yield from (Change(actual_lrp=row) for _, row in tables.actual_lrps.scan(transaction))
-    yield from (Change(task=row) for _, row in tables.tasks.scan(transaction))
+    def _deliver(self) -> None:
+        loop = asyncio.get_running_loop()
+        if self._timer is not None:
+            self._timer.cancel()
+        for subscriber in self._deliveries.take_due(loop.time()):
+            subscriber.wake()
+        delay_s = self._deliveries.delay_s()
+        self._timer = None if delay_s is None else loop.call_later(delay_s, self._deliver)

@@ -2,8 +2,7 @@
 
 There are two views. Routers and earlier cells receive what a proxy needs: all services with ports,
 and their running instances. From cluster format 4, a cell with the feature `cluster-network`
-receives what its containers may reach (`network_stream`). That view depends on the history of the
-stream, so it is never resumed: the cell loads a new snapshot, and uses the old one until then.
+receives what its containers may reach (`network_stream`).
 """
 
 from collections.abc import AsyncGenerator, AsyncIterator, Iterator, Sequence
@@ -14,7 +13,11 @@ from diegod.models.definitions import features
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.api.cluster.earlier_routers import EarlierRouters
 from diegod.raftbbs.api.member_handle import MemberHandle, unhurried
-from diegod.raftbbs.api.service_feed.network_stream import PROGRESS_S, NetworkStreams
+from diegod.raftbbs.api.service_feed.network_stream import (
+    PROGRESS_S,
+    NetworkStreams,
+    snapshot_required,
+)
 from diegod.raftbbs.api.service_feed.rows import ROWS_PER_REPLY, add_proxy_rows
 from diegod.raftbbs.api.service_feed.withheld_routes import adapt, resend_for_maintenance
 from diegod.raftbbs.core.formats import FORMAT_4
@@ -42,21 +45,19 @@ class ServiceWatch:
 
     async def watch(
         self, request: WatchServicesRequest, caller: Principal
-    ) -> AsyncIterator[WatchServicesReply]:
-        if not request.from_revision:
+    ) -> AsyncIterator[WatchServicesReply | bytes]:
+        if not 0 < request.from_revision <= self._handle.member.feed.revision:
             await self._handle.read(stale=False)
         wants_network = caller.role is Role.CELL and features.CLUSTER_NETWORK in request.features
         if wants_network and self._has_network():
-            if request.from_revision:
-                raise _snapshot_required()
-            async with aclosing(self._network.stream(caller.id)) as replies:
-                async for reply in replies:
-                    yield reply
+            async with aclosing(self._network.stream(request, caller.id)) as stream:
+                async for encoded in stream:
+                    yield encoded
             return
         async with aclosing(self._for_proxies(request, caller, wants_network)) as replies:
             async for reply in replies:
                 if wants_network and self._has_network():
-                    raise _snapshot_required()
+                    raise snapshot_required()
                 if (
                     self._earlier is not None
                     and caller.role is Role.ROUTER
@@ -144,10 +145,6 @@ class ServiceWatch:
                 if reply.services or reply.instances or reply.maintenance or has_joined:
                     reply.revision = position
                     yield reply
-
-
-def _snapshot_required() -> DomainError:
-    return DomainError(Reason.COMPACTED, "the cluster network cannot be resumed: load it again")
 
 
 def _route_bytes(change: Change) -> int:

@@ -1,11 +1,14 @@
 """EventService/Watch: streams the current rows, and then every change, without skipping any."""
 
+import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Iterator, Sequence
+from contextlib import aclosing, nullcontext
 from functools import cache, partial
 from itertools import chain
 
 from diegod.models.cluster.outages import told
 from diegod.models.cluster.quotas import holding
+from diegod.models.cluster.size import is_large, progress_interval_s
 from diegod.models.errors import DomainError, Reason
 from diegod.models.limits import NAME_BYTES_MAX
 from diegod.models.settings.keys import GRANTS
@@ -13,6 +16,8 @@ from diegod.models.settings.table import setting_key
 from diegod.models.timestamps import stamp
 from diegod.raftbbs.api.auth.redaction import hide_setting
 from diegod.raftbbs.api.member_handle import MemberHandle, unhurried
+from diegod.raftbbs.api.start_queue import StartQueue
+from diegod.raftbbs.api.workloads.cell_rows import INDEXED_KINDS, RowsByCell
 from diegod.raftbbs.core.kinds import WATCHED_KINDS
 from diegod.raftbbs.feed import KINDS, FeedEntry, FeedWatcher, Interest, cells_of
 from diegod.raftbbs.store.counters import Counters
@@ -27,6 +32,7 @@ from diegod.v1.record_pb2 import ActualLrp, Change, Domain, PlacementNeeds, Sett
 PROGRESS_S = 2.0
 #: Much less than a message may have: definitions that a cell gets are up to 256 KiB each.
 _REPLY_BYTES = 1024 * 1024
+_HELD_CHANGES = 100
 _KEYED = frozenset({"desired_lrp", "actual_lrp", "task"})
 #: Clients of earlier releases, which do not know these kinds, also watch without naming a kind.
 _DEFAULT_KINDS = frozenset(KINDS) - {"network_node", "setting", "app"}
@@ -36,6 +42,9 @@ _ENDED = (Task.COMPLETED, Task.RESOLVING)
 class EventService:
     def __init__(self, handle: MemberHandle) -> None:
         self._handle = handle
+        self._by_cell = RowsByCell(handle)
+        self._starts = StartQueue(self._by_cell)
+        self._paced_streams = 0
 
     @property
     def _default_quota(self) -> DomainQuota:
@@ -46,19 +55,24 @@ class EventService:
 
     async def watch(self, request: WatchRequest, caller: Principal) -> AsyncIterator[WatchReply]:
         interest = _interest(request, caller)
-        feed = self._handle.member.feed
-        if not request.from_revision:
-            # Whoever begins now sees at least what was acknowledged before.
+        feed, position = self._handle.member.feed, request.from_revision
+        is_own = _is_own_rows(interest, caller)
+        # A new watch includes every acknowledged write. A cell must not wait at a lagging member.
+        if not position or (is_own and position > feed.revision):
             await self._handle.read(stale=False)
         # Subscribed before anything is read: what happens meanwhile waits in the queue.
         watcher = feed.subscribe(interest)
         try:
-            position = request.from_revision
-            async for reply in self._beginning(request, interest, caller):
-                position = max(position, reply.revision)
-                yield reply
-            async for reply in self._live(watcher, position, caller):
-                yield reply
+            with self._starts.ticket() if is_own else nullcontext() as ticket:
+                while ticket is not None and not await ticket.wait():
+                    yield WatchReply(revision=position)
+                async for reply in self._beginning(request, interest, caller):
+                    position = max(position, reply.revision)
+                    yield reply
+            live = self._paced if is_own and request.variable_progress else self._live
+            async with aclosing(live(watcher, position, caller)) as replies:
+                async for reply in replies:
+                    yield reply
         finally:
             feed.unsubscribe(watcher)
 
@@ -72,12 +86,16 @@ class EventService:
             if standstills := _standstills(state, caller):
                 yield WatchReply(revision=request.from_revision, standstills=standstills)
             changes: Iterator[Change | None]
+            cell_id = caller.id if _is_own_rows(interest, caller) else ""
             if request.from_revision:
                 _require_kept(request.from_revision, counters)
                 field, changes = "changes", state.changes_after(request.from_revision)
+                if cell_id:
+                    changes = self._by_cell.changes_after(state, cell_id, request.from_revision)
                 end = WatchReply(revision=max(request.from_revision, counters.revision))
             else:
-                field, changes = "rows", _rows(state, interest, counters)
+                own = self._by_cell.rows(state, cell_id) if cell_id else None
+                field, changes = "rows", _stamped(own or _rows(state, interest), counters)
                 end = WatchReply(rows_end=True, revision=counters.revision)
             if request.from_revision or not request.changes_only:
                 bundles = _Bundles(field, _completion(state, caller, self._default_quota))
@@ -93,7 +111,7 @@ class EventService:
 
     async def _live(
         self, watcher: FeedWatcher, position: int, caller: Principal
-    ) -> AsyncIterator[WatchReply]:
+    ) -> AsyncGenerator[WatchReply, None]:
         """Entries behind the position; a mark of progress where there is nothing else to say."""
         feed = self._handle.member.feed
         standstills: list[Standstill] = []  # as last told
@@ -110,6 +128,39 @@ class EventService:
                     yield reply
                 position = entry.revision
 
+    async def _paced(
+        self, watcher: FeedWatcher, position: int, caller: Principal
+    ) -> AsyncGenerator[WatchReply, None]:
+        """Like `_live`, for a cell. A member with many cells sends each of them fewer replies."""
+        self._paced_streams += 1
+        wait_s = PROGRESS_S
+        try:
+            while True:
+                entry = await self._gathered(watcher, wait_s, caller)
+                wait_s = progress_interval_s(PROGRESS_S, self._paced_streams)
+                replies = [WatchReply(revision=max(position, entry.revision))]
+                if entry.changes and entry.revision > position:
+                    replies = self._told(entry, position, caller, [])
+                position = replies[-1].revision
+                for reply in replies:
+                    reply.progress_ms = int(wait_s * 1000)
+                    yield reply
+        finally:
+            self._paced_streams -= 1
+
+    async def _gathered(self, watcher: FeedWatcher, wait_s: float, caller: Principal) -> FeedEntry:
+        """A cell has the results of its own claims and starts, so those can wait for others."""
+        clock = asyncio.get_running_loop().time
+        due_at, by, held = clock() + wait_s, str(caller), list[Change]()
+        while (entry := await watcher.next(due_at - clock())) is not None:
+            held += entry.changes
+            may_wait = is_large(self._paced_streams) and len(held) < _HELD_CHANGES
+            if not (may_wait and all(_is_echo(each, by) for each in entry.changes)):
+                return watcher.merged(FeedEntry(entry.revision, held))
+        if watcher.ended is not None:
+            raise watcher.ended
+        return watcher.merged(FeedEntry(self._handle.member.feed.revision, held))
+
     def _told(
         self, entry: FeedEntry, position: int, caller: Principal, known: list[Standstill]
     ) -> list[WatchReply]:
@@ -123,6 +174,21 @@ class EventService:
                 replies[0].standstills.extend(standstills)
         replies[-1].revision = entry.revision
         return replies
+
+
+def _is_own_rows(interest: Interest, caller: Principal) -> bool:
+    return caller.role is Role.CELL and interest.kinds <= INDEXED_KINDS
+
+
+def _is_echo(change: Change, by: str) -> bool:
+    is_held = change.actual_lrp.state in (ActualLrp.CLAIMED, ActualLrp.RUNNING)
+    is_own = change.by == by and change.verb == Change.CHANGED
+    return (
+        is_own
+        and is_held
+        and change.actual_lrp.presence == ActualLrp.ORDINARY
+        and not change.actual_lrp.stopping
+    )
 
 
 def _standstills(state: StateView, caller: Principal) -> list[Standstill]:
@@ -167,8 +233,8 @@ def _newer(changes: Sequence[Change], revision: int) -> Sequence[Change]:
     return [change for change in changes if change.revision > revision]
 
 
-def _rows(state: StateView, interest: Interest, counters: Counters) -> Iterator[Change | None]:
-    """Every row of these kinds, with the time it is now: a beginning says what time it is.
+def _rows(state: StateView, interest: Interest) -> Iterator[Change | None]:
+    """Every row of these kinds.
 
     None for a row that certainly does not match: whoever counts rows to give way counts it, too.
     """
@@ -176,9 +242,12 @@ def _rows(state: StateView, interest: Interest, counters: Counters) -> Iterator[
     words = [name.encode() for name in names if name]
     kinds = interest.kinds
     by_key = kinds & _KEYED if interest.guid else frozenset()
-    for row in chain(
-        _all_rows(state, kinds - by_key, words), _rows_of(state, by_key, interest.guid)
-    ):
+    return chain(_all_rows(state, kinds - by_key, words), _rows_of(state, by_key, interest.guid))
+
+
+def _stamped(rows: Iterator[Change | None], counters: Counters) -> Iterator[Change | None]:
+    """A snapshot reports the current time with its rows."""
+    for row in rows:
         if row is not None:
             row.at.CopyFrom(stamp(counters.at_ns))
         yield row

@@ -7,6 +7,7 @@ every lease to its full time, because it may have missed renewals. Once an expir
 lease cannot be renewed: its holder would rely on time that it does not have.
 """
 
+import math
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
@@ -31,6 +32,9 @@ class LeaseTable:
     ttl_s: float
     _leases: dict[Key, Lease] = field(default_factory=dict)
     _last_tick_s: float | None = None
+    #: No lease expires before this time. Renewals do not update it, so ticks need no scan.
+    _check_at_s: float = math.inf
+    cells: int = 0  # how many of the leases belong to cells
 
     def observe(self, changes: Iterable[Change], now: float) -> None:
         """Keep the table in step with rows that were changed just now."""
@@ -44,6 +48,7 @@ class LeaseTable:
     def rearm(self, cells: Iterable[Cell], locks: Iterable[Lock], now: float) -> None:
         """This member leads from now on: everything present has its full time."""
         self._leases.clear()
+        self._check_at_s, self.cells = math.inf, 0
         self._last_tick_s = now
         for cell in cells:
             self._observe_cell(cell, now)
@@ -62,6 +67,8 @@ class LeaseTable:
         """What has run out; asked on every tick of the leader. Each is named once a TTL."""
         late = self._last_tick_s is not None and now - self._last_tick_s > LATE_TICK_S
         self._last_tick_s = now
+        if not late and now < self._check_at_s:
+            return
         for key, lease in self._leases.items():
             if late:
                 lease.deadline_s = self._full_time(now)
@@ -69,9 +76,12 @@ class LeaseTable:
                 lease.deadline_s = self._full_time(now)
                 lease.ended = True
                 yield key, lease.sequence
+        deadlines = (lease.deadline_s for lease in self._leases.values())
+        self._check_at_s = min(deadlines, default=math.inf)
 
     def next_deadline(self) -> float:
-        return min((lease.deadline_s for lease in self._leases.values()), default=float("inf"))
+        """Return a time before which no lease expires."""
+        return self._check_at_s if self._leases else math.inf
 
     def _full_time(self, now: float) -> float:
         return now + self.ttl_s + GRACE_S
@@ -83,7 +93,10 @@ class LeaseTable:
         self._observe(("lock", lock.name), lock.token, bool(lock.owner), now)
 
     def _observe(self, key: Key, sequence: int, held: bool, now: float) -> None:
+        if key[0] == "cell":
+            self.cells += held - (key in self._leases)
         if not held:
             self._leases.pop(key, None)
         elif key not in self._leases or self._leases[key].sequence != sequence:
             self._leases[key] = Lease(sequence, self._full_time(now))
+            self._check_at_s = min(self._check_at_s, self._full_time(now))

@@ -91,6 +91,9 @@ class OneCell:
     async def free_space(self, needed_bytes):
         pass
 
+    async def poll(self):
+        return await self.list()
+
     async def list(self):
         cells = [ImageHolder(cell_id=each, address=each) for each in self.ring.cells]
         return ListImportedImagesReply(images=[*self.ring.others, self.ring.image], cells=cells)

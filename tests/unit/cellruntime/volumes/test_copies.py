@@ -61,6 +61,9 @@ class Cells:
     async def list(self) -> Sequence[Volume]:
         return [self.volume]
 
+    async def polled_statuses(self):
+        return await self.statuses()
+
     async def statuses(self) -> Sequence[VolumeStatus]:
         return [VolumeStatus(volume=self.volume, cell_addresses={"c1": "c1:1801"})]
 

@@ -79,7 +79,7 @@ async def test_a_part_that_was_carried_out_makes_the_rest_unknown(
     async with running(tmp_path / "m1") as bbs:
         submit, calls = bbs.member.submit, 0
 
-        async def once(commands: Sequence[Command]) -> Sequence[Outcome]:
+        async def once(commands: Sequence[Command], gather_s: float) -> Sequence[Outcome]:
             nonlocal calls
             calls += 1
             if calls > 1:

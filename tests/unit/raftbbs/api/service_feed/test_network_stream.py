@@ -15,7 +15,7 @@ from diegod.internal.v1.ring_pb2 import ServiceInstance, WatchServicesReply, Wat
 from diegod.models.definitions.features import CLUSTER_NETWORK
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.service_directory import ServiceDirectory
-from diegod.raftbbs.api.service_feed import cell_domains, network_stream, subscriber
+from diegod.raftbbs.api.service_feed import cell_domains, live_network, network_stream, subscriber
 from diegod.raftbbs.api.service_feed.watch import ServiceWatch
 from diegod.raftbbs.store.state import StateView
 from diegod.security.identity import Principal, Role
@@ -92,6 +92,8 @@ class Stream:
     async def next(self) -> WatchServicesReply:
         async with asyncio.timeout(10):
             reply = await anext(self._replies)
+        if isinstance(reply, bytes):
+            reply = WatchServicesReply.FromString(reply)
         self.directory.take(reply)
         return reply
 
@@ -289,7 +291,7 @@ async def test_frequent_changes_do_not_rebuild_the_policy(
         await cluster.access("shop", isolation="ON")
         await cluster.desire("web", "shop", ports=[HTTP | {"host_port": 8080}])
         await stream.catch_up()
-        monkeypatch.delattr(network_stream, "network_policy")
+        monkeypatch.delattr(live_network, "network_policy")
         await cluster.bbs.done(ANN, scale_lrp=c.ScaleLrp(process_guid="web", instances=2))
         await cluster.bbs.done(ANN, upsert_domain=c.UpsertDomain(domain="shop", ttl_s=60))
         await cluster.desire("api", "shop", ports=[HTTP])

@@ -330,7 +330,7 @@ async def test_rows_that_are_not_meant_give_way_as_those_that_are(tmp_path: Path
             await bbs.done(ANN, desire_task=DesireTask(task=task))
         with bbs.handle.state() as state:
             interest = Interest(frozenset({"task"}), "", "c1", "")
-            looked_at = list(watches._rows(state, interest, state.counters()))
+            looked_at = list(watches._rows(state, interest))
         assert looked_at == [None] * 40
 
 
@@ -486,7 +486,7 @@ async def test_a_watch_of_one_guid_reads_no_other_row(tmp_path: Path, others: in
             await _desire(bbs, f"w{n}")
         with bbs.handle.state() as state:
             kinds = frozenset({"desired_lrp", "actual_lrp", "task"})
-            read = list(watches._rows(state, Interest(kinds, guid="w1"), state.counters()))
+            read = list(watches._rows(state, Interest(kinds, guid="w1")))
             too_long = Interest(kinds, guid="w" * 1000)
             assert list(watches._rows(state, too_long, state.counters())) == []
         assert [each and each.WhichOneof("row") for each in read] == ["desired_lrp", "task"]

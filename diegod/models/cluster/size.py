@@ -1,0 +1,33 @@
+"""How the control plane trades latency for load as a cluster grows. Pure.
+
+In a small cluster, every message is sent immediately, and cells poll. Neither is affordable with
+hundreds of cells.
+"""
+
+#: A cluster with more present cells than this is large.
+SMALL_CLUSTER_CELLS = 32
+_PROGRESS_MARKS_PER_S = 16
+_PROGRESS_S_MAX = 30.0
+_RENEWAL_GATHER_S = 0.25
+_REPORT_GATHER_S = 0.1
+
+
+def is_large(cells: int) -> bool:
+    return cells > SMALL_CLUSTER_CELLS
+
+
+def progress_interval_s(shortest_s: float, streams: int) -> float:
+    """Return the time between the progress marks of an idle stream, if a member has so many."""
+    if not is_large(streams):
+        return shortest_s
+    return max(shortest_s, min(_PROGRESS_S_MAX, streams / _PROGRESS_MARKS_PER_S))
+
+
+def report_gather_s(cells: int) -> float:
+    """Return how long a cell's report may wait for others, to share one log entry."""
+    return _REPORT_GATHER_S if is_large(cells) else 0.0
+
+
+def renewal_gather_s(cells: int, ttl_s: float) -> float:
+    """Return how long a lease renewal may wait for others, to share one round of confirmation."""
+    return min(_RENEWAL_GATHER_S, ttl_s / 40) if is_large(cells) else 0.0
