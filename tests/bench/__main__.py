@@ -15,6 +15,7 @@ from tests.bench import (
     instances,
     lost,
     machine,
+    many_services,
     nginx,
     pgbench,
     push,
@@ -26,6 +27,7 @@ from tests.bench import (
     tasks,
     writes,
 )
+from tests.bench.scale import scenarios
 
 _SECTIONS = {
     "writes": writes.run,
@@ -45,11 +47,19 @@ _SECTIONS = {
     "nginx": nginx.run,
     "push": push.run,
     "services": services.run,
+    "many_services": many_services.run,
     "rotation": rotation.run,
     "failover": failover.run,
+    "scale": scenarios.run,
 }
 #: Parts of sections, which run alone only when they are named.
-_PARTS = {"failover_times": failover.run_faults, "pgbench": pgbench.run}
+_PARTS = {
+    "scale_full": scenarios.run_full,
+    "scale_one_domain": scenarios.run_one_domain,
+    "failover_times": failover.run_faults,
+    "pgbench": pgbench.run,
+    "many_services_full": many_services.run_full_size,
+}
 
 
 def main() -> int:

@@ -4,7 +4,7 @@ import os
 import shutil
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from diegod.dev import foreground, provision
@@ -25,12 +25,25 @@ class Bench:
 
 
 @asynccontextmanager
-async def cluster(members: int, cells: int, backend: str = "runc") -> AsyncIterator[Bench]:
-    """Gone afterwards, with its containers and its data."""
+async def cluster(
+    members: int,
+    cells: int,
+    backend: str = "runc",
+    root: Path | None = None,
+    *,
+    cell_settings: str = "",
+) -> AsyncIterator[Bench]:
+    """Gone afterwards, with its containers and its data. `cell_settings` is more TOML for cells."""
     clock, ids = SystemClock(), RandomIds()
     os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
-    shutil.rmtree(ROOT, ignore_errors=True)
-    layout = provision.create("bench", ROOT, backend, members, cells, ids.new_id(), clock)
+    root = root or ROOT
+    shutil.rmtree(root, ignore_errors=True)
+    layout = provision.create("bench", root, backend, members, cells or 1, ids.new_id(), clock)
+    if not cells:  # a dev cluster is always provisioned with one
+        layout = replace(layout, parts=tuple(p for p in layout.parts if p.role != "cell"))
+    for part in layout.of_role("cell"):
+        with layout.config(part).open("a") as file:
+            file.write(f"\n{cell_settings}\n")
     foreground.give_birth(layout, ids)
     dev = DevCluster(layout, clock, ids)
     identity = load_identity(layout.client_dir, Role.USER, clock.wall())
@@ -42,4 +55,4 @@ async def cluster(members: int, cells: int, backend: str = "runc") -> AsyncItera
         await dialer.close()
         await dev.stop()
         await dev.sweep()
-        shutil.rmtree(ROOT)
+        shutil.rmtree(root)
