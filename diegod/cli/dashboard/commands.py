@@ -61,7 +61,9 @@ def of_instance(row: ActualLrp) -> Iterator[Command]:
 
 def of_task(task: Task) -> Iterator[Command]:
     guid = task.task_guid
-    if task.state == Task.RUNNING:
+    if task.HasField("array"):
+        yield "list its elements", ("task", "ls", "--array", guid)
+    elif task.state == Task.RUNNING:
         yield "open a shell", ("exec", f"task:{guid}", "--", "sh")
     if task.state in (Task.PENDING, Task.RUNNING):
         yield "cancel it", ("task", "cancel", guid)

@@ -159,7 +159,7 @@ def _by_cell(scene: Scene) -> dict[str, tuple[list[ActualLrp], list[Task]]]:
     for row in sorted(scene.instances.values(), key=_order):
         on.setdefault(whereabouts(row), ([], []))[0].append(row)
     for task in sorted(scene.tasks.values(), key=lambda task: task.task_guid):
-        if task.state in (Task.PENDING, Task.RUNNING):
+        if task.state in (Task.PENDING, Task.RUNNING) and not task.HasField("array"):
             on.setdefault(task.cell_id or task.placed_cell_id, ([], []))[1].append(task)
     return on
 
