@@ -24,6 +24,8 @@ METADATA = IPv4Network("169.254.0.0/16")
 class RuncSettings:
     #: Name -> directory or tar file, for `preloaded:NAME`.
     preloaded: Mapping[str, Path] = field(default_factory=dict)
+    #: The OCI runtime for new containers: one of `RUNTIMES`, or the path of one.
+    runtime: str = "runc"
     #: What must not survive a restart of the machine. All cells of a host may share it.
     run_dir: Path = Path("/run/diegod")
     #: The containers' network; None: a free /23, chosen once and kept.
@@ -51,8 +53,6 @@ class RuncSettings:
     address: str = ""
     #: Whether containers and host ports also have IPv6. None: if the host depends on IPv6.
     ipv6: bool | None = None
-    #: The OCI runtime for new containers: one of `RUNTIMES`, or the path of one.
-    runtime: str = "runc"
 
     @classmethod
     def parse(cls, given: Mapping[str, object]) -> "RuncSettings":
