@@ -13,6 +13,7 @@ from diegod.models.cluster.probe_failures import ROUND_S, ProbeFailures
 from diegod.models.errors import DomainError
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.core.clocks.clock_alarms import CLOCK_SKEW_S_MAX
+from diegod.raftbbs.store.change_detector import ChangeDetector
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.methods import method
 from diegod.v1.cluster_pb2 import Alarm
@@ -40,6 +41,8 @@ class CellChecks:
         self._dialer = dialer
         self._clock = clock
         self._failures = ProbeFailures()
+        self._changes = ChangeDetector("cell")
+        self._present: dict[str, Cell] = {}
         self._alarms: list[Alarm] = []
         handle.member.alarm_sources.append(lambda: self._alarms)
 
@@ -63,8 +66,10 @@ class CellChecks:
         if not self._handle.member.leadership.leader_id:
             return {}
         with self._handle.state() as state:
-            present = (each for each in state.scan(Cell) if each.state == Cell.PRESENT)
-            return {each.cell_id: each for each in present if each.machine_id}
+            if self._changes.may_have_changed(state):
+                present = (each for each in state.scan(Cell) if each.state == Cell.PRESENT)
+                self._present = {each.cell_id: each for each in present if each.machine_id}
+        return self._present
 
     async def _check_cell(self, cell: Cell) -> Alarm | None:
         sent_s = self._clock.wall()

@@ -11,6 +11,7 @@ from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.core.cells.isolation import isolates_any, with_isolation_block
 from diegod.raftbbs.core.cluster.isolation_default import after_report, isolating_members
 from diegod.raftbbs.core.formats import FORMAT_4
+from diegod.raftbbs.store.change_detector import ChangeDetector
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.methods import method
 from diegod.v1.record_pb2 import Cell
@@ -65,19 +66,23 @@ async def _send(handle: MemberHandle, dialer: Dialer, report: SetIsolationDefaul
 
 async def review_cells(handle: MemberHandle) -> None:
     """As the leader, block or unblock cells after the policy or their network node has changed."""
-    member, reviewed_revision = handle.member, 0
+    member, changes = handle.member, ChangeDetector("cell", "domain", "network_node")
+    is_due = was_default = False
     while True:
         await asyncio.sleep(_REVIEW_EVERY_S)
-        revision = member.feed.revision
-        if not member.leadership.leads or revision == reviewed_revision:
+        if not member.leadership.leads:
             continue
+        with handle.state() as state:
+            is_default = bool(isolating_members(state))
+            is_due |= changes.may_have_changed(state) or is_default != was_default
+        was_default = is_default
         try:
-            if commands := _reviews(handle):
+            if is_due and (commands := _reviews(handle)):
                 await member.submit(commands)
         except DomainError as error:
             _log.info("isolation.review_failed", why=error.message)
         else:
-            reviewed_revision = revision
+            is_due = False
 
 
 def _reviews(handle: MemberHandle) -> list[Command]:

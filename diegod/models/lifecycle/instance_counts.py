@@ -1,24 +1,45 @@
 """Counts the instances of an LRP by state, for the row that clients read."""
 
+from collections import Counter
 from collections.abc import Iterable
+from typing import NamedTuple
 
 from diegod.models.lifecycle.listening import is_loopback_only
 from diegod.v1.record_pb2 import ActualLrp, InstanceCounts
 
 
+class InstanceCondition(NamedTuple):
+    """The fields of an instance that determine how it is counted."""
+
+    state: "ActualLrp.State.ValueType"
+    presence: "ActualLrp.Presence.ValueType"
+    finished: bool
+    unhealthy: bool
+    loopback_only: bool
+
+
+def condition_of(row: ActualLrp) -> InstanceCondition:
+    unhealthy, loopback_only = row.health == ActualLrp.UNHEALTHY, is_loopback_only(row.listening)
+    return InstanceCondition(row.state, row.presence, row.finished, unhealthy, loopback_only)
+
+
 def instance_counts(instances: Iterable[ActualLrp]) -> InstanceCounts:
-    """One that is replaced, or whose cell is missing, counts as that and as nothing else."""
+    return counts_of(Counter(map(condition_of, instances)).items())
+
+
+def counts_of(conditions: Iterable[tuple[InstanceCondition, int]]) -> InstanceCounts:
+    """An instance that is being replaced, or whose cell is missing, is counted only as that."""
     counts = InstanceCounts()
-    for row in instances:
-        if row.presence == ActualLrp.SUSPECT:
-            counts.suspect += 1
-        elif row.presence == ActualLrp.EVACUATING:
-            counts.evacuating += 1
-        elif row.finished:
-            counts.finished += 1
+    for condition, count in conditions:
+        if condition.presence == ActualLrp.SUSPECT:
+            counts.suspect += count
+        elif condition.presence == ActualLrp.EVACUATING:
+            counts.evacuating += count
+        elif condition.finished:
+            counts.finished += count
         else:
-            counts.unhealthy += row.health == ActualLrp.UNHEALTHY
-            counts.loopback_only += is_loopback_only(row.listening)
-            name = ActualLrp.State.Name(row.state).lower()
-            setattr(counts, name, getattr(counts, name) + 1)
+            counts.unhealthy += count * condition.unhealthy
+            counts.loopback_only += count * condition.loopback_only
+            name = ActualLrp.State.Name(condition.state).lower()
+            setattr(counts, name, getattr(counts, name) + count)
     return counts

@@ -1,24 +1,26 @@
 """CellService: lists cells with their resource usage, and changes their state."""
 
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Iterable, Iterator
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models import limits
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.validation import field_rules
+from diegod.raftbbs.api.instance_index import CellUse, InstanceIndex
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid, unhurried
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
 from diegod.v1 import cell_pb2 as api
-from diegod.v1.record_pb2 import ActualLrp, Cell, PlacementNeeds, Task
+from diegod.v1.record_pb2 import Cell, Resources, Task
 
 _SERVICE = "diegod.v1.CellService"
 
 
 class CellService:
-    def __init__(self, handle: MemberHandle) -> None:
+    def __init__(self, handle: MemberHandle, index: InstanceIndex | None = None) -> None:
         self._handle = handle
+        self._index = index or InstanceIndex()
 
     def handlers(self) -> Handlers:
         return {
@@ -30,16 +32,23 @@ class CellService:
     async def list(
         self, request: api.ListCellsRequest, caller: Principal
     ) -> AsyncIterator[api.ListCellsReply]:
-        pages = self._handle.pages(_statuses, request, lambda status: True)
+        pages = self._handle.pages(self._all_after, request, lambda status: True)
         async for cells, revision, token in pages:
             yield api.ListCellsReply(cells=cells, revision=revision, page_token=token)
+
+    async def _all_after(
+        self, state: StateView, after: bytes
+    ) -> AsyncIterator[tuple[bytes, api.CellStatus]]:
+        cells = (cell for cell in state.scan(Cell) if cell.cell_id.encode() > after)
+        for status in await _statuses(state, self._index, cells):
+            yield status.cell.cell_id.encode(), status
 
     async def get(self, request: api.GetCellRequest, caller: Principal) -> api.GetCellReply:
         await self._handle.read(request.stale)
         async with self._handle.snapshot() as state:
-            async for _, status in _statuses(state, b""):
-                if status.cell.cell_id == request.cell_id:
-                    return api.GetCellReply(cell=status, revision=state.counters().revision)
+            if (cell := state.cell(request.cell_id)) is not None:
+                [status] = await _statuses(state, self._index, [cell])
+                return api.GetCellReply(cell=status, revision=state.counters().revision)
         raise DomainError(Reason.RESOURCE_NOT_FOUND, f'cell "{request.cell_id}" not found')
 
     async def control(
@@ -67,30 +76,26 @@ def _wrong_control(request: api.ControlCellRequest) -> Iterator[Problem]:
     yield from field_rules.between("deadline_ms", request.deadline_ms, 0, longest)
 
 
-async def _statuses(state: StateView, after: bytes) -> AsyncIterator[tuple[bytes, api.CellStatus]]:
-    """Every cell with the resources of the tasks and instances that are placed or run there, or are
-    on their way out."""
-    statuses = {
-        cell.cell_id: api.CellStatus(cell=cell, used=cell.leaving) for cell in state.scan(Cell)
-    }
+async def _statuses(
+    state: StateView, index: InstanceIndex, cells: Iterable[Cell]
+) -> Iterable[api.CellStatus]:
+    """Add the resources of the workloads that are placed, running or stopping on each cell."""
+    uses = (await index.summary(state)).cells
+    statuses = {cell.cell_id: api.CellStatus(cell=cell, used=cell.leaving) for cell in cells}
     async for _, task in unhurried(state.tables.tasks.scan(state.transaction)):
         if task.state in (Task.PENDING, Task.RUNNING):
             status = statuses.get(task.cell_id or task.placed_cell_id)
             if status is not None:
                 status.tasks += 1
-                _use(status, task.needs)
-    async for _, row in unhurried(state.tables.actual_lrps.scan(state.transaction)):
-        if row.state != ActualLrp.CRASHED:
-            status = statuses.get(row.cell_id or row.placed_cell_id)
-            if status is not None:
-                status.instances += 1
-                _use(status, row.needs)
+                _use(status, task.needs.resources)
     for cell_id, status in statuses.items():
-        if cell_id.encode() > after:
-            yield cell_id.encode(), status
+        if (use := uses.get(cell_id)) is not None:
+            status.instances = use.instances
+            _use(status, use)
+    return statuses.values()
 
 
-def _use(status: api.CellStatus, needs: PlacementNeeds) -> None:
-    status.used.memory_mb += needs.resources.memory_mb
-    status.used.disk_mb += needs.resources.disk_mb
-    status.used.containers += needs.resources.containers
+def _use(status: api.CellStatus, resources: Resources | CellUse) -> None:
+    status.used.memory_mb += resources.memory_mb
+    status.used.disk_mb += resources.disk_mb
+    status.used.containers += resources.containers

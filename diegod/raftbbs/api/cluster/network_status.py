@@ -5,7 +5,7 @@ The problems are not replicated or stored. A new leader has them again after the
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
-from itertools import islice
+from itertools import islice, takewhile
 
 from diegod.internal.v1 import ring_pb2 as ring
 from diegod.models.limits import NAME_BYTES_MAX
@@ -36,7 +36,7 @@ class NetworkStatusService:
     def __init__(self, handle: MemberHandle, monotonic: Callable[[], float]) -> None:
         self._handle = handle
         self._monotonic = monotonic
-        self._reports: dict[str, _Report] = {}  # the latest of each cell
+        self._reports: dict[str, _Report] = {}  # the latest of each cell, oldest first
 
     def handlers(self) -> Handlers:
         return {
@@ -49,6 +49,7 @@ class NetworkStatusService:
     ) -> ring.ReportPeersReply:
         """A cell reports only its own problems: the ID comes from its certificate."""
         self._require_leader()
+        self._reports.pop(caller.id, None)
         self._expire_reports()
         problems = [_bounded(caller.id, p) for p in islice(request.problems, PROBLEMS_PER_CELL_MAX)]
         self._reports[caller.id] = _Report(self._monotonic() + REPORT_TTL_S, problems)
@@ -85,7 +86,8 @@ class NetworkStatusService:
 
     def _expire_reports(self) -> None:
         now = self._monotonic()
-        self._reports = {key: each for key, each in self._reports.items() if each.until > now}
+        for key in list(takewhile(lambda key: self._reports[key].until <= now, self._reports)):
+            del self._reports[key]
 
     def _require_leader(self) -> None:
         if not self._handle.member.leadership.leads:

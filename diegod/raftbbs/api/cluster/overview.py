@@ -1,18 +1,19 @@
 """Builds the cluster summary for `diegod status`: counts by state, and missing instances."""
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from dataclasses import dataclass
 from itertools import islice
 
 from diegod.models.cluster.brain_lock import BRAIN_LOCK
 from diegod.models.cluster.outages import told
+from diegod.models.lifecycle.instance_counts import InstanceCondition
 from diegod.models.lifecycle.instance_health import state_name
-from diegod.models.lifecycle.listening import is_loopback_only
 from diegod.models.network.collisions import Collisions
 from diegod.models.network.maintenance import target_of
 from diegod.models.timestamps import NS_PER_S, nanoseconds
+from diegod.raftbbs.api.instance_index import InstanceIndex, InstanceSummary
 from diegod.raftbbs.api.member_handle import unhurried
-from diegod.raftbbs.api.workloads.paused_repairs import StaleDomains, mass_loss_of
+from diegod.raftbbs.api.workloads.paused_repairs import kept_while_stale, mass_loss_of
 from diegod.raftbbs.api.workloads.schedules import tell_outcome
 from diegod.raftbbs.offsite.reporting import backup_overview
 from diegod.raftbbs.store.state import StateView
@@ -50,16 +51,16 @@ class _Counted:
     loopback_only: int = 0
 
 
-async def overview(state: StateView) -> GetStatusReply:
+async def overview(state: StateView, index: InstanceIndex | None = None) -> GetStatusReply:
     """Of one moment of the state."""
+    summary = await (index or InstanceIndex()).summary(state)
     reply = GetStatusReply(revision=state.counters().revision)
     reply.collected_tasks = state.counters().collected_tasks
     reply.backups.CopyFrom(backup_overview(state))
     await _count_tasks(state, reply)
-    stale = StaleDomains(state)
-    counted = await _count_instances(state, reply, stale)
-    await _count_lrps(state, reply, counted)
-    reply.stale_domains.extend(stale.names)
+    await _count_lrps(state, reply, _count_instances(summary, reply))
+    stale = {row.domain async for row in kept_while_stale(state, summary)}
+    reply.stale_domains.extend(sorted(stale))
     for schedule in state.tables.task_schedules.scan(state.transaction):
         tell_outcome(state, schedule)
         is_retried = schedule.HasField("next_retry_at")
@@ -109,21 +110,24 @@ def _ended(task: Task) -> int:
     return nanoseconds(task.completed_at)
 
 
-async def _count_instances(
-    state: StateView, reply: GetStatusReply, stale: StaleDomains
-) -> dict[str, _Counted]:
-    """The instances of each process that are in their ordinary place."""
+def _count_instances(summary: InstanceSummary, reply: GetStatusReply) -> dict[str, _Counted]:
+    """Add the totals to the reply, and return the counts of each LRP's ORDINARY instances."""
     counted: dict[str, _Counted] = defaultdict(_Counted)
-    async for _, actual in unhurried(state.tables.actual_lrps.scan(state.transaction)):
-        stale.note(actual)
-        if actual.presence == ActualLrp.ORDINARY:
-            reply.instances[state_name(actual)] += 1
-            counted[actual.process_guid].rows += 1
-            counted[actual.process_guid].running += actual.state == ActualLrp.RUNNING
-            counted[actual.process_guid].finished += actual.finished
-            counted[actual.process_guid].loopback_only += is_loopback_only(actual.listening)
-        else:
-            reply.instances[ActualLrp.Presence.Name(actual.presence)] += 1
+    totals = Counter[InstanceCondition]()
+    for guid, groups in summary.lrps.items():
+        for group, count in groups.items():
+            condition = group.condition
+            totals[condition] += count
+            if condition.presence == ActualLrp.ORDINARY:
+                counted[guid].rows += count
+                counted[guid].running += count * (condition.state == ActualLrp.RUNNING)
+                counted[guid].finished += count * condition.finished
+                counted[guid].loopback_only += count * condition.loopback_only
+    for condition, count in totals.items():
+        name = state_name(ActualLrp(state=condition.state, finished=condition.finished))
+        if condition.presence != ActualLrp.ORDINARY:
+            name = ActualLrp.Presence.Name(condition.presence)
+        reply.instances[name] += count
     return counted
 
 

@@ -9,6 +9,7 @@ from diegod.models.cluster.alarms import alarm_text
 from diegod.models.errors import DomainError
 from diegod.models.timestamps import NS_PER_S, stamp
 from diegod.raftbbs.api.cluster.overview import overview
+from diegod.raftbbs.api.instance_index import InstanceIndex
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.api.resources.volume_alarms import volume_alarms
 from diegod.raftbbs.core.clocks.clock_alarms import CLOCK_SKEW_S_MAX
@@ -26,9 +27,14 @@ _MEMBER_S = 1.5
 
 class ClusterService:
     def __init__(
-        self, handle: MemberHandle, connected: Callable[[str], bool], dialer: Dialer | None = None
+        self,
+        handle: MemberHandle,
+        connected: Callable[[str], bool],
+        dialer: Dialer | None = None,
+        index: InstanceIndex | None = None,
     ) -> None:
         self._handle = handle
+        self._index = index or InstanceIndex()
         self._connected = connected
         self._dialer = dialer
 
@@ -105,7 +111,7 @@ class ClusterService:
     ) -> api.GetStatusReply:
         await self._handle.read(request.stale)
         async with self._handle.snapshot() as state:
-            reply = await overview(state)
+            reply = await overview(state, self._index)
             of_volumes = volume_alarms(state, caller, state.counters().at_ns / NS_PER_S)
         reply.bbs.CopyFrom(await self.get_bbs_status(api.GetBbsStatusRequest(), caller))
         if not request.stale:

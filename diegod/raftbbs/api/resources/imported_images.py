@@ -16,6 +16,7 @@ from diegod.raftbbs.api.auth.permissions import require_domains
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid
 from diegod.raftbbs.api.resources.unused_images import unused_digests
 from diegod.raftbbs.core.formats import FORMAT_4
+from diegod.raftbbs.store.change_detector import ChangeDetector
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
@@ -35,6 +36,8 @@ class ImportedImageService:
         self._wall = wall
         self._handle = handle
         self._dialer = dialer
+        self._cell_changes = ChangeDetector("cell")
+        self._holders = api.ListImportedImagesReply()  # every cell requests the same list
 
     def handlers(self) -> Handlers:
         return {
@@ -90,16 +93,14 @@ class ImportedImageService:
     ) -> api.ListImportedImagesReply:
         await self._handle.read(request.stale)
         with self._handle.state() as state:
-            images, cells = state.imported_images(), _takers(state)
+            images = state.imported_images()
+            if self._cell_changes.may_have_changed(state):
+                self._holders = api.ListImportedImagesReply(cells=map(_holder, _takers(state)))
         if not request.with_layers and caller.role is not Role.CELL:  # cells replicate both kinds
             images = [each for each in images if not each.layer_domain]
-        holders = [
-            api.ImageHolder(
-                cell_id=cell.cell_id, address=cell.address, leaving=cell.HasField("drain")
-            )
-            for cell in cells
-        ]
-        return api.ListImportedImagesReply(images=images, cells=holders)
+        reply = api.ListImportedImagesReply(images=images)
+        reply.MergeFrom(self._holders)
+        return reply
 
     async def remove(
         self, request: api.RemoveImageRequest, caller: Principal
@@ -165,6 +166,12 @@ def owning_domains(state: StateView, rootfs: str) -> Sequence[str]:
     """Return the domains that own this imported name; none if it is not imported, or is for all."""
     name = full_name(rootfs.removeprefix("docker://"))
     return [domain for image in state.imported_images() for domain in owners_of(image, name) or ()]
+
+
+def _holder(cell: Cell) -> api.ImageHolder:
+    return api.ImageHolder(
+        cell_id=cell.cell_id, address=cell.address, leaving=cell.HasField("drain")
+    )
 
 
 def _takers(state: StateView) -> Sequence[Cell]:

@@ -88,7 +88,7 @@ class VolumeService:
     ) -> api.ListVolumesReply:
         await self._handle.read(request.stale)
         async with self._handle.snapshot() as state:
-            found = (await _statuses(state)).values()
+            found = (await _statuses(state, with_users=caller.role is not Role.CELL)).values()
             add_backup_plan(state, found, self._wall())
             if caller.role is Role.CELL:
                 _tell_addresses(state, found)
@@ -235,15 +235,20 @@ def _refuse_used(status: api.VolumeStatus) -> None:
         )
 
 
-async def _statuses(state: StateView, name: str = "") -> Mapping[str, api.VolumeStatus]:
-    """Of all, or of one alone."""
+async def _statuses(
+    state: StateView, name: str = "", *, with_users: bool = True
+) -> Mapping[str, api.VolumeStatus]:
+    """Return all volumes, or the named one. Finding their users reads every LRP and task."""
     volumes = [state.volume(name)] if name else state.scan(Volume)
     statuses = {
         volume.name: api.VolumeStatus(volume=volume, absent_cells=_absent(state, volume))
         for volume in volumes
         if volume is not None
     }
-    if not statuses:
+    for status in statuses.values():
+        missing = (each for each in status.absent_cells if not _is_present(state.cell(each)))
+        status.missing_cells.extend(missing)
+    if not (statuses and with_users):
         return statuses
     async for _, lrp in unhurried(state.tables.desired_lrps.scan(state.transaction)):
         if not lrp.removing:
@@ -255,8 +260,6 @@ async def _statuses(state: StateView, name: str = "") -> Mapping[str, api.Volume
             for status in _used(statuses, task.needs):
                 status.tasks.append(task.task_guid)
     for status in statuses.values():
-        missing = (each for each in status.absent_cells if not _is_present(state.cell(each)))
-        status.missing_cells.extend(missing)
         del status.lrps[_USERS_MAX:], status.tasks[_USERS_MAX:]
     return statuses
 

@@ -16,7 +16,9 @@ from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.models.validation.dependency_rules import job_problems
 from diegod.models.validation.egress_rules import egress_rules
 from diegod.raftbbs.api.auth.permissions import require_admin
+from diegod.raftbbs.api.instance_index import InstanceIndex
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid, unhurried
+from diegod.raftbbs.api.workloads.paused_repairs import kept_while_stale
 from diegod.raftbbs.core.cluster.isolation_default import isolating_members
 from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4
 from diegod.raftbbs.store.state import StateView
@@ -24,16 +26,15 @@ from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
 from diegod.v1 import domain_pb2 as api
 from diegod.v1.definition_pb2 import DomainQuota
-from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, Domain, Task
+from diegod.v1.record_pb2 import Domain, Task
 
 _SERVICE = "diegod.v1.DomainService"
-#: Of one domain; the rest is said by how they look.
-WOULD_BE_REMOVED_MAX = 100
 
 
 class DomainService:
-    def __init__(self, handle: MemberHandle) -> None:
+    def __init__(self, handle: MemberHandle, index: InstanceIndex | None = None) -> None:
         self._handle = handle
+        self._index = index or InstanceIndex()
 
     def handlers(self) -> Handlers:
         return {
@@ -123,7 +124,7 @@ class DomainService:
     ) -> api.ListDomainsReply:
         await self._handle.read(request.stale)
         async with self._handle.snapshot() as state:
-            statuses = await statuses_of(state, self._handle.member.quotas.default)
+            statuses = await statuses_of(state, self._handle.member.quotas.default, self._index)
             reply = api.ListDomainsReply(revision=state.counters().revision)
         reply.default_quota.CopyFrom(self._handle.member.quotas.default)
         reply.domains.extend(statuses[name] for name in sorted(statuses))
@@ -167,9 +168,10 @@ def _access_problems(request: api.SetDomainAccessRequest) -> list[Problem]:
 
 
 async def statuses_of(
-    state: StateView, quota: DomainQuota | None = None
+    state: StateView, quota: DomainQuota | None = None, index: InstanceIndex | None = None
 ) -> Mapping[str, api.DomainStatus]:
     """Of every domain that has a row, or in which something is."""
+    summary = await (index or InstanceIndex()).summary(state)
     statuses = {DEFAULT_DOMAIN: _status(state, Domain(domain=DEFAULT_DOMAIN), None)}
     for row in state.scan(Domain):
         statuses[row.domain] = _status(state, row, row)
@@ -182,19 +184,21 @@ async def statuses_of(
     async for _, task in unhurried(state.tables.tasks.scan(state.transaction)):
         status = of(task.domain)
         status.tasks += 1
+        if task.HasField("array"):  # only its elements use the quota
+            continue
         if task.state == Task.PENDING:
             status.used.tasks_pending += 1
         if task.state == Task.RUNNING or (task.state == Task.PENDING and task.placed_cell_id):
             status.used.memory_mb += task.needs.resources.memory_mb
-    desired: dict[str, DesiredLrp] = {}
     async for _, lrp in unhurried(state.tables.desired_lrps.scan(state.transaction)):
         status, use = of(lrp.domain), use_of(lrp)
         status.lrps += 1
         status.used.memory_mb += use.memory_mb
         status.used.instances += use.instances
-        desired[lrp.process_guid] = lrp
-    async for _, instance in unhurried(state.tables.actual_lrps.scan(state.transaction)):
-        _note_instance(of(instance.domain), instance, desired.get(instance.process_guid))
+    for name in {group.domain for groups in summary.lrps.values() for group in groups}:
+        of(name)
+    async for instance in kept_while_stale(state, summary):
+        of(instance.domain).would_be_removed.append(instance)
     by_default = bool(isolating_members(state))
     for status in statuses.values():
         has_own = status.domain.HasField("isolated")
@@ -207,13 +211,3 @@ async def statuses_of(
 def _status(state: StateView, shown: Domain, row: Domain | None) -> api.DomainStatus:
     fresh = domain_freshness.is_fresh(shown.domain, row, state.counters().at_ns)
     return api.DomainStatus(domain=shown, fresh=fresh)
-
-
-def _note_instance(
-    status: api.DomainStatus, instance: ActualLrp, desired: DesiredLrp | None
-) -> None:
-    """What a fresh domain would remove; where it is fresh, that is under way."""
-    if status.fresh or len(status.would_be_removed) == WOULD_BE_REMOVED_MAX:
-        return
-    if domain_freshness.waits_for_freshness(instance, desired):
-        status.would_be_removed.append(instance)

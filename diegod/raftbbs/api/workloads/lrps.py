@@ -17,6 +17,7 @@ from diegod.models.validation import admission
 from diegod.models.validation.defaults import value_of
 from diegod.models.validation.field_rules import at_most_bytes
 from diegod.models.validation.former_defaults import is_same_document
+from diegod.raftbbs.api.instance_index import InstanceIndex
 from diegod.raftbbs.api.member_handle import (
     PAGE_BYTES_MAX,
     MemberHandle,
@@ -26,6 +27,7 @@ from diegod.raftbbs.api.member_handle import (
 )
 from diegod.raftbbs.api.resources.images import ImageNames
 from diegod.raftbbs.api.workloads.brain_support import check_brain_support
+from diegod.raftbbs.api.workloads.instance_queries import candidate_instances
 from diegod.raftbbs.api.workloads.naming import check_support, desire_by_name
 from diegod.raftbbs.api.workloads.restrictions import restrict
 from diegod.raftbbs.api.workloads.route_admission import route_change_problems
@@ -43,8 +45,11 @@ _SERVICE = "diegod.v1.LrpService"
 
 
 class LrpService:
-    def __init__(self, handle: MemberHandle, images: ImageNames) -> None:
+    def __init__(
+        self, handle: MemberHandle, images: ImageNames, index: InstanceIndex | None = None
+    ) -> None:
         self._handle = handle
+        self._index = index or InstanceIndex()
         self._images = images
 
     def handlers(self) -> Handlers:
@@ -214,7 +219,7 @@ class LrpService:
         self, request: api.ListLrpsRequest, caller: Principal
     ) -> AsyncIterator[api.ListLrpsReply]:
         pages = self._handle.pages(
-            lambda state, after: unhurried(_with_counts(state, after)),
+            partial(_with_counts, self._index),
             request,
             lambda desired: request.domain in ("", desired.domain),
         )
@@ -232,7 +237,7 @@ class LrpService:
             )
 
         pages = self._handle.pages(
-            lambda state, after: unhurried(state.tables.actual_lrps.scan(state.transaction, after)),
+            partial(candidate_instances, self._index, request),
             request,
             matches,
         )
@@ -268,9 +273,12 @@ class LrpService:
             return revision, state.lrp_definition(process_guid, revision) or b""
 
 
-def _with_counts(state: StateView, after: bytes) -> Iterator[tuple[bytes, DesiredLrp]]:
-    for key, desired in state.tables.desired_lrps.scan(state.transaction, after):
-        desired.counts.CopyFrom(instance_counts(state.instances(desired.process_guid)))
+async def _with_counts(
+    index: InstanceIndex, state: StateView, after: bytes
+) -> AsyncIterator[tuple[bytes, DesiredLrp]]:
+    summary = await index.summary(state)
+    async for key, desired in unhurried(state.tables.desired_lrps.scan(state.transaction, after)):
+        desired.counts.CopyFrom(summary.counts(desired.process_guid))
         yield key, desired
 
 

@@ -4,15 +4,23 @@ The result is computed from the rows, with the brain's own functions and the set
 with its lock. So it is also available while no brain is running.
 """
 
+from collections import Counter
+from collections.abc import AsyncIterator, Iterator
+from functools import cache
+from itertools import repeat
+
 from diegod.models.cluster.domain_freshness import is_fresh, waits_for_freshness
 from diegod.models.cluster.mass_loss import MassLossLimits, mass_loss
 from diegod.models.timestamps import NS_PER_S, nanoseconds, stamp
+from diegod.raftbbs.api.instance_index import InstanceSummary
+from diegod.raftbbs.api.member_handle import unhurried
 from diegod.raftbbs.store.state import StateView
 from diegod.v1.cluster_pb2 import MassLoss
 from diegod.v1.record_pb2 import ActualLrp, BrainSettings, Cell, DesiredLrp, Lock
 
 #: How many of the lost cells are named; all are counted.
 CELLS_MAX = 100
+KEPT_MAX = 100
 
 
 def mass_loss_of(state: StateView, lock: Lock | None) -> MassLoss | None:
@@ -32,35 +40,33 @@ def mass_loss_of(state: StateView, lock: Lock | None) -> MassLoss | None:
     return MassLoss(lost=found.lost, of=found.of, until=until, cell_ids=found.cell_ids[:CELLS_MAX])
 
 
-class StaleDomains:
-    """Collects the domains in which an instance is kept only because they are not fresh."""
+async def kept_while_stale(state: StateView, summary: InstanceSummary) -> AsyncIterator[ActualLrp]:
+    """Yield instances that run only because their domain is stale, up to `KEPT_MAX` per domain.
 
-    def __init__(self, state: StateView) -> None:
-        self._state = state
-        self._now_ns = state.counters().at_ns
-        self._fresh: dict[str, bool] = {}
-        self._desired: dict[str, DesiredLrp | None] = {}
-        self._found: dict[str, None] = {}
+    Only an adopted instance, or one without a desired LRP, can be one of them.
+    """
+    tables, now_ns, found = state.tables, state.counters().at_ns, Counter[str]()
 
-    @property
-    def names(self) -> list[str]:
-        return sorted(self._found)
+    @cache
+    def is_stale(domain: str) -> bool:
+        return not is_fresh(domain, state.domain(domain), now_ns)
 
-    def note(self, row: ActualLrp) -> None:
-        if row.domain in self._found or self._is_fresh(row.domain):
-            return
-        if waits_for_freshness(row, self._desired_of(row.process_guid)):
-            self._found[row.domain] = None
+    def needs_more(domain: str) -> bool:
+        return found[domain] < KEPT_MAX and is_stale(domain)
 
-    def _is_fresh(self, name: str) -> bool:
-        if name not in self._fresh:
-            self._fresh[name] = is_fresh(name, self._state.domain(name), self._now_ns)
-        return self._fresh[name]
+    def candidates() -> Iterator[tuple[bytes, DesiredLrp | None]]:
+        for guid, groups in sorted(summary.lrps.items()):
+            adopted = [group.is_adopted for group in groups if needs_more(group.domain)]
+            if adopted and (
+                any(adopted) or not tables.desired_lrps.number(state.transaction, guid)
+            ):
+                yield from zip(state.instance_numbers(guid), repeat(state.desired_lrp(guid)))
 
-    def _desired_of(self, process_guid: str) -> DesiredLrp | None:
-        if process_guid not in self._desired:
-            self._desired[process_guid] = self._state.desired_lrp(process_guid)
-        return self._desired[process_guid]
+    async for number, desired in unhurried(candidates()):
+        row = tables.actual_lrps.at(state.transaction, number)
+        if row is not None and needs_more(row.domain) and waits_for_freshness(row, desired):
+            found[row.domain] += 1
+            yield row
 
 
 _DEFAULTS = MassLossLimits()
