@@ -1,6 +1,7 @@
 """Computes the active brain's cluster metrics: workloads by state, and problems.
 
 They are counted on each scrape, in batches, so that the brain's event loop is never blocked long.
+Instances that are running and routable are counted without reading their rows.
 """
 
 import asyncio
@@ -34,24 +35,19 @@ class ClusterFigures:
         tasks = Counter[int]()
         async for task in _in_portions(snapshot.tasks.values()):
             tasks[task.state] += 1
-        instances, rows, running, looping = (
-            Counter[int](),
-            Counter[str](),
-            Counter[str](),
-            Counter[str](),
-        )
-        ready: set[str] = set()
-        async for row in _in_portions(snapshot.instances.values()):
-            if row.routable:
-                ready.add(row.process_guid)
+        rows = Counter({guid: snapshot.instance_count(guid) for guid in snapshot.started()})
+        running, ready, looping = rows.copy(), rows.copy(), Counter[str]()
+        instances = Counter[int]({ActualLrp.RUNNING: rows.total() - len(snapshot.not_serving)})
+        async for row in _in_portions(snapshot.not_serving.values()):
             instances[row.state] += not row.finished
-            rows[row.process_guid] += 1
-            running[row.process_guid] += row.state == ActualLrp.RUNNING or row.finished
+            ready[row.process_guid] -= not row.routable
+            running[row.process_guid] -= not (row.state == ActualLrp.RUNNING or row.finished)
+        async for row in _in_portions(snapshot.with_crashes.values()):
             looping[row.process_guid] += is_looping(row, now)
         figures = [*_tasks(tasks), *_instances(instances), *self._schedules(snapshot)]
         async for lrp in _in_portions(snapshot.desired.values()):
             guid = lrp.process_guid
-            short = missing_instances(lrp, rows[guid], running[guid], has_ready=guid in ready)
+            short = missing_instances(lrp, rows[guid], running[guid], has_ready=ready[guid] > 0)
             figures += _of_lrp(lrp, short, looping[guid])
         for name in sorted(snapshot.replicated):
             figures += volume_metrics(snapshot.volumes[name], snapshot.is_present)

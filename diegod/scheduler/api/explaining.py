@@ -20,7 +20,7 @@ from diegod.scheduler.core.explain.explanation import (
     explain_task,
 )
 from diegod.scheduler.core.limits import ConvergenceLimits
-from diegod.scheduler.core.rebalancing.spreading import Crowding, crowding
+from diegod.scheduler.core.rebalancing.spreading import Crowding, crowding, uneven_distribution
 from diegod.scheduler.core.snapshot import ClusterSnapshot
 from diegod.scheduler.snapshot_watch import SnapshotWatch
 from diegod.security.identity import Principal
@@ -30,6 +30,9 @@ EXPLAIN = "diegod.v1.BrainService/Explain"
 #: How long is waited for what the caller has seen already.
 _CATCH_UP_S = 3.0
 _CROWDED_MAX = 100
+#: The auctions of one request for crowded LRPs score at most this many cells in total.
+_SCORED_CELLS_MAX = 20_000
+_ROWS_PER_TURN = 20_000
 
 
 class ExplainService:
@@ -58,13 +61,21 @@ class ExplainService:
         return reply
 
     async def _all_crowded(self) -> list[Crowding]:
+        """In a large cluster, only the first unevenly spread LRPs get an auction."""
         found: list[Crowding] = []
+        rows = scored_cells = 0
         for guid in list(self._watch.snapshot.desired):
-            if (together := crowding(self._watch.snapshot, self._rules, guid)) is not None:
-                found.append(together)
-                if len(found) == _CROWDED_MAX:
-                    break
-            await asyncio.sleep(0)
+            snapshot = self._watch.snapshot
+            rows += 1 + snapshot.instance_count(guid)
+            is_uneven = uneven_distribution(snapshot, guid) is not None
+            if is_uneven:
+                found += filter(None, [crowding(snapshot, self._rules, guid)])
+                scored_cells += len(snapshot.cells)
+            if len(found) == _CROWDED_MAX or scored_cells >= _SCORED_CELLS_MAX:
+                break
+            if is_uneven or rows >= _ROWS_PER_TURN:
+                rows = 0
+                await asyncio.sleep(0)
         return found
 
 

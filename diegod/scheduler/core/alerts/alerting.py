@@ -91,7 +91,7 @@ def _of_cells(snapshot: ClusterSnapshot, now: float) -> dict[AlertKey, str]:
 def _of_lrps(snapshot: ClusterSnapshot, now: float) -> dict[AlertKey, str]:
     """One for each LRP, however many of its instances crash."""
     found = {}
-    for row in snapshot.instances.values():
+    for row in snapshot.with_crashes.values():
         if is_looping(row, now):
             what = f"LRP {row.process_guid} is in a crash loop: {row.crash_reason}"
             found[AlertKey("DiegodCrashLoop", row.process_guid)] = what

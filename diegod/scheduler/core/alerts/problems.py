@@ -21,8 +21,9 @@ _ENDED = (Task.COMPLETED, Task.RESOLVING)
 
 def is_looping(row: ActualLrp, now: float) -> bool:
     """Whether an instance crashes again and again."""
-    has_recovered = row.state == ActualLrp.RUNNING and now - seconds(row.since) >= RECOVERED_AFTER_S
-    return row.crash_count >= LOOPING_FROM and not has_recovered
+    if row.crash_count < LOOPING_FROM:
+        return False
+    return row.state != ActualLrp.RUNNING or now - seconds(row.since) < RECOVERED_AFTER_S
 
 
 def missing_instances(lrp: DesiredLrp, rows: int, running: int, *, has_ready: bool) -> int:

@@ -7,6 +7,7 @@ is weighted (`strategies`).
 
 from collections import Counter
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from diegod.scheduler.core.auction.cell_table import CellTable
 from diegod.scheduler.core.auction.pending_work import pending_instance
@@ -27,22 +28,43 @@ class Crowding:
     better_cell_id: str
 
 
-def crowding(snapshot: ClusterSnapshot, rules: PlacementRules, guid: str) -> Crowding | None:
-    """Of an LRP that is at rest; None: its instances are as far apart as its strategy can have
-    them. It is asked where it would place one of the fullest cell now."""
+class _Zones(NamedTuple):
+    of_cell: dict[str, str]  # only of present cells
+    total: int
+
+
+class Distribution(NamedTuple):
+    """The instances of an LRP on present cells."""
+
+    rows: list[ActualLrp]
+    on_cell: Counter[str]
+    in_zone: Counter[str]
+
+
+def uneven_distribution(snapshot: ClusterSnapshot, guid: str) -> Distribution | None:
+    """Return None unless the LRP is stable and unevenly spread. Reads only its own instances."""
     desired = snapshot.desired.get(guid)
     if desired is None or not _may_be_apart(desired):
         return None
-    rows = [row for row in snapshot.rows_of(guid) if row.presence == ActualLrp.ORDINARY]
+    zones, ordinary = _zones(snapshot), ActualLrp.ORDINARY
+    rows = [row for row in snapshot.rows_of(guid) if row.presence == ordinary]
+    cell_ids = [cell_id for row in rows if (cell_id := row.cell_id) in zones.of_cell]
+    on_cell, in_zone = Counter(cell_ids), Counter(map(zones.of_cell.__getitem__, cell_ids))
+    if _is_even(on_cell, len(zones.of_cell)) and _is_even(in_zone, zones.total):
+        return None
     if any(row.state != ActualLrp.RUNNING or row.stopping for row in rows):
         return None
-    zones = {cell.cell_id: cell.zone for cell in snapshot.present_cells()}
-    on_cell = Counter(dict.fromkeys(zones, 0))
-    on_cell.update(row.cell_id for row in rows if row.cell_id in zones)
-    in_zone = Counter(dict.fromkeys(zones.values(), 0))
-    in_zone.update(zones[row.cell_id] for row in rows if row.cell_id in zones)
-    if _is_even(on_cell) and _is_even(in_zone):
+    return Distribution(rows, on_cell, in_zone)
+
+
+def crowding(snapshot: ClusterSnapshot, rules: PlacementRules, guid: str) -> Crowding | None:
+    """Return None if the instances are spread as far as the LRP's strategy allows.
+
+    An auction decides that, by placing one instance of the fullest cell again.
+    """
+    if (distribution := uneven_distribution(snapshot, guid)) is None:
         return None
+    (rows, on_cell, in_zone), zones = distribution, _zones(snapshot).of_cell
     fullest = max(on_cell, key=lambda cell_id: (in_zone[zones[cell_id]], on_cell[cell_id], cell_id))
     row = max((row for row in rows if row.cell_id == fullest), key=lambda row: row.index)
     better = _choice(snapshot, rules, row)
@@ -65,5 +87,15 @@ def _may_be_apart(desired: DesiredLrp) -> bool:
     return is_there and desired.instances > 1 and desired.mode != LrpDefinition.GLOBAL
 
 
-def _is_even(counts: Counter[str]) -> bool:
-    return max(counts.values(), default=0) - min(counts.values(), default=0) <= 1
+def _zones(snapshot: ClusterSnapshot) -> _Zones:
+    zones = snapshot.of_cells.get(__name__)
+    if not isinstance(zones, _Zones):
+        of_cell = {cell.cell_id: cell.zone for cell in snapshot.present_cells()}
+        zones = snapshot.of_cells[__name__] = _Zones(of_cell, len(set(of_cell.values())))
+    return zones
+
+
+def _is_even(counts: Counter[str], places: int) -> bool:
+    """`counts` omits the places that have no instance."""
+    fewest = min(counts.values(), default=0) if len(counts) == places else 0
+    return max(counts.values(), default=0) - fewest <= 1
