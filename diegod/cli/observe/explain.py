@@ -1,5 +1,6 @@
 """`diegod explain REF`: explains a record's state and placement, and what happens next."""
 
+import asyncio
 from collections.abc import Awaitable, Iterable, Sequence
 from typing import TYPE_CHECKING, Annotated
 
@@ -18,6 +19,7 @@ from diegod.cli.record.cluster_facts import ClusterFacts, read_cluster_facts
 from diegod.cli.record.dependencies import AwaitedDependency, DependencyReader
 from diegod.cli.record.subject import CELL, EVERYTHING, LRP, TASK, Subject, find
 from diegod.cli.record.views import instance_ref, instance_state
+from diegod.cli.record.workloads import or_none
 from diegod.cli.terminal.errors import DONE, NOT_FOUND, CliError
 from diegod.cli.terminal.render import print_fields, print_json, print_rows, print_yaml
 from diegod.cli.terminal.session import Output, Session
@@ -45,6 +47,7 @@ if TYPE_CHECKING:
 
 app = single()
 
+_CONCURRENT_READS = 32
 #: States before a cell has taken something up, as stories name them.
 _WAITING = (Task.State.Name(Task.PENDING), ActualLrp.State.Name(ActualLrp.UNCLAIMED))
 #: Then the rows alone tell what they can.
@@ -327,12 +330,12 @@ async def _cell(
     cell_id = status.cell.cell_id
     state = Cell.State.Name(status.cell.state)
     rows = [Explained(cell_id, state, "", around.of_cell(status, now))]
-    for instance in sorted(
-        await client.lrps.instances(cell_id=cell_id), key=lambda row: (row.process_guid, row.index)
-    ):
-        reply = await _reply_of(client, instance.process_guid)
+    instances = await client.lrps.instances(cell_id=cell_id)
+    replies = await _replies_of(client, sorted({row.process_guid for row in instances}))
+    for instance in sorted(instances, key=lambda row: (row.process_guid, row.index)):
+        reply = replies[instance.process_guid]
         lrp = reply.desired_lrp if reply is not None else None
-        others = list(reply.instances) if reply is not None else [instance]
+        others = reply.instances if reply is not None else [instance]
         theirs = around.of_instance(instance, lrp, others, now)
         rows.append(Explained(instance_ref(instance), instance_state(instance), cell_id, theirs))
     for task in await client.tasks.list(cell_id=cell_id):
@@ -342,13 +345,12 @@ async def _cell(
     return rows
 
 
-async def _reply_of(client: "Client", guid: str) -> GetLrpReply | None:
-    try:
-        return await client.lrps.get(guid)
-    except DomainError as error:
-        if error.reason is not Reason.RESOURCE_NOT_FOUND:
-            raise
-        return None
+async def _replies_of(client: "Client", guids: Sequence[str]) -> dict[str, GetLrpReply | None]:
+    replies: list[GetLrpReply | None] = []
+    for first in range(0, len(guids), _CONCURRENT_READS):
+        batch = guids[first : first + _CONCURRENT_READS]
+        replies += await asyncio.gather(*(or_none(client.lrps.get(guid)) for guid in batch))
+    return dict(zip(guids, replies, strict=True))
 
 
 def placing_cause(story: list[Transition]) -> str:

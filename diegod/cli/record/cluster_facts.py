@@ -18,6 +18,8 @@ if TYPE_CHECKING:
 
 #: Always fresh, also without a row of its own.
 _DEFAULT_DOMAIN = "default"
+#: For more LRPs than this, one request for all instances is faster than one request per LRP.
+_SEPARATE_REQUESTS_MAX = 500
 
 
 @dataclass(frozen=True)
@@ -98,7 +100,7 @@ async def statuses_of_instances(
     client: "Client", rows: Sequence[ActualLrp], now: float
 ) -> dict[str, str]:
     """By instance guid. What no LRP desires stands by how fresh its domain is."""
-    lrps, everywhere = await asyncio.gather(client.lrps.list(), client.lrps.instances())
+    lrps, everywhere = await _with_siblings(client, rows)
     by_guid = {lrp.process_guid: lrp for lrp in lrps}
     undesired = any(row.process_guid not in by_guid for row in rows)
     around = await read_cluster_facts(client, domains=undesired)
@@ -112,6 +114,18 @@ async def statuses_of_instances(
         return as_text(of, now)
 
     return {row.instance_guid: told(row) for row in rows}
+
+
+async def _with_siblings(
+    client: "Client", rows: Sequence[ActualLrp]
+) -> tuple[Sequence[DesiredLrp], Sequence[ActualLrp]]:
+    """Return the LRPs of these instances, and all instances of those LRPs. May return more."""
+    guids, domains = sorted({row.process_guid for row in rows}), {row.domain for row in rows}
+    domain = domains.pop() if len(domains) == 1 else ""
+    lrps = await client.lrps.list(domain=domain)
+    if len(guids) > _SEPARATE_REQUESTS_MAX:
+        return lrps, await client.lrps.instances(domain=domain)
+    return lrps, [row for guid in guids for row in await client.lrps.instances(process_guid=guid)]
 
 
 def as_text(status: RecordStatus, now: float) -> str:
