@@ -1,5 +1,7 @@
 """Cells (worker nodes): the machines that run containers."""
 
+from collections.abc import Sequence
+
 from diegod.client.interfaces import Cluster, begun_within
 from diegod.v1 import cell_pb2, container_pb2
 from diegod.world import Ids
@@ -30,11 +32,16 @@ class Cells:
             cell async for reply in begun_within(replies, self._timeout_s) for cell in reply.cells
         ]
 
-    async def usage(self, cell_id: str = "") -> container_pb2.GetUsageReply:
-        """Return the resource usage of one cell and its containers, or of all present cells."""
+    async def usage(
+        self, cell_id: str = "", *, instance_guids: Sequence[str] = ()
+    ) -> container_pb2.GetUsageReply:
+        """Return the resource usage of one cell and its containers, or of all present cells.
+
+        `instance_guids` limits the measurement to these instances and their cells.
+        """
         reply: container_pb2.GetUsageReply = await self._cluster.call(
             "diegod.v1.ContainerService/GetUsage",
-            container_pb2.GetUsageRequest(cell_id=cell_id),
+            container_pb2.GetUsageRequest(cell_id=cell_id, instance_guids=instance_guids),
             self._timeout_s,
         )
         return reply

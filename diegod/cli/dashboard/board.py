@@ -2,12 +2,15 @@
 
 A slow browser skips intermediate states but always gets the latest, because only the names of
 changed cards are queued. Fetching rows belongs in `following`, and sockets in `server`.
+
+In a large cluster, a browser gets only the instances of the LRP or cell that its page shows, and
+the totals of each cell.
 """
 
 import asyncio
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping
-from typing import Any
+from typing import Any, NamedTuple
 
 from diegod.cli.dashboard.cards import (
     Card,
@@ -19,7 +22,7 @@ from diegod.cli.dashboard.cards import (
 )
 from diegod.cli.dashboard.crashes import crash_groups
 from diegod.cli.dashboard.volume_rows import backed_up_volume
-from diegod.cli.observe.picture import COLORS, color_of
+from diegod.cli.observe.picture import COLORS, color_of, look, whereabouts
 from diegod.cli.record.views import instance_note
 from diegod.models.lifecycle.canaries import canary_revision
 from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, Task, TaskSchedule
@@ -30,6 +33,10 @@ Name = tuple[str, str]
 CELL, INSTANCE, LRP, TASK, SCHEDULE, CLUSTER = (
     *("cell", "instance", "lrp", "task", "schedule", "cluster"),
 )
+#: The totals of the instances on a cell, or on none (""). Only a large cluster has these cards.
+LOAD = "load"
+#: A cluster with more instances is large, until it has shrunk by a tenth.
+INSTANCES_MAX = 5_000
 #: Asked for now and then; all else is told by a watch.
 _ASKED_FOR = (SCHEDULE, CLUSTER)
 #: Of tasks that are on no cell, the page has the latest ones.
@@ -43,23 +50,37 @@ class ProcessColors:
 
     def __init__(self) -> None:
         self._colors: dict[str, int] = {}
+        self._used = Counter[int]()
 
     def of(self, process_guid: str) -> int:
         if process_guid not in self._colors:
-            used = Counter(self._colors.values())
+            used = self._used
             first = color_of(process_guid)
             free = sorted(range(COLORS), key=lambda color: (used[color], (color - first) % COLORS))
             self._colors[process_guid] = free[0]
+            used[free[0]] += 1
         return self._colors[process_guid]
 
     def forget(self, process_guid: str) -> None:
-        self._colors.pop(process_guid, None)
+        if process_guid in self._colors:
+            self._used[self._colors.pop(process_guid)] -= 1
+
+
+class Focus(NamedTuple):
+    """The LRP or the cell that a browser's page shows. Both are empty for other pages."""
+
+    process_guid: str = ""
+    cell_id: str = ""
+
+    def includes(self, row: ActualLrp) -> bool:
+        return row.process_guid == self.process_guid or "" != self.cell_id == whereabouts(row)
 
 
 class BoardReader:
     """One browser."""
 
-    def __init__(self, board: "Board", names: Iterable[Name]) -> None:
+    def __init__(self, board: "Board", names: Iterable[Name], focus: Focus) -> None:
+        self.focus = focus
         self._board = board
         self._changed = set(names)
         self._is_told = asyncio.Event()
@@ -78,16 +99,20 @@ class BoardReader:
         names, self._changed = self._changed, set()
         taken: dict[str, dict[str, Card | None]] = {}
         for kind, key in sorted(names):
-            taken.setdefault(kind, {})[key] = self._board.card((kind, key))
+            taken.setdefault(kind, {})[key] = self._board.card((kind, key), self.focus)
         return taken
 
 
 class Board:
     def __init__(self) -> None:
         self._cards: dict[Name, Card] = {}
+        self._lrp_cards: dict[Name, Card] = {}  # cached until the LRP or an instance changes
         self._colors = ProcessColors()
         self._lrps: dict[str, DesiredLrp] = {}
         self._instances: dict[str, dict[str, ActualLrp]] = {}  # by process and guid
+        self._by_guid: dict[str, ActualLrp] = {}
+        self._loads: defaultdict[str, Counter[str]] = defaultdict(Counter)  # by cell
+        self.is_large = False
         self._idle_tasks: dict[str, None] = {}  # the latest last
         self._backups: dict[str, Task] = {}  # also those that are too old to have a card
         self._readers: set[BoardReader] = set()
@@ -98,6 +123,7 @@ class Board:
         """All rows come once more, up to `complete`: then what did not come is gone."""
         self._unseen = {name for name in self._cards if name[0] not in _ASKED_FOR}
         self._unseen |= {(LRP, guid) for guid in self._lrps}
+        self._unseen |= {(INSTANCE, guid) for guid in self._by_guid}
         self._unseen |= {(TASK, guid) for guid in self._backups}
 
     def complete(self) -> None:
@@ -106,8 +132,9 @@ class Board:
             if kind == LRP:
                 self._set_lrp(key, None)
                 continue
-            for rows in self._instances.values() if kind == INSTANCE else ():
-                rows.pop(key, None)
+            if kind == INSTANCE:
+                self._observe_instance(self._by_guid[key], is_gone=True)
+                continue
             if kind == TASK:
                 self._idle_tasks.pop(key, None)
                 self._backups.pop(key, None)
@@ -137,14 +164,22 @@ class Board:
         """The cluster does not answer: what is shown is as it was then."""
         self._put((CLUSTER, ""), {**self._cards.get((CLUSTER, ""), {}), "silence": why})
 
-    def card(self, name: Name) -> Card | None:
+    def card(self, name: Name, focus: Focus | None = None) -> Card | None:
         kind, key = name
+        if kind == INSTANCE:
+            instance = self._by_guid.get(key)
+            is_shown = instance and (focus is None or self._shows(focus, instance))
+            return self._instance_card(instance) if instance and is_shown else None
+        if kind == LOAD:
+            return dict(+self._loads[key]) if self.is_large else None
         if kind != LRP:
             return self._cards.get(name)
         row = self._lrps.get(key)
         if row is None:
             return None
-        return lrp_card(row, self.instances_of(key), self._colors.of(key))
+        if name not in self._lrp_cards:
+            self._lrp_cards[name] = lrp_card(row, self.instances_of(key), self._colors.of(key))
+        return self._lrp_cards[name]
 
     @property
     def lrps(self) -> Mapping[str, DesiredLrp]:
@@ -166,9 +201,15 @@ class Board:
                 return f"{group['count']} crashes: {group['reason']}"
         return next(filter(None, map(instance_note, rows)), "")
 
-    def open(self) -> BoardReader:
+    def open(self, focus: Focus | None = None) -> BoardReader:
         """A browser that has seen nothing yet."""
-        reader = BoardReader(self, [*self._cards, *((LRP, guid) for guid in self._lrps)])
+        focus = focus or Focus()
+        names = [*self._cards, *((LRP, guid) for guid in self._lrps)]
+        names += [(LOAD, cell_id) for cell_id in self._loads if self.is_large]
+        is_one_lrp = self.is_large and not focus.cell_id
+        rows = self.instances_of(focus.process_guid) if is_one_lrp else self._by_guid.values()
+        names += [(INSTANCE, row.instance_guid) for row in rows if self._shows(focus, row)]
+        reader = BoardReader(self, names, focus)
         self._readers.add(reader)
         self._has_readers.set()
         return reader
@@ -198,22 +239,51 @@ class Board:
             before, self._lrps[guid] = self._lrps.get(guid, DesiredLrp()), row
             if canary_revision(before) != canary_revision(row):
                 for each in self.instances_of(guid):
-                    name = (INSTANCE, each.instance_guid)
-                    self._cards[name] = self._instance_card(each)
-                    self._note(name)
+                    self._note_instance(each)
         self._note((LRP, guid))
 
     def _observe_instance(self, row: ActualLrp, is_gone: bool) -> None:
-        rows = self._instances.setdefault(row.process_guid, {})
-        if is_gone:
-            rows.pop(row.instance_guid, None)
-            if not rows:
-                del self._instances[row.process_guid]
-        else:
-            rows[row.instance_guid] = row
-        self._put((INSTANCE, row.instance_guid), None if is_gone else self._instance_card(row))
+        guid, rows = row.instance_guid, self._instances.setdefault(row.process_guid, {})
+        self._unseen.discard((INSTANCE, guid))
+        old = self._by_guid.get(guid)
+        if old is not None and not is_gone and old == row:
+            return
+        if old is not None:
+            del self._by_guid[guid], self._instances[old.process_guid][guid]
+            self._count(old, -1)
+        if not is_gone:
+            self._colors.of(row.process_guid)  # colours are assigned in the order of arrival
+            rows[guid] = self._by_guid[guid] = row
+            self._count(row, 1)
+        if not rows:
+            del self._instances[row.process_guid]
         if row.process_guid in self._lrps:
             self._note((LRP, row.process_guid))
+        self._update_size()
+
+    def _count(self, row: ActualLrp, sign: int) -> None:
+        cell_id = whereabouts(row)
+        self._loads[cell_id][look(row)] += sign
+        self._loads[cell_id]["memory_mb"] += sign * row.needs.resources.memory_mb
+        self._note_instance(row)
+        if self.is_large:
+            self._note((LOAD, cell_id))
+
+    def _update_size(self) -> None:
+        is_large = len(self._by_guid) > INSTANCES_MAX * (0.9 if self.is_large else 1)
+        if is_large != self.is_large:
+            self.is_large = is_large
+            for kind, keys in ((INSTANCE, self._by_guid), (LOAD, self._loads)):
+                for key in keys:
+                    self._note((kind, key))
+
+    def _shows(self, focus: Focus, row: ActualLrp) -> bool:
+        return not self.is_large or focus.includes(row)
+
+    def _note_instance(self, row: ActualLrp) -> None:
+        for reader in self._readers:
+            if self._shows(reader.focus, row):
+                reader.notice((INSTANCE, row.instance_guid))
 
     def _instance_card(self, row: ActualLrp) -> Card:
         guid = row.process_guid
@@ -244,5 +314,6 @@ class Board:
         self._note(name)
 
     def _note(self, name: Name) -> None:
+        self._lrp_cards.pop(name, None)
         for reader in self._readers:
             reader.notice(name)

@@ -1,7 +1,8 @@
 """Measures the LRPs' resource usage and request rates for the charts.
 
 There is no background task: a page with charts requests them every few seconds while it is
-visible, and all pages share one measurement.
+visible, and all pages share one measurement. In a large cluster, only the LRPs whose own pages are
+open are measured.
 """
 
 import asyncio
@@ -44,9 +45,12 @@ class ChartSampler:
         self._instances: Mapping[str, Sequence[Figures]] = {}
         self._traffic: Mapping[str, ServiceTraffic] = {}
         self._problems: list[str] = []
+        self._viewed: set[str] = set()  # the LRPs whose pages were loaded since the last sample
 
     async def overview(self, process_guids: Collection[str]) -> Mapping[str, Any]:
         """Return the recent totals of each LRP, for sparklines."""
+        if self._board.is_large:
+            return {"lrps": {}}
         await self._sample()
         return {
             "lrps": {
@@ -56,6 +60,7 @@ class ChartSampler:
         }
 
     async def of_lrp(self, process_guid: str) -> Mapping[str, Any]:
+        self._viewed.add(process_guid)
         await self._sample()
         lrp, instances = self._board.lrps.get(process_guid), self._instances.get(process_guid, ())
         traffic = self._traffic.get(process_guid, ServiceTraffic())
@@ -84,15 +89,19 @@ class ChartSampler:
                 self._history.add_gap(self._clock.wall())
                 self._usage = GetUsageReply()  # CPU must not be averaged over the gap
             problems: list[str] = []
+            guids = list(self._viewed if self._board.is_large else self._board.lrps)
+            self._viewed = set()
             usage, traffic = await asyncio.gather(
-                self._read_usage(problems), self._read_traffic(problems)
+                self._read_usage(guids, problems), self._read_traffic(problems)
             )
-            self._record(usage, traffic)
+            self._record(guids, usage, traffic)
             self._problems = problems
             took_s = self._clock.monotonic() - started_at
             self._due_at = started_at + max(INTERVAL_S, _INTERVAL_FACTOR * took_s)
 
-    def _record(self, usage: GetUsageReply, traffic: Sequence[ServiceTraffic] | None) -> None:
+    def _record(
+        self, guids: Sequence[str], usage: GetUsageReply, traffic: Sequence[ServiceTraffic] | None
+    ) -> None:
         instances: dict[str, list[Figures]] = {}
         for each in figures(self._usage, usage):
             if each.kind == INSTANCE:
@@ -101,7 +110,7 @@ class ChartSampler:
         self._traffic = {each.process_guid: each for each in traffic or ()}
         unreachable, now = {each.cell_id for each in usage.unheard}, self._clock.wall()
         self._history.retain(self._board.lrps)
-        for guid in self._board.lrps:
+        for guid in guids:
             values: dict[str, float] = {}
             # The total of the other cells alone would look like a drop in usage.
             if not any(row.cell_id in unreachable for row in self._board.instances_of(guid)):
@@ -110,9 +119,16 @@ class ChartSampler:
                 values |= traffic_values(self._traffic.get(guid, ServiceTraffic()))
             self._history.add(guid, LrpSample(now, **values))
 
-    async def _read_usage(self, problems: list[str]) -> GetUsageReply:
+    async def _read_usage(self, guids: Sequence[str], problems: list[str]) -> GetUsageReply:
+        selected: list[str] = []
+        if self._board.is_large:
+            selected = [
+                row.instance_guid for guid in guids for row in self._board.instances_of(guid)
+            ]
+            if not selected:
+                return GetUsageReply()
         try:
-            usage = await self._client.cells.usage()
+            usage = await self._client.cells.usage(instance_guids=selected)
         except DomainError as error:
             problems.append(f"CPU and memory are not available: {error.message}")
             return GetUsageReply()

@@ -16,7 +16,7 @@ from aiohttp import web
 
 from diegod.cli.dashboard import documents, sheets
 from diegod.cli.dashboard.auth import Admission, is_for_us
-from diegod.cli.dashboard.board import Board
+from diegod.cli.dashboard.board import Board, Focus
 from diegod.cli.dashboard.views import PageViews
 from diegod.cli.terminal.errors import NOT_FOUND, CliError, as_cli_error
 from diegod.models.errors import DomainError
@@ -140,7 +140,7 @@ class DashboardServer:
     async def _board(self, request: web.Request) -> web.StreamResponse:
         """What there is, then what changes, at most every tenth of a second."""
         stream = await _begun(request)
-        reader = self.board.open()
+        reader = self.board.open(Focus(request.query.get("lrp", ""), request.query.get("cell", "")))
         try:
             while True:
                 try:

@@ -6,7 +6,7 @@ import { sparklineColumns, usageColumns } from "./metrics.js";
 import { CHARTS_MS, polled } from "./polling.js";
 import { amount, moment, since, until } from "./quantities.js";
 import { routeSource, routeSpans } from "./routes.js";
-import { all, cluster } from "./store.js";
+import { all, cluster, isLarge } from "./store.js";
 import { liveTable } from "./table.js";
 
 const inOrder = new Intl.Collator("en", { numeric: true }).compare;
@@ -102,6 +102,18 @@ export const instances = (isMeant) => list("instance", "Instances", instanceColu
 export const cells = () => list("cell", "Cells", cellColumns, byName);
 export const tasks = (isMeant) => list("task", "Tasks", taskColumns, latestFirst, isMeant);
 export const schedules = () => list("schedule", "Schedules", scheduleColumns, byName);
+
+export function allInstances() {
+  const table = instances();
+  const hint = make("p", { class: "nothing", hidden: "" }, "This cluster has too many instances to list. Open a cell or an LRP to see its instances.");
+  return {
+    element: make("div", {}, hint, table.element),
+    update() {
+      table.update();
+      [hint.hidden, table.element.hidden] = [!isLarge(), isLarge()];
+    },
+  };
+}
 
 // The page lists each reason of a crash once, so this table omits it.
 export function instancesOfLrp(guid, charts) {

@@ -7,7 +7,7 @@ import { projectPage, projectsPage } from "./projects.js";
 import { counted } from "./quantities.js";
 import { certificatePage, certificatesPage, routePage, routersPage, routesPage } from "./routes.js";
 import { sheet } from "./sheet.js";
-import { cluster, follow, redraw } from "./store.js";
+import { cluster, focusOn, follow, redraw } from "./store.js";
 import { volumePage, volumesPage } from "./volumes.js";
 
 const REDRAW_MS = 5000; // ages go on while nothing changes
@@ -26,7 +26,7 @@ const CLUSTER_TABS = [["Boxes", "#/"], ["Table", "#/table"]];
 // By the first word of the address: [its link in the navigation, the function that creates the page].
 const listPages = new Map(Object.entries({
   "": ["", () => pageOf([], heading("Cluster", CLUSTER_TABS), picture())],
-  table: ["", () => pageOf([], heading("Cluster", CLUSTER_TABS), lists.cells(), lists.instances())],
+  table: ["", () => pageOf([], heading("Cluster", CLUSTER_TABS), lists.cells(), lists.allInstances())],
   projects: ["projects", projectsPage],
   lrps: ["lrps", lists.lrpsPage],
   routes: ["routes", routesPage],
@@ -60,6 +60,7 @@ function open(isFirst) {
   const [kind, ...rest] = location.hash.replace(/^#\/?/, "").split("?")[0].split("/").map(decoded);
   const [section, create] = (rest.length ? detailPages : listPages).get(kind) ?? listPages.get("");
   page?.close?.();
+  focusOn(rest.length && ["lrp", "cell"].includes(kind) ? { [kind]: rest[0] } : {});
   page = create(rest.join("/"));
   main.replaceChildren(page.element);
   title = (main.querySelector(".choice [aria-current]:not([href='#/'], [href='#/table'])") ?? main.querySelector("h1")).textContent;

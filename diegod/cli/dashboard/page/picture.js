@@ -1,8 +1,9 @@
 // Draws the cluster: zones, cells, and one box per instance in the colour of its LRP.
+// In a large cluster, each cell shows the number of instances in each state instead.
 import { fillSpans, keep, make, say, set } from "./elements.js";
 import { canarySpan } from "./lrp_spans.js";
 import { amount, counted } from "./quantities.js";
-import { all } from "./store.js";
+import { all, isLarge } from "./store.js";
 
 const looks = ["running", "starting", "unclaimed", "crashed", "exited", "suspect", "evacuating", "task"];
 const inOrder = new Intl.Collator("en", { numeric: true }).compare;
@@ -24,7 +25,7 @@ export function picture() {
     update() {
       const on = byCell();
       const cells = [...all("cell").values()].sort((a, b) => inOrder(a.name, b.name));
-      const inZones = [...grouped(cells)].sort(([a], [b]) => inOrder(a, b));
+      const inZones = [...Map.groupBy(cells, (cell) => cell.zone)].sort(([a], [b]) => inOrder(a, b));
       keep(zones, inZones, ([zone]) => zone, newZone, (section, [zone, there]) => {
         say(section.firstChild.firstChild, zone || "no zone");
         say(section.firstChild.lastChild, counted(there.length, "cell"));
@@ -32,29 +33,26 @@ export function picture() {
           fillCell(part, cell, on.get(cell.name) ?? []);
         });
       });
-      const lrps = [...all("lrp").values()].sort((a, b) => inOrder(a.name, b.name));
+      const lrps = isLarge() ? [] : [...all("lrp").values()].sort((a, b) => inOrder(a.name, b.name));
       keep(processes, lrps, (lrp) => lrp.name, newProcess, (item, lrp) => fillSpans(item.lastChild, [lrp.running, canarySpan(lrp)]));
       canaryKey.hidden = !lrps.some((lrp) => lrp.canaries);
       const lost = on.get("") ?? [];
-      homeless.hidden = lost.length === 0;
+      homeless.hidden = lost.length === 0 && !totals(all("load").get(""));
       fillCell(homeless.lastChild, nowhere, lost);
       empty.hidden = cells.length > 0;
-      legend.hidden = cells.length === 0;
+      legend.hidden = cells.length === 0 || isLarge();
+      processes.hidden = isLarge();
     },
   };
 }
 
-function grouped(cells) {
-  const zones = new Map();
-  for (const cell of cells) zones.set(cell.zone, [...(zones.get(cell.zone) ?? []), cell]);
-  return zones;
-}
+const totals = (load) => looks.filter((look) => load?.[look]).map((look) => `${load[look]} ${look}`).join(", ");
 
 // Instances first, each process together; then tasks that have not ended.
 function byCell() {
   const on = new Map();
   const put = (where, box) => (on.get(where) ?? on.set(where, []).get(where)).push(box);
-  for (const [key, card] of all("instance")) {
+  for (const [key, card] of isLarge() ? [] : all("instance")) {
     put(card.cell, (card.box ??= { key, card, look: card.look, color: card.color, link: `#/lrp/${card.name}` }));
   }
   for (const [key, card] of all("task")) {
@@ -84,17 +82,21 @@ function cellElement(cell) {
   const name = cell.name ? make("a", { href: `#/cell/${cell.name}` }, cell.name) : make("span", {}, "");
   const bar = make("meter", { min: 0, max: 1, "aria-hidden": "true" });
   const head = make("header", {}, make("h3", {}, name), make("span", { class: "note" }), bar, make("span", { class: "share" }));
-  return make("article", { class: "cell" }, head, make("div", { class: "boxes", role: "group" }));
+  return make("article", { class: "cell" }, head, make("small", { class: "totals", hidden: "" }), make("div", { class: "boxes", role: "group" }));
 }
 
 function fillCell(part, cell, boxes) {
   const before = part.shown;
-  if (before?.cell === cell && before.boxes.length === boxes.length && boxes.every((box, n) => box === before.boxes[n])) return;
-  part.shown = { cell, boxes };
-  const [head, group] = part.children;
+  const load = all("load").get(cell.name);
+  if (before?.cell === cell && before.load === load && before.boxes.length === boxes.length && boxes.every((box, n) => box === before.boxes[n])) return;
+  part.shown = { cell, boxes, load };
+  const [head, summary, group] = part.children;
+  summary.hidden = !load;
+  group.hidden = Boolean(load) && boxes.length === 0;
+  say(summary, totals(load));
   const [, note, bar, share] = head.children;
   if (cell.name) {
-    const used = boxes.reduce((sum, box) => sum + box.card.memory_mb, 0);
+    const used = boxes.reduce((sum, box) => sum + box.card.memory_mb, load?.memory_mb ?? 0);
     const used_share = cell.memory_mb ? Math.min(used / cell.memory_mb, 9.99) : 0;
     say(note, cell.note);
     set(note, "title", cell.why || null);

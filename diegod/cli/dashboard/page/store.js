@@ -1,19 +1,41 @@
 // Stores the cards that the server sends, by kind and key, and triggers a redraw when they change.
 import { setClock } from "./quantities.js";
 
-const kinds = ["cell", "instance", "lrp", "task", "schedule", "cluster"];
+const kinds = ["cell", "instance", "lrp", "task", "schedule", "cluster", "load"];
 const cards = Object.fromEntries(kinds.map((kind) => [kind, new Map()]));
 const changed = new Set();
 let isDrawing = false;
 let draw = () => {};
+let onConnection = () => {};
+let source = null;
+let wantedPath = "board";
+let connectedPath = "";
 
 export const all = (kind) => cards[kind];
 export const cluster = () => cards.cluster.get("") ?? {};
+// In a large cluster, the server sends the totals of each cell, and only the instances in focus.
+export const isLarge = () => cards.load.size > 0;
+
+// `query` names the LRP or the cell that the page shows: { lrp }, { cell } or {}.
+export function focusOn(query) {
+  wantedPath = `board?${new URLSearchParams(query)}`.replace(/\?$/, "");
+  refocus();
+}
+
+function refocus() {
+  if (isLarge() && wantedPath !== "board" && wantedPath !== connectedPath) connect();
+}
 
 // `onChange` gets the names of what changed, at most once a frame of the screen.
-export function follow(onChange, onConnection) {
-  draw = onChange;
-  const source = new EventSource("board");
+export function follow(onChange, onState) {
+  [draw, onConnection] = [onChange, onState];
+  connect();
+}
+
+function connect() {
+  source?.close();
+  connectedPath = wantedPath;
+  source = new EventSource(wantedPath);
   let isFirst = true;
   source.addEventListener("open", () => {
     isFirst = true;
@@ -35,6 +57,7 @@ export function follow(onChange, onConnection) {
       }
     }
     redraw();
+    refocus();
   });
 }
 

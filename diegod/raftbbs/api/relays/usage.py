@@ -4,9 +4,11 @@ A cell that does not answer is named in the reply, which still contains the othe
 """
 
 import asyncio
+from collections.abc import Iterable
 
 from diegod.models.errors import DomainError, Reason
-from diegod.raftbbs.api.member_handle import MemberHandle
+from diegod.raftbbs.api.member_handle import MemberHandle, unhurried
+from diegod.raftbbs.store.state import StateView
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
 from diegod.rpc.methods import method
@@ -29,11 +31,7 @@ class UsageOfCells:
     async def get_usage(self, request: GetUsageRequest, caller: Principal) -> GetUsageReply:
         await self._handle.read(stale=False)
         with self._handle.state() as state:
-            cells = [
-                cell
-                for cell in state.scan(Cell)
-                if cell.state == Cell.PRESENT and request.cell_id in ("", cell.cell_id)
-            ]
+            cells = [c for c in _selected_cells(state, request) if c and c.state == Cell.PRESENT]
         if request.cell_id and not cells:
             raise DomainError(
                 Reason.CELL_MISSING, f"cell {request.cell_id} is missing or does not exist"
@@ -41,7 +39,7 @@ class UsageOfCells:
         whole = GetUsageReply()
         for reply in await asyncio.gather(*(self._ask(cell, request) for cell in cells)):
             whole.MergeFrom(reply)
-        self._name_instances(whole)
+        await self._name_instances(whole)
         return whole
 
     async def _ask(self, cell: Cell, request: GetUsageRequest) -> GetUsageReply:
@@ -55,12 +53,22 @@ class UsageOfCells:
             reply.unheard.add(cell_id=cell.cell_id, reason=error.message)
         return reply
 
-    def _name_instances(self, reply: GetUsageReply) -> None:
+    async def _name_instances(self, reply: GetUsageReply) -> None:
         """Cells know guids, people know names."""
-        with self._handle.state() as state:
-            for container in (each for cell in reply.cells for each in cell.containers):
+        containers = (each for cell in reply.cells for each in cell.containers)
+        async with self._handle.snapshot() as state:
+            async for container in unhurried(containers):
                 guid = container.instance_guid
                 row = state.actual_lrp(guid) if guid else None
                 if row is not None:
                     container.process_guid, container.index = row.process_guid, row.index
                     container.crash_count = row.crash_count
+
+
+def _selected_cells(state: StateView, request: GetUsageRequest) -> Iterable[Cell | None]:
+    if request.cell_id:
+        return [state.cell(request.cell_id)]
+    if not request.instance_guids:
+        return state.scan(Cell)
+    rows = filter(None, map(state.actual_lrp, request.instance_guids))
+    return map(state.cell, sorted({row.cell_id for row in rows}))
