@@ -8,6 +8,7 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 
 from diegod.v1.record_pb2 import ActualLrp, Change
+from tests.bench import dashboard_full_size
 from tests.bench.report import percentile
 from tests.cluster import browser
 from tests.cluster.browser import Tab, chromium
@@ -36,6 +37,8 @@ async def run() -> Iterator[str]:
             await tab.value(_WATCH_FRAMES)
             at_rest = await _looked_at(tab, None)
             busy = await _looked_at(tab, site)
+            async with a_site() as large:
+                full_size = await dashboard_full_size.measure(tab, large)
     changes = int(_CHANGES_A_S * _SECONDS)
     return iter(
         [
@@ -43,6 +46,7 @@ async def run() -> Iterator[str]:
             f"busy for a change {1000 * (busy[0] - at_rest[0]) / changes:8.2f} ms",
             f"frames at rest  {_told(at_rest[1])}",
             f"frames, busy    {_told(busy[1])}",
+            *full_size,
         ]
     )
 

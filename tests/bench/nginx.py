@@ -1,8 +1,10 @@
-"""Fifty instances of an nginx whose image is there: ours, a bare loop of runc, Docker Swarm's.
+"""Starts 50 nginx instances from a cached image: with runc, crun, a bare runc loop, and Swarm.
 
 They take turns, each without the containers of the others: runc reads all mounts of its host.
 """
 
+import asyncio
+import shutil
 import tempfile
 from pathlib import Path
 from statistics import median
@@ -15,6 +17,7 @@ from tests.bench.bare import BareRunc
 from tests.bench.cluster import cluster
 from tests.bench.instances import INSTANCES, running_after
 from tests.bench.report import ratio, rounds
+from tests.crun_host import host_for_crun
 from tests.images import nginx
 from tests.images.packing import run as run_tool
 
@@ -22,7 +25,7 @@ _ROUNDS = 5
 
 
 async def run() -> list[str]:
-    ours_s, bare_s, confined_s, swarm_s = [], [], [], []
+    ours_s, crun_s, bare_s, confined_s, swarm_s = [], [], [], [], []
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         layout, archive = folder / "layout", folder / "docker.tar"
@@ -30,7 +33,9 @@ async def run() -> list[str]:
         run_tool("umoci", "unpack", "--image", f"{layout}:nginx", f"{folder}/bundle")
         run_tool("skopeo", "copy", "-q", f"oci:{layout}:nginx", f"docker-archive:{archive}:nginx:1")
         for _ in range(_ROUNDS):
-            ours_s.append(await _ours(layout))
+            ours_s.append(await _ours(layout, "runc"))
+            if shutil.which("crun"):
+                crun_s.append(await asyncio.to_thread(_with_crun, layout))
             for taken_s, confined in ((bare_s, False), (confined_s, True)):
                 with BareRunc(folder, folder / "bundle/rootfs", confined=confined) as bare:
                     bare.run_once(0)
@@ -45,15 +50,28 @@ async def run() -> list[str]:
         ratio("  ratio", median(ours_s), median(bare_s)),
         rounds("the same loop with our seccomp profile", confined_s),
         ratio("  ratio", median(ours_s), median(confined_s)),
+        rounds(f'{INSTANCES} × nginx with runtime = "crun"', crun_s)
+        if crun_s
+        else "crun is not installed",
     ]
     if not swarm_s:
         return [*lines, f"Docker Swarm: {swarm.lacking()}"]
     told = rounds(f"docker service create --replicas {INSTANCES}", swarm_s)
-    return [*lines, told, ratio("  ratio", median(ours_s), median(swarm_s))]
+    lines += [told, ratio("  ratio", median(ours_s), median(swarm_s))]
+    if crun_s:
+        lines.append(ratio("  ratio with crun", median(crun_s), median(swarm_s)))
+    return lines
 
 
-async def _ours(layout: Path) -> float:
-    async with cluster(members=1, cells=1) as bench:
+def _with_crun(layout: Path) -> float:
+    """A separate event loop has its own threads, which all start in the mount namespace."""
+    with host_for_crun():
+        return asyncio.run(_ours(layout, "crun"))
+
+
+async def _ours(layout: Path, runtime: str) -> float:
+    settings = f'[backends.runc]\nruntime = "{runtime}"'
+    async with cluster(members=1, cells=1, cell_settings=settings) as bench:
         await _instances(bench.client, layout, 1)  # the image is unpacked by that
         return await _instances(bench.client, layout, INSTANCES)
 
