@@ -183,6 +183,10 @@ def check_tasks(ring: "Ring", state: StateView) -> None:
     """What the records say of each task agrees with what was counted on the machines."""
     for _, task in state.tables.tasks.scan(state.transaction):
         starts = ring.starts.tasks[task.task_guid]
+        if task.HasField("array"):  # `SimArrays` compares its result with its elements
+            if starts:
+                ring.complain(f"array {task.task_guid} was started as a task")
+            continue
         if task.state == Task.COMPLETED and task.exit_status_known and starts != 1:
             ring.complain(f"task {task.task_guid} has a result, and was started {starts} times")
         if task.state == Task.COMPLETED and not task.failed and not task.exit_status_known:

@@ -96,7 +96,8 @@ class ClusterNetwork:
     def judge(self, command: Command, change: Change) -> None:
         task, instance, ring = change.task, change.actual_lrp, self._ring
         ring.counts["addresses reported"] += command.HasField("report_address")
-        if change.HasField("task") and bool(task.container_address) != (task.state == Task.RUNNING):
+        has_container = task.state == Task.RUNNING and not task.HasField("array")
+        if change.HasField("task") and bool(task.container_address) != has_container:
             ring.complain(f"task {task.task_guid} has the address {task.container_address!r}")
         if instance.HasField("net_info") and (
             instance.state not in (ActualLrp.CLAIMED, ActualLrp.RUNNING)

@@ -59,6 +59,7 @@ COUNTS = (
     "tasks started",
     "tasks of unknown outcome",
     "tasks that waited for another",
+    "array elements started",
     "callbacks delivered",
     "callbacks given up",
     "slots fired",
@@ -147,6 +148,7 @@ class Ring(SimulatedSystem):
         self.starts.judge(command, before, change)
         self.time.judge(command, before, change)
         self.cluster_network.judge(command, change)
+        self.workload.arrays.judge(command, change)
         self._count(command, change)
 
     def _count(self, command: Command, change: Change) -> None:

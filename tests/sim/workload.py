@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.client import ClusterClient
+from tests.sim.arrays import SimArrays
 from tests.sim.people_lrps import DesiredProcess, PeopleOfLrps
 from tests.sim.people_operator import PeopleOfCells
 from tests.sim.people_schedules import PeopleOfSchedules
@@ -33,6 +34,7 @@ class Workload:
         self.of_lrps = PeopleOfLrps(ring, self)
         self.of_cells = PeopleOfCells(ring, self)
         self.of_schedules = PeopleOfSchedules(ring, self)
+        self.arrays = SimArrays(ring)
         self.acknowledged = 0
         self.unknown = 0
 
@@ -46,7 +48,7 @@ class Workload:
 
     async def run(self, until_s: float) -> None:
         """Everything, until the faults end."""
-        people = (self.of_tasks, self.of_lrps, self.of_cells, self.of_schedules)
+        people = (self.of_tasks, self.of_lrps, self.of_cells, self.of_schedules, self.arrays)
         rules = self._ring.cluster_network.change_rules(until_s)
         await asyncio.gather(*(each.run(until_s) for each in people), rules)
 

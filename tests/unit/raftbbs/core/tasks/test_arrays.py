@@ -15,7 +15,7 @@ from diegod.raftbbs.backup.new_epoch import begin_epoch
 from diegod.raftbbs.core.schedules.slot_tasks import slot_guid
 from diegod.raftbbs.core.stored_text import RESTORED
 from diegod.raftbbs.store.identity import StoreIdentity, Voter
-from diegod.raftbbs.store.verification import RowsDamaged, verify
+from diegod.raftbbs.store.verification import RowsDamaged, Verification, verify
 from diegod.scheduler.core.convergence.callback_message import body
 from diegod.scheduler.core.convergence.run import all_keys, converge
 from diegod.scheduler.core.snapshot import ClusterSnapshot
@@ -71,7 +71,8 @@ class Arrays:
             snapshot.apply_changes([Change(domain=row) for row in self.board.state().scan(Domain)])
             decisions = converge(snapshot, all_keys(snapshot), self.board.at_ns / SECOND).decisions
             if not decisions:
-                verify(self.board.environment)
+                state = self.board.state()
+                assert list(Verification(state.tables, state.transaction).problems()) == []
                 return
             commands = [each.command("", "brain", self.board.lock_token) for each in decisions]
             for command in commands:
