@@ -57,6 +57,7 @@ function byCell() {
   }
   for (const [key, card] of all("task")) {
     if (card.state !== "RUNNING" && card.state !== "PENDING") continue;
+    if (card.state === "RUNNING" && !card.cell) continue; // a task array: only its elements have containers
     put(card.cell, (card.box ??= { key: `task ${key}`, card, look: "task", color: "", link: `#/task/${key}` }));
   }
   for (const boxes of on.values()) boxes.sort(order);
