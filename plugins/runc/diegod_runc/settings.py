@@ -24,8 +24,6 @@ METADATA = IPv4Network("169.254.0.0/16")
 class RuncSettings:
     #: Name -> directory or tar file, for `preloaded:NAME`.
     preloaded: Mapping[str, Path] = field(default_factory=dict)
-    #: The OCI runtime for new containers: one of `RUNTIMES`, or the path of one.
-    runtime: str = "runc"
     #: What must not survive a restart of the machine. All cells of a host may share it.
     run_dir: Path = Path("/run/diegod")
     #: The containers' network; None: a free /23, chosen once and kept.
@@ -53,6 +51,8 @@ class RuncSettings:
     address: str = ""
     #: Whether containers and host ports also have IPv6. None: if the host depends on IPv6.
     ipv6: bool | None = None
+    #: The OCI runtime for new containers: one of `RUNTIMES`, or the path of one.
+    runtime: str = "runc"
 
     @classmethod
     def parse(cls, given: Mapping[str, object]) -> "RuncSettings":
@@ -85,13 +85,6 @@ SCHEMA: Mapping[str, object] = {
             "additionalProperties": {"type": "string", "format": "path"},
             "description": (
                 "root file systems for `preloaded:NAME`, as NAME = directory or tar file"
-            ),
-        },
-        "runtime": {
-            "type": "string",
-            "default": "runc",
-            "description": (
-                "the OCI runtime for new containers: runc, crun, or the absolute path of either"
             ),
         },
         "run_dir": {
@@ -183,6 +176,13 @@ SCHEMA: Mapping[str, object] = {
             "description": (
                 "whether containers can connect to IPv6 servers, and host ports accept IPv6"
                 " clients; if unset, true where `address` or the only default route is IPv6"
+            ),
+        },
+        "runtime": {
+            "type": "string",
+            "default": "runc",
+            "description": (
+                "the OCI runtime for new containers: runc, crun, or the absolute path of either"
             ),
         },
     },
