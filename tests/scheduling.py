@@ -74,6 +74,7 @@ _LONG_TESTS_S = {
     "tests/cluster/test_renewal.py": 110,
     "tests/cluster/test_replicated_volumes.py": 260,
     "tests/cluster/test_routes.py": 80,
+    "tests/cluster/test_scale.py": 40,
     "tests/cluster/test_secrecy.py": 70,
     "tests/cluster/test_service_machines.py": 70,
     "tests/cluster/test_service_moves.py": 100,
@@ -103,6 +104,7 @@ LEFT_OUT = tuple(_LONG_TESTS_S)
 IN_EACH_PART = (
     "tests/cluster/test_push.py::test_an_app_is_pushed_changed_and_rolled_back",
     "tests/cluster/test_releases.py",
+    "tests/cluster/test_scale.py",
     "tests/cluster/test_upgrade_from_format_3.py",
     "tests/repo/test_docs.py::test_a_page_does_what_it_shows[README.md]",
 )

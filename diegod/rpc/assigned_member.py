@@ -16,9 +16,6 @@ class AssignedMember:
         self._current = self._next = ""
         self._switch_at = self._avoid_until = 0.0
 
-    def __bool__(self) -> bool:
-        return bool(self._current)
-
     @property
     def address(self) -> str:
         """Empty if there is none, or if it has failed recently."""

@@ -35,8 +35,7 @@ _PAUSE_S_MAX = 0.5
 #: A member sends a progress mark every 2 s; after three missed ones it is not worth waiting for.
 _WATCH_SILENCE_S = 6.0
 _PROGRESS_S = 2.0
-#: The cells of a large cluster resume their watches at a random point within this time.
-_RECONNECT_SPREAD_S = 2.0
+#: A little less than the age at which a server closes a stream.
 _LASTED_S = 590.0
 
 #: Wraps the replies of one connection. It may update the request with which the next one resumes.
@@ -58,6 +57,8 @@ class ClusterClient:
         self._leader = ""
         self._reader = self._addresses[0]
         self.assigned = AssignedMember(clock, ids)
+        #: Set in a large cluster, whose cells must not all retry at the same time.
+        self.retry_spread_s = 0.0
 
     @property
     def dialer(self) -> Dialer:
@@ -104,11 +105,13 @@ class ClusterClient:
                 if error.retry_after_s:
                     pause_s = 2 * error.retry_after_s
                 elif error.reason in _UNANSWERED:
-                    self._learn(address, error)
-                in_time = self._clock.monotonic() + pause_s < deadline
+                    self._learn(row, address, error)
+                is_redirected_retry = error.leader_address and pause_s > _PAUSE_S
+                spread_s = 0.0 if is_redirected_retry else self.spread_s()
+                in_time = self._clock.monotonic() + pause_s + spread_s < deadline
                 if not (in_time and self._worth_repeating(row, error)):
                     raise _judged(row, error, uncertain) from None
-            await asyncio.sleep(self._ids.uniform(0.5, 1.0) * pause_s)
+            await asyncio.sleep(self._ids.uniform(0.5, 1.0) * pause_s + spread_s)
             pause_s = min(2 * pause_s, _PAUSE_S_MAX)
 
     async def stream(self, name: str, request: Any) -> AsyncIterator[Any]:
@@ -126,7 +129,7 @@ class ClusterClient:
             except DomainError as error:
                 if received or not self._worth_repeating(row, error):
                     raise
-                self._learn(address, error)
+                self._learn(row, address, error)
                 if self._clock.monotonic() >= deadline:
                     raise
             await asyncio.sleep(_PAUSE_S)
@@ -139,7 +142,7 @@ class ClusterClient:
             async for reply in self._dialer.duplex(address, row, requests, None):
                 yield reply
         except DomainError as error:
-            self._learn(address, error)
+            self._learn(row, address, error)
             raise
 
     def watch(self, request: WatchRequest) -> AsyncIterator[WatchReply]:
@@ -175,10 +178,13 @@ class ClusterClient:
                 # A stream also ends at its maximum age, which is no reason to change the member.
                 has_lasted = self._clock.monotonic() - opened_at > _LASTED_S
                 if not (has_lasted and address == self.assigned.address):
-                    self._learn(address, error)
+                    self._learn(row, address, error)
             del replies  # ends the call
-            spread_s = self._ids.uniform(0, _RECONNECT_SPREAD_S) if self.assigned else 0.0
-            await asyncio.sleep(delays.next_s() + spread_s)
+            await asyncio.sleep(delays.next_s() + self.spread_s())
+
+    def spread_s(self) -> float:
+        """Return a random additional delay for a retry."""
+        return self._ids.uniform(0, self.retry_spread_s) if self.retry_spread_s else 0.0
 
     async def _audible(self, replies: AsyncIterator[Any]) -> AsyncIterator[Any]:
         """The replies, until there is silence for longer than a member is ever silent."""
@@ -204,8 +210,10 @@ class ClusterClient:
             return True
         return error.reason is Reason.UNKNOWN_OUTCOME and row.repeatable
 
-    def _learn(self, address: str, error: DomainError) -> None:
+    def _learn(self, row: Method, address: str, error: DomainError) -> None:
         """Where to go next: to the leader that was named, or away from who didn't answer."""
+        if not row.leader_only:
+            self.assigned.note_failure(address)
         if error.reason is Reason.NOT_LEADER and error.leader_address:
             self._leader = error.leader_address
         else:
@@ -213,7 +221,6 @@ class ClusterClient:
 
     def leave(self, address: str) -> None:
         """Somebody waited for this member in vain: ask another one first."""
-        self.assigned.note_failure(address)
         if address == self._leader:
             self._leader = ""
         if address == self._reader:

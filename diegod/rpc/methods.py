@@ -684,6 +684,11 @@ _ROWS: Iterable[Method] = (
         repeatable=False, leader_only=True, request_bytes_max=BULK_BYTES_MAX,
     ),
     Method(
+        f"{_RING}/SubmitEach", ring_pb2.SubmitRequest, ring_pb2.SubmitReply, frozenset({"cell"}),
+        None, repeatable=False, leader_only=True, request_stream=True, reply_stream=True,
+        request_bytes_max=BULK_BYTES_MAX,
+    ),
+    Method(
         f"{_RING}/Renew", ring_pb2.RenewRequest, ring_pb2.RenewReply, ROLES, None,
         repeatable=True, leader_only=True, request_stream=True, reply_stream=True,
     ),

@@ -1,6 +1,5 @@
 """The BBS client for brains and cells: submits commands, watches rows and renews leases."""
 
-import asyncio
 from collections.abc import AsyncIterator, Sequence
 
 from diegod.internal.v1.command_pb2 import Command, Outcome, RegisterRouter
@@ -39,16 +38,19 @@ from diegod.internal.v1.ring_pb2 import (
     WatchServicesReply,
     WatchServicesRequest,
 )
+from diegod.models.cluster.size import RECONNECT_SPREAD_S
 from diegod.models.definitions.features import CLUSTER_NETWORK, ROUTER_FEATURES
 from diegod.models.errors import DomainError, Reason
 from diegod.rpc.client import ClusterClient
 from diegod.rpc.network_position import complete_updates
 from diegod.rpc.polled_list import PolledList
+from diegod.rpc.request_stream import RequestStream
 from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.event_pb2 import WatchReply, WatchRequest
 from diegod.v1.record_pb2 import NetworkNode, PeerProblem
 
 _SUBMIT = "diegod.internal.v1.RingService/Submit"
+_SUBMIT_EACH = "diegod.internal.v1.RingService/SubmitEach"
 _RENEW = "diegod.internal.v1.RingService/Renew"
 _READ_LOAD = "diegod.internal.v1.RingService/ReadLoad"
 _READ_LOGIN = "diegod.internal.v1.RingService/ReadLogin"
@@ -68,6 +70,7 @@ _REPORT_ROUTER = "diegod.internal.v1.RingService/ReportRouter"
 _REGISTER_ROUTER = "diegod.internal.v1.RingService/RegisterRouter"
 _SERVE_ACCESS_LOG = "diegod.internal.v1.RingService/ServeAccessLog"
 _RENEW_TIMEOUT_S = 3.0
+_SUBMIT_TIMEOUT_S = 10.0
 #: Any member answers from its own state, which may be behind the version.
 _MESH_AGE_S = 60.0
 
@@ -77,15 +80,32 @@ class RingClient:
 
     def __init__(self, client: ClusterClient) -> None:
         self._client = client
-        self._renewals: dict[str, _Renewals] = {}
+        self._streams: dict[tuple[str, str], RequestStream] = {}
+        self._is_large = False
         #: As of the last renewal of a cell's lease.
         self.versions = ListVersions()
         self._mesh = PolledList(self._read_mesh, lambda: self.versions.mesh, lambda _: _MESH_AGE_S)
 
     async def submit(self, commands: Sequence[Command]) -> Sequence[Outcome]:
         """One outcome each, in order. Raises UNAVAILABLE (nothing applied) or UNKNOWN_OUTCOME."""
-        reply: SubmitReply = await self._client.call(_SUBMIT, SubmitRequest(commands=commands))
+        request = SubmitRequest(commands=commands)
+        streamed = await self._submit_on_stream(request) if self._is_large else None
+        reply: SubmitReply = streamed or await self._client.call(_SUBMIT, request)
         return reply.outcomes
+
+    async def _submit_on_stream(self, request: SubmitRequest) -> SubmitReply | None:
+        """Return None if nothing was applied, and a call should find the leader."""
+        try:
+            reply: SubmitReply = await self._stream(_SUBMIT_EACH).call(request, _SUBMIT_TIMEOUT_S)
+        except TimeoutError:
+            raise DomainError(Reason.UNKNOWN_OUTCOME, "the BBS did not respond in time") from None
+        except DomainError as error:
+            if error.reason in (Reason.NOT_LEADER, Reason.UNIMPLEMENTED):
+                return None
+            if error.reason is Reason.UNAVAILABLE:  # a stream can be closed during a write
+                raise DomainError(Reason.UNKNOWN_OUTCOME, error.message) from None
+            raise
+        return reply
 
     def watch(self, request: WatchRequest) -> AsyncIterator[WatchReply]:
         return self._client.watch(request)
@@ -205,72 +225,22 @@ class RingClient:
 
     async def renew(self, request: RenewRequest) -> RenewReply:
         """Raises DomainError when it was not answered: the lease runs on from the last time."""
-        key = request.cell_id or request.lock_name
-        renewals = self._renewals.get(key)
-        if renewals is None or renewals.ended:
-            renewals = self._renewals[key] = _Renewals(self._client)
-        reply = await renewals.renew(request)
-        self.versions = reply.versions
+        stream = self._stream(_RENEW, request.cell_id or request.lock_name)
+        try:
+            reply: RenewReply = await stream.call(request, _RENEW_TIMEOUT_S)
+        except TimeoutError:
+            raise DomainError(Reason.UNAVAILABLE, "the lease was not renewed in time") from None
+        self.versions, self._is_large = reply.versions, bool(reply.watch_address)
         self._client.assigned.assign(reply.watch_address)
+        self._client.retry_spread_s = RECONNECT_SPREAD_S if self._is_large else 0.0
         return reply
 
     async def close(self) -> None:
-        for renewals in self._renewals.values():
-            await renewals.close()
+        for stream in [*self._streams.values()]:
+            await stream.close()
 
-
-class _Renewals:
-    """One stream of renewals; it ends with the first failure, and the next one opens another."""
-
-    def __init__(self, client: ClusterClient) -> None:
-        self._requests: asyncio.Queue[RenewRequest] = asyncio.Queue()
-        self._waiting: dict[int, asyncio.Future[RenewReply]] = {}
-        self._nonce = 0
-        self._client = client
-        self._address = client.leader_address
-        self._reader = asyncio.create_task(self._read(client))
-
-    @property
-    def ended(self) -> bool:
-        return self._reader.done()
-
-    async def renew(self, request: RenewRequest) -> RenewReply:
-        self._nonce += 1
-        numbered = RenewRequest()
-        numbered.CopyFrom(request)
-        numbered.nonce = self._nonce
-        answer: asyncio.Future[RenewReply] = asyncio.get_running_loop().create_future()
-        self._waiting[numbered.nonce] = answer
-        self._requests.put_nowait(numbered)
-        try:
-            # Not wait_for: it may lose a cancellation that comes together with the answer.
-            async with asyncio.timeout(_RENEW_TIMEOUT_S):
-                return await answer
-        except TimeoutError:
-            self._client.leave(self._address)  # a lease can't wait until the connection is given up
-            await self.close()
-            raise DomainError(Reason.UNAVAILABLE, "the lease was not renewed in time") from None
-        finally:
-            self._waiting.pop(numbered.nonce, None)
-
-    async def close(self) -> None:
-        self._reader.cancel()
-        await asyncio.gather(self._reader, return_exceptions=True)
-
-    async def _read(self, client: ClusterClient) -> None:
-        ended = DomainError(Reason.UNAVAILABLE, "the lease renewal stream was closed")
-        try:
-            async for reply in client.duplex(_RENEW, self._numbered()):
-                answer = self._waiting.get(reply.nonce)
-                if answer is not None and not answer.done():
-                    answer.set_result(reply)
-        except DomainError as error:
-            ended = error
-        finally:
-            for answer in self._waiting.values():
-                if not answer.done():
-                    answer.set_exception(ended)
-
-    async def _numbered(self) -> AsyncIterator[RenewRequest]:
-        while True:
-            yield await self._requests.get()
+    def _stream(self, name: str, key: str = "") -> RequestStream:
+        stream = self._streams.get((name, key))
+        if stream is None or stream.ended:
+            stream = self._streams[name, key] = RequestStream(self._client, name)
+        return stream

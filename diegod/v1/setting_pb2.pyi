@@ -391,8 +391,11 @@ class SyncSettingsReply(_message.Message):
     VERSION_FIELD_NUMBER: _builtins.int
     VALUES_FIELD_NUMBER: _builtins.int
     MAY_RESTART_FIELD_NUMBER: _builtins.int
+    RETRY_SPREAD_MS_FIELD_NUMBER: _builtins.int
     version: _builtins.str
     may_restart: _builtins.bool
+    retry_spread_ms: _builtins.int
+    """After a failure, wait for a random part of this time"""
     @_builtins.property
     def values(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
         """JSON by key, without the secrets of other roles"""
@@ -403,10 +406,11 @@ class SyncSettingsReply(_message.Message):
         version: _builtins.str = ...,
         values: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
         may_restart: _builtins.bool = ...,
+        retry_spread_ms: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["may_restart", b"may_restart", "values", b"values", "version", b"version"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["may_restart", b"may_restart", "retry_spread_ms", b"retry_spread_ms", "values", b"values", "version", b"version"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -56,7 +56,7 @@ CLUSTER_NETWORK: tuple[Mutant, ...] = (
         "new-domain-not-served",
         "network",
         "a container waits forever for the services of its domain",
-        around(f"{_INDEX}NetworkIndex._update_served", nothing),
+        around(f"{_INDEX}NetworkIndex._place", nothing),
         (f"{_STREAM}test_a_cell_receives_a_domain_when_a_workload_of_it_is_placed",),
         RING,
     ),

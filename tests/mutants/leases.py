@@ -18,6 +18,7 @@ def _as_they_were(rearm: Any, table: Any, cells: Any, locks: Any, now: float) ->
     rearm(table, cells, locks, now)
     for key, lease in table._leases.items():
         lease.deadline_s = known[key].deadline_s if key in known else now + 1.0
+    table._check_at_s = now
 
 
 def _before_confirmation(take: Any, ticking: Any, inbox: Any, result: Any) -> None:

@@ -13,7 +13,7 @@ from diegod.raftbbs.core.decision import Refused
 from diegod.raftbbs.raft.api import AnswerStatus, Fatal
 from diegod.raftbbs.store.envelope import EnvelopeError
 from tests.mutants.mutant import BBS, RAFT, RING, Mutant
-from tests.mutants.surgery import around, never_fails, nothing, says, without
+from tests.mutants.surgery import around, never_fails, nothing, rewrite, says, without
 
 _CORE = "raftbbs.raft.pysyncobj_adapter:_Core"
 _WRITER = "raftbbs.store.state:StateWriter"
@@ -69,23 +69,14 @@ def _refused_as_not_applied(refusal: Any, answer: Any) -> Any:
     return refusal(replace(answer, status=AnswerStatus.NOT_LEADER))
 
 
-def _waiting_without_bounds(submit: Any, member: Any, commands: Any) -> Any:
+def _waiting_without_bounds(submit: Any, member: Any, *arguments: Any) -> Any:
     member._submitted = _Uncounted(member._submitted)
-    return submit(member, commands)
+    return submit(member, *arguments)
 
 
 class _Uncounted(dict):  # type: ignore[type-arg]
     def __len__(self) -> int:
         return 0
-
-
-def _one_entry(proposals: Any, ticking: Any, *now: float) -> Any:
-    """All that waits becomes one entry, however large."""
-    waiting = ticking._waiting
-    if len(waiting) > 1:
-        together = type(waiting[0])(waiting[0].id, [c for each in waiting for c in each.commands])
-        ticking._waiting = [together]
-    return proposals(ticking, *now)
 
 
 def _told_before_its_entry(newer: Any, changes: Any, revision: int) -> Any:
@@ -220,7 +211,7 @@ STATE = (
         "one-entry-for-all-that-waits",
         "M14",
         "an entry is as large as what waits, and a tick takes as long",
-        around("raftbbs.tick:Ticking._proposals", _one_entry),
+        rewrite("raftbbs.write_queue:WriteQueue.take_entry", "ENTRY_BYTES_MAX", "math.inf"),
         ("test_tick.py::test_an_entry_has_its_largest_size_and_the_rest_comes_with_the_next",),
     ),
     Mutant(

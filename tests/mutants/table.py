@@ -24,6 +24,7 @@ from tests.mutants.owners import OWNERS
 from tests.mutants.refills import REFILLS
 from tests.mutants.replication import REPLICATION
 from tests.mutants.route_moves import ROUTE_MOVES
+from tests.mutants.scale import SCALE
 from tests.mutants.shared_volumes import SHARED_VOLUMES
 from tests.mutants.speakers import SPEAKERS
 from tests.mutants.standbys import STANDBYS
@@ -47,6 +48,7 @@ MUTANTS = _by_name(
     REFILLS,
     REPLICATION,
     ARRAYS,
+    SCALE,
     *(LEASES, GUARDS, ISOLATION, MACHINES, OWNERS, SHARED_VOLUMES, SPEAKERS, STANDBYS, LIVES),
     MEMBER_HOSTS,
     ROUTE_MOVES,

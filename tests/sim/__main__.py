@@ -18,12 +18,12 @@ from hashlib import blake2b
 from itertools import islice
 from multiprocessing import get_context
 
-from tests.sim import bbs, bbs_faults, bbs_hosts, ring, ring_faults
+from tests.sim import bbs, bbs_faults, bbs_hosts, large_ring, ring, ring_faults
 from tests.sim.replication import faults as volume_faults
 from tests.sim.replication import stories as volume_stories
 from tests.sim.simulation import Report
 
-USAGE = "usage: python -m tests.sim [bbs|hosts|ring|volumes|volume-stories] [A..B] [--story]"
+USAGE = "usage: python -m tests.sim [bbs|hosts|ring|large|volumes|volume-stories] [A..B] [--story]"
 
 
 @dataclass(frozen=True)
@@ -38,6 +38,7 @@ SIMULATIONS = {
     "bbs": Simulation("bbs", bbs.simulate, (*bbs_faults.KINDS, *bbs.COUNTS), 100),
     "hosts": Simulation("hosts", bbs_hosts.simulate, bbs_hosts.KINDS, 3 * len(bbs_hosts.KINDS)),
     "ring": Simulation("ring", ring.simulate, (*ring_faults.KINDS, *ring.COUNTS), 50),
+    "large": Simulation("large", large_ring.simulate, ring_faults.KINDS, 50),
     "volumes": Simulation("volumes", volume_faults.simulate, volume_faults.NEEDED, 50),
     "volume-stories": Simulation(
         "volume-stories",

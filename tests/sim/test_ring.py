@@ -12,6 +12,7 @@ from dataclasses import replace
 
 import pytest
 
+from tests.sim import large_ring
 from tests.sim.__main__ import main
 from tests.sim.ambush import BRAIN_HELD
 from tests.sim.nemesis import Weather
@@ -33,6 +34,11 @@ def test_the_ring_keeps_its_promises(seeds: Sequence[int]) -> None:
         assert report.violations == [], f"make sim SIM=ring SEEDS={seed}..{seed}"
         assert report.simulated_s >= 60.0
         assert report.faults.total() >= 10
+
+
+@pytest.mark.parametrize("seed", range(1, 4))
+def test_it_keeps_them_with_the_behavior_of_a_large_cluster(seed):
+    assert large_ring.simulate(seed).violations == [], f"make sim SIM=large SEEDS={seed}..{seed}"
 
 
 def test_it_keeps_them_when_every_kind_of_fault_comes_in_quick_succession() -> None:

@@ -15,6 +15,7 @@ from diegod.cellruntime.interfaces import CellBbs
 from diegod.internal.v1.command_pb2 import Command, RegisterCell
 from diegod.internal.v1.ring_pb2 import RenewRequest
 from diegod.models.cluster.renewal import renew_after_s
+from diegod.models.cluster.size import RECONNECT_SPREAD_S
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.record_pb2 import Cell
 from diegod.world import Clock, Ids
@@ -45,6 +46,7 @@ class Registration:
         #: As `_lease_until`, but not given up by ourselves; at first there is time to register.
         self._heard_until = clock.boottime() + _FIRST_ANSWER_S
         self._renew_after_s = 0.0  # known from the last renewal that was answered
+        self._retry_high_s = _RETRY_HIGH_S
         self._renounced = asyncio.Event()
         #: Set while the BBS is believed to know this incarnation.
         self.registered = asyncio.Event()
@@ -92,7 +94,7 @@ class Registration:
         while True:
             if await self._try_register(command):
                 return
-            await asyncio.sleep(self._ids.uniform(_RETRY_LOW_S, _RETRY_HIGH_S))
+            await asyncio.sleep(self._ids.uniform(_RETRY_LOW_S, self._retry_high_s))
 
     async def _try_register(self, command: Command) -> bool:
         try:
@@ -119,7 +121,7 @@ class Registration:
             if await self._renew(nonce):
                 await self._pause(self._renew_after_s)
             else:
-                await self._pause(self._ids.uniform(_RETRY_LOW_S, _RETRY_HIGH_S))
+                await self._pause(self._ids.uniform(_RETRY_LOW_S, self._retry_high_s))
 
     async def _renew(self, nonce: int) -> bool:
         sent_at = self._clock.boottime()
@@ -134,6 +136,7 @@ class Registration:
             _log.warning("lease.lost", incarnation=self.incarnation)
             self.renounce()
             return False
+        self._retry_high_s = RECONNECT_SPREAD_S if reply.watch_address else _RETRY_HIGH_S
         self.has_users = reply.has_users
         self.router_ips = tuple(reply.router_ips)
         if reply.secrets_revision > self._secrets_revision:

@@ -8,6 +8,10 @@ hundreds of cells.
 SMALL_CLUSTER_CELLS = 32
 _PROGRESS_MARKS_PER_S = 16
 _PROGRESS_S_MAX = 30.0
+_RETRIES_PER_S = 50
+_RETRY_SPREAD_S_MAX = 20.0
+#: In a large cluster, cells retry their urgent requests at a random point within this time.
+RECONNECT_SPREAD_S = 2.0
 _RENEWAL_GATHER_S = 0.25
 _REPORT_GATHER_S = 0.1
 
@@ -21,6 +25,11 @@ def progress_interval_s(shortest_s: float, streams: int) -> float:
     if not is_large(streams):
         return shortest_s
     return max(shortest_s, min(_PROGRESS_S_MAX, streams / _PROGRESS_MARKS_PER_S))
+
+
+def retry_spread_s(cells: int) -> float:
+    """Return the time over which the cells spread the retries of a request that is not urgent."""
+    return min(_RETRY_SPREAD_S_MAX, cells / _RETRIES_PER_S) if is_large(cells) else 0.0
 
 
 def report_gather_s(cells: int) -> float:

@@ -168,8 +168,14 @@ def _used_networks(node: NetworkNode, others: Sequence[NetworkNode]) -> list[Use
         if not each.HasField("removed_at"):
             machines.setdefault(each.machine_id, []).append(each)
     for cells in machines.values():
-        used += _networks_of_machine(cells)
+        used += _cached_networks(tuple(each.SerializeToString() for each in cells))
     return used
+
+
+@lru_cache(maxsize=1 << 12)
+def _cached_networks(nodes: tuple[bytes, ...]) -> Sequence[UsedNetwork]:
+    """Each join needs the networks of all machines."""
+    return _networks_of_machine([*map(NetworkNode.FromString, nodes)])
 
 
 def _allotted_usage(node: NetworkNode) -> SpanUsage:

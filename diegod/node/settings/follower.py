@@ -105,8 +105,9 @@ class SettingsFollower:
             except DomainError as error:  # members of an earlier release lack the method
                 _log.debug("settings.sync_failed", why=error.message)
                 cluster.know(self._endpoints())
-                await asyncio.sleep(_RETRY_S)
+                await asyncio.sleep(_RETRY_S + cluster.spread_s())
                 continue
+            cluster.retry_spread_s = reply.retry_spread_ms / 1000
             await self._apply(reply)
             if self._report.needs_restart and reply.may_restart:
                 _log.info("settings.restarting", keys=self._outdated_keys())

@@ -109,5 +109,6 @@ async def _follow_settings(client):
         try:
             reply = await client.call(follower._SYNC, report, report.wait_s + follower._REPLY_S)
             report.version = reply.version
+            client.retry_spread_s = reply.retry_spread_ms / 1000
         except DomainError:
-            await asyncio.sleep(follower._RETRY_S)
+            await asyncio.sleep(follower._RETRY_S + client.spread_s())

@@ -41,6 +41,7 @@ RESUMED = {
     "diegod.internal.v1.RingService/Renew",
     "diegod.internal.v1.RingService/ServeAccessLog",
     "diegod.internal.v1.RingService/WatchServices",
+    "diegod.internal.v1.RingService/SubmitEach",
     "diegod.internal.v1.RaftService/Exchange",
 }
 FETCH = METHODS["diegod.internal.v1.BlobService/Fetch"]

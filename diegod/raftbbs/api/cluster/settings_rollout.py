@@ -15,6 +15,7 @@ from itertools import islice
 
 from diegod.config.cluster_keys import SCOPES, cluster_key, values_for
 from diegod.config.schema import ROLES
+from diegod.models.cluster.size import retry_spread_s
 from diegod.models.errors import DomainError
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.store.state import StateView
@@ -102,6 +103,7 @@ class SettingsRollout:
             version=self._versions[caller.role],
             values=values_for(caller.role, self._values),
             may_restart=name in self._restarting,
+            retry_spread_ms=int(1000 * retry_spread_s(self._handle.member.leased_cells)),
         )
 
     async def get(self, request: api.GetRolloutRequest, caller: Principal) -> api.GetRolloutReply:

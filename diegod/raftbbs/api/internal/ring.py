@@ -44,6 +44,7 @@ class RingService:
     def handlers(self) -> Handlers:
         return {
             f"{_SERVICE}/Submit": self.submit,
+            f"{_SERVICE}/SubmitEach": self.submit_each,
             f"{_SERVICE}/Renew": self.renew,
             f"{_SERVICE}/ReadLogin": self.read_login,
             f"{_SERVICE}/ReadSecrets": self.read_secrets,
@@ -103,6 +104,12 @@ class RingService:
         for number, outcome in over_quota.items():
             reply.outcomes.insert(number, outcome)
         return reply
+
+    async def submit_each(
+        self, requests: AsyncIterator[api.SubmitRequest], caller: Principal
+    ) -> AsyncIterator[api.SubmitReply]:
+        async for request in requests:
+            yield await self.submit(request, caller)
 
     async def _over_quota(self, commands: Sequence[Command]) -> dict[int, Outcome]:
         """Return the rejections of autoscaling steps that exceed a quota, by their position.

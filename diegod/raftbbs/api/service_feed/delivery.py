@@ -14,8 +14,9 @@ from diegod.raftbbs.api.service_feed.topics import Audience
 ROUTINE_RATE, ROUTINE_BURST = 50.0, 1000.0
 URGENT_RATE, URGENT_BURST = 200.0, 2000.0
 #: The event loop also carries the heartbeats of the log.
-_AT_ONCE = 25
-_PAUSE_S = 0.05
+_AT_ONCE = 32
+_PAUSE_S = 0.1
+_YIELD_S_MAX = 0.5
 
 
 class _Lane:
@@ -80,10 +81,14 @@ class DeliveryQueue:
                 due.append(subscriber)
         return due
 
-    def delay_s(self) -> float | None:
-        """Return the time until `take_due` should be called, or None if nothing waits."""
+    def delay_s(self, lag_s: float) -> float | None:
+        """Return the time until `take_due` should be called, or None if nothing waits.
+
+        `lag_s` is how late the last call was. A busy member leaves time for its other work.
+        """
         busy = (each for each in (self._urgent, self._routine) if each.queue or each.audiences)
-        return min((0.0 if each.tokens >= 1 else _PAUSE_S for each in busy), default=None)
+        delay_s = min((0.0 if each.tokens >= 1 else _PAUSE_S for each in busy), default=None)
+        return None if delay_s is None else max(delay_s, min(2 * lag_s, _YIELD_S_MAX))
 
     def _start_round(self, lane: _Lane) -> None:
         """Streams keep their order, so that no change waits for longer than one round."""

@@ -96,14 +96,13 @@ class NetworkStreams:
             subscriber.wake()
         if changed := index.topics.take_changed():
             self._deliveries.note_changed(changed)
-            if self._timer is None or any(changed.values()):
+            if self._timer is None:
                 self._deliver()
 
     def _deliver(self) -> None:
-        loop = asyncio.get_running_loop()
-        if self._timer is not None:
-            self._timer.cancel()
+        loop, timer = asyncio.get_running_loop(), self._timer
         for subscriber in self._deliveries.take_due(loop.time()):
             subscriber.wake()
-        delay_s = self._deliveries.delay_s()
+        lag_s = 0.0 if timer is None else max(0.0, loop.time() - timer.when())
+        delay_s = self._deliveries.delay_s(lag_s)
         self._timer = None if delay_s is None else loop.call_later(delay_s, self._deliver)

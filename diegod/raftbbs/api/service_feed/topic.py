@@ -50,7 +50,7 @@ class RowLog:
         self._positions = {key: at for at, key in enumerate(kept)}
 
 
-class Topic:
+class FeedTopic:
     def __init__(self) -> None:
         self.revision = 0
         self.rows = RowLog()

@@ -8,7 +8,7 @@ from collections import deque
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from diegod.raftbbs.api.service_feed.topic import Topic
+from diegod.raftbbs.api.service_feed.topic import FeedTopic
 
 #: The domains whose cells receive a row. None: every cell receives it.
 Audience = frozenset[str] | None
@@ -26,8 +26,8 @@ class Topics:
         self.revision = revision
         #: The earliest revision after which all removals are known.
         self.oldest = revision
-        self._topics: dict[Audience, Topic] = {None: Topic()}
-        self._of_domain: dict[str, dict[Topic, None]] = {}
+        self._topics: dict[Audience, FeedTopic] = {None: FeedTopic()}
+        self._of_domain: dict[str, dict[FeedTopic, None]] = {}
         self._changed: dict[Audience, bool] = {}
         self._checkpoints: deque[tuple[float, int]] = deque()
 
@@ -40,7 +40,7 @@ class Topics:
     ) -> None:
         topic = self._topics.get(audience)
         if topic is None:
-            topic = self._topics[audience] = Topic()
+            topic = self._topics[audience] = FeedTopic()
             for domain in audience or ():
                 self._of_domain.setdefault(domain, {})[topic] = None
         if topic.rows.get(key) != row:
@@ -66,7 +66,7 @@ class Topics:
     def missing(self, position: FeedPosition | None, served: frozenset[str]) -> list[bytes]:
         """Removals come first, because a row may have moved between two of the cell's topics."""
         visible = self._visible(served)
-        before: dict[Topic, None] = {}
+        before: dict[FeedTopic, None] = {}
         if position is not None:
             before = visible if position.served == served else self._visible(position.served)
         since = position.revision if position else 0
@@ -100,7 +100,7 @@ class Topics:
                     del self._of_domain[domain][topic]
         self._of_domain = {name: each for name, each in self._of_domain.items() if each}
 
-    def _visible(self, served: frozenset[str]) -> dict[Topic, None]:
+    def _visible(self, served: frozenset[str]) -> dict[FeedTopic, None]:
         visible = {self._topics[None]: None}
         for topics in filter(None, map(self._of_domain.get, sorted(served))):
             visible.update(topics)

@@ -5,12 +5,17 @@ A lease expires `ttl + grace` after its last confirmed renewal. The expiry is th
 compare-and-set on that incarnation or token. A new leader, or one whose own tick was late, resets
 every lease to its full time, because it may have missed renewals. Once an expiry is proposed, the
 lease cannot be renewed: its holder would rely on time that it does not have.
+
+If many renewals in a large cluster arrive late, the leader or its network is congested, and others
+are probably still queued. Expiries then wait, for a limited time. A later expiry is always safe.
 """
 
 import math
+from collections import deque
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
+from diegod.models.cluster.size import is_large
 from diegod.v1.record_pb2 import Cell, Change, Lock
 
 #: kind ("cell" or "lock") and name.
@@ -18,6 +23,11 @@ Key = tuple[str, str]
 
 GRACE_S = 1.0  # what a lease lasts longer than its holder believes
 LATE_TICK_S = 1.0
+#: This many late renewals within half a TTL indicate congestion.
+LATE_RENEWALS = 8
+#: Congestion delays an expiry by at most this many TTLs.
+CONGESTION_TTLS = 3
+_RECHECK_S = 0.5
 
 
 @dataclass
@@ -35,6 +45,7 @@ class LeaseTable:
     #: No lease expires before this time. Renewals do not update it, so ticks need no scan.
     _check_at_s: float = math.inf
     cells: int = 0  # how many of the leases belong to cells
+    _late_at_s: deque[float] = field(default_factory=lambda: deque(maxlen=LATE_RENEWALS))
 
     def observe(self, changes: Iterable[Change], now: float) -> None:
         """Keep the table in step with rows that were changed just now."""
@@ -60,6 +71,8 @@ class LeaseTable:
         lease = self._leases.get(key)
         if lease is None or lease.sequence != sequence or lease.ended:
             return False
+        if lease.deadline_s - GRACE_S - now < self.ttl_s / 3:
+            self._late_at_s.append(now)
         lease.deadline_s = self._full_time(now)
         return True
 
@@ -69,19 +82,26 @@ class LeaseTable:
         self._last_tick_s = now
         if not late and now < self._check_at_s:
             return
+        delay_s = CONGESTION_TTLS * self.ttl_s if self._is_congested(now) else 0.0
         for key, lease in self._leases.items():
             if late:
                 lease.deadline_s = self._full_time(now)
-            elif lease.deadline_s <= now:
+            elif lease.deadline_s + delay_s <= now:
                 lease.deadline_s = self._full_time(now)
                 lease.ended = True
                 yield key, lease.sequence
         deadlines = (lease.deadline_s for lease in self._leases.values())
         self._check_at_s = min(deadlines, default=math.inf)
+        if delay_s:
+            self._check_at_s = max(self._check_at_s, now + _RECHECK_S)
 
     def next_deadline(self) -> float:
         """Return a time before which no lease expires."""
         return self._check_at_s if self._leases else math.inf
+
+    def _is_congested(self, now: float) -> bool:
+        late = self._late_at_s
+        return is_large(self.cells) and len(late) == late.maxlen and now - late[0] < self.ttl_s / 2
 
     def _full_time(self, now: float) -> float:
         return now + self.ttl_s + GRACE_S

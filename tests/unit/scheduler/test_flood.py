@@ -1,0 +1,69 @@
+"""A flood of new LRPs waits in a queue, behind repairs and the LRPs of other domains."""
+
+import pytest
+
+from diegod.internal.v1 import command_pb2 as c
+from diegod.scheduler import auctioneer
+from diegod.scheduler.core.auction import claim_window
+from diegod.scheduler.core.convergence.new_lrps import NewLrpQueue
+from diegod.scheduler.core.decision import process_key
+from diegod.scheduler.core.snapshot import ClusterSnapshot
+from diegod.v1.definition_pb2 import UpdatePolicy
+from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, Rollout
+from tests.unit.scheduler.test_brain import play
+
+
+@pytest.fixture(autouse=True)
+def _small_batches(monkeypatch):
+    monkeypatch.setattr(auctioneer, "_BATCH_MIN", 1)
+    monkeypatch.setattr(auctioneer, "_BATCH_PER_CELL", 0)
+    monkeypatch.setattr(claim_window, "UNCLAIMED_MAX", 1)
+
+
+def test_a_higher_priority_goes_first_and_domains_take_turns():
+    rows = [
+        DesiredLrp(process_guid=g, domain=g[0], instances=2) for g in ("a1", "a2", "a3", "b1", "c1")
+    ]
+    rows[-1].needs.priority = 99
+    snapshot, queue = ClusterSnapshot(), NewLrpQueue()
+    keys = snapshot.apply_changes(Change(desired_lrp=row) for row in rows).keys
+    assert [*queue.without_new(snapshot, [*keys, process_key("gone")])] == [process_key("gone")]
+    batches = [[key.guid for key in queue.admit(snapshot, room, 0)] for room in (0, 4, 9)]
+    assert batches == [["c1"], ["a1", "b1"], ["a2", "a3"]]
+
+
+def test_a_repair_does_not_wait_for_the_flood_and_no_queued_lrp_fails():
+    async def scenario(cluster):
+        board = cluster.board
+        cluster.people.cell("cell-1")
+        cluster.start()
+        cluster.people.lrp("web", 1)
+        await cluster.until(cluster.runs("web", 1), 5)
+        for name in ("cell-2", "cell-3", "cell-4"):
+            cluster.people.cell(name)
+        update = UpdatePolicy(progress_deadline_ms=15_000, min_healthy_ms=1000)
+        for number in range(25):
+            cluster.people.lrp(f"new-{number:02}", 1, update=update)
+        await cluster.stays(lambda: len(board.all(ActualLrp)) < 8, 2)
+        board.do("bbs/bbs-1", expire_cell=c.ExpireCell(cell_id="cell-1", incarnation=1))
+        await cluster.until(lambda: board.instances("web")[0].cell_id != "cell-1", 8)
+        assert not board.instances("new-24")
+        rows = lambda: board.all(DesiredLrp)  # noqa: E731
+        await cluster.until(lambda: all(r.rollout.state == Rollout.DONE for r in rows()), 60)
+
+    play(scenario, cells_look_every_s=1.0)
+
+
+def test_cells_that_claim_nothing_slow_the_placements_but_do_not_stop_them():
+    async def scenario(cluster):
+        def placed():
+            return sum(bool(row.placed_cell_id) for row in cluster.board.all(ActualLrp))
+
+        cluster.cells_obey = False
+        cluster.people.cell("cell-1")
+        cluster.start()
+        cluster.people.lrp("web", 2)
+        await cluster.stays(lambda: placed() <= 1, claim_window.COUNTED_S - 1)
+        await cluster.until(lambda: placed() == 2, 3)
+
+    play(scenario)
