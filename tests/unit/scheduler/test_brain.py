@@ -234,7 +234,13 @@ class TestWork:
                 take_up_s=10,
                 full_pass_s=30,
                 starting_weight=0.25,
-                features=["waiting-versions", "standbys", "autoscaling", "app-expiry"],
+                features=[
+                    "waiting-versions",
+                    "standbys",
+                    "autoscaling",
+                    "app-expiry",
+                    "task-arrays",
+                ],
             )
 
         play(scenario)

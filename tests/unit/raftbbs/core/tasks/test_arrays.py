@@ -209,7 +209,9 @@ def test_an_array_does_not_overwrite_the_task_of_a_schedule(arrays):
 
 def test_dependencies_and_the_callback_apply_to_the_array(arrays):
     arrays.desire(guid="first")
-    arrays.desire("1", depends_on=[{"task": "first"}], completion_callback_url="http://ci.test/")
+    arrays.desire(
+        "1", depends_on=[{"task": "first"}], completion_callback_url="http://ci.example.com/"
+    )
     arrays.desire("1-5", "last", depends_on=[{"task": "a"}])
     arrays.converge()
     assert arrays.pending() == ["first", "a", "last"]
