@@ -12,6 +12,7 @@ from diegod.cellruntime.network.local_containers import LocalContainer, local_co
 from diegod.cellruntime.network.membership import NetworkMembership
 from diegod.cellruntime.network.peer_reports import PeerReports
 from diegod.cellruntime.services.service import CellServices
+from diegod.contracts.backend import BackendError
 from diegod.contracts.network import BridgeNetwork, ClusterNetwork
 from diegod.internal.v1.ring_pb2 import NetworkPeer, WatchServicesReply
 from diegod.rpc.service_feed import ServiceFeed
@@ -56,6 +57,7 @@ class _Cell:
         ledger = ContainerLedger(directory / "addresses.json", SystemClock())
         self.services = CellServices(feed, network, ledger, directory, "bench")
         self.containers: dict[str, LocalContainer | None] = {}
+        self.timeouts = 0
         self._bbs = bbs
 
     async def add_container(self, domain: int) -> None:
@@ -63,7 +65,11 @@ class _Cell:
         address = address_on(0, 2 + len(self.containers))
         definition = LrpDefinition(domain=self._bbs.domain(domain))
         self.containers[address] = local_container(address, definition)
-        await self.services.admit(address, "bench", address, definition)
+        try:
+            await self.services.admit(address, "bench", address, definition)
+        except BackendError:  # a real container's start fails here
+            self.timeouts += 1
+            await self.services.admit(address, "bench", address, definition)
 
     async def start_container(self, domain: int) -> None:
         await self.services.variables(self._bbs.domain(domain), own_network=True)
@@ -102,6 +108,7 @@ async def measure(bbs: GeneratedFeed, meter: Meter, peers: Namespace, directory:
         await meter.repeat("new service and container", 3, cell.add_service)
         await meter.record_block("afterwards")
         meter.record_memory()
+        meter.results["containers that timed out waiting for rules"] = cell.timeouts
         assert not bbs.peer_reports, "a tunnel does not work"
         if shape.peers >= 1000:
             async with meter.once("100 cells lost"):
