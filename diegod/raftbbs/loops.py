@@ -6,6 +6,7 @@ from typing import Any
 
 import structlog
 
+from diegod.models.cluster.size import timeout_factor
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.member import SILENCE_S, Member
 from diegod.world import Clock
@@ -34,9 +35,10 @@ async def end_silent_watches(member: Member, clock: Clock) -> None:
     heard_at = clock.monotonic()
     while True:
         await asyncio.sleep(SILENCE_S / 4)
+        silence_s = SILENCE_S * timeout_factor(member.leased_cells)
         if member.leadership.leader_id:
             heard_at = clock.monotonic()
-        elif clock.monotonic() - heard_at > SILENCE_S and len(member.feed):
+        elif clock.monotonic() - heard_at > silence_s and len(member.feed):
             member.feed.end_all(
                 DomainError(Reason.UNAVAILABLE, "this member has lost contact with the leader")
             )

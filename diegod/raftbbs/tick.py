@@ -18,6 +18,7 @@ from diegod.internal.v1.command_pb2 import (
     RaiseFormat,
 )
 from diegod.internal.v1.raft_pb2 import RaftFrame
+from diegod.models.cluster.size import timeout_factor
 from diegod.models.errors import DomainError, Reason
 from diegod.models.timestamps import NS_PER_S
 from diegod.raftbbs.core.clocks.cluster_clock import ClusterClock, PeerFrames
@@ -106,7 +107,7 @@ class TickResult:
     clock_offset_s: float = 0.0  # of this member's wall clock, ahead of replicated time
     clock_offsets_s: Mapping[str, float] = field(default_factory=dict)  # of all that speak
     clock_alarms: Sequence[str] = ()
-    leased_cells: int = 0  # exact only on the leader
+    leased_cells: int = 0
     links_seen: int = 0  # how many changes of links went into this tick and those before it
 
     @property
@@ -140,6 +141,9 @@ class Ticking:
         self._renewing: dict[int, list[Renewal]] = {}
         self._number = 0
         self._links_seen = 0
+        self._timeout_factor = 1
+        with environment.begin_read() as transaction:  # followers also need the number of cells
+            leases.rearm(StateView(tables, transaction).scan(Cell), (), 0.0)
         self._raised: tuple[int, float] = (0, 0.0)  # to which format, and when it may be said again
         self._leads_term = (
             0  # the term in which this member's leases are armed; 0: it does not lead
@@ -178,6 +182,9 @@ class Ticking:
             self._log.delay_campaigns(inbox.campaign_delay_s)
         if inbox.shrink:
             self._log.request_shrinking()
+        if self._timeout_factor != (factor := timeout_factor(self._leases.cells)):
+            self._timeout_factor = factor
+            self._log.stretch_timeouts(factor)
         self._take(inbox, result)
         step = self._log.step(inbox.frames, self._proposals(), inbox.reads, monotonic_s)
         self._sort_out(step, result, monotonic_s)

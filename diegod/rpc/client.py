@@ -35,6 +35,7 @@ _PAUSE_S_MAX = 0.5
 #: A member sends a progress mark every 2 s; after three missed ones it is not worth waiting for.
 _WATCH_SILENCE_S = 6.0
 _PROGRESS_S = 2.0
+_QUEUEING_S = 10.0
 #: A little less than the age at which a server closes a stream.
 _LASTED_S = 590.0
 
@@ -96,7 +97,7 @@ class ClusterClient:
             address = self._choose(row)
             left_s = deadline - self._clock.monotonic()
             try:
-                try_s = min(left_s, _TRY_S) if row.repeatable else left_s
+                try_s = min(left_s, _TRY_S + self.queueing_s) if row.repeatable else left_s
                 return await self._dialer.call(address, row, request, max(try_s, 0.001))
             except DomainError as error:
                 uncertain |= error.reason is Reason.UNKNOWN_OUTCOME
@@ -182,6 +183,11 @@ class ClusterClient:
             del replies  # ends the call
             await asyncio.sleep(delays.next_s() + self.spread_s())
 
+    @property
+    def queueing_s(self) -> float:
+        """How much longer a member may take. A retry would return to the end of its queue."""
+        return _QUEUEING_S if self.retry_spread_s else 0.0
+
     def spread_s(self) -> float:
         """Return a random additional delay for a retry."""
         return self._ids.uniform(0, self.retry_spread_s) if self.retry_spread_s else 0.0
@@ -193,7 +199,7 @@ class ClusterClient:
             try:
                 # Not wait_for: it may lose a cancellation that comes together with a reply or an
                 # error, and whoever cancelled would wait for ever.
-                async with asyncio.timeout(_WATCH_SILENCE_S + extra_s):
+                async with asyncio.timeout(_WATCH_SILENCE_S + extra_s + self.queueing_s):
                     reply = await iterator.__anext__()
             except StopAsyncIteration:
                 return

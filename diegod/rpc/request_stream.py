@@ -20,7 +20,8 @@ class RequestStream:
         self._requests: asyncio.Queue[Any] = asyncio.Queue()
         self._waiting: deque[asyncio.Future[Any]] = deque()
         self._client = client
-        self.address = client.leader_address
+        self._address = client.leader_address
+        self.has_replied = False
         self._reader = asyncio.create_task(self._read(name))
 
     @property
@@ -36,7 +37,7 @@ class RequestStream:
             async with asyncio.timeout(timeout_s):  # wait_for can lose a cancellation
                 return await answer
         except TimeoutError:
-            self._client.leave(self.address)
+            self._client.leave(self._address)
             await self.close()
             raise
 
@@ -48,6 +49,7 @@ class RequestStream:
         ended = DomainError(Reason.UNAVAILABLE, "the stream to the BBS leader was closed")
         try:
             async for reply in self._client.duplex(name, self._queued()):
+                self.has_replied = True
                 if self._waiting and not (answer := self._waiting.popleft()).done():
                     answer.set_result(reply)
         except DomainError as error:

@@ -226,8 +226,10 @@ class RingClient:
     async def renew(self, request: RenewRequest) -> RenewReply:
         """Raises DomainError when it was not answered: the lease runs on from the last time."""
         stream = self._stream(_RENEW, request.cell_id or request.lock_name)
+        # The cell leaves a frozen leader quickly, but a new leader has many streams to accept.
+        timeout_s = _RENEW_TIMEOUT_S + (0.0 if stream.has_replied else self._client.queueing_s)
         try:
-            reply: RenewReply = await stream.call(request, _RENEW_TIMEOUT_S)
+            reply: RenewReply = await stream.call(request, timeout_s)
         except TimeoutError:
             raise DomainError(Reason.UNAVAILABLE, "the lease was not renewed in time") from None
         self.versions, self._is_large = reply.versions, bool(reply.watch_address)

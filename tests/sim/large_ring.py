@@ -7,6 +7,7 @@ from tests.sim import ring
 
 _LIMITS = {
     "models.cluster.size.SMALL_CLUSTER_CELLS": 0,
+    "models.cluster.size._CELLS_PER_TIMEOUT": 3,
     "models.cluster.size._PROGRESS_MARKS_PER_S": 0.3,
     "raftbbs.api.service_feed.delivery.ROUTINE_RATE": 0.5,
     "raftbbs.api.service_feed.delivery.ROUTINE_BURST": 1.0,

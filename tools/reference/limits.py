@@ -22,7 +22,7 @@ PARTS = {
     ),
     "bbs": (
         ("diegod.raftbbs.core.cluster.membership", "MEMBERS_MAX"),
-        ("diegod.raftbbs.tick", "ENTRY_BYTES_MAX"),
+        ("diegod.raftbbs.write_queue", "ENTRY_BYTES_MAX"),
         ("diegod.raftbbs.core.cluster.load_limits", "LoadLimits.queued_writes"),
         ("diegod.raftbbs.core.cluster.load_limits", "LoadLimits.queued_bytes"),
         ("diegod.raftbbs.core.cluster.load_limits", "LoadLimits.backlog_entries"),

@@ -22,6 +22,7 @@ from diegod.world import Clock, Ids
 
 _RETRY_LOW_S, _RETRY_HIGH_S = 0.3, 1.0
 _ANSWER_MAX_S = 10.0
+_RENEWAL_MAX_S = 15.0  # longer than the timeout of the client
 _FIRST_ANSWER_S = 10.0
 
 _log = structlog.get_logger(__name__)
@@ -127,7 +128,7 @@ class Registration:
         sent_at = self._clock.boottime()
         request = RenewRequest(cell_id=self._cell.cell_id, sequence=self.incarnation, nonce=nonce)
         try:
-            async with asyncio.timeout(_ANSWER_MAX_S):
+            async with asyncio.timeout(_RENEWAL_MAX_S):
                 reply = await self._bbs.renew(request)
         except (DomainError, TimeoutError) as error:
             _log.info("lease.renewal_failed", why=str(error) or "the request timed out")

@@ -9,6 +9,7 @@ SMALL_CLUSTER_CELLS = 32
 _PROGRESS_MARKS_PER_S = 16
 _PROGRESS_S_MAX = 30.0
 _RETRIES_PER_S = 50
+_CELLS_PER_TIMEOUT, _TIMEOUT_FACTOR_MAX = 200, 4
 _RETRY_SPREAD_S_MAX = 20.0
 #: In a large cluster, cells retry their urgent requests at a random point within this time.
 RECONNECT_SPREAD_S = 2.0
@@ -25,6 +26,12 @@ def progress_interval_s(shortest_s: float, streams: int) -> float:
     if not is_large(streams):
         return shortest_s
     return max(shortest_s, min(_PROGRESS_S_MAX, streams / _PROGRESS_MARKS_PER_S))
+
+
+def timeout_factor(cells: int) -> int:
+    """Return the factor for the timeouts between members. A needless election makes every cell
+    reconnect, and that load can cause the next election."""
+    return min(_TIMEOUT_FACTOR_MAX, 1 + cells // _CELLS_PER_TIMEOUT)
 
 
 def retry_spread_s(cells: int) -> float:

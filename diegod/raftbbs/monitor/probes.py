@@ -5,6 +5,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from diegod.internal.v1.member_probe_pb2 import MemberAddress, MemberReport, RaftProbe
+from diegod.models.cluster.size import timeout_factor
 from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.core.cluster.membership import voters
 from diegod.raftbbs.core.members import alarms, leadership, participation
@@ -222,7 +223,10 @@ class MemberProbes:
         """Return None if nothing responds."""
         try:
             reply: MemberReport | None = await self._dialer.call(
-                address, method(PROBE), self.report(), _TIMEOUT_S
+                address,
+                method(PROBE),
+                self.report(),
+                _TIMEOUT_S * timeout_factor(self._member.leased_cells),
             )
         except DomainError as error:
             is_earlier = error.reason is Reason.UNIMPLEMENTED

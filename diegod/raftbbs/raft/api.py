@@ -14,7 +14,7 @@ Does not belong here: the implementation, and names from the library that it use
 """
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Protocol
 
@@ -81,6 +81,16 @@ class Timing:
     answer_limit_s: float = 5.0  # a proposal that takes longer is answered as unknown
     snapshot_kept_s: float = 600.0  # a copy of the state, after it was last asked for
     snapshot_retry_s: float = 5.0  # without a piece for so long, ask again; after a failure, wait
+
+    def stretched(self, factor: int) -> "Timing":
+        """The heartbeat stays, so members with different factors work together."""
+        return replace(
+            self,
+            election_min_s=factor * self.election_min_s,
+            election_max_s=factor * self.election_max_s,
+            read_limit_s=factor * self.read_limit_s,
+            answer_limit_s=factor * self.answer_limit_s,
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -247,6 +257,9 @@ class ReplicatedLog(Protocol):
 
     def delay_campaigns(self, delay_s: float) -> None:
         """Campaign only after this long without contact with a leader."""
+
+    def stretch_timeouts(self, factor: int) -> None:
+        """Use this multiple of the initial timeouts. Safety does not depend on them."""
 
     def request_shrinking(self) -> None:
         """Replace the store by a compact copy of itself at the beginning of the next step, which

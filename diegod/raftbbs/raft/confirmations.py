@@ -81,7 +81,7 @@ class Confirmations:
 
     def __init__(self, peers: Peers, limit_s: float, first_request_id: int, send: Send) -> None:
         self._peers = peers
-        self._limit_s = limit_s
+        self.limit_s = limit_s
         self._send = send
         self._next_request_id = first_request_id
         self._echoed: dict[str, int] = {}
@@ -215,14 +215,14 @@ class Confirmations:
         """One request serves all reads of a step."""
         self._next_request_id += 1
         if self._send(view.leader_id, frames.read_index_request(self._next_request_id)):
-            until = view.now + self._limit_s
+            until = view.now + self.limit_s
             self._asked[self._next_request_id] = _SharedRequest(view.leader_id, tuple(ids), until)
         else:
             self._fail(ids)
 
     def _wait(self, purpose: _Purpose, id_: int, peer: str, view: LeadershipView) -> None:
         index = max(view.commit_index, view.noop_index)
-        until = view.now + self._limit_s
+        until = view.now + self.limit_s
         self._waiting.append(_Waiting(purpose, id_, peer, view.term, view.round, index, until))
 
     def _answer(self, waiting: _Waiting, *, ok: bool) -> None:

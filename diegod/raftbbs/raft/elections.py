@@ -62,7 +62,7 @@ class Elections:
         self._library = library
         self._journal = journal
         self._peers = peers
-        self._timing = timing
+        self.timing = timing
         self._send = send
         self._heard_leader_at = _NEVER
         self._pre_vote: _PreVote | None = None
@@ -75,7 +75,7 @@ class Elections:
 
     def leader_id(self, now: float) -> str:
         """The leader, if it was heard lately or is this member; else ""."""
-        fresh = now - self._heard_leader_at <= self._timing.election_max_s
+        fresh = now - self._heard_leader_at <= self.timing.election_max_s
         return self._library.leader_id if fresh or self._library.leads else ""
 
     def heard_leader(self, now: float) -> None:
@@ -128,7 +128,7 @@ class Elections:
         """Our leader gives us its leadership, as soon as we may campaign."""
         library = self._library
         if message.term == library.term and peer == library.leader_id and not library.leads:
-            self._called = message.term, now + self._timing.election_max_s
+            self._called = message.term, now + self.timing.election_max_s
 
     # What goes out.
 
@@ -190,7 +190,7 @@ class Elections:
     def _is_loyal(self, now: float) -> bool:
         """Whether this member leads, or heard its leader so lately that it elects no other."""
         heard_for = now - self._heard_leader_at
-        return self._library.leads or heard_for < self._timing.election_min_s
+        return self._library.leads or heard_for < self.timing.election_min_s
 
     def _is_complete(self, request: PreVoteRequest) -> bool:
         """Whether the other log has all of ours: the rule by which a vote would be given."""
@@ -209,7 +209,7 @@ class Elections:
 
     def _ask(self, now: float) -> None:
         library, journal = self._library, self._journal
-        self._pre_vote = _PreVote(library.term, now + self._timing.election_max_s)
+        self._pre_vote = _PreVote(library.term, now + self.timing.election_max_s)
         library.election_deadline = now + library.new_election_timeout()
         request = frames.pre_vote_request(library.term, journal.last_term, journal.last_index)
         for peer in self._peers.voters:

@@ -80,6 +80,7 @@ class Engine:
     ) -> None:
         require_proven()
         self._timing, self._limits = timing or Timing(), limits or LogLimits()
+        self._initial_timing = self._timing
         self.before_flush: BeforeFlush | None = None
         self._identity = identity
         self._apply_entry, self._members_of = apply_entry, members_of
@@ -230,6 +231,12 @@ class Engine:
     def members(self) -> Members:
         """The record of members that this member goes by."""
         return self._membership.members
+
+    def stretch_timeouts(self, factor: int) -> None:
+        self._timing = timing = self._initial_timing.stretched(factor)
+        self._elections.timing = self._transfer.timing = timing
+        self._confirmations.limit_s = timing.read_limit_s
+        self._library.set_election_timeouts(timing)
 
     def delay_campaigns(self, delay_s: float) -> None:
         """Campaign only after this long without contact with a leader."""

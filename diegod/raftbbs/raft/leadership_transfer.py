@@ -37,7 +37,7 @@ class LeadershipTransfer:
         self._library = library
         self._journal = journal
         self._peers = peers
-        self._timing = timing
+        self.timing = timing
         self._send = send
         self._going: _Going | None = None
         self.answers: list[TransferAnswer] = []
@@ -53,7 +53,7 @@ class LeadershipTransfer:
         if refusal := refusal or self._refusal(to):
             self.answers.append(TransferAnswer(id_, False, refusal))
             return
-        until = now + self._timing.election_max_s
+        until = now + self.timing.election_max_s
         self._going = _Going(id_, to, self._library.term, until)
 
     def go_on(self, now: float) -> None:

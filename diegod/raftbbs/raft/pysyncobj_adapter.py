@@ -176,6 +176,12 @@ class PySyncObjAdapter:
     def heartbeat_at(self, at: float) -> None:
         self._core._SyncObj__newAppendEntriesTime = at
 
+    def set_election_timeouts(self, timing: Timing) -> None:
+        """The library reads these settings each time that it needs them."""
+        conf = self._core.conf
+        conf.raftMinTimeout = timing.election_min_s
+        conf.raftMaxTimeout = conf.leaderFallbackTimeout = timing.election_max_s
+
     def new_election_timeout(self) -> float:
         """A random duration between the bounds of an election."""
         return float(self._core._SyncObj__generateRaftTimeout())

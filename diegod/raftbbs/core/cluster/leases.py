@@ -6,8 +6,8 @@ compare-and-set on that incarnation or token. A new leader, or one whose own tic
 every lease to its full time, because it may have missed renewals. Once an expiry is proposed, the
 lease cannot be renewed: its holder would rely on time that it does not have.
 
-If many renewals in a large cluster arrive late, the leader or its network is congested, and others
-are probably still queued. Expiries then wait, for a limited time. A later expiry is always safe.
+If many renewals in a large cluster arrive late, or most are overdue, the leader or its network is
+congested. Expiries then wait, for a limited time. A later expiry is always safe.
 """
 
 import math
@@ -23,7 +23,7 @@ Key = tuple[str, str]
 
 GRACE_S = 1.0  # what a lease lasts longer than its holder believes
 LATE_TICK_S = 1.0
-#: This many late renewals within half a TTL indicate congestion.
+#: This many late renewals within one TTL indicate congestion.
 LATE_RENEWALS = 8
 #: Congestion delays an expiry by at most this many TTLs.
 CONGESTION_TTLS = 3
@@ -71,7 +71,7 @@ class LeaseTable:
         lease = self._leases.get(key)
         if lease is None or lease.sequence != sequence or lease.ended:
             return False
-        if lease.deadline_s - GRACE_S - now < self.ttl_s / 3:
+        if self._is_late(lease, now):
             self._late_at_s.append(now)
         lease.deadline_s = self._full_time(now)
         return True
@@ -100,8 +100,16 @@ class LeaseTable:
         return self._check_at_s if self._leases else math.inf
 
     def _is_congested(self, now: float) -> bool:
+        if not is_large(self.cells):
+            return False
         late = self._late_at_s
-        return is_large(self.cells) and len(late) == late.maxlen and now - late[0] < self.ttl_s / 2
+        if len(late) == late.maxlen and now - late[0] < self.ttl_s:
+            return True
+        overdue = sum(self._is_late(each, now) for each in self._leases.values())
+        return 2 * overdue > self.cells
+
+    def _is_late(self, lease: Lease, now: float) -> bool:
+        return lease.deadline_s - GRACE_S - now < self.ttl_s / 3
 
     def _full_time(self, now: float) -> float:
         return now + self.ttl_s + GRACE_S
