@@ -27,6 +27,9 @@ from tests.cluster.waiting import until
 pytestmark = [pytest.mark.root, pytest.mark.timeout(400)]
 
 _SUBNETS = {"cell-1": "10.98.0.0/23", "cell-2": "10.99.0.0/23", "cell-3": "10.99.0.0/23"}
+#: On a busy host, an agent's restart can outlast the default lease. Its instances are then
+#: replaced, and it stops them without a drain when it returns.
+_MEMBER_SETTINGS = {"bbs": {"lease_ttl_s": 60}}
 _ORDERS = {
     "by machine": ("bbs-2", "cell-2", "bbs-3", "cell-3", "bbs-1", "brain-1", "cell-1"),
     "members first": ("bbs-2", "bbs-3", "bbs-1", "brain-1", "cell-1", "cell-2", "cell-3"),
@@ -37,6 +40,7 @@ _ORDERS = {
 def old(terminal: Terminal, tmp_path: Path) -> Iterator[EchoService]:
     unpack_release(3, tmp_path / "release")
     settings = {cell: {"backends.runc": {"subnet": subnet}} for cell, subnet in _SUBNETS.items()}
+    settings |= dict.fromkeys(("bbs-1", "bbs-2", "bbs-3"), _MEMBER_SETTINGS)
     with (
         machines(3) as made,
         site_on(terminal, made, settings, members=3, release=tmp_path / "release") as site,
@@ -89,7 +93,7 @@ def _check_isolation_is_rejected(site: SiteOnMachines, next_node: str) -> None:
 
 def _upgrade(site: SiteOnMachines, node_id: str) -> None:
     """Without the `subnet` setting, a cell stays on its subnet as if it had chosen it."""
-    furnish(site.site, site.site.nodes[node_id], {})
+    furnish(site.site, site.site.nodes[node_id], _MEMBER_SETTINGS if "bbs" in node_id else {})
     assert site.processes.stop(node_id) == 0
     del site.processes.releases[node_id]
     site.processes.start(node_id)
