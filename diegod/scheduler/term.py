@@ -22,6 +22,7 @@ from diegod.scheduler.core.auction.placement_plan import Placement, PlacementPla
 from diegod.scheduler.core.auction.run import PlacementRules
 from diegod.scheduler.core.convergence.deadlines import DeadlineQueue
 from diegod.scheduler.core.convergence.dependencies import DependencyWatch
+from diegod.scheduler.core.convergence.held_placements import HeldPlacements
 from diegod.scheduler.core.convergence.in_flight import InFlight
 from diegod.scheduler.core.convergence.new_lrps import NewLrpQueue
 from diegod.scheduler.core.convergence.repairs import Repairs
@@ -40,6 +41,8 @@ from diegod.world import Clock, Ids
 _REOPENED_EVERY_S = 0.1
 _COMMANDS_MAX = 200
 _CATCH_UP_S = 2.0
+#: A round sends held placements for this long, and then the next one makes its repairs.
+_SEND_HELD_S = 4.0
 _CHECK_CLAIMS_S = 0.5
 
 T = TypeVar("T")
@@ -81,6 +84,7 @@ class Term:
         self._breaks = StepRunner(clock)
         self._rules = rules
         self._auctioneer = Auctioneer(rules)
+        self._held = HeldPlacements(self.in_flight)
         self._claims = ClaimWindow()
         self._new_lrps = NewLrpQueue()
         self._has_more_turns = self._owes_figures = False
@@ -122,7 +126,7 @@ class Term:
         woken.clear()
 
     def _idle_s(self) -> float:
-        if self._overdue or self._has_more_turns or self._new_lrps:
+        if self._overdue or self._has_more_turns or self._new_lrps or self._held:
             return 0.0
         elapsed = self._clock.monotonic()
         idle_s = self._full_pass_at - elapsed
@@ -157,6 +161,7 @@ class Term:
         due = all_keys(snapshot_watch.snapshot) if is_full else keys
         await self._converge(self._new_lrps.without_new(snapshot_watch.snapshot, due))
         await self._hold_auction(keys + await self._admit_new_lrps(), is_full)
+        await self._send_held()
         await self._share_with_joined_cells(keys)
 
     async def _land(self) -> None:
@@ -214,7 +219,7 @@ class Term:
     async def _admit_new_lrps(self) -> list[Key]:
         """Their instances are created no faster than the auctions can place them."""
         watch = self._snapshot_watch
-        room = batch_size(watch.snapshot) - self._auctioneer.backlog()
+        room = 0 if self._held else batch_size(watch.snapshot) - self._auctioneer.backlog()
         if admitted := self._new_lrps.admit(watch.snapshot, room, watch.now()):
             await self._converge(admitted)
         if self._new_lrps:  # the auction must include these instances
@@ -224,9 +229,10 @@ class Term:
     async def _hold_auction(self, keys: Sequence[Key], is_full: bool) -> None:
         """One batch. The next round makes its repairs before it continues."""
         await self._review(keys, is_full)
-        self._has_more_turns = False
+        self._has_more_turns = self._auctioneer.has_turns()
         self._owes_figures |= is_full
-        if self._auctioneer.has_turns():
+        has_room = len(self._held) <= batch_size(self._snapshot_watch.snapshot)
+        if self._has_more_turns and has_room:
             await self._land()  # what need not be booked any more
             with self._snapshot_watch.held():
                 auction = self._auctioneer.run_in_steps(
@@ -244,15 +250,19 @@ class Term:
     async def _write(self, plan: PlacementPlan) -> bool:
         """Return whether all of it reached the BBS."""
         self._note_faults(plan)
-        placements = list(plan.placements)
-        if len(placements) > _COMMANDS_MAX:  # each cell then receives one message
-            placements.sort(key=lambda each: each.cell_id)
+        placements = () if self._held.hold_if_many(plan.placements) else plan.placements
         planned: list[PlannedDecision] = [(each.decision(), each) for each in placements]
         refusals = refusals_to_write(plan, with_figures=self._owes_figures)
         reached = await self._carry_out(planned + [(each, None) for each in refusals])
         if reached and (moves := self._preemption(plan)):
             reached = await self._carry_out([(each, None) for each in moves])
         return reached
+
+    async def _send_held(self) -> None:
+        until = self._clock.monotonic() + _SEND_HELD_S
+        while self._held and self._clock.monotonic() < until:
+            if not await self._carry_out(self._held.take(_COMMANDS_MAX)):
+                return
 
     def _preemption(self, plan: PlacementPlan) -> list[Decision]:
         """What was just placed takes its room already. Never while many cells are away."""

@@ -19,6 +19,7 @@ _LIMITS = {
     "raftbbs.write_queue.ENTRY_COMMANDS": 2,
     "rpc.assigned_member.SETTLE_S": 2.0,
     "rpc.assigned_member.AVOID_S": 8.0,
+    "scheduler.core.convergence.held_placements.IMMEDIATE_MAX": 1,
     "scheduler.auctioneer._BATCH_MIN": 3,
     "scheduler.auctioneer._BATCH_PER_CELL": 1,
 }

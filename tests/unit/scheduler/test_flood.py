@@ -3,8 +3,9 @@
 import pytest
 
 from diegod.internal.v1 import command_pb2 as c
-from diegod.scheduler import auctioneer
+from diegod.scheduler import auctioneer, term
 from diegod.scheduler.core.auction import claim_window
+from diegod.scheduler.core.convergence import held_placements
 from diegod.scheduler.core.convergence.new_lrps import NewLrpQueue
 from diegod.scheduler.core.decision import process_key
 from diegod.scheduler.core.snapshot import ClusterSnapshot
@@ -50,6 +51,28 @@ def test_a_repair_does_not_wait_for_the_flood_and_no_queued_lrp_fails():
         assert not board.instances("new-24")
         rows = lambda: board.all(DesiredLrp)  # noqa: E731
         await cluster.until(lambda: all(r.rollout.state == Rollout.DONE for r in rows()), 60)
+
+    play(scenario, cells_look_every_s=1.0)
+
+
+def test_other_work_overtakes_a_large_auction_whose_capacity_stays_reserved(monkeypatch):
+    monkeypatch.setattr(auctioneer, "_BATCH_MIN", 100)
+    monkeypatch.setattr(held_placements, "IMMEDIATE_MAX", 5)
+    monkeypatch.setattr(term, "_COMMANDS_MAX", 1)
+
+    async def scenario(cluster):
+        cluster.people.cell("cell-1")
+        cell = cluster.board.cell("cell-1")
+        cell.capacity.containers = 31
+        cluster.board.do("cell/cell-1", register_cell=c.RegisterCell(cell=cell))
+        cluster.people.lrp("large", 30)
+        cluster.start()
+        await cluster.until(lambda: any(row.cell_id for row in cluster.board.all(ActualLrp)), 5)
+        cluster.people.lrp("small", 2)
+        await cluster.until(lambda: any(r.cell_id for r in cluster.board.instances("small")), 15)
+        assert not cluster.runs("large", 30)()
+        await cluster.until(cluster.runs("large", 30), 40)
+        assert [row.cell_id for row in cluster.board.instances("small")] == ["cell-1", ""]
 
     play(scenario, cells_look_every_s=1.0)
 

@@ -66,6 +66,10 @@ class InFlight:
     def sent(self, decision: Decision, placement: Placement | None, now: float) -> None:
         self._flights[decision.about] = _Flight(decision, placement, now + self._patience_s)
 
+    def release(self, decision: Decision) -> bool:
+        """Forget a decision that was not sent yet. Return whether it was still current."""
+        return self._flights.pop(decision.about, None) is not None
+
     def answered(self, decision: Decision, outcome: Outcome, now: float) -> None:
         """Done: until the watch shows that revision. Refused: what it was decided on is no more,
         and the watch will say what is; until then it would only be refused again."""

@@ -1,0 +1,39 @@
+"""The placements of large auctions, which are sent over several rounds so that repairs overtake.
+
+They are sent cell by cell, so each cell receives, claims and reports its share together. Their
+capacity stays reserved meanwhile.
+"""
+
+import math
+from collections import deque
+from collections.abc import Sequence
+
+from diegod.scheduler.core.auction.placement_plan import Placement
+from diegod.scheduler.core.convergence.in_flight import InFlight
+from diegod.scheduler.core.decision import Decision
+
+#: An auction with at most this many placements is sent immediately.
+IMMEDIATE_MAX = 500
+
+
+class HeldPlacements:
+    def __init__(self, in_flight: InFlight) -> None:
+        self._in_flight = in_flight
+        self._waiting: deque[tuple[Decision, Placement]] = deque()
+
+    def __len__(self) -> int:
+        return len(self._waiting)
+
+    def hold_if_many(self, placements: Sequence[Placement]) -> bool:
+        if len(placements) <= IMMEDIATE_MAX:
+            return False
+        for placement in sorted(placements, key=lambda each: each.cell_id):
+            decision = placement.decision()
+            self._in_flight.sent(decision, placement, math.inf)
+            self._waiting.append((decision, placement))
+        return True
+
+    def take(self, count: int) -> list[tuple[Decision, Placement]]:
+        """Return the next ones to send now, without those whose rows have changed."""
+        taken = [self._waiting.popleft() for _ in range(min(count, len(self._waiting)))]
+        return [each for each in taken if self._in_flight.release(each[0])]
