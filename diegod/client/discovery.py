@@ -13,7 +13,7 @@ from diegod.config.member_cache import MemberCache
 from diegod.models.errors import DomainError
 from diegod.models.network.host_port import host_of
 from diegod.rpc.channel import GrpcDialer
-from diegod.rpc.client import ClusterClient
+from diegod.rpc.client import ClusterClient, StreamAdapter
 from diegod.rpc.methods import method
 from diegod.security.hosts import is_loopback
 from diegod.v1.machine_pb2 import ListEndpointsRequest
@@ -59,8 +59,10 @@ class DiscoveringClient(ClusterClient):
     def duplex(self, name: str, requests: AsyncIterator[Any]) -> AsyncIterator[Any]:
         return self._after_search(super().duplex(name, requests))
 
-    def follow(self, name: str, request: Any) -> AsyncIterator[Any]:
-        return self._after_search(super().follow(name, request))
+    def follow(
+        self, name: str, request: Any, adapt: StreamAdapter | None = None
+    ) -> AsyncIterator[Any]:
+        return self._after_search(super().follow(name, request, adapt))
 
     async def _after_search(self, replies: AsyncIterator[Any]) -> AsyncIterator[Any]:
         await self._search_once(_SEARCH_S)

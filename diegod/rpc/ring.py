@@ -82,6 +82,7 @@ class RingClient:
         self._client = client
         self._streams: dict[tuple[str, str], RequestStream] = {}
         self._is_large = False
+        self._spare_s = 0.0  # a long lease leaves more time for a renewal
         #: As of the last renewal of a cell's lease.
         self.versions = ListVersions()
         self._mesh = PolledList(self._read_mesh, lambda: self.versions.mesh, lambda _: _MESH_AGE_S)
@@ -227,12 +228,16 @@ class RingClient:
         """Raises DomainError when it was not answered: the lease runs on from the last time."""
         stream = self._stream(_RENEW, request.cell_id or request.lock_name)
         # The cell leaves a frozen leader quickly, but a new leader has many streams to accept.
-        timeout_s = _RENEW_TIMEOUT_S + (0.0 if stream.has_replied else self._client.queueing_s)
+        extra_s = self._client.queueing_s
+        timeout_s = _RENEW_TIMEOUT_S + (
+            min(extra_s, self._spare_s) if stream.has_replied else extra_s
+        )
         try:
             reply: RenewReply = await stream.call(request, timeout_s)
         except TimeoutError:
             raise DomainError(Reason.UNAVAILABLE, "the lease was not renewed in time") from None
         self.versions, self._is_large = reply.versions, bool(reply.watch_address)
+        self._spare_s = max(0.0, reply.ttl_ms / 4000 - _RENEW_TIMEOUT_S)
         self._client.assigned.assign(reply.watch_address)
         self._client.retry_spread_s = RECONNECT_SPREAD_S if self._is_large else 0.0
         return reply

@@ -21,6 +21,7 @@ from diegod.v1.record_pb2 import Cell
 from diegod.world import Clock, Ids
 
 _RETRY_LOW_S, _RETRY_HIGH_S = 0.3, 1.0
+_LARGE_RETRY_MAX_S = 30.0
 _ANSWER_MAX_S = 10.0
 _RENEWAL_MAX_S = 15.0  # longer than the timeout of the client
 _FIRST_ANSWER_S = 10.0
@@ -47,7 +48,8 @@ class Registration:
         #: As `_lease_until`, but not given up by ourselves; at first there is time to register.
         self._heard_until = clock.boottime() + _FIRST_ANSWER_S
         self._renew_after_s = 0.0  # known from the last renewal that was answered
-        self._retry_high_s = _RETRY_HIGH_S
+        self._is_large = False
+        self._failures = 0
         self._renounced = asyncio.Event()
         #: Set while the BBS is believed to know this incarnation.
         self.registered = asyncio.Event()
@@ -95,7 +97,7 @@ class Registration:
         while True:
             if await self._try_register(command):
                 return
-            await asyncio.sleep(self._ids.uniform(_RETRY_LOW_S, self._retry_high_s))
+            await asyncio.sleep(self._retry_s())
 
     async def _try_register(self, command: Command) -> bool:
         try:
@@ -122,7 +124,7 @@ class Registration:
             if await self._renew(nonce):
                 await self._pause(self._renew_after_s)
             else:
-                await self._pause(self._ids.uniform(_RETRY_LOW_S, self._retry_high_s))
+                await self._pause(self._retry_s())
 
     async def _renew(self, nonce: int) -> bool:
         sent_at = self._clock.boottime()
@@ -137,17 +139,26 @@ class Registration:
             _log.warning("lease.lost", incarnation=self.incarnation)
             self.renounce()
             return False
-        self._retry_high_s = RECONNECT_SPREAD_S if reply.watch_address else _RETRY_HIGH_S
+        self._is_large, self._failures = bool(reply.watch_address), 0
         self.has_users = reply.has_users
         self.router_ips = tuple(reply.router_ips)
         if reply.secrets_revision > self._secrets_revision:
             self._secrets_revision = reply.secrets_revision
             self.secrets_changed.set()
         ttl_s = reply.ttl_ms / 1000
-        self._lease_until, self._renew_after_s = sent_at + ttl_s, renew_after_s(ttl_s)
+        self._lease_until = sent_at + ttl_s
+        self._renew_after_s = renew_after_s(ttl_s, is_large=self._is_large)
         self._heard_until = self._lease_until
         self.leased.set()
         return True
+
+    def _retry_s(self) -> float:
+        """The cells of a large cluster retry ever more slowly, so that the BBS can recover."""
+        self._failures += 1
+        spread_s = min(RECONNECT_SPREAD_S * self._failures, _LARGE_RETRY_MAX_S)
+        if self.registered.is_set():  # a new leader waits for only one lease time
+            spread_s = min(spread_s, 1.5 * self._renew_after_s)
+        return self._ids.uniform(_RETRY_LOW_S, spread_s if self._is_large else _RETRY_HIGH_S)
 
     async def _pause(self, seconds: float) -> None:
         try:

@@ -9,6 +9,7 @@ from collections import Counter
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
+from unittest.mock import patch
 
 from diegod.client.domains import Domains
 from diegod.client.lrps import Lrps
@@ -29,6 +30,7 @@ class Shape:
     instances_each: int = 50
     domains: int = 1  # several domains are isolated
     members: int = 3
+    lease_ttl_s: int = 10
 
     @property
     def instances(self):
@@ -37,7 +39,7 @@ class Shape:
     def __str__(self):
         return (
             f"cells {self.cells:,}, instances {self.instances:,}, LRPs {self.lrps:,}, "
-            f"domains {self.domains}, members {self.members}"
+            f"domains {self.domains}, members {self.members}, lease {self.lease_ttl_s} s"
         )
 
 
@@ -100,6 +102,7 @@ class ScaleCluster:
 @asynccontextmanager
 async def scale_cluster(shape, root):
     async with AsyncExitStack() as stack:
+        stack.enter_context(patch.dict(os.environ, DIEGOD_BBS__LEASE_TTL_S=str(shape.lease_ttl_s)))
         bench = await stack.enter_async_context(cluster(shape.members, 0, "exec", root))
         scale, domains = ScaleCluster(bench, shape), Domains(bench.client, RandomIds(), 60)
         while (await bench.dev.status()).cluster_format < FORMAT_4:

@@ -102,7 +102,8 @@ async def commands(scale):
         say(f"diegod {command}: {median(seconds):.2f} s (slowest of three: {max(seconds):.2f} s)")
 
 
-async def kill_leader(scale, seen, observe_s=40):
+async def kill_leader(scale, seen):
+    observe_s = 2 * scale.shape.lease_ttl_s + 20
     leader, missing = (await scale.dev.status()).leader_id, len(seen.missing_cells)
     before, created, seconds = await scale.counts(), seen.created, []
     await scale.dev.supervisor.kill(leader)
@@ -116,6 +117,7 @@ async def kill_leader(scale, seen, observe_s=40):
     )
     await scale.dev.answer({"verb": "start", "part": leader})
     await asyncio.sleep(observe_s)
+    say(f"after its restart: cells declared missing {len(seen.missing_cells) - missing}")
 
 
 async def lose_cells(scale, seen):

@@ -21,9 +21,14 @@ async def measure(shape, *, with_faults=False):
 
 
 async def run_full():
-    """Both clusters have 250 instances on each cell, and 500 in each domain."""
-    small = await measure(Shape(cells=10, lrps=50, domains=5))
-    large = await measure(Shape(cells=1000, lrps=5000, domains=500), with_faults=True)
+    """Both clusters have 250 instances on each cell, and 500 in each domain.
+
+    They use the lease that the manual recommends. `run_one_domain` has the default.
+    """
+    small = await measure(Shape(cells=10, lrps=50, domains=5, lease_ttl_s=30))
+    large = await measure(
+        Shape(cells=1000, lrps=5000, domains=500, lease_ttl_s=30), with_faults=True
+    )
     return [ratio("member CPU for each instance, 1,000 cells to 10", large, small)]
 
 

@@ -7,13 +7,21 @@ from itertools import count
 import grpc
 import pytest
 
+from diegod.internal.v1.ring_pb2 import RenewReply, RenewRequest, SubmitReply
 from diegod.models.errors import DomainError, Reason
 from diegod.rpc.assigned_member import SETTLE_S
 from diegod.rpc.errors import code_of, details_of, error_of
 from diegod.rpc.polled_list import AGE_S_MAX, PolledList
+from diegod.rpc.ring import RingClient
 from diegod.v1.event_pb2 import WatchReply, WatchRequest
 from diegod.v1.task_pb2 import DesireTaskReply
-from tests.unit.rpc.scripted_dialer import ScriptedDialer, Silence, in_virtual_time, unavailable
+from tests.unit.rpc.scripted_dialer import (
+    ScriptedDialer,
+    Silence,
+    in_virtual_time,
+    not_leader,
+    unavailable,
+)
 from tests.unit.rpc.test_client import desire, refusal_of
 
 
@@ -97,3 +105,30 @@ def test_a_list_is_read_again_only_if_it_may_have_changed():
         assert await listed.read() == 7
 
     in_virtual_time(ScriptedDialer(), scenario)
+
+
+@pytest.mark.parametrize(
+    ("answer", "outcome", "requests"),
+    [
+        (SubmitReply(), None, 1),
+        (not_leader("b:1"), None, 2),
+        (unavailable(), Reason.UNKNOWN_OUTCOME, 1),
+        (Silence(), Reason.UNKNOWN_OUTCOME, 1),
+    ],
+)
+def test_a_report_on_a_stream_is_repeated_only_if_it_was_not_applied(answer, outcome, requests):
+    answers = iter([RenewReply(held=True, watch_address="c:1"), answer, SubmitReply()])
+    dialer = ScriptedDialer(lambda address, request: next(answers))
+
+    async def scenario(client):
+        ring = RingClient(client)
+        await ring.renew(RenewRequest(cell_id="c1"))
+        try:
+            await ring.submit([])
+        except DomainError as error:
+            return error.reason
+        finally:
+            await ring.close()
+
+    assert in_virtual_time(dialer, scenario)[0] is outcome
+    assert (len(dialer.asked), dialer.timeouts[1]) == (1 + requests, None)

@@ -35,8 +35,8 @@ def test_renewals_of_one_lease_share_a_stream() -> None:
     async def scenario(client: ClusterClient) -> list[RenewReply]:
         ring = RingClient(client)
         replies = []
-        for _ in range(3):
-            replies.append(await ring.renew(cell()))
+        for nonce in (1, 2, 3):
+            replies.append(await ring.renew(RenewRequest(cell_id="c1", nonce=nonce)))
             streams.append(dialer.open_streams)
         await ring.close()
         return replies
@@ -134,7 +134,7 @@ def test_a_stream_that_ends_by_itself_is_a_missing_answer() -> None:
     error, seconds = in_virtual_time(Ending(), scenario)
     assert (error.reason, error.message) == (
         Reason.UNAVAILABLE,
-        "the lease renewal stream was closed",
+        "the stream to the BBS leader was closed",
     )
     assert seconds == 0
 

@@ -82,7 +82,11 @@ def _versions(state: StateView) -> ListVersions:
     images, keys = state.imported_images(), [*state.scan(StoredSecret, secret_key(MESH, ""))]
     holders = {cell_id for image in images for cell_id in image.cell_ids}
     cells = (
-        Cell(address=each.address, state=each.state, drain={} if each.HasField("drain") else None)
+        Cell(
+            address=each.address,
+            state=each.state,
+            drain=each.drain if each.HasField("drain") else None,
+        )
         for each in filter(None, map(state.cell, sorted(holders)))
     )
     return ListVersions(

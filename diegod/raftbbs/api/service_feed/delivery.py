@@ -12,7 +12,7 @@ from diegod.raftbbs.api.service_feed.topics import Audience
 
 #: Replies a second, and the size of a burst.
 ROUTINE_RATE, ROUTINE_BURST = 50.0, 1000.0
-URGENT_RATE, URGENT_BURST = 200.0, 2000.0
+URGENT_RATE, URGENT_BURST = 100.0, 2000.0
 #: The event loop also carries the heartbeats of the log.
 _AT_ONCE = 32
 _PAUSE_S = 0.1

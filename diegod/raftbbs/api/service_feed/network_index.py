@@ -123,7 +123,8 @@ class NetworkIndex:
         instance = None if is_removed else rows.network_instance(row)
         if instance is None:
             _discard(self._instance_keys, row.process_guid, key)
-            self.topics.remove(audience, key)
+            # A suspect instance has already left the rotation.
+            self.topics.remove(audience, key, is_urgent=row.presence != ActualLrp.SUSPECT)
             return
         self._instance_keys.setdefault(row.process_guid, {})[key] = None
         is_urgent = _leaves_rotation(self.topics.get(audience, key), instance)

@@ -47,10 +47,10 @@ class Topics:
             topic.put(key, row, removal, self.revision)
             self._changed[audience] = is_urgent or self._changed.get(audience, False)
 
-    def remove(self, audience: Audience, key: str) -> None:
+    def remove(self, audience: Audience, key: str, *, is_urgent: bool = True) -> None:
         if self.get(audience, key) is not None:
             self._topics[audience].remove(key, self.revision)
-            self._changed[audience] = True
+            self._changed[audience] = is_urgent or self._changed.get(audience, False)
 
     def move(self, keys: Iterable[str], source: Audience, target: Audience) -> None:
         for key in keys:

@@ -31,7 +31,7 @@ class RowsByCell(FeedIndex):
         """Return the cell's rows, or None if the index cannot. `state` must have just begun."""
         if self.revision < state.counters().compacted:
             return None
-        keys = dict(self._keys.get(cell_id, ()))
+        keys = dict(self._keys.get(cell_id, {}))
         for change in state.changes_after(self.revision):  # stored, but not published yet
             if (row := _row_of(change)) is not None and cell_id in cells_of(row):
                 keys[_key(row)] = None
