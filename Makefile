@@ -8,7 +8,7 @@
 #   DIEGOD_NO_APT=1     never install a Debian package
 #   ARGS='-k lease'     extra arguments for the target's program
 #   SEEDS=1..500        the seeds that `make sim` runs (default: random ones)
-#   SIM=bbs             run only one simulation: bbs, hosts, ring (the whole cluster), volumes or volume-stories
+#   SIM=bbs             run only one simulation: bbs, hosts, ring (the whole cluster), large, volumes or volume-stories
 #   MINUTES=60 SEED=7   the duration and the seed of `make chaos` (default: 5, a random seed)
 #   REQUESTS=50000      the minimum number of requests in `make steady`
 #   EXAMPLES=1000       the number of damaged files per format in `make fuzz`
