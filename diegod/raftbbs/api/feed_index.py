@@ -9,9 +9,14 @@ from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Sequence
 
+import structlog
+
+from diegod.models.errors import DomainError, Reason
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.store.state import StateView
 from diegod.v1.record_pb2 import Change
+
+_log = structlog.get_logger("bbs")
 
 
 class FeedIndex(ABC):
@@ -53,10 +58,16 @@ class FeedIndex(ABC):
             self._is_loaded = True
 
     def _receive(self, revision: int, changes: Sequence[Change]) -> None:
-        if self._is_loaded:
-            self._advance(revision, changes)
-        else:
+        if not self._is_loaded:
             self._missed.append((revision, changes))
+            return
+        try:
+            self._advance(revision, changes)
+        except Exception:  # the same entry would otherwise stop every member
+            _log.exception("index.failed", index=type(self).__name__, revision=revision)
+            self._is_loaded = False
+            error = DomainError(Reason.UNAVAILABLE, "this member is rebuilding an index")
+            self._handle.member.feed.end_all(error)
 
     def _advance(self, revision: int, changes: Sequence[Change]) -> None:
         if revision > self.revision:  # the snapshot can be ahead of the feed

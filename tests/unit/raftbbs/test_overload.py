@@ -43,6 +43,12 @@ def test_congestion_in_a_large_cluster_delays_an_expiry(cells, late_cells, expir
     assert expired == {"0": expires_at}
 
 
+def test_a_leader_that_receives_no_renewals_at_all_waits_for_a_limited_time():
+    table = LeaseTable(10.0)
+    table.rearm([Cell(cell_id=str(n), state=Cell.PRESENT) for n in range(100)], [], 0.0)
+    assert [now for now in range(1, 45) if [*table.expired(now)]] == [41]
+
+
 def test_the_first_request_is_released_immediately_and_the_next_ones_together():
     loop, released = VirtualLoop(), []
 

@@ -121,6 +121,18 @@ async def test_an_election_does_not_prevent_a_resume(tmp_path):
         assert await cell.update()
 
 
+async def test_a_failed_index_ends_its_streams_and_is_loaded_again(tmp_path, monkeypatch):
+    async with cluster_in(tmp_path) as cluster, cluster.stream() as stream:
+        await stream.next()
+        with monkeypatch.context() as patch:
+            patch.delattr(network_index, "encode")
+            await cluster.desire("web", "shop", ports=[HTTP])
+        with pytest.raises(DomainError, match="rebuilding"):
+            await stream.next()
+        await (cell := Reconnecting(cluster)).update()
+        assert list(cell.directory.services) == ["web"]
+
+
 @pytest.mark.parametrize("cells", [1, 50])
 async def test_a_change_is_encoded_once_for_any_number_of_cells(tmp_path, monkeypatch, cells):
     async with cluster_in(tmp_path) as cluster, AsyncExitStack() as stack:

@@ -488,5 +488,5 @@ async def test_a_watch_of_one_guid_reads_no_other_row(tmp_path: Path, others: in
             kinds = frozenset({"desired_lrp", "actual_lrp", "task"})
             read = list(watches._rows(state, Interest(kinds, guid="w1")))
             too_long = Interest(kinds, guid="w" * 1000)
-            assert list(watches._rows(state, too_long, state.counters())) == []
+            assert list(watches._rows(state, too_long)) == []
         assert [each and each.WhichOneof("row") for each in read] == ["desired_lrp", "task"]
