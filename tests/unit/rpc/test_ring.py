@@ -36,7 +36,7 @@ def test_renewals_of_one_lease_share_a_stream() -> None:
         ring = RingClient(client)
         replies = []
         for nonce in (1, 2, 3):
-            replies.append(await ring.renew(RenewRequest(cell_id="c1", nonce=nonce)))
+            replies.append(await ring.renew(RenewRequest(cell_id="c1", sequence=4, nonce=nonce)))
             streams.append(dialer.open_streams)
         await ring.close()
         return replies

@@ -228,6 +228,7 @@ def differences(first: dict[str, Any], second: dict[str, Any]) -> set[str]:
 
 def test_lrp_run_has_every_container_flag_of_task_run() -> None:
     only_for_tasks = {"--guid", "-i", "-t", "--on", "--result-file", "--callback", "--rm"}
+    only_for_tasks |= {"--array", "--max-running"}
     other_meaning = {"--detach", "--timeout-s"}
     found = differences(declarations(task_app, "run"), declarations(lrp_app, "run"))
     assert found == only_for_tasks | other_meaning
