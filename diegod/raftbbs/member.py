@@ -201,7 +201,8 @@ class Member:
             wait_s = retry_after_s(self.load, self._limits)
             raise DomainError(Reason.RESOURCE_EXHAUSTED, reason, retry_after_s=wait_s)
         number, size = submission.id, len(submission.encoded)
-        began_at = self._queued_at[number] = asyncio.get_running_loop().time()
+        clock = asyncio.get_running_loop().time
+        began_at = self._queued_at[number] = clock()
         self._submissions.add(submission, gather_s)
         self._queued_bytes += size
         try:
@@ -211,7 +212,7 @@ class Member:
         finally:
             self._queued_bytes -= size
             del self._queued_at[number]
-            self.write_durations.note(asyncio.get_running_loop().time() - began_at)
+            self.write_durations.note(clock() - began_at)
 
     def queue_delay_s(self) -> float:
         """Return how long the oldest unanswered write has waited."""

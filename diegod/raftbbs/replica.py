@@ -138,7 +138,7 @@ class Replica:
             state.remove_record(decision.record, decision.revision)
         elif isinstance(decision, FormatRaised):
             state.raise_format(decision.cluster_format)
-        if context.role == core.USER and not isinstance(decision, Refused | Unchanged):
+        if context.role == core.USER and _has_effect(decision):
             audits.note(command, decision, state.now.revision, state.now.at_ns)
         return decision
 
@@ -152,13 +152,18 @@ def _decided(state: StateWriter, command: Command, context: CommandContext) -> D
         return Refused(Reason.INVALID_REQUEST, f"the command cannot be applied: {error!r}")
 
 
+def _has_effect(decision: Decision) -> bool:
+    is_repeat = isinstance(decision, RecordsKept) and decision.is_repeat
+    return not (is_repeat or isinstance(decision, Refused | Unchanged))
+
+
 def _outcome(decision: Decision) -> Outcome:
     if isinstance(decision, Refused):
         return Outcome(reason=decision.reason.value, message=decision.message)
     if isinstance(decision, NewMembers):
         return Outcome(revision=decision.members.revision)
     if isinstance(decision, RecordsKept | RecordRemoved):
-        return Outcome(revision=decision.revision)
+        return Outcome(revision=decision.revision, unchanged=not _has_effect(decision))
     if isinstance(decision, FormatRaised):
         return Outcome()
     row = decision.row

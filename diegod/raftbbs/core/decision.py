@@ -112,6 +112,7 @@ class RecordsKept(NamedTuple):
     records: tuple[Record, ...]
     revision: int
     forgotten: tuple[Record, ...] = ()  # that go at this occasion
+    is_repeat: bool = False  # nothing differs, so the audit log gets no second entry
 
 
 class RecordRemoved(NamedTuple):

@@ -59,7 +59,8 @@ def revoke(view: View, command: c.RevokeCredential, context: CommandContext) -> 
     credential = view.get(Credential, command.credential_id)
     if credential is None:
         return not_found("credential", command.credential_id)
-    return RecordsKept((_mark_revoked(credential, context),), context.revision)
+    is_repeat = bool(credential.revoked_by)
+    return RecordsKept((_mark_revoked(credential, context),), context.revision, is_repeat=is_repeat)
 
 
 def revoke_all(view: View, user: str | None, context: CommandContext) -> tuple[Credential, ...]:
@@ -76,7 +77,7 @@ def _repeat_creation(
     """A retry succeeds without changing the record."""
     is_valid = state_of(known, context.revision, context.at_ns) == Credential.VALID
     if is_valid and (known.user, known.by) == (command.user, context.by):
-        return RecordsKept((), context.revision)
+        return RecordsKept((), context.revision, is_repeat=True)
     return Refused(Reason.RESOURCE_CONFLICT, f'credential "{known.credential_id}" already exists')
 
 
