@@ -42,6 +42,8 @@ class AvailabilityCheck:
         self._rows = ring.history.rows
         #: By request, what its brain knew when it sent it.
         self.sent: dict[str, KnownRows] = {}
+        #: Instances whose volume an operator has recovered on another cell, which must stop.
+        self.with_replaced_volume: set[str] = set()
         #: Until when versions of LRPs, instances and cells were the present ones.
         self._until_s: dict[tuple[str, int], float] = {}
 
@@ -81,6 +83,8 @@ class AvailabilityCheck:
         """An agent has asked a running container to end."""
         row = self._rows.instances.get(handle.removeprefix("l-"))
         if row is None or row.cell_id != cell.name or not serves(row):
+            return
+        if row.instance_guid in self.with_replaced_volume:
             return
         if network_mode_check.has_lost_owner(cell, handle):
             return

@@ -153,6 +153,7 @@ async def cell_returns_after_the_refill(ring: "Ring", directory: Path) -> float:
     story = RefillStory(ring, directory)
     story.cut_off(home := await story.start())
     await story.recover()
+    ring.availability.with_replaced_volume = {c.key.guid for c in home.agent.running().values()}
     for brain in ring.brains:
         brain.may_live = False
         brain.kill()
