@@ -10,6 +10,7 @@ from ipaddress import ip_address
 
 from diegod.internal.v1.ring_pb2 import PingCellReply, PingCellRequest
 from diegod.models.cluster.probe_failures import ROUND_S, ProbeFailures
+from diegod.models.cluster.size import timeout_factor
 from diegod.models.errors import DomainError
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.core.clocks.clock_alarms import CLOCK_SKEW_S_MAX
@@ -52,7 +53,8 @@ class CellChecks:
 
     async def check(self) -> None:
         cells = self._cells()
-        chosen = self._failures.choose(cells, CELLS_PER_ROUND)
+        # In a large cluster, each call needs a new TLS connection.
+        chosen = self._failures.choose(cells, CELLS_PER_ROUND // timeout_factor(len(cells)))
         found = await asyncio.gather(*(self._check_cell(cells[each]) for each in chosen))
         alarms = dict(zip(chosen, found, strict=True))
         for cell_id, alarm in alarms.items():

@@ -31,6 +31,8 @@ _OPTIONS = [
     ("grpc.max_send_message_length", BULK_BYTES_MAX),
     ("grpc.keepalive_permit_without_calls", 1),
     ("grpc.http2.max_pings_without_data", 0),
+    # The default is 30 minutes, in which a large cluster pings thousands of unused connections.
+    ("grpc.client_idle_timeout_ms", 45_000),
     # A member that comes back is to be found at once, not after gRPC's two minutes.
     ("grpc.initial_reconnect_backoff_ms", 100),
     ("grpc.max_reconnect_backoff_ms", 1_000),

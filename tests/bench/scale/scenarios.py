@@ -33,7 +33,7 @@ async def run_full():
 
 
 async def run_one_domain():
-    await measure(Shape(cells=1000, lrps=1000))
+    await measure(Shape(cells=1000, lrps=1000), with_faults=True)
     return []
 
 
