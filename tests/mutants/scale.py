@@ -24,7 +24,7 @@ SCALE = tuple(
             "removals-last",
             "a cell loses a row that has moved between two topics",
             rewrite(f"{_FEED}.topics:Topics.missing", "removals + rows", "rows + removals"),
-            _EXACT,
+            f"{_TESTS}test_a_cell_retains_a_service_that_moves_between_two_of_its_topics",
         ),
         (
             "partial-update",

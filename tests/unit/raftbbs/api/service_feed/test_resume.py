@@ -86,6 +86,16 @@ async def test_a_resumed_directory_is_exact(tmp_path, monkeypatch, seed):
     assert 25 < sum(resumed) < 50
 
 
+async def test_a_cell_retains_a_service_that_moves_between_two_of_its_topics(tmp_path):
+    async with cluster_in(tmp_path) as cluster:
+        cell = Reconnecting(cluster)
+        await cluster.run_task("job", "shop", C1, "10.48.1.1")
+        for ports in ([HTTP], [], [HTTP]):
+            await cluster.desire("web", "shop", ports=ports)
+            assert await cell.update()
+            assert list(cell.directory.services) == ["web"]
+
+
 async def test_a_cell_that_has_missed_expired_removals_loads_a_snapshot(tmp_path, monkeypatch):
     async with cluster_in(tmp_path) as cluster, cluster.stream(C2) as stalled:
         cell = Reconnecting(cluster)
