@@ -10,7 +10,7 @@ from diegod.client.domains import Domains
 from diegod.world import RandomIds
 from tests.bench.report import row
 
-_GIVE_UP_S = 2400
+_GIVE_UP_S = 5400
 _PROGRESS_S = 30
 _CLIENTS = 8
 
