@@ -6,6 +6,7 @@ import shutil
 import signal
 import subprocess
 import time
+from contextlib import suppress
 from pathlib import Path
 from types import TracebackType
 
@@ -51,7 +52,7 @@ class Swarm:
         error: BaseException | None,
         trace: TracebackType | None,
     ) -> None:
-        if self._answers():
+        with suppress(AssertionError):  # the daemon must stop even if this fails
             self.docker("swarm", "leave", "--force")
         if self._daemon is not None:
             os.killpg(self._daemon.pid, signal.SIGTERM)
