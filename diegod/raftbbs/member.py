@@ -26,9 +26,9 @@ from diegod.raftbbs.core.cluster.load_limits import (
 )
 from diegod.raftbbs.core.cluster.membership import find
 from diegod.raftbbs.feed import Feed
-from diegod.raftbbs.gathering import RequestBatcher
 from diegod.raftbbs.quota_ledger import QuotaLedger
 from diegod.raftbbs.raft.api import Leadership
+from diegod.raftbbs.request_batcher import RequestBatcher
 from diegod.raftbbs.store.counters import Counters
 from diegod.raftbbs.store.environment import Environment
 from diegod.raftbbs.store.identity import META_TABLE, StoreIdentity, known_store

@@ -10,7 +10,7 @@ from diegod.models.errors import Reason
 from diegod.raftbbs.api import member_handle
 from diegod.raftbbs.api.internal import renewal_replies
 from diegod.raftbbs.core.cluster.leases import LATE_RENEWALS, LeaseTable
-from diegod.raftbbs.gathering import RequestBatcher
+from diegod.raftbbs.request_batcher import RequestBatcher
 from diegod.raftbbs.write_queue import ENTRY_COMMANDS, Submission, WriteQueue
 from diegod.v1.record_pb2 import Cell
 from diegod.v1.task_pb2 import DesireTaskRequest

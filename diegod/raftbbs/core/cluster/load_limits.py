@@ -12,7 +12,7 @@ from collections.abc import Set
 from dataclasses import dataclass
 
 MB = 1 << 20
-#: While a write has waited for this long, users are told to submit new workloads later.
+#: While a write has waited for this long, the leader rejects new workloads temporarily.
 QUEUE_DELAY_S_MAX = 2.0
 RETRY_AFTER_S = 1.0
 
