@@ -336,9 +336,12 @@ async def test_an_array_runs_each_index_and_reruns_the_failed_ones(dev: Dev) -> 
         )
         assert (array.failed, array.array.succeeded, array.array.failed_indexes) == (True, 2, "1,3")
         await tasks.delete(f"{array.task_guid}_1")
-        await tasks.rerun(array.task_guid, failed_only=True, new_guid="odd")
-        logs = await asyncio.to_thread(dev.run, "task", "logs", "-f", "odd")
-        assert (logs.status, logs.out) == (0, "odd_1  1\nodd_3  3\n")
+        again = f"{array.task_guid}-again"
+        await tasks.rerun(array.task_guid, failed_only=True, new_guid=again)
+        logs = await asyncio.to_thread(dev.run, "task", "logs", "-f", again)
+        assert (logs.status, logs.out) == (0, f"{again}_1  1\n{again}_3  3\n")
+        await tasks.wait(again)
+        await tasks.delete(again)
         await tasks.delete(array.task_guid)
         assert await tasks.list(array_guid=array.task_guid) == []
 
