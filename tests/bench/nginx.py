@@ -41,7 +41,7 @@ async def run() -> list[str]:
                     bare.run_once(0)
                     taken_s.append(bare.run_many(INSTANCES, nginx.COMMAND))
             if not swarm.lacking():
-                with swarm.Swarm(folder / "swarm") as docker:
+                with swarm.new_swarm(folder / "swarm") as docker:
                     docker.docker("load", "--quiet", "--input", str(archive))
                     swarm_s.append(docker.replicas("nginx:1", INSTANCES))
     lines = [
