@@ -115,9 +115,14 @@ async def kill_leader(scale, seen):
         f"{len(seen.missing_cells) - missing}, instances created {seen.created - created}, "
         f"containers started {counts['starts']}, feeds reloaded {counts['feed snapshots']}"
     )
-    await scale.dev.answer({"verb": "start", "part": leader})
+    scale.dev.supervisor.start_child(leader)
+    async with asyncio.timeout(_GIVE_UP_S):
+        await _timed(scale.dev.supervisor.children[leader].ready.wait(), seconds)
     await asyncio.sleep(observe_s)
-    say(f"after its restart: cells declared missing {len(seen.missing_cells) - missing}")
+    say(
+        f"it restarts in {seconds[1]:.1f} s, "
+        f"cells declared missing {len(seen.missing_cells) - missing}"
+    )
 
 
 async def lose_cells(scale, seen):
