@@ -8,15 +8,22 @@ import ctypes
 import os
 import signal
 import sys
+from functools import cache
 
 VARIABLE = "DIEGOD_SUPERVISOR_PID"
 _PR_SET_PDEATHSIG = 1
 _POLL_S = 1.0
 
 
+@cache
+def supervisor_pid() -> int:
+    """Return 0 unless a diegod supervisor started this role. Its children do not inherit this."""
+    return int(os.environ.pop(VARIABLE, "0"))
+
+
 def follow() -> "asyncio.Task[None] | None":
     """Called on the event loop of a role. None: nobody supervises this process."""
-    parent = int(os.environ.pop(VARIABLE, "0"))
+    parent = supervisor_pid()
     if not parent:
         return None
     if sys.platform == "linux":

@@ -5,12 +5,14 @@ The rows of product.md's table that are about a host.
 # ruff: noqa: E501 - a table of exact lines, one row a line
 
 import contextlib
+import os
 import re
 import shutil
 from collections.abc import Callable, Iterator
 
 import pytest
 
+from diegod.process import parent
 from tests.cluster import situations as s
 from tests.cluster.roles import Site, new_site, refused_start
 from tests.cluster.situations import Stage
@@ -128,6 +130,13 @@ def refusal(stage: Stage, arguments: list[str]) -> Done:
     terminal = stage.site.terminal.with_environ(**stage.environ)
     whole = arguments if arguments[0] == "unshare" else [str(PROGRAM), *arguments]
     return refused_start(terminal, whole)
+
+
+@ROOT
+def test_a_supervised_member_reports_a_full_disk_as_a_host_fault(stage: Stage) -> None:
+    stage.environ[parent.VARIABLE] = str(os.getpid())
+    done = refusal(stage, s.folder_full_around_a_store(stage))
+    assert done.status == HOST_FAULT, done.shown
 
 
 def test_a_bare_machine_is_told_the_ways_to_a_cluster(stage: Stage) -> None:

@@ -16,7 +16,8 @@ from diegod.models.errors import DomainError
 from diegod.node.member_parts.host import saved_members
 from diegod.node.metrics.health import Ready
 from diegod.process.identity import RoleIdentity
-from diegod.process.statuses import HOST_FAULT, NOT_CURABLE, StartError
+from diegod.process.parent import supervisor_pid
+from diegod.process.statuses import FAILED, HOST_FAULT, NOT_CURABLE, StartError
 from diegod.raftbbs.core.members.alarms import clone_alarm
 from diegod.raftbbs.monitor.probes import PROBE, PROBE_EVERY_S
 from diegod.raftbbs.store.environment import DATA_FILE, STORE_FOLDER, StoreFailed
@@ -65,6 +66,9 @@ async def report_failure(settings: Settings, who: RoleIdentity, error: StartErro
     data = Path(settings.node.data_dir)
     if problem := _unwritable(data) or _full(data):
         await _send(settings, who, MemberReport(state=MemberReport.DISK_FAILED, detail=problem))
+        # Other programs expect status 1. Our supervisor needs HOST_FAULT to stop waiting.
+        if error.status == FAILED and not supervisor_pid():
+            return error
         return StartError(error.message, HOST_FAULT)
     if error.status == NOT_CURABLE:
         report = MemberReport(state=MemberReport.STORE_UNUSABLE, detail=error.message)

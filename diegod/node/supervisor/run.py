@@ -43,7 +43,7 @@ def run_roles(roles: Sequence[str], config: Path | None) -> int:
     """Run until SIGTERM or SIGINT. Returns the exit status; messages for people go to stderr."""
     # gRPC's fork handlers deadlock beside subprocesses, and nothing here forks without exec.
     os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
-    is_supervised = parent.VARIABLE in os.environ
+    is_supervised = bool(parent.supervisor_pid())
     try:
         load_settings(config, os.environ)  # validates them together with the cluster's values
         own = load_own_settings(config, os.environ)
