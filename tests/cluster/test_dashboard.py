@@ -102,8 +102,9 @@ async def test_a_cluster_as_it_changes(dev: Dev, tab: Tab) -> None:
         await tab.press("Enter")
         await tab.until("document.querySelector('.output')?.textContent == 'up\\n'")
         await tab.until("document.querySelector('main').textContent.includes('lrp retire shown/0')")
+        await tab.value("location.hash = '#/'")  # the page of a removed instance would get a 404
+        await tab.until("document.querySelectorAll('.cell .box[title^=\"shown/\"]').length == 3")
         dev.run("lrp", "rm", "shown", "-y").succeeded()
-        await tab.value("location.hash = '#/'")
         await tab.until("document.querySelectorAll('.box[title^=\"shown/\"]').length == 0")
         assert tab.complaints == []
     finally:
