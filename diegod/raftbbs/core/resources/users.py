@@ -25,6 +25,8 @@ def save(view: View, command: c.SaveUser, context: CommandContext) -> Decision:
     """The first one makes the caller an admin as well, who would else be out by it."""
     known = {user.name: user for user in view.users()}
     kept = [_user(command.name, command.role, command.domains, context)]
+    if view.cluster_format() >= FORMAT_4 and _is_repeat(known.get(command.name), kept[0]):
+        return RecordsKept((), context.revision, is_repeat=True)
     if not known and command.name != context.caller_id:
         kept.insert(0, _user(context.caller_id, User.ADMIN, (), context))
     if not _has_admin({**known, **{user.name: user for user in kept}}.values()):
@@ -54,6 +56,10 @@ def _user(
 ) -> User:
     since = stamp(context.at_ns)
     return User(name=name, role=role, domains=sorted(set(domains)), since=since, by=context.by)
+
+
+def _is_repeat(old: User | None, new: User) -> bool:
+    return old is not None and (old.role, old.domains, old.by) == (new.role, new.domains, new.by)
 
 
 def _has_admin(users: Iterable[User]) -> bool:

@@ -32,6 +32,15 @@ def test_the_first_one_makes_the_caller_an_admin(board: ReplicaBoard) -> None:
     assert _known(board) == {"ann": (User.ADMIN, []), "bob": (User.READER, ["pay", "shop"])}
 
 
+@pytest.mark.parametrize(("cluster_format", "is_recognized"), [(3, False), (4, True)])
+def test_a_repeated_request_changes_nothing_from_format_4(tmp_path, cluster_format, is_recognized):
+    board = ReplicaBoard.open(tmp_path, cluster_format=cluster_format)
+    first = _save("bob", User.READER, "shop")
+    others = _save("bob", User.READER), _save("bob", User.ADMIN), _save("bob", User.ADMIN, by="bob")
+    outcomes = board.entry(first, first, *others).outcomes
+    assert [each.unchanged for each in outcomes] == [False, is_recognized, False, False, False]
+
+
 def test_an_admin_stays(board: ReplicaBoard) -> None:
     made = board.entry(_save("ann", User.OPERATOR), _save("ann", User.ADMIN)).outcomes
     assert [outcome.reason for outcome in made] == ["ResourceConflict", ""]
