@@ -108,6 +108,7 @@ class BbsMember(SimMember):
 
     def _end(self, work: Callable[[], T], future: "Future[T]") -> None:
         is_too_large = self.ring.chance("space for copies").random() < _COPY_TOO_LARGE_SHARE
+        is_too_large &= not self.ring.round  # this fault ends with the others
         done = inline(self._no_room if self.is_disk_full or is_too_large else work)
         error = done.exception()
         if isinstance(error, Killed):
