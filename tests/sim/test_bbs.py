@@ -36,6 +36,11 @@ def test_the_bbs_keeps_its_promises() -> None:
     assert tally.missing(SIMULATIONS["bbs"].needed) == []
 
 
+@pytest.mark.parametrize("seed", [32, 53, 91])
+def test_it_keeps_them_with_retried_writes_and_failed_snapshots(seed):
+    assert simulate(seed).violations == [], f"make sim SIM=bbs SEEDS={seed}..{seed}"
+
+
 def test_a_seed_is_one_history_whatever_ran_before() -> None:
     first, other, again = simulate(3), simulate(4), simulate(3)
     assert first.digest == again.digest
