@@ -12,7 +12,8 @@ from dataclasses import asdict, dataclass
 from tests.mutants.mutant import Mutant
 from tests.mutants.surgery import Surgery
 from tests.mutants.table import MUTANTS
-from tests.sim import bbs
+from tests.sim import ambush, bbs
+from tests.sim.nemesis import Weather
 from tests.sim.raft_faults import STORM_FAULTS, STORM_LIMITS, STORM_TIMING, Faults
 from tests.sim.raft_member import disks
 from tests.sim.raft_world import World
@@ -49,6 +50,11 @@ def _ring(seed: int) -> list[str]:
     return simulate(seed).violations
 
 
+def _ring_with(fault: str, pause_s: tuple[float, float]) -> Callable[[int], list[str]]:
+    """Repeat one fault, for a mutant that the usual mix of faults rarely exposes."""
+    return lambda seed: simulate(seed, weather=Weather({fault: 1}, pause_s)).violations
+
+
 def _bbs(seed: int) -> list[str]:
     """The bulletin board alone, with scripts for everybody who speaks to it."""
     return bbs.simulate(seed).violations
@@ -58,6 +64,10 @@ WORLDS: dict[str, Callable[[int], list[str]]] = {
     "raft": _raft,
     "storms": _storms,
     "ring": _ring,
+    "late-starts": _ring_with(ambush.QUESTION_HELD, (0.1, 0.5)),
+    "late-slots": _ring_with(ambush.SLOT_HELD, (60.0, 60.0)),
+    "late-brains": _ring_with(ambush.BRAIN_HELD, (15.0, 25.0)),
+    "outages": _ring_with("stand still", (8.0, 16.0)),
     "bbs": _bbs,
 }
 

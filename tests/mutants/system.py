@@ -121,7 +121,7 @@ LIVES: tuple[Mutant, ...] = (
         "a cell starts under a placement that was withdrawn",
         rule("start_task", _as_if_placed),
         ("core/tasks/test_commands.py::test_a_withdrawn_placement_is_refused_for_ever",),
-        SYSTEM,
+        Chance("late-starts", 6, must=True),
     ),
     Mutant(
         "suspect-removed-too-early",
@@ -157,7 +157,7 @@ LIVES: tuple[Mutant, ...] = (
         "a slot is fired again by who does not know that it is done",
         around("raftbbs.core.schedules.commands:_due", _always_due),
         ("core/schedules/test_commands.py::test_two_brains_that_saw_the_same_slot_make_one_task",),
-        SYSTEM,
+        Chance("late-slots", 6, must=True),
     ),
     Mutant(
         "standstill-counts-as-time",
@@ -168,7 +168,7 @@ LIVES: tuple[Mutant, ...] = (
             f"{_BRAIN}convergence/test_task_repairs.py"
             "::test_no_time_to_start_runs_out_while_the_cluster_stands_still",
         ),
-        SYSTEM,
+        Chance("outages", 6, must=True),
     ),
     Mutant(
         "stale-brain-is-accepted",
@@ -179,6 +179,6 @@ LIVES: tuple[Mutant, ...] = (
             around("raftbbs.core.guards:stale_row", says(None)),
         ),
         ("core/tasks/test_commands.py::test_a_brain_without_the_lock_decides_nothing",),
-        SYSTEM,
+        Chance("late-brains", 6, must=True),
     ),
 )

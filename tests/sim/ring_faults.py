@@ -103,6 +103,7 @@ class RingNemesis(Nemesis):
             self._later(at_s, functools.partial(self._ambush.arm, kind))
         self._strikes |= {
             "lie in wait": lambda: self._ambush.arm(self._chance.choice(_LATER)),
+            **{kind: functools.partial(self._ambush.arm, kind) for kind in ambush.KINDS},
             "double": self._double,
             "late answers": self._late_answers,
             "cut cells": self._cut_cells,
