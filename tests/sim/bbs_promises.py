@@ -104,9 +104,7 @@ class BbsHistory(History):
         kind = command.WhichOneof("command")
         first = self.effects.get(id_)
         if not outcome.reason and not outcome.unchanged:
-            if first is not None and not (
-                self._is_taken_anew(command, first) or self._only_refreshes_again(command)
-            ):
+            if first is not None and not self._is_taken_anew(command, first):
                 self.complain(f"{kind} of request {id_} took effect at {first} and again")
             if id_ in self.denied:
                 self.complain(f"{kind} of request {id_} took effect; its client was told: never")
@@ -130,13 +128,6 @@ class BbsHistory(History):
         else:
             return False
         return self.ended_at.get(key, 0) > first
-
-    def _only_refreshes_again(self, command: Command) -> bool:
-        """A row records only its last request. After another writer, a retried refresh of a domain
-        is therefore applied again, with the same result as if its first attempt had been lost."""
-        upsert = command.upsert_domain
-        is_refresh = [field.name for field, _ in upsert.ListFields()] == ["domain", "ttl_s"]
-        return is_refresh and self.last_request.get(("domain", upsert.domain)) != command.request_id
 
     def _check_lease(self, command: Command, outcome: Outcome) -> None:
         if outcome.reason or outcome.unchanged:
