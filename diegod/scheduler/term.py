@@ -25,6 +25,7 @@ from diegod.scheduler.core.convergence.dependencies import DependencyWatch
 from diegod.scheduler.core.convergence.held_placements import HeldPlacements
 from diegod.scheduler.core.convergence.in_flight import InFlight
 from diegod.scheduler.core.convergence.new_lrps import NewLrpQueue
+from diegod.scheduler.core.convergence.repair_batch import RepairBatch
 from diegod.scheduler.core.convergence.repairs import Repairs
 from diegod.scheduler.core.convergence.run import all_keys, converge_in_steps, sliced
 from diegod.scheduler.core.decision import Decision
@@ -86,6 +87,7 @@ class Term:
         self._auctioneer = Auctioneer(rules)
         self._held = HeldPlacements(self.in_flight)
         self._claims = ClaimWindow()
+        self._batch = RepairBatch(_COMMANDS_MAX)
         self._new_lrps = NewLrpQueue()
         self._has_more_turns = self._owes_figures = False
         self._written_revision = 0
@@ -177,8 +179,14 @@ class Term:
             self._agenda.replace(repairs.reviewed, repairs.deadlines)
             self._note_mass_loss(repairs)
             self._note_troubles(repairs)
-            await self._carry_out([(each, None) for each in repairs.decisions])
+            self._batch.add(repairs.decisions, self._clock.monotonic())
+            if self._batch.is_due(self._clock.monotonic()):
+                await self._send_repairs()
             await asyncio.sleep(0)
+        await self._send_repairs()
+
+    async def _send_repairs(self) -> None:
+        await self._carry_out([(each, None) for each in self._batch.take()])
 
     async def _repairs(self, keys: Iterable[Key]) -> Repairs:
         """With breaks, during which the snapshot stays as it is."""
@@ -354,6 +362,7 @@ class Term:
     async def _submit(self, decisions: Sequence[Decision]) -> bool:
         if self._lease.left_s(self._clock.boottime()) <= 0:
             raise LockLostError("the lease expired")
+        began = self._clock.monotonic()
         try:
             outcomes = await self._bbs.submit([self._command(each) for each in decisions])
         except DomainError as error:
@@ -361,6 +370,7 @@ class Term:
             if error.reason is not Reason.UNKNOWN_OUTCOME:
                 self._not_made(decisions)
             return False
+        self._batch.note_write(self._clock.monotonic() - began)
         for decision, outcome in zip(decisions, outcomes, strict=True):
             self._answered(decision, outcome)
             self.placements += decision.is_placement and not outcome.reason
