@@ -27,9 +27,10 @@ from diegod.raftbbs.core.decision import (
     Refused,
     Unchanged,
 )
+from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.core.kinds import KIND_OF
 from diegod.raftbbs.core.view import CommandContext
-from diegod.raftbbs.store import members
+from diegod.raftbbs.store import members, recent_requests
 from diegod.raftbbs.store.audits import AuditTrail
 from diegod.raftbbs.store.envelope import EnvelopeError
 from diegod.raftbbs.store.environment import ReadTransaction, StoreFailed, WriteTransaction
@@ -44,7 +45,7 @@ class Outcomes(Sequence[Outcome]):
     """One a command. Made when they are asked for: on members that did not propose the entry,
     nobody does."""
 
-    def __init__(self, decisions: Sequence[Decision] = ()) -> None:
+    def __init__(self, decisions: Sequence[Decision | Outcome] = ()) -> None:
         self._decisions = decisions
 
     def __len__(self) -> int:
@@ -87,7 +88,7 @@ class Replica:
         """Apply the batch of one log entry within the transaction of the tick."""
         state = StateWriter(self._tables, transaction, self._history_changes)
         changes: list[Change] = []
-        decisions: list[Decision] = []
+        decisions: list[Decision | Outcome] = []
         audits = AuditTrail()
         try:
             batch = Batch.FromString(payload)
@@ -95,7 +96,7 @@ class Replica:
             batch = Batch()
         state.advance_time(batch.at_ns, batch.stood_still_since_ns)
         for command in batch.commands:
-            decisions.append(self._apply(state, command, changes, audits))
+            decisions.append(self._apply_once(state, command, changes, audits))
         audits.write(self._tables, transaction)
         state.close(index)
         return AppliedEntry(Outcomes(decisions), changes, state.now.revision, state.now.at_ns)
@@ -110,6 +111,21 @@ class Replica:
 
     def comparison(self, transaction: ReadTransaction, index: int) -> Comparison | None:
         return StateView(self._tables, transaction).comparison(index)
+
+    def _apply_once(
+        self, state: StateWriter, command: Command, changes: list[Change], audits: AuditTrail
+    ) -> Decision | Outcome:
+        """A retry of a user's recent write gets the outcome of the attempt that was applied."""
+        is_tracked = bool(command.request_digest) and command.by.startswith(f"{core.USER}/")
+        if not is_tracked or state.cluster_format() < FORMAT_4:
+            return self._apply(state, command, changes, audits)
+        tables, transaction, now_ns = self._tables, state.transaction, state.now.at_ns
+        if earlier := recent_requests.outcome_of(tables, transaction, command, now_ns):
+            return earlier
+        decision = self._apply(state, command, changes, audits)
+        if _has_effect(decision):
+            recent_requests.add(tables, transaction, command, _outcome(decision), now_ns)
+        return decision
 
     def _apply(
         self, state: StateWriter, command: Command, changes: list[Change], audits: AuditTrail
@@ -157,7 +173,9 @@ def _has_effect(decision: Decision) -> bool:
     return not (is_repeat or isinstance(decision, Refused | Unchanged))
 
 
-def _outcome(decision: Decision) -> Outcome:
+def _outcome(decision: Decision | Outcome) -> Outcome:
+    if isinstance(decision, Outcome):
+        return decision
     if isinstance(decision, Refused):
         return Outcome(reason=decision.reason.value, message=decision.message)
     if isinstance(decision, NewMembers):

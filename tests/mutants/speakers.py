@@ -149,6 +149,13 @@ SPEAKERS: tuple[Mutant, ...] = (
         replace(BBS, seeds=13),
     ),
     Mutant(
+        "recent-requests-ignored",
+        "M13",
+        "a retry undoes a later write to the same record",
+        around("raftbbs.store.recent_requests:outcome_of", says(None)),
+        ("api/test_retries.py::test_a_retry_does_not_undo_a_later_write",),
+    ),
+    Mutant(
         "request-id-of-somebody-else",
         "M13",
         "a request that was never carried out is answered, because another's has its id",

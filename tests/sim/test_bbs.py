@@ -36,7 +36,7 @@ def test_the_bbs_keeps_its_promises() -> None:
     assert tally.missing(SIMULATIONS["bbs"].needed) == []
 
 
-@pytest.mark.parametrize("seed", [32, 91])
+@pytest.mark.parametrize("seed", [32, 53, 65, 91, 92])
 def test_it_keeps_them_with_retried_writes_and_failed_snapshots(seed):
     assert simulate(seed).violations == [], f"make sim SIM=bbs SEEDS={seed}..{seed}"
 

@@ -1,6 +1,7 @@
 """The handle through which API handlers submit commands to their member and read its state."""
 
 import asyncio
+import hashlib
 from collections import deque
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterator, Sequence
 from contextlib import aclosing, asynccontextmanager, contextmanager
@@ -27,7 +28,7 @@ from diegod.raftbbs.api.resources.secret_references import (
     unusable_auth_secrets,
 )
 from diegod.raftbbs.api.workloads.quota_admission import QuotaAdmission
-from diegod.raftbbs.core import FROM_FORMAT
+from diegod.raftbbs.core import FROM_FORMAT, RULES
 from diegod.raftbbs.core.cluster.load_limits import NEW_WORK, QUEUE_DELAY_S_MAX, RETRY_AFTER_S
 from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4
 from diegod.raftbbs.core.record_kind import KEY_BYTES_MAX
@@ -51,6 +52,8 @@ AHEAD_BYTES_MAX = 2 << 20
 #: How long a caller may take over one reply while a snapshot is held for the rest. The store grows
 #: by every page that is written meanwhile.
 SLOW_READER_TIMEOUT_S = 10.0
+#: In place of a request's digest: the command is never treated as a retry.
+ADDITIONAL_WRITE = b""
 _ROWS_A_TURN = 500
 _ROW_FRAME_BYTES = 8  # tag and length of a row in its page
 _CAUSE_BYTES_MAX = 1024
@@ -80,12 +83,21 @@ class MemberHandle:
         default_factory=lambda: asyncio.Semaphore(OPEN_SNAPSHOTS_MAX)
     )
 
-    async def write(self, caller: Principal, request: Any, command: Command) -> Outcome:
-        """The outcome of one command of a client. Raises the refusal, if it is one."""
+    async def write(
+        self, caller: Principal, request: Any, command: Command, digest: bytes | None = None
+    ) -> Outcome:
+        """Submit a client's command and return its outcome. Raises DomainError if it is rejected.
+
+        A handler that fills in the request from the state passes the original's `request_digest`.
+        One that sends a command twice passes `ADDITIONAL_WRITE` for the one that may be repeated.
+        """
         command = envelope(caller, request, command)
+        kind = command.WhichOneof("command") or ""
+        if command.request_id and RULES[kind].deduplicated:
+            command.request_digest = request_digest(request) if digest is None else digest
         self._defer_new_work(command)
         await self.quotas.admit(self, command)
-        self.defer_until_format(FROM_FORMAT.get(command.WhichOneof("command") or "", 0))
+        self.defer_until_format(FROM_FORMAT.get(kind, 0))
         outcome = (await self.member.submit([command]))[0]
         raise_refusal(outcome)
         return outcome
@@ -299,6 +311,11 @@ def envelope(caller: Principal, request: Any, command: Command) -> Command:
     command.cause = request.cause
     command.app_lock_token = getattr(request, "app_lock_token", 0)
     return command
+
+
+def request_digest(request: Message) -> bytes:
+    """Distinguishes a retry from a different request that reuses its `request_id`."""
+    return hashlib.blake2b(request.SerializeToString(deterministic=True), digest_size=16).digest()
 
 
 async def unhurried(rows: Iterator[T]) -> AsyncIterator[T]:

@@ -27,7 +27,7 @@ from diegod.raftbbs.raft.journal import (
     write_hard_state,
 )
 from diegod.raftbbs.replica import Replica
-from diegod.raftbbs.store import arrays, stories
+from diegod.raftbbs.store import arrays, recent_requests, stories
 from diegod.raftbbs.store.counters import HASH_BYTES, Counters
 from diegod.raftbbs.store.environment import Environment, Table, WriteTransaction
 from diegod.raftbbs.store.identity import META_TABLE, StoreIdentity, Voter
@@ -165,6 +165,7 @@ class _Carrying:
         self._transaction.clear(tables.changes)
         self._transaction.clear(tables.comparisons)
         self._transaction.clear(tables.members.rows)
+        recent_requests.clear(tables, self._transaction)  # their revisions are of the old epoch
         write_counters(tables, self._transaction, self._counters())
         return self._revision
 

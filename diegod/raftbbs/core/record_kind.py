@@ -42,6 +42,9 @@ class CommandRule(NamedTuple):
     """The kind's `key_fields` that this command may leave empty."""
     audited: bool = True
     """False for a command that only continues an earlier one, which the audit log has."""
+    deduplicated: bool = True
+    """Whether a user's retry gets the stored outcome (`store.recent_requests`). False if one
+    request sends the command several times, or if `decide` must see every attempt."""
 
 
 class Carried(Enum):

@@ -2,6 +2,7 @@
 
 If the row has changed again or is gone, the rules handle the retry themselves. Creating an equal
 task, cancelling a finished one, and granting the same attempt to the same cell all change nothing.
+Users' other writes are recognized before they reach the rules (`store.recent_requests`).
 """
 
 from collections.abc import Iterable

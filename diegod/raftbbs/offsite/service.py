@@ -9,7 +9,7 @@ from diegod.internal.v1 import command_pb2 as c
 from diegod.models.backups.destination_rules import destination_problems
 from diegod.models.backups.recovery_file import fingerprints_of
 from diegod.models.errors import DomainError, Problem, Reason
-from diegod.raftbbs.api.member_handle import MemberHandle, invalid
+from diegod.raftbbs.api.member_handle import ADDITIONAL_WRITE, MemberHandle, invalid
 from diegod.raftbbs.api.resources.volume_coverage import back_up_all, verify_all
 from diegod.raftbbs.offsite.access import RepositoryAccess
 from diegod.raftbbs.offsite.errors import BACKUP_ERRORS, reason_of
@@ -61,9 +61,9 @@ class OffsiteBackupService:
     async def set_up(
         self, request: api.SetUpBackupsRequest, caller: Principal
     ) -> AsyncIterator[BackupProgress]:
-        async def store(destination: api.BackupDestination) -> None:
+        async def store(destination: api.BackupDestination, digest: bytes | None = None) -> None:
             command = c.Command(set_up_backups=c.SetUpBackups(destination=destination))
-            await self._handle.write(caller, request, command)
+            await self._handle.write(caller, request, command, digest)
 
         destination = request.destination
         if problems := [*destination_problems(destination)]:
@@ -71,7 +71,7 @@ class OffsiteBackupService:
         await self._require_leader()
         async with self._setting_up:
             if not self._access.stored().destination.password:
-                await store(api.BackupDestination(password=new_key().hex()))
+                await store(api.BackupDestination(password=new_key().hex()), ADDITIONAL_WRITE)
             destination.password = self._access.stored().destination.password
             with _rejecting(f"member {self._handle.member.identity.member_id}: "):
                 await self._access.open(destination, create=True)

@@ -156,6 +156,8 @@ class Tables:
     removed_cells: Table  # at most one row: the highest incarnation of all removed cells
     members: KeyedRows[Members]  # at most one row (store/members.py)
     secrets_set: Table  # at most one row: the revision at which a secret was last set
+    requests: Table  # see store/recent_requests.py
+    requests_by_expiry: Table
     changes: Table  # revision, ordinal -> change
     audits: Table  # revision -> who changed what (store/audits.py)
     counters: Table
@@ -192,6 +194,8 @@ class Tables:
             removed_cells=table("removed_cell"),
             members=KeyedRows(Members, table("members")),
             secrets_set=table("secret_set"),
+            requests=table("request"),
+            requests_by_expiry=table("request_by_expiry"),
             changes=environment.table("change"),
             audits=environment.table("audit"),
             counters=environment.table("counters"),

@@ -21,11 +21,12 @@ from functools import partial
 
 from google.protobuf.message import DecodeError
 
+from diegod.internal.v1.command_pb2 import StoredRequest
 from diegod.models.network.routes import claims
 from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.core.kinds import key_of
 from diegod.raftbbs.store import claims as claim_index
-from diegod.raftbbs.store import freshness, tombstones
+from diegod.raftbbs.store import freshness, recent_requests, tombstones
 from diegod.raftbbs.store.arrays import OutcomeCheck
 from diegod.raftbbs.store.counters import HASH_BYTES, Counters
 from diegod.raftbbs.store.envelope import EnvelopeError
@@ -126,6 +127,7 @@ class Verification:
             *(partial(self._keyed, rows, key_of) for rows in tables.plain.values()),
             self._removed_cells,
             self._claims,
+            self._requests,
             self._changes,
             self._latest,
             self._stories,
@@ -178,6 +180,14 @@ class Verification:
         for key, _ in self._scan(tables.tombstones_by_end):
             by_end.add(key)
         _require(by_guid == by_end, tables.tombstones_by_end, "does not match the reserved guids")
+
+    def _requests(self) -> None:
+        tables, expected, found = self._tables, _Sum(), _Sum()
+        for key, stored in self._scan(tables.requests):
+            expected.add(recent_requests.expiry_key(key, StoredRequest.FromString(stored)))
+        for key, _ in self._scan(tables.requests_by_expiry):
+            found.add(key)
+        _require(found == expected, tables.requests_by_expiry, "does not match the requests")
 
     def _schedules(self) -> None:
         """Each has its definition and that of its tasks, and nothing else has one."""

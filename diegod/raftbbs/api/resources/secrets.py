@@ -14,7 +14,7 @@ from diegod.models.network.basic_auth import UnusableSecretError, users_in
 from diegod.models.validation import secret_rules as rules
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.models.validation.field_rules import domain as domain_rule
-from diegod.raftbbs.api.member_handle import MemberHandle, invalid, unhurried
+from diegod.raftbbs.api.member_handle import ADDITIONAL_WRITE, MemberHandle, invalid, unhurried
 from diegod.raftbbs.api.resources.route_users import auth_secrets
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
@@ -104,7 +104,9 @@ class SecretService:
                 return versions
             again = c.SaveSecret(domain=domain, name=request.name)
             again.process_guids.extend(behind[:_RESTARTED_AT_ONCE])
-            await self._handle.write(caller, request, c.Command(save_secret=again))
+            await self._handle.write(
+                caller, request, c.Command(save_secret=again), ADDITIONAL_WRITE
+            )
 
     async def _restarting(self, domain: str, name: str) -> dict[str, int]:
         """LRPs that restart for a new version, each with the revision of its definition."""

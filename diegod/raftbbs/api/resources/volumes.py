@@ -117,7 +117,8 @@ class VolumeService:
             name=request.name, accept_loss=request.accept_loss, removed_by=removed_by
         )
         outcome = await self._handle.write(caller, request, c.Command(remove_volume=remove))
-        if request.accept_loss and status is not None:
+        # After a retry, the name can belong to a newer volume, whose backups must continue.
+        if request.accept_loss and status and status.volume.volume_id == outcome.volume.volume_id:
             await stop_backups(self._handle, caller, status.volume)
         return api.RemoveVolumeReply(revision=outcome.revision)
 

@@ -23,6 +23,7 @@ from diegod.raftbbs.api.member_handle import (
     MemberHandle,
     decoded_token,
     invalid,
+    request_digest,
     unhurried,
 )
 from diegod.raftbbs.api.resources.images import ImageNames
@@ -67,9 +68,12 @@ class LrpService:
         }
 
     async def desire(self, request: api.DesireLrpRequest, caller: Principal) -> api.DesireLrpReply:
-        return await desire_by_name(self._handle, request, partial(self._desire, caller=caller))
+        desire = partial(self._desire, caller=caller, digest=request_digest(request))
+        return await desire_by_name(self._handle, request, desire)
 
-    async def _desire(self, request: api.DesireLrpRequest, caller: Principal) -> api.DesireLrpReply:
+    async def _desire(
+        self, request: api.DesireLrpRequest, caller: Principal, digest: bytes
+    ) -> api.DesireLrpReply:
         await self._handle.admit(request.definition)
         revision, stored = self._stored(request.definition.process_guid)
         before = LrpDefinition.FromString(stored)
@@ -94,7 +98,7 @@ class LrpService:
         )
         self._fit_to_format(desire)
         command = c.Command(desire_lrp=desire)
-        outcome = await self._handle.write(caller, request, command)
+        outcome = await self._handle.write(caller, request, command, digest)
         reply = api.DesireLrpReply(already_there=outcome.unchanged)
         reply.desired_lrp.CopyFrom(outcome.desired_lrp)
         row = reply.desired_lrp

@@ -10,7 +10,7 @@ from diegod.models.schedules.steps import of_slot, without_steps
 from diegod.models.timestamps import NS_PER_S
 from diegod.models.validation import admission, schedule_rules
 from diegod.models.validation.defaults import value_of
-from diegod.raftbbs.api.member_handle import MemberHandle, invalid, unhurried
+from diegod.raftbbs.api.member_handle import MemberHandle, invalid, request_digest, unhurried
 from diegod.raftbbs.api.resources.images import ImageNames
 from diegod.raftbbs.api.resources.secret_references import unresolved
 from diegod.raftbbs.api.workloads.restrictions import restrict
@@ -43,6 +43,7 @@ class TaskScheduleService:
     async def desire(
         self, request: api.DesireScheduleRequest, caller: Principal
     ) -> api.DesireScheduleReply:
+        digest = request_digest(request)
         await self._handle.admit(request.definition)
         if request.definition.steps and not self._handle.has_format(FORMAT_3):
             # Rejected before it is proposed: members of an earlier release would store it.
@@ -61,7 +62,7 @@ class TaskScheduleService:
             for task, task_row in zip(_tasks(request.definition), _rows_of(row), strict=True):
                 restrict(state, caller, task, task_row.needs, present)
         command = _desired(request.definition, row, request.expected_revision)
-        outcome = await self._handle.write(caller, request, command)
+        outcome = await self._handle.write(caller, request, command, digest)
         reply = api.DesireScheduleReply(already_there=outcome.unchanged)
         reply.schedule.CopyFrom(outcome.task_schedule)
         with self._handle.state() as state:

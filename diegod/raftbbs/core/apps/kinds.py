@@ -33,12 +33,17 @@ APP_KIND = RecordKind(
     guid_fields=("name",),
     on_new_epoch=_unlock,
     commands={
-        "lock_app": CommandRule(USER, locks.acquire),  # the lock records its request
-        "renew_app_lock": CommandRule(USER, locks.renew, retry=_app, audited=False),
+        # The lock records its request.
+        "lock_app": CommandRule(USER, locks.acquire, deduplicated=False),
+        "renew_app_lock": CommandRule(
+            USER, locks.renew, retry=_app, audited=False, deduplicated=False
+        ),
         "unlock_app": CommandRule(USER, locks.unlock),
         "update_app": CommandRule(USER, deployments.update, retry=_app),
         "remove_app": CommandRule(USER, removal.remove, retry=_app),
-        "continue_app_removal": CommandRule(USER, removal.continue_removal, audited=False),
+        "continue_app_removal": CommandRule(
+            USER, removal.continue_removal, audited=False, deduplicated=False
+        ),
         "expire_app_lock": CommandRule(BRAIN, locks.expire, retry=_app),
         "expire_app": CommandRule(BRAIN, removal.expire, retry=_app),
     },

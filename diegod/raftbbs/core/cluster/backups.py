@@ -92,8 +92,8 @@ KIND = RecordKind(
     commands={
         "set_up_backups": CommandRule(USER, set_up),
         "turn_off_backups": CommandRule(USER, turn_off),
-        "remove_backups": CommandRule(USER, audit_removal),
-        "export_recovery_file": CommandRule(USER, export_file),
+        "remove_backups": CommandRule(USER, audit_removal, deduplicated=False),
+        "export_recovery_file": CommandRule(USER, export_file, deduplicated=False),
         "confirm_recovery_file": CommandRule(USER, confirm_file),
         "report_backup": CommandRule(BBS, report),
     },

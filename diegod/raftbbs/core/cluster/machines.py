@@ -147,7 +147,7 @@ TOKEN_KIND = RecordKind(
     key_fields=("token_id",),
     from_format=FORMAT_3,
     commands={
-        "save_token": CommandRule(USER, save_token),
+        "save_token": CommandRule(USER, save_token, deduplicated=False),
         "remove_token": CommandRule(USER, remove_token),
         "use_token": CommandRule(JOIN, use_token),
     },

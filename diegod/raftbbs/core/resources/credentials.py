@@ -99,7 +99,7 @@ KIND = RecordKind(
     key_fields=("credential_id", "user"),
     from_format=FORMAT_4,
     commands={
-        "create_credential": CommandRule(USER, create),
+        "create_credential": CommandRule(USER, create, deduplicated=False),
         "revoke_credential": CommandRule(USER, revoke),
     },
 )

@@ -228,6 +228,6 @@ KIND = RecordKind(
         "keep_image": CommandRule(USER, keep),
         "hold_image": CommandRule(CELL, hold),
         "unname_image": CommandRule(USER, unname),
-        "remove_image": CommandRule(USER, remove, other_roles=(BBS,)),
+        "remove_image": CommandRule(USER, remove, other_roles=(BBS,), deduplicated=False),
     },
 )

@@ -80,6 +80,8 @@ KIND = RecordKind(
     commands={
         "save_user": CommandRule(USER, save),
         "remove_user": CommandRule(USER, remove),
-        "port_forward": CommandRule(USER, audit_port_forward, from_format=FORMAT_4),
+        "port_forward": CommandRule(
+            USER, audit_port_forward, from_format=FORMAT_4, deduplicated=False
+        ),
     },
 )

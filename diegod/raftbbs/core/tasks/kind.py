@@ -45,10 +45,11 @@ KIND = RecordKind(
     indexed=True,
     on_new_epoch=_on_new_epoch,
     commands={
-        "desire_task": CommandRule(USER, commands.desire),  # a retry finds an equal task
-        "cancel_task": CommandRule(USER, commands.cancel, retry=_task),
-        "resolve_task": CommandRule(USER, commands.resolve, retry=_task),
-        "delete_task": CommandRule(USER, commands.delete, retry=_task),
+        # Retries need no stored outcome: they find an equal task, a later state or a tombstone.
+        "desire_task": CommandRule(USER, commands.desire, deduplicated=False),
+        "cancel_task": CommandRule(USER, commands.cancel, retry=_task, deduplicated=False),
+        "resolve_task": CommandRule(USER, commands.resolve, retry=_task, deduplicated=False),
+        "delete_task": CommandRule(USER, commands.delete, retry=_task, deduplicated=False),
         "place_task": CommandRule(BRAIN, placement.place, retry=_task),
         "refuse_task": CommandRule(BRAIN, placement.refuse, retry=_task),
         "withdraw_task": CommandRule(BRAIN, placement.withdraw, retry=_task),
