@@ -94,6 +94,7 @@ ARRAY_BATCH_MAX = 200  # elements of a task array that one command creates, canc
 STEPS_MAX = 32  # steps of a schedule
 RETRIES_MAX = 10  # `retries` of a schedule
 INSTANCES_MAX = 10_000  # instances of an LRP
+LRPS_MAX = 60_000  # LRPs of a cluster, each of which has a virtual IP
 SECRET_KEYS_MAX = 64  # keys of a secret
 SECRET_VERSIONS_KEPT = 10  # retained versions of a secret; older ones are removed
 SECRET_REFERENCES_MAX = 64  # `secrets` of a definition

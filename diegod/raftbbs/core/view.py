@@ -74,6 +74,9 @@ class View(Protocol):
     def is_address_taken(self, virtual_address: str) -> bool:
         """Whether a desired LRP has this one."""
 
+    def address_count(self) -> int:
+        """Return the number of virtual IPs that are taken."""
+
     def route_owner(self, claim: str) -> str:
         """The guid of the desired LRP that has this route; "": none."""
 

@@ -159,6 +159,9 @@ class StateView:
         found = self.transaction.get(self.tables.virtual_addresses, virtual_address.encode())
         return found is not None
 
+    def address_count(self) -> int:
+        return self.transaction.count(self.tables.virtual_addresses)
+
     def route_owner(self, claim: str) -> str:
         found = self.transaction.get(self.tables.routes, route_key(claim))
         return "" if found is None else found.decode()

@@ -98,6 +98,9 @@ class InMemoryBbs:
     def has_instances(self, process_guid: str) -> bool:
         return bool(self.instances(process_guid))
 
+    def address_count(self) -> int:
+        return 0
+
     def is_address_taken(self, virtual_address: str) -> bool:
         return False
 

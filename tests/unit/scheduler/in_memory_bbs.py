@@ -120,6 +120,9 @@ class BrainTestBbs:
     def holders(self, claim: str) -> Sequence[Claimant]:
         return self.claimants(claim)
 
+    def address_count(self) -> int:
+        return sum(bool(row.virtual_address) for row in self.all(r.DesiredLrp))
+
     def is_address_taken(self, virtual_address: str) -> bool:
         rows = (row for row in self.rows.values() if isinstance(row, r.DesiredLrp))
         return any(row.virtual_address == virtual_address for row in rows)

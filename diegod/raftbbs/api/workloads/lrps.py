@@ -76,6 +76,8 @@ class LrpService:
     ) -> api.DesireLrpReply:
         await self._handle.admit(request.definition)
         revision, stored = self._stored(request.definition.process_guid)
+        if not revision:
+            self._check_lrp_limit()
         before = LrpDefinition.FromString(stored)
         self._admit_routes(request, before)
         request.definition.name = request.definition.name or before.name
@@ -264,6 +266,17 @@ class LrpService:
                 raise invalid(problems)
         if not request.replace_route_options:
             keep_options(routes, before)
+
+    def _check_lrp_limit(self) -> None:
+        """The limit is below the number of virtual IPs, because the last ones are slow to find."""
+        with self._handle.state() as state:
+            count = state.address_count()
+        if count >= limits.LRPS_MAX:
+            raise DomainError(
+                Reason.RESOURCE_EXHAUSTED,
+                f"the cluster has reached its limit of {limits.LRPS_MAX:,} LRPs: "
+                "remove unused ones with `diegod lrp rm`",
+            )
 
     def _stored(self, process_guid: str) -> tuple[int, bytes]:
         """The revision of its present definition, and that; 0 and empty: there is none.

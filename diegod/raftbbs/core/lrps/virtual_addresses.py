@@ -4,7 +4,7 @@ Does not belong here: the address range and its layout (`models.network.services
 """
 
 from diegod.internal.v1 import command_pb2 as c
-from diegod.models.network.services import block_addresses
+from diegod.models.network.services import BLOCKS, block_addresses
 from diegod.raftbbs.core.decision import Decision, Unchanged, changed
 from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4
 from diegod.raftbbs.core.guards import not_found
@@ -20,7 +20,7 @@ def is_due(view: View, desired: DesiredLrp) -> bool:
 
 def allot(view: View, desired: DesiredLrp) -> None:
     """Give it the first free address of its choice, if one is due. With all taken it has none."""
-    if is_due(view, desired):
+    if is_due(view, desired) and view.address_count() < BLOCKS:
         free = (a for a in block_addresses(desired.process_guid) if not view.is_address_taken(a))
         desired.virtual_address = next(free, "")
 
