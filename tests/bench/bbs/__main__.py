@@ -28,8 +28,6 @@ from tests.bench.bbs.theirs import Theirs
 S = TypeVar("S", bound=Side)
 
 _PARTS = ("idle", "bulk", "singles", "lone", "flushes", "watches", "failover", "large", "slow-disk")
-#: Of etcd, by a client in C, on two such cores.
-_SEEN_BULK, _SEEN_SINGLES, _SEEN_LONE_MS, _SEEN_LONE = 33_000.0, 12_500.0, 1.3, 780.0
 
 
 class Run:
@@ -45,11 +43,11 @@ class Run:
 
     async def run(self) -> None:
         standing = [part for part in self._parts if part not in ("large", "slow-disk")]
-        if standing or "large" in self._parts:
+        if standing:
             async with self._sides("main") as sides:
                 await self._measure(standing, sides)
-                if "large" in self._parts:
-                    await self._part("large", self._large(sides))
+        if "large" in self._parts:
+            await self._part("large", self._large())
         if "slow-disk" in self._parts:
             await self._part("slow-disk", self._slow_disk())
 
@@ -79,19 +77,19 @@ class Run:
             await measuring
         except Exception as error:
             self.failed = True
-            self._say(f"{name}: not measured, {type(error).__name__}: {error}")
+            self._say(f"{name}: not measured, {error!r}")
 
     async def _idle(self, what: str, sides: Sequence[Side]) -> None:
         self._found(await idle.run("idle", what, sides, self._sizes.idle_s))
 
     async def _bulk(self, sides: Sequence[Side]) -> None:
-        self._found(await _bulk("bulk", sides, self._sizes, _SEEN_BULK))
+        self._found(await _bulk("bulk", sides, self._sizes))
 
     async def _singles(self, sides: Sequence[Side]) -> None:
-        self._found(await _singles("singles", sides, self._sizes, _SEEN_SINGLES))
+        self._found(await _singles("singles", sides, self._sizes))
 
     async def _lone(self, sides: Sequence[Side]) -> None:
-        self._found(await _lone("lone", sides, self._sizes, _SEEN_LONE_MS, _SEEN_LONE))
+        self._found(await _lone("lone", sides, self._sizes))
 
     async def _watches(self, sides: Sequence[Side]) -> None:
         self._found(await watches.run("watches", sides, self._sizes))
@@ -109,15 +107,13 @@ class Run:
             counts = {side.name: await flushes.count(side, times, Path(folder)) for side in sides}
         self._found(flushes.rows("flushes", counts))
 
-    async def _large(self, sides: Sequence[Side]) -> None:
-        """Our tasks make room for LRPs: a new cluster."""
-        for side in sides:
-            if isinstance(side, Ours):
-                await side.stop()
-        theirs = next((side for side in sides if isinstance(side, Theirs)), None)
-        self._say(f"large: {self._sizes.rows:,} LRPs")
-        async with _standing(Ours(programs.CACHE / "large")) as ours:
-            self._found(await large.run("large", ours, theirs, self._sizes.rows))
+    async def _large(self) -> None:
+        rows = min(self._sizes.rows, large.ROWS_MAX)
+        self._say(f"large: {rows:,} LRPs")
+        async with self._sides("large") as (ours, *others):
+            assert isinstance(ours, Ours)
+            await writes.fill(others, rows)
+            self._found(await large.run("large", ours, next(iter(others), None), rows))
 
     async def _slow_disk(self) -> None:
         sizes = self._sizes
@@ -128,9 +124,9 @@ class Run:
             return
         async with self._sides("slow", prefix) as sides:
             self._say(f"slow-disk: every flush {sizes.delay_ms:g} ms later, on all members")
-            self._found(await _bulk("slow-disk", sides, sizes, None))
-            self._found(await _singles("slow-disk", sides, sizes, None))
-            self._found(await _lone("slow-disk", sides, sizes, None, None))
+            self._found(await _bulk("slow-disk", sides, sizes))
+            self._found(await _singles("slow-disk", sides, sizes))
+            self._found(await _lone("slow-disk", sides, sizes))
 
     @asynccontextmanager
     async def _sides(self, name: str, prefix: Sequence[str] = ()) -> AsyncIterator[list[Side]]:
@@ -151,24 +147,22 @@ class Run:
         print(text, file=self._out, flush=True)
 
 
-async def _bulk(part: str, sides: Sequence[Side], sizes: Sizes, seen: float | None) -> list[Row]:
+async def _bulk(part: str, sides: Sequence[Side], sizes: Sizes) -> list[Row]:
     found = await writes.bulk(sides, sizes)
-    return writes.bulk_rows(part, found, sizes.rounds * sizes.bulk, seen)
+    return writes.bulk_rows(part, found, sizes.rounds * sizes.bulk)
 
 
-async def _singles(part: str, sides: Sequence[Side], sizes: Sizes, seen: float | None) -> list[Row]:
+async def _singles(part: str, sides: Sequence[Side], sizes: Sizes) -> list[Row]:
     await _prefer_leaders(sides)
     found = await writes.singles(sides, sizes)
-    return writes.single_rows(part, found, sizes.rounds * sizes.singles, seen)
+    return writes.single_rows(part, found, sizes.rounds * sizes.singles)
 
 
-async def _lone(
-    part: str, sides: Sequence[Side], sizes: Sizes, seen_ms: float | None, seen: float | None
-) -> list[Row]:
+async def _lone(part: str, sides: Sequence[Side], sizes: Sizes) -> list[Row]:
     await _prefer_leaders(sides)
     lone = writes.Lone()
     await lone.run(sides, sizes.lone)
-    return writes.lone_rows(part, lone, seen_ms, seen)
+    return writes.lone_rows(part, lone)
 
 
 async def _prefer_leaders(sides: Sequence[Side]) -> None:

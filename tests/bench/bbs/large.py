@@ -1,6 +1,6 @@
 """A large state: memory, restart, a full list, and a member that was away for too long.
 
-Ours holds LRPs, in a cluster of its own; etcd the rows that the other parts have left in it.
+The BBS holds LRPs, and etcd holds the same number of keys.
 """
 
 import asyncio
@@ -13,6 +13,7 @@ from tests.bench.bbs.table import Row
 from tests.bench.bbs.writes import IN_FLIGHT, in_flight, new_keys, side_row
 from tests.bench.report import percentile
 
+ROWS_MAX = 50_000  # below the limit of LRPs
 _WRITERS = 4  # so few that nearly each write is an entry of the log
 _BEFORE_WRITES = 300
 _LIMIT_S = 120.0
@@ -83,7 +84,7 @@ async def _whole_again(ours: Ours, follower: str) -> None:
 async def _cut_log(ours: Ours, leader: str, behind: int) -> None:
     """Write until the leader's log begins after what the stopped member has."""
     while (await ours.log_range(leader))[0] <= behind:
-        await in_flight(ours.put_lrp, new_keys(500), _WRITERS)
+        await in_flight(ours.put, new_keys(500), _WRITERS)
 
 
 async def _samples(ours: Ours, writes: int) -> list[float]:
@@ -100,5 +101,5 @@ async def _samples_until(ours: Ours, done: "asyncio.Task[None]") -> list[float]:
 
 async def _timed(ours: Ours) -> float:
     began = time.perf_counter()
-    await ours.put_lrp(new_keys(1)[0])
+    await ours.put(new_keys(1)[0])
     return time.perf_counter() - began

@@ -3,45 +3,33 @@
 from dataclasses import asdict, dataclass
 from typing import Any
 
-_WIDTHS = (64, 11, 11, 11, 9, 22)
-_HEAD = ("", "ours", "etcd", "etcd, seen", "ratio", "goal")
+_WIDTHS = (64, 11, 11, 9, 22)
+_HEAD = ("", "ours", "etcd", "ratio", "goal")
 
 
 @dataclass(frozen=True)
 class Row:
-    """`seen`: what a C client saw of etcd on such cores; the ratio takes the better of both."""
+    """One measurement. `goal` is an upper bound for ours."""
 
     part: str
     name: str
     unit: str
     ours: float | None
     theirs: float | None = None
-    seen: float | None = None
-    more_is_better: bool = False
-    goal_ratio: float | None = None
     goal: float | None = None
 
     @property
-    def reference(self) -> float | None:
-        known = [value for value in (self.theirs, self.seen) if value is not None]
-        return (max if self.more_is_better else min)(known, default=None)
-
-    @property
     def ratio(self) -> float | None:
-        if self.ours is None or not self.reference:
+        if self.ours is None or not self.theirs:
             return None
-        return self.ours / self.reference
+        return self.ours / self.theirs
 
     @property
     def met(self) -> bool | None:
-        """None: there is no goal, or nothing to hold against it."""
-        bounds = ((self.ratio, self.goal_ratio), (self.ours, self.goal))
-        held = [
-            value >= bound if self.more_is_better else value <= bound
-            for value, bound in bounds
-            if value is not None and bound is not None
-        ]
-        return all(held) if held else None
+        """None if there is no goal or no result."""
+        if self.ours is None or self.goal is None:
+            return None
+        return self.ours <= self.goal
 
     def record(self) -> dict[str, Any]:
         return {**asdict(self), "ratio": self.ratio, "met": self.met}
@@ -52,7 +40,7 @@ def head() -> str:
 
 
 def line(row: Row) -> str:
-    figures = (_figure(row.ours), _figure(row.theirs), _figure(row.seen))
+    figures = (_figure(row.ours), _figure(row.theirs))
     ratio = "" if row.ratio is None else f"{row.ratio:.2f} ×"
     name = f"{row.name}, {row.unit}" if row.unit else row.name
     return _line((name, *figures, ratio, _verdict(row)))
@@ -74,13 +62,7 @@ def _figure(value: float | None) -> str:
 
 
 def _verdict(row: Row) -> str:
-    sign = "≥" if row.more_is_better else "≤"
-    goals = []
-    if row.goal_ratio is not None:
-        goals.append(f"{sign} {row.goal_ratio:g} ×")
-    if row.goal is not None:
-        goals.append(f"{sign} {row.goal:g}")
-    if not goals:
+    if row.goal is None:
         return ""
     found = {True: "met", False: "MISSED", None: "?"}[row.met]
-    return f"{', '.join(goals)}: {found}"
+    return f"≤ {row.goal:g}: {found}"

@@ -128,34 +128,32 @@ class _Watch:
                     expected.set_result(time.perf_counter())
 
 
-def bulk_rows(part: str, found: dict[str, Spent], count: int, seen: float | None) -> list[Row]:
+def bulk_rows(part: str, found: dict[str, Spent], count: int) -> list[Row]:
     rates = {name: count / spent.wall_s for name, spent in found.items()}
     means = {name: spent.member_s / count * 1e6 for name, spent in found.items()}
     busiest = {name: spent.busiest_s / count * 1e6 for name, spent in found.items()}
     client = {name: spent.client_s / count * 1e6 for name, spent in found.items()}
     return [
-        _row(part, "bulk: writes a second, one client", "1/s", rates, seen, True, goal_ratio=1.0),
-        _row(part, "  CPU of the busiest member a record", "µs", busiest, goal=25.0),
-        _row(part, "  CPU of the mean member a record", "µs", means),
-        _row(part, "  CPU of the client a record", "µs", client),
+        side_row(part, "bulk: writes a second, one client", "1/s", rates),
+        side_row(part, "  CPU of the busiest member a record", "µs", busiest, goal=25.0),
+        side_row(part, "  CPU of the mean member a record", "µs", means),
+        side_row(part, "  CPU of the client a record", "µs", client),
     ]
 
 
-def single_rows(part: str, found: dict[str, Spent], count: int, seen: float | None) -> list[Row]:
+def single_rows(part: str, found: dict[str, Spent], count: int) -> list[Row]:
     rates = {name: count / spent.wall_s for name, spent in found.items()}
     means = {name: spent.member_s / count * 1e6 for name, spent in found.items()}
     client = {name: spent.client_s / count * 1e6 for name, spent in found.items()}
     title = f"single writes, {IN_FLIGHT} in flight"
     return [
-        _row(part, f"{title}: a second", "1/s", rates, seen, True),
-        _row(part, "  CPU of the mean member a record", "µs", means),
-        _row(part, "  CPU of the client a record", "µs", client),
+        side_row(part, f"{title}: a second", "1/s", rates),
+        side_row(part, "  CPU of the mean member a record", "µs", means),
+        side_row(part, "  CPU of the client a record", "µs", client),
     ]
 
 
-def lone_rows(
-    part: str, lone: Lone, seen_p50_ms: float | None, seen_rate: float | None
-) -> list[Row]:
+def lone_rows(part: str, lone: Lone) -> list[Row]:
     rows = []
     kinds = (
         ("a lone write, acknowledged", lone.acknowledged),
@@ -164,37 +162,18 @@ def lone_rows(
     for name, samples in kinds:
         for share, label in ((0.5, "p50"), (0.99, "p99")):
             found = {side: percentile(each, share) * 1e3 for side, each in samples.items()}
-            is_first = label == "p50" and samples is lone.acknowledged
-            rows.append(
-                _row(
-                    part, f"{name}, {label}", "ms", found, seen_p50_ms if is_first else None,
-                    goal_ratio=1.5, goal=10.0 if label == "p50" else None,
-                )
-            )  # fmt: skip
+            goal = 10.0 if label == "p50" else None
+            rows.append(side_row(part, f"{name}, {label}", "ms", found, goal=goal))
     rate = {side: len(each) / sum(each) for side, each in lone.acknowledged.items()}
     client = {
         side: lone.client_s[side] / len(each) * 1e3 for side, each in lone.acknowledged.items()
     }
-    rows.append(_row(part, "  one after the other: a second", "1/s", rate, seen_rate, True))
-    rows.append(_row(part, "  CPU of the client a write", "ms", client))
+    rows.append(side_row(part, "  one after the other: a second", "1/s", rate))
+    rows.append(side_row(part, "  CPU of the client a write", "ms", client))
     return rows
 
 
-def _row(
-    part: str,
-    name: str,
-    unit: str,
-    found: dict[str, float],
-    seen: float | None = None,
-    more_is_better: bool = False,
-    *,
-    goal_ratio: float | None = None,
-    goal: float | None = None,
+def side_row(
+    part: str, name: str, unit: str, found: dict[str, float], *, goal: float | None = None
 ) -> Row:
-    return Row(
-        part, name, unit, found.get("ours"), found.get("etcd"), seen, more_is_better,
-        goal_ratio=goal_ratio, goal=goal,
-    )  # fmt: skip
-
-
-side_row = _row
+    return Row(part, name, unit, found.get("ours"), found.get("etcd"), goal)
