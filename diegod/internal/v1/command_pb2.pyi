@@ -4370,7 +4370,7 @@ class Outcome(_message.Message):
 Global___Outcome: _TypeAlias = Outcome  # noqa: Y015
 
 @_typing.final
-class StoredRequest(_message.Message):
+class RecentRequest(_message.Message):
     """A recent write of a user. A retry receives its outcome."""
 
     DESCRIPTOR: _descriptor.Descriptor
@@ -4398,7 +4398,7 @@ class StoredRequest(_message.Message):
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-Global___StoredRequest: _TypeAlias = StoredRequest  # noqa: Y015
+Global___RecentRequest: _TypeAlias = RecentRequest  # noqa: Y015
 
 @_typing.final
 class Batch(_message.Message):

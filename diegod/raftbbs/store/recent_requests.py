@@ -2,12 +2,13 @@
 
 A row records only its last request (`core.requests`). This table also recognizes a retry after
 another write has changed or removed the row. Its limits are part of cluster format 4.
+The outcomes are not a record kind: they have no commands, and a restore deletes them.
 """
 
 import hashlib
 from itertools import islice
 
-from diegod.internal.v1.command_pb2 import Command, Outcome, StoredRequest
+from diegod.internal.v1.command_pb2 import Command, Outcome, RecentRequest
 from diegod.raftbbs.store.environment import ReadTransaction, WriteTransaction
 from diegod.raftbbs.store.tables import Tables, number_key, number_of
 
@@ -38,9 +39,9 @@ def add(
     key = _key(command)
     if (replaced := _read(tables, transaction, key)) is not None:
         transaction.delete(tables.requests_by_expiry, expiry_key(key, replaced))
-    stored = StoredRequest(
+    stored = RecentRequest(
         digest=command.request_digest,
-        command=command.WhichOneof("command"),
+        command=command.WhichOneof("command") or "",
         expires_at_ns=now_ns + RETAINED_NS,
         outcome=outcome,
     )
@@ -54,7 +55,7 @@ def clear(tables: Tables, transaction: WriteTransaction) -> None:
     transaction.clear(tables.requests_by_expiry)
 
 
-def expiry_key(key: bytes, stored: StoredRequest) -> bytes:
+def expiry_key(key: bytes, stored: RecentRequest) -> bytes:
     return number_key(stored.expires_at_ns) + number_key(stored.outcome.revision) + key
 
 
@@ -64,9 +65,9 @@ def _key(command: Command) -> bytes:
     return hashlib.blake2b(text.encode(), digest_size=_KEY_BYTES).digest()
 
 
-def _read(tables: Tables, transaction: ReadTransaction, key: bytes) -> StoredRequest | None:
+def _read(tables: Tables, transaction: ReadTransaction, key: bytes) -> RecentRequest | None:
     encoded = transaction.get(tables.requests, key)
-    return None if encoded is None else StoredRequest.FromString(encoded)
+    return None if encoded is None else RecentRequest.FromString(encoded)
 
 
 def _prune(tables: Tables, transaction: WriteTransaction, now_ns: int) -> None:

@@ -21,7 +21,7 @@ from functools import partial
 
 from google.protobuf.message import DecodeError
 
-from diegod.internal.v1.command_pb2 import StoredRequest
+from diegod.internal.v1.command_pb2 import RecentRequest
 from diegod.models.network.routes import claims
 from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.core.kinds import key_of
@@ -184,7 +184,7 @@ class Verification:
     def _requests(self) -> None:
         tables, expected, found = self._tables, _Sum(), _Sum()
         for key, stored in self._scan(tables.requests):
-            expected.add(recent_requests.expiry_key(key, StoredRequest.FromString(stored)))
+            expected.add(recent_requests.expiry_key(key, RecentRequest.FromString(stored)))
         for key, _ in self._scan(tables.requests_by_expiry):
             found.add(key)
         _require(found == expected, tables.requests_by_expiry, "does not match the requests")

@@ -19,6 +19,7 @@ from google.protobuf.message import Message
 from diegod.internal.v1 import command_pb2
 from diegod.internal.v1.command_pb2 import (
     Batch,
+    RecentRequest,
     StoredAuthority,
     StoredBackups,
     StoredIsolationDefault,
@@ -66,6 +67,7 @@ ROOTS: tuple[type[Message], ...] = (
     Release,
     Credential,
     RemovedMachine,
+    RecentRequest,
     StoredBackups,
     StoredIsolationDefault,
     StoredRouter,
@@ -100,11 +102,10 @@ KEYS = {
     "diegod.v1.Credential.credential_id",
     "diegod.v1.RemovedMachine.node_id",
 }
-#: Messages of these files that are stored nowhere by themselves: an answer, what no command carries
+#: Messages of these files that are stored nowhere by themselves: what no command carries
 #: yet, and what lies in the bytes of another field, which is planted.
 NEVER_STORED = {
     "diegod.internal.v1.EncodedSteps",  # in DesireSchedule.task_definition
-    "diegod.internal.v1.Outcome",
     "diegod.internal.v1.Member",
     "diegod.v1.DomainDefinition",  # a document: its row is a Domain
     "diegod.v1.AllowedAccess",  # a part of that document
@@ -249,6 +250,9 @@ def write_state(made: Parts) -> None:
                 removed = planted.message
                 removed.node_id = removed.node_id or f"key-{revision}"
                 writer.keep_records([removed], revision)
+            elif planted.root is RecentRequest:
+                stored = planted.message.SerializeToString()
+                transaction.put(made.tables.requests, number_key(revision), stored)
             elif planted.root is Change:
                 key = number_key(revision) + b"\0"
                 stored = planted.message.SerializeToString()
