@@ -113,7 +113,7 @@ shellcheck:
 
 demo: environment
 	@sh tools/binaries.sh demo
-	@$(RUN) tests.demo $(ARGS)
+	@$(RUN) demo $(ARGS)
 
 # Test files that only `make test-docker` runs.
 WITH_ENGINE = test_backend test_cluster_network test_conformance test_dev test_reachability test_restart
@@ -217,31 +217,31 @@ fuzz: environment
 	@EXAMPLES=$(EXAMPLES) $(RUN) pytest -q -n 0 tests/fuzz --timeout=0 --hypothesis-profile=fuzz $(ARGS)
 
 storm: machine
-	@$(RUN) tests.storm $(if $(SEED),--seed $(SEED)) $(ARGS)
+	@$(RUN) tests.stress.storm $(if $(SEED),--seed $(SEED)) $(ARGS)
 
 powercuts: machine
-	@$(RUN) tests.powercuts --cuts $(CUTS) $(if $(SEED),--seed $(SEED)) $(ARGS)
+	@$(RUN) tests.stress.powercuts --cuts $(CUTS) $(if $(SEED),--seed $(SEED)) $(ARGS)
 
 failovers: machine
-	@$(RUN) tests.failover --faults $(FAULTS) $(if $(SEED),--seed $(SEED)) $(ARGS)
+	@$(RUN) tests.stress.failover --faults $(FAULTS) $(if $(SEED),--seed $(SEED)) $(ARGS)
 
 soak: machine
-	@$(RUN) tests.soak --hours $(HOURS) $(ARGS)
+	@$(RUN) tests.stress.soak --hours $(HOURS) $(ARGS)
 
 steady: machine
-	@$(RUN) tests.steady --requests $(REQUESTS) $(ARGS)
+	@$(RUN) tests.stress.steady --requests $(REQUESTS) $(ARGS)
 
 chaos: machine
-	@$(RUN) tests.chaos --minutes $(MINUTES) $(if $(SEED),--seed $(SEED)) $(ARGS)
+	@$(RUN) tests.stress.chaos --minutes $(MINUTES) $(if $(SEED),--seed $(SEED)) $(ARGS)
 
 mutants: machine
 	@$(RUN) tests.mutants $(MUTANTS) $(ARGS)
 
 bench: machine
-	@$(RUN) tests.bench $(ARGS)
+	@$(RUN) benchmarks $(ARGS)
 
 bench-bbs: machine
-	@$(RUN) tests.bench.bbs $(ARGS)
+	@$(RUN) benchmarks.bbs $(ARGS)
 
 docs: machine
 	$(RUN) pytest tests/repo/test_docs.py tests/repo/test_reference.py $(ARGS)

@@ -20,8 +20,9 @@ from pathlib import Path
 import pytest
 from hypothesis import settings
 
-from tests import leaks, needs, skips, worker_lock
+from tests import needs, skips, worker_lock
 from tests.scheduling import ALONE, LEFT_OUT, SuiteScheduling, is_in_part, place_in_line
+from tools import leaks
 
 # The same examples in each run, however slow the machine is. `make fuzz` looks for others.
 settings.register_profile("suite", derandomize=True, deadline=None, database=None)

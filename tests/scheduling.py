@@ -22,8 +22,8 @@ PART_COUNT = 6
 LONG = (
     "tests/windows/",
     "tests/cluster/test_callbacks.py",
-    "tests/chaos/",
-    "tests/storm/",
+    "tests/stress/chaos/",
+    "tests/stress/storm/",
     "tests/cluster/",
     "tests/repo/test_docs.py",
     "plugins/docker/tests/test_full_cell.py",
@@ -47,7 +47,7 @@ _LONG_TESTS_S = {
     "tests/backups/test_domain_repository.py": 8,
     "tests/backups/test_retention.py": 30,
     "tests/backups/test_sequences.py": 10,
-    "tests/chaos/": 90,
+    "tests/stress/chaos/": 90,
     "tests/cluster/images/test_builds.py": 40,
     "tests/cluster/images/test_deaths.py": 20,
     "tests/cluster/images/test_peers.py": 15,
@@ -110,7 +110,7 @@ _LONG_TESTS_S = {
     "tests/sim/": 390,
     "tests/sim/test_refills.py": 15,
     "tests/sim/test_replication.py": 55,
-    "tests/storm/": 40,
+    "tests/stress/storm/": 40,
     "tests/unit/mutants/": 40,
     "tests/unit/raftbbs/backup/test_automatic.py": 50,
     "tests/unit/raftbbs/core/test_lrp_life.py": 20,
@@ -142,7 +142,11 @@ TOGETHER = (
     # They use the same Windows.
     ("tests/windows/test_mixed_cluster.py", "tests/windows/test_plugin.py"),
     # They remove what an earlier run has left.
-    ("tests/chaos/test_machine.py", "tests/chaos/test_run.py", "tests/storm/test_run.py"),
+    (
+        "tests/stress/chaos/test_machine.py",
+        "tests/stress/chaos/test_run.py",
+        "tests/stress/storm/test_run.py",
+    ),
 )
 #: Their tests on the cluster with runc are one worker's, the others another's.
 ON_SHARED_CLUSTERS = (

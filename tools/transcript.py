@@ -14,7 +14,7 @@ END = "```\n"
 
 def main() -> int:
     demo = subprocess.run(
-        [sys.executable, "-m", "tests.demo"], stdout=subprocess.PIPE, text=True, check=False
+        [sys.executable, "-m", "demo"], stdout=subprocess.PIPE, text=True, check=False
     )
     if demo.returncode != 0:
         print("the demo failed, so the transcript is unchanged", file=sys.stderr)

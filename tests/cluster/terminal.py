@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from tests.cluster import ready_program
-from tests.leaks import RUN_VARIABLE
+from tools.leaks import RUN_VARIABLE
 
 PROGRAM = Path(sysconfig.get_path("scripts")) / "diegod"
 COMMAND_S = 60.0

@@ -16,6 +16,7 @@ from grpc_reflection.v1alpha.reflection_pb2 import (
     ServerReflectionResponse,
 )
 
+from demo import strangers
 from diegod.internal.v1 import command_pb2 as c
 from diegod.internal.v1.ring_pb2 import RenewRequest, SubmitRequest
 from diegod.models.errors import DomainError, Reason
@@ -33,7 +34,6 @@ from tests.cluster.certified_clients import (
 )
 from tests.cluster.roles import Node, Processes, Site, new_site
 from tests.cluster.terminal import new_terminal
-from tests.demo import strangers
 
 PEOPLE = ("user/alice", "brain/one", "brain/two", "cell/a", "cell/b", "bbs/bbs-2", "router/r")
 #: One of each role, for the table.

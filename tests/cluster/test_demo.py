@@ -12,13 +12,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.demo import leftovers, processes, snapshot
-from tests.demo.places import ROOT, Places
-from tests.demo.snapshot import Mine
-from tests.demo.steps import STEPS
+from demo import leftovers, processes, snapshot
+from demo.places import ROOT, Places
+from demo.snapshot import Mine
+from demo.steps import STEPS
 
 PLACES = Places()
-COMMAND = [sys.executable, "-m", "tests.demo"]
+COMMAND = [sys.executable, "-m", "demo"]
 ALL_S = 90.0
 SOON_S = 60.0
 

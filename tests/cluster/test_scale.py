@@ -5,10 +5,10 @@ from collections import Counter
 
 import pytest
 
+from benchmarks.scale.cluster import Shape, scale_cluster
+from benchmarks.scale.observer import observing
 from diegod.models.cluster.size import SMALL_CLUSTER_CELLS
 from diegod.raftbbs.api.internal.renewal_replies import assigned_member
-from tests.bench.scale.cluster import Shape, scale_cluster
-from tests.bench.scale.observer import observing
 
 SHAPE = Shape(cells=SMALL_CLUSTER_CELLS + 8, lrps=40, instances_each=2, domains=20)
 _IN_DOMAIN = SHAPE.instances // SHAPE.domains

@@ -10,7 +10,7 @@ import pytest
 from tests.cluster.waiting import until
 from tests.push import generated_apps
 from tests.push.cluster import PushCluster
-from tests.steady.web_clients import Behaviour, Destination, web_clients
+from tests.stress.steady.web_clients import Behaviour, Destination, web_clients
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster]
 

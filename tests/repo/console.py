@@ -27,7 +27,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.leaks import RUN_VARIABLE
+from tools.leaks import RUN_VARIABLE
 
 COMMAND_S = 120.0
 ENDING_S = 30.0

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests import leaks
+from tools import leaks
 
 #: Another test of this file may run at the same time, in the other worker.
 RUN = f"a-test-{os.getpid()}"
@@ -74,7 +74,7 @@ def test_mounts_and_links_of_ours_are_seen(tmp_path: Path) -> None:
         ip link add dg01234567 type bridge && ip link add other type bridge
         nft add table ip diegod_01234567
         {{ cat /proc/self/mountinfo; ls /sys/class/net; nft list tables; }} >/dev/null
-        exec python3 -c 'from tests import leaks
+        exec python3 -c 'from tools import leaks
 for line in (*leaks.mounts(), *leaks.links(), *leaks.tables()): print(line)'
     """
     root = Path(__file__).parents[2]

@@ -61,7 +61,9 @@ def test_paths_that_are_named_are_there() -> None:
 def test_scopes_and_places() -> None:
     first, other = "tests/sim/test_bbs.py::test_x[1]", "tests/sim/test_bbs.py::test_x[2]"
     assert scope(first) != scope(other)
-    assert scope("tests/chaos/test_run.py::test_x") == scope("tests/storm/test_run.py::test_y")
+    assert scope("tests/stress/chaos/test_run.py::test_x") == scope(
+        "tests/stress/storm/test_run.py::test_y"
+    )
     assert scope("tests/cluster/test_dev.py::test_x[exec]") == "tests/cluster/test_dev.py"
     tasks, lrps = "tests/cluster/test_tasks.py::test_x", "tests/cluster/test_lrps.py::test_y"
     assert scope(f"{tasks}[runc]") == scope(f"{lrps}[3-runc]") != scope(f"{lrps}[exec]")

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.failover.history import Failover, HistoryChecker, Rule, Write, longest_pause_s
+from tests.stress.failover.history import Failover, HistoryChecker, Rule, Write, longest_pause_s
 
 
 def writes(machine: str, *seconds: int) -> list[Write]:

@@ -1,0 +1,104 @@
+"""One machine with all roles and no work: its memory and its processor time, process by process.
+
+Made as the manual says, `diegod init`, in a network of its own. Processor time is what the kernel
+counted for each process, so a machine that others keep busy changes it little. Memory is counted
+by pages, each once: libraries and all, whoever else uses them.
+"""
+
+import asyncio
+import json
+import os
+import signal
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from benchmarks.bbs.processes import PAGES_A_MB, cpu_s, pages_of
+from tests.cluster.machines import Machine, machines
+from tests.cluster.terminal import PROGRAM
+
+_SETTLES_S = 30.0
+_MEASURED_S = 60.0
+_READY_S = 60.0
+MEMORY_MB, CORE_PERCENT = 200, 2.0
+
+
+async def run() -> Iterator[str]:
+    with machines(1) as [machine], TemporaryDirectory(prefix="diegod-bench-") as folder:
+        return iter(await _measured(machine, Path(folder)))
+
+
+async def _measured(machine: Machine, home: Path) -> list[str]:
+    settings = home / "etc" / "diegod.toml"
+    environment = {**os.environ, "HOME": str(home), "XDG_CONFIG_HOME": str(home / "config")}
+    begin = ["init", "prod", "--host", machine.address, "--config", str(settings)]
+    data = ["--data-dir", str(home / "data"), "--wait-s", "0"]
+    command = [*machine.inside, str(PROGRAM)]
+    made = await asyncio.to_thread(
+        subprocess.run, [*command, *begin, *data], env=environment, capture_output=True, text=True
+    )
+    assert made.returncode == 0, made.stderr
+    with (home / "log").open("wb") as log:
+        process = subprocess.Popen(
+            [*command, "--config", str(settings)],
+            env=environment,
+            stdout=log,
+            stderr=log,
+            start_new_session=True,
+        )
+    try:
+        await _takes_work(command, environment)
+        await asyncio.sleep(_SETTLES_S)
+        return await _report(machine)
+    finally:
+        process.send_signal(signal.SIGTERM)
+        await asyncio.to_thread(process.wait)
+        sweep = [*machine.inside, sys.executable, "-m", "diegod.node.sweep", str(settings)]
+        await asyncio.to_thread(subprocess.run, sweep, env=environment, check=True)
+
+
+async def _takes_work(command: list[str], environment: dict[str, str]) -> None:
+    async with asyncio.timeout(_READY_S):
+        while True:
+            asked = [*command, "cell", "ls", "-o", "json"]
+            done = await asyncio.to_thread(
+                subprocess.run, asked, env=environment, capture_output=True
+            )
+            lines = done.stdout.splitlines() if done.returncode == 0 else []
+            if any(json.loads(line)["cell"]["state"] == "PRESENT" for line in lines):
+                return
+            await asyncio.sleep(0.5)
+
+
+async def _report(machine: Machine) -> list[str]:
+    before = {pid: cpu_s(pid) for pid in _processes(machine)}
+    await asyncio.sleep(_MEASURED_S)
+    lines, pages, share = [], set[int](), 0.0
+    for pid, spent_s in before.items():
+        own, more = 100 * (cpu_s(pid) - spent_s) / _MEASURED_S, pages_of(pid) - pages
+        lines.append(f"  {_name(pid):<40} {len(more) / PAGES_A_MB:+8.1f} MB {own:8.2f} % of a core")
+        pages, share = pages | more, share + own
+    memory = len(pages) / PAGES_A_MB
+    total = f"one machine, all roles, no work {'':<10} {memory:8.1f} MB {share:8.2f} % of a core"
+    return [f"{total}   goal: {MEMORY_MB} MB, {CORE_PERCENT} %", *lines]
+
+
+def _processes(machine: Machine) -> list[int]:
+    """All that run in its network, but for what holds it."""
+    network = os.readlink(f"/proc/{machine.pid}/ns/net")
+    found = []
+    for each in Path("/proc").glob("[0-9]*"):
+        try:
+            if int(each.name) != machine.pid and os.readlink(each / "ns/net") == network:
+                found.append(int(each.name))
+        except OSError:
+            continue
+    return found
+
+
+def _name(pid: int) -> str:
+    words = Path(f"/proc/{pid}/cmdline").read_bytes().decode().split("\0")
+    roles = [word for word in words if word.startswith("--role=")]
+    return " ".join(roles) or Path(words[0]).name + " " + " ".join(words[1:4])[-30:]

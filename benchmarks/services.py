@@ -1,0 +1,112 @@
+"""The cost of a service name: wrk in a container sends requests to an nginx, alternately to the
+service's name and to the nginx's own address. Also the memory of the DNS servers."""
+
+import json
+import re
+import shutil
+import subprocess
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+from statistics import median
+
+from benchmarks.report import ratio
+from benchmarks.two_machines import SERVER_CELL, start_clients, two_machines
+from tests.cluster import probes
+from tests.cluster.idle_workloads import Workload, start_idle
+from tests.cluster.site_on_machines import SiteOnMachines
+from tests.cluster.steady_asking import in_container
+from tests.cluster.waiting import until
+from tests.images import nginx
+
+_TURNS = 7
+_SECONDS = 2
+_MORE_DOMAINS = 10
+#: A client's TCP timestamps depend on the destination address. On one port, the server's TIME_WAIT
+#: sockets from one way would reject SYNs of the other, and each would cost a second.
+_DIRECT_PORT = 81
+_LOADS = {
+    "keep-alive, 1 connection": ("-c1",),
+    "keep-alive, 16 connections": ("-c16",),
+    "new connections, 16 at a time": ("-c16", "-H", "Connection: close"),
+}
+_UNITS_MS = {"us": 1e-3, "ms": 1.0, "s": 1e3}
+_P99 = re.compile(r"99%\s+([\d.]+)(us|ms|s)")
+_RATE = re.compile(r"Requests/sec:\s+([\d.]+)")
+
+
+async def run() -> Iterator[str]:
+    return _lines()
+
+
+def _lines() -> Iterator[str]:
+    if shutil.which("wrk") is None:
+        yield "needs wrk: apt-get install wrk"
+        return
+    with two_machines() as site:
+        hosts = {"direct": f"{_start_nginx(site)}:{_DIRECT_PORT}", "by name": "web"}
+        for position, pid in start_clients(site).items():
+            until("the name resolves", lambda: probes.resolve_once(pid, "web.internal"))  # noqa: B023
+            for load, options in _LOADS.items():
+                yield f"{position}, {load} (median of {_TURNS})"
+                yield from _compared([*in_container(pid, site.site.folder), "wrk", *options], hosts)
+        yield _dns_memory(site, "1 domain")
+        others = [Workload(f"d{n}", f"idle-{n}", SERVER_CELL) for n in range(_MORE_DOMAINS)]
+        for (lrp, _), each in start_idle(site, others).items():
+            until("its name resolves", lambda: probes.resolve_once(each.pid, lrp.name))  # noqa: B023
+        yield _dns_memory(site, f"{_MORE_DOMAINS + 1} domains")
+
+
+def _start_nginx(site: SiteOnMachines) -> str:
+    """Return its container address. Its access log is off: it would hide the network's cost."""
+    directory = site.site.folder
+    nginx.make(directory / "layout", "nginx", directory / "packages", directory / "scratch")
+    edits = f"s/access_log .*/access_log off;/; s/listen 80;/& listen {_DIRECT_PORT};/"
+    script = f"sed -i '{edits}' $(find /etc/nginx -type f)"
+    spec = {
+        "kind": "lrp",
+        "process_guid": "web",
+        "rootfs": f"oci:{directory / 'layout'}:nginx",
+        "action": {"run": {"path": "sh", "args": ["-c", f"{script}; exec nginx -g 'daemon off;'"]}},
+        "ports": [{"container_port": 80}],
+        "check_definition": {"checks": [{"tcp_check": {"port": 80}}]},
+        "placement": {"cell_id": SERVER_CELL},
+    }
+    (directory / "web.json").write_text(json.dumps(spec))
+    site.run("apply", str(directory / "web.json"))
+    [instance] = site.records("lrp", "ps", "web")
+    return str(instance["net_info"]["instance_address"])
+
+
+def _compared(wrk: Sequence[str], hosts: Mapping[str, str]) -> Iterator[str]:
+    turns = [{way: _measured(wrk, host) for way, host in hosts.items()} for _ in range(_TURNS)]
+    rates = {way: median(turn[way][0] for turn in turns) for way in hosts}
+    for way in hosts:
+        p99_ms = median(turn[way][1] for turn in turns)
+        yield f"  {way:<56} {rates[way]:8.0f} requests/s   p99 {p99_ms:6.2f} ms"
+    yield ratio("  requests per second, by name / direct", rates["by name"], rates["direct"])
+
+
+def _measured(wrk: Sequence[str], host: str) -> tuple[float, float]:
+    """Return the requests per second, and the p99 latency in milliseconds."""
+    command = [*wrk, "-t1", f"-d{_SECONDS}s", "--latency", f"http://{host}/"]
+    output = subprocess.run(command, capture_output=True, text=True, check=True).stdout
+    p99, rate = _P99.search(output), _RATE.search(output)
+    assert p99, output
+    assert rate, output
+    assert "Socket errors" not in output, output
+    return float(rate[1]), float(p99[1]) * _UNITS_MS[p99[2]]
+
+
+def _dns_memory(site: SiteOnMachines, case: str) -> str:
+    """Sum the proportional set sizes, so that shared libraries count once."""
+    network = Path(f"/proc/{site.machine_of(SERVER_CELL).pid}/ns/net").readlink()
+    sizes_kb = []
+    for process in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError):  # the process has exited
+            is_server = (process / "comm").read_text() == "dnsmasq\n"
+            if is_server and (process / "ns/net").readlink() == network:
+                memory = (process / "smaps_rollup").read_text()
+                sizes_kb.append(int(re.findall(r"^Pss:\s+(\d+) kB", memory, re.MULTILINE)[0]))
+    label = f"DNS servers of a cell with {case} (PSS)"
+    return f"{label:<58} {sum(sizes_kb) / 1024:8.1f} MB in {len(sizes_kb)} processes"

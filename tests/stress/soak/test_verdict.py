@@ -1,0 +1,48 @@
+"""The judge of a soak: it must see a slow leak among bursts, and must not take noise for one."""
+
+import random
+from collections.abc import Callable
+
+import pytest
+
+from tests.stress.soak import verdict
+from tests.stress.soak.samples import FILES, MEMORY, Sample
+
+HOURS = 1.5
+EVERY_S = 20.0
+LAST_S = 3600 * HOURS
+
+
+def grows(figure: str, value: Callable[[float], float]) -> bool:
+    """Of a figure that has this value after so many hours."""
+    times = [n * EVERY_S for n in range(int(LAST_S / EVERY_S))]
+    samples = [Sample(at, "brain-1", 1, 0.0, {figure: value(at / 3600)}) for at in times]
+    [trend] = verdict.trends(samples)
+    return not trend.is_flat
+
+
+@pytest.mark.parametrize("leaked_mb_an_hour", [3.0, 10.0])
+def test_a_leak_is_seen_among_bursts(leaked_mb_an_hour: float) -> None:
+    chance = random.Random(7)
+    assert grows(MEMORY, lambda h: 40 + leaked_mb_an_hour * h + 4 * (chance.random() < 0.1))
+
+
+def test_what_fills_up_at_first_is_warm_up() -> None:
+    assert not grows(MEMORY, lambda h: 40 + 20 * min(h, 0.5))
+
+
+def test_bursts_are_no_leak() -> None:
+    chance = random.Random(7)
+    assert not grows(FILES, lambda h: 20 + 30 * (chance.random() < 0.2))
+
+
+def test_a_file_that_stays_open_now_and_then_is_seen() -> None:
+    assert grows(FILES, lambda h: 20 + int(4 * h))
+
+
+def test_a_part_that_went_away_for_good_is_not_flat() -> None:
+    """It has no points where it is judged."""
+    there = [Sample(at, "brain-1", 1, 0.0, {FILES: 20.0}) for at in (0.0, 20.0)]
+    goes_on = [Sample(at, "cell-1", 1, 0.0, {FILES: 20.0}) for at in (0.0, 20.0, 500.0, 1000.0)]
+    gone, present = verdict.trends([*there, *goes_on])
+    assert (gone.is_flat, present.is_flat) == (False, True)
