@@ -139,7 +139,7 @@ def test_each_plugin_has_one_entry_point_and_asks_for_our_series() -> None:
         name = about["name"].removeprefix("diegod-").replace("-", "_")
         package = f"diegod_{name}"  # or its module `plugin`, where importing it has to cost little
         assert about["entry-points"]["diegod"] in ({name: package}, {name: f"{package}.plugin"})
-        assert "diegod<0.4,>=0.3.dev0" in [str(Requirement(line)) for line in about["dependencies"]]
+        assert "diegod<0.5,>=0.4.dev0" in [str(Requirement(line)) for line in about["dependencies"]]
 
 
 def test_the_makefile_has_the_words_and_old_make_reads_it() -> None:
@@ -181,7 +181,7 @@ def test_the_debian_package_asks_for_what_the_lock_has_for_each_python() -> None
 
 
 def test_the_virtual_machine_has_every_dependency_of_the_debian_package() -> None:
-    """`make test-vm` installs the package without a mirror."""
+    """`make test SUITE=vm` installs the package without a mirror."""
     control = (tree.ROOT / "packaging/deb/control").read_text()
     script = (tree.ROOT / "tools/vm.sh").read_text()
     installed = set(",".join(re.findall(r"^PACKAGES=(.*)$", script, re.MULTILINE)).split(","))
