@@ -144,7 +144,7 @@ class Executor:
             i.StoreImage: self._store_image,
             i.Destroy: self._destroy,
             i.Probe: self._prober.probe,
-            i.ReadSockets: self._prober.read_sockets,
+            i.ReadSockets: self._read_sockets,
         }
 
     async def perform(self, instruction: i.Instruction) -> e.Event | None:
@@ -153,6 +153,12 @@ class Executor:
             return await self._performers[type(instruction)](instruction)
         except Exception as error:  # whatever a backend raises, the machine must hear of it
             return step_failed(instruction, error)
+
+    async def _read_sockets(self, instruction: i.ReadSockets) -> e.Event:
+        """A drain must not finish while the previous agent's rules still route to the instance."""
+        if instruction.with_connections and self._services is not None:
+            await self._services.await_own_rules()
+        return await self._prober.read_sockets(instruction)
 
     @property
     def has_backlog(self) -> bool:

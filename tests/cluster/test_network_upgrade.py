@@ -22,13 +22,13 @@ from tests.cluster.served import PAGE
 from tests.cluster.site_on_machines import SiteOnMachines, furnish, site_on
 from tests.cluster.steady_asking import asked_all_the_time, in_container
 from tests.cluster.terminal import Terminal
-from tests.cluster.waiting import until
+from tests.cluster.waiting import is_alive, until
 
-pytestmark = [pytest.mark.root, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.long, pytest.mark.root, pytest.mark.timeout(400)]
 
 _SUBNETS = {"cell-1": "10.98.0.0/23", "cell-2": "10.99.0.0/23", "cell-3": "10.99.0.0/23"}
 #: On a busy host, an agent's restart can outlast the default lease. Its instances are then
-#: replaced, and it stops them without a drain when it returns.
+#: replaced, which has its own test.
 _MEMBER_SETTINGS = {"bbs": {"lease_ttl_s": 60}}
 _ORDERS = {
     "by machine": ("bbs-2", "cell-2", "bbs-3", "cell-3", "bbs-1", "brain-1", "cell-1"),
@@ -80,6 +80,38 @@ def test_machines_move_over_one_at_a_time(old: EchoService, order: str) -> None:
     assert _instances(site) == before
     _check_drain_moves_subnet(echo, unrouted)
     site.run("domain", "isolate", "default")
+
+
+@pytest.mark.parametrize("cluster_format", [3, None], ids=["from format 3", "same release"])
+def test_an_agent_that_returns_after_its_lease_loses_no_request(
+    terminal: Terminal, tmp_path: Path, cluster_format: int | None
+) -> None:
+    """While the agent is down, its cell's proxy or rules still route to the replaced instance."""
+    release = tmp_path / "release" if cluster_format else None
+    if release:
+        unpack_release(cluster_format, release)
+    with machines(2) as made, site_on(terminal, made, release=release) as site:
+        words = ("-n", "2", "-p", "8080", "--check", "tcp:8080", "--min-healthy-ms", "100")
+        site.run("lrp", "run", "web", *words, "--", "sh", "-c", PAGE)
+        [client] = start_idle(site, [Workload("default", "client", "cell-2")]).values()
+        for node in ("bbs-1", "brain-1", "cell-1") if release else ():
+            _upgrade(site, node)
+        replaced = site.container_on("cell-2", "web")
+
+        def cells() -> list[str]:
+            rows = site.records("lrp", "ps", "web")
+            return [row["cell_id"] for row in rows if row["state"] == "RUNNING"]
+
+        with asked_all_the_time("web:8080", in_container(client.pid, site.site.folder)) as asked:
+            assert site.processes.stop("cell-2") == 0
+            until("the instance is replaced", lambda: cells() == ["cell-1"] * 2, 120)
+            site.processes.releases.pop("cell-2", None)
+            moments = {"the agent returns": time.time()}
+            site.processes.start("cell-2")
+            until("the replaced instance has stopped", lambda: not is_alive(replaced), 60)
+            time.sleep(1)
+        assert asked.lost == [], asked.told(moments)
+        assert asked.answered > 100
 
 
 def _check_isolation_is_rejected(site: SiteOnMachines, next_node: str) -> None:

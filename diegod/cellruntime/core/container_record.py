@@ -17,6 +17,7 @@ from enum import StrEnum
 
 from diegod.cellruntime.core.keys import Key
 from diegod.contracts.backend import PortSpec
+from diegod.models.validation.defaults import DEFAULT_DRAIN_MS
 from diegod.models.values import value
 from diegod.v1.definition_pb2 import Check, StatusCheck
 from diegod.v1.record_pb2 import Task
@@ -70,6 +71,8 @@ class StopRule:
 
     signal: str = "TERM"
     timeout_s: float = 10.0
+    #: How long an instance drains if its row is gone, and with it the definition. 0: not at all.
+    unassigned_drain_s: float = DEFAULT_DRAIN_MS / 1000
 
 
 @value

@@ -12,9 +12,11 @@ from collections.abc import Collection
 from dataclasses import dataclass
 
 from diegod.cellruntime.core.sockets import SocketTable, TcpConnection
+from diegod.models.definitions.features import Definition
+from diegod.models.lifecycle.retirement import writes_volume
 from diegod.models.validation.defaults import DEFAULT_DRAIN_TIMEOUT_MS, value_of
 from diegod.v1.definition_pb2 import LrpDefinition
-from diegod.v1.record_pb2 import ActualLrp
+from diegod.v1.record_pb2 import ActualLrp, Task
 
 POLL_S = 0.25
 #: A connection that was silent for this long before the drain started is idle.
@@ -49,6 +51,13 @@ def drain_timeout_s(definition: LrpDefinition, row: ActualLrp) -> float:
     if row.may_finish_requests and definition.ports and value_of(definition, "drain_ms"):
         return DEFAULT_DRAIN_TIMEOUT_MS / 1000
     return 0.0
+
+
+def unassigned_drain_s(definition: Definition, row: Task | ActualLrp | None) -> float:
+    """An instance that writes to a volume stops at once, because its replacement may write too."""
+    if not (isinstance(definition, LrpDefinition) and isinstance(row, ActualLrp)):
+        return 0.0
+    return 0.0 if writes_volume(row) else value_of(definition, "drain_ms") / 1000
 
 
 def _is_busy(connection: TcpConnection, silent_s: float) -> bool:

@@ -16,7 +16,7 @@ from diegod.cellruntime.core.lifecycle import State
 from diegod.cellruntime.core.sockets import SocketTable
 from diegod.cellruntime.core.states import CellState
 from diegod.internal.v1.command_pb2 import Outcome
-from diegod.models.validation.defaults import DEFAULT_DRAIN_MS, value_of
+from diegod.models.validation.defaults import DEFAULT_DRAIN_MS, DEFAULT_DRAIN_TIMEOUT_MS, value_of
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import ActualLrp
 
@@ -89,6 +89,9 @@ def stop(
     takes_traffic = let_go and _takes_traffic(container)
     drain_s = _drain_s(container) if takes_traffic else 0.0
     timeout_s = _drain_timeout_s(s, container) if let_go else 0.0
+    if _may_still_be_routed(s, container):
+        takes_traffic, drain_s = True, container.stop.unassigned_drain_s
+        timeout_s = DEFAULT_DRAIN_TIMEOUT_MS / 1000 if s.facts.reads_sockets else 0.0
     container.drain = ConnectionDrain(now, now + timeout_s) if timeout_s > drain_s else None
     container.is_let_go = takes_traffic or container.drain is not None
     container.monitor = None
@@ -98,6 +101,17 @@ def stop(
         container.wake_at = now + drain_s
     else:
         _send_stop_signal(s, container, why, now)
+
+
+def _may_still_be_routed(s: CellState, container: Container) -> bool:
+    """An instance was replaced while its cell was missing, so the cell's own rules are outdated.
+
+    A new agent has no monitor for it, and assumes that it is routable.
+    """
+    if not container.is_away or container.is_task or s.host_shuts_down:
+        return False
+    is_routable = container.monitor is None or container.monitor.routable
+    return is_routable and bool(container.ports) and container.stop.unassigned_drain_s > 0
 
 
 def _drain_timeout_s(s: CellState, container: Container) -> float:

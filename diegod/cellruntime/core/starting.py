@@ -23,6 +23,7 @@ from diegod.cellruntime.core.allocations import Shortage
 from diegod.cellruntime.core.capacity_queue import Needs
 from diegod.cellruntime.core.container import Container, RowView
 from diegod.cellruntime.core.container_record import ContainerOutcome, OutcomeKind, Phase, StopRule
+from diegod.cellruntime.core.draining import unassigned_drain_s
 from diegod.cellruntime.core.image_config import ImageConfig
 from diegod.cellruntime.core.lifecycle import LEAVING, State
 from diegod.cellruntime.core.states import CellState
@@ -91,7 +92,8 @@ def admit(s: CellState, container: Container) -> None:
         PortSpec(mapping.name, mapping.container_port, host_port, mapping.udp)
         for mapping, host_port in zip(mappings, reserved, strict=True)
     )
-    container.stop = _stop_rule(definition)
+    drain_s = unassigned_drain_s(definition, container.row)
+    container.stop = replace(_stop_rule(definition), unassigned_drain_s=drain_s)
     container.result_file = tasks.result_file(definition)
     container.builds_image = builds_image(definition)
     _prepare(s, container)

@@ -38,6 +38,7 @@ def encode(record: ContainerRecord) -> bytes:
         "backend": record.backend,
         "stop_signal": record.stop.signal,
         "stop_timeout_s": record.stop.timeout_s,
+        "unassigned_drain_s": record.stop.unassigned_drain_s,
         "started_boottime_s": record.started_boottime_s,
         "boot_id": record.boot_id,
         **({"network_owner": record.network_owner} if record.network_owner else {}),
@@ -67,7 +68,11 @@ def decode(data: bytes) -> ContainerRecord:
         disk_mb=body["disk_mb"],
         ports=tuple(PortSpec(*port) for port in body["ports"]),
         address=body["address"],
-        stop=StopRule(body["stop_signal"], body["stop_timeout_s"]),
+        stop=StopRule(
+            body["stop_signal"],
+            body["stop_timeout_s"],
+            body.get("unassigned_drain_s", StopRule().unassigned_drain_s),
+        ),
         started_boottime_s=body["started_boottime_s"],
         # Agents before this one did not write these.
         backend=body.get("backend", ""),

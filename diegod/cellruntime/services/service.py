@@ -69,7 +69,7 @@ class CellServices:
         self._dns: DnsServers | None = None
         self._dns_updates = DnsUpdates(feed.directory, feed.news.set)
         self._admitted: Mapping[str, LocalContainer] = {}  # the containers that have their rules
-        self._has_new_hosts = False
+        self._has_new_hosts = self._has_own_rules = False
         self._progress = asyncio.Event()  # set for a moment after each pass
         self._problem = ""
         self._routing_problem = self._dns_problem = self._open_problem = ""
@@ -188,6 +188,11 @@ class CellServices:
         if backend in self._network.membership.backends:
             await self._require(lambda: self._network.has_configured_backends)
 
+    async def await_own_rules(self) -> None:
+        """Wait, for a limited time, until this agent has replaced the previous agent's rules."""
+        if self.is_open:
+            await self._until(lambda: self._has_own_rules, _ADMIT_S)
+
     def note_containers_changed(self) -> None:
         self._feed.news.set()
 
@@ -285,7 +290,9 @@ class CellServices:
             return str(error)
         self._admitted = {h: each for h, each in served.items() if dns.containers.get(h) == each}
         has_new_hosts, self._has_new_hosts = self._has_new_hosts, False
-        return await _problem_of(self._proxy.apply(has_new_hosts=has_new_hosts)) or dns.problem
+        problem = await _problem_of(self._proxy.apply(has_new_hosts=has_new_hosts))
+        self._has_own_rules = True
+        return problem or dns.problem
 
     async def _apply_network(
         self, local: Mapping[str, LocalContainer], resolvers: Mapping[Scope, str]

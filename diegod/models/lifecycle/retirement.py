@@ -59,7 +59,7 @@ def starts_first(desired: DesiredLrp) -> bool:
     return is_rolling and update.order == UpdatePolicy.START_FIRST and not is_alone
 
 
-def writes_volume(desired: DesiredLrp) -> bool:
+def writes_volume(desired: DesiredLrp | ActualLrp) -> bool:
     """Then no two instances of one index may run at the same time: each believes to be alone."""
     return desired.needs.writes_host_path or any(use.written for use in desired.needs.volumes)
 

@@ -118,6 +118,11 @@ class Play:
         self.now += seconds
         return self.feed(e.TimerDue())
 
+    def after_drain(self, instructions: list[str]) -> list[str]:
+        """Check that nothing happens during the default drain, and return what follows it."""
+        assert instructions + self.wait(2.9) == []
+        return self.wait(0.2)
+
     def answer(self, outcome: Outcome) -> list[str]:
         """To the last command."""
         request_id = self.commands[-1].request_id

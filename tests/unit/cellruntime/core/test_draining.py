@@ -5,8 +5,11 @@ from typing import Any
 import pytest
 
 from diegod.cellruntime.core import events as e
+from diegod.cellruntime.core.container_record import Phase
 from diegod.cellruntime.core.draining import POLL_S
 from diegod.cellruntime.core.sockets import SocketTable, TcpConnection, TcpListener
+from diegod.cellruntime.records.record_json import decode, encode
+from diegod.contracts.backend import ContainerState, ContainerStatus
 from tests.unit.cellruntime.core.play import TCP, L, Play, instance
 
 READ, SIGNAL = [f"ReadSockets {L}"], [f"Signal INT {L}"]
@@ -112,3 +115,42 @@ def test_a_host_shutdown_ends_the_drain() -> None:
     play.feed(e.HostShutsDown())
     play.wait(3)
     assert read(play, FROM_ROUTER) == SIGNAL
+
+
+def adopted_without_a_row(play: Play, *, is_listed_first: bool = False) -> tuple[Play, list[str]]:
+    """Restart the agent. Return the new one, and what it does when it finds the row gone."""
+    record = decode(encode(play.container(L).record(Phase.STARTED)))
+    new = Play(reads_sockets=True)
+    new.feed(e.Recovered((record,), (L,), 1000.0))
+    inspected = e.Inspected(L, ContainerStatus(L, ContainerState.RUNNING))
+    if is_listed_first:
+        return new, new.list_rows() + new.feed(inspected)
+    return new, new.feed(inspected) + new.list_rows()
+
+
+@pytest.mark.parametrize("is_listed_first", [False, True])
+def test_a_new_agent_drains_an_instance_that_was_replaced(is_listed_first: bool) -> None:
+    old = Play(reads_sockets=True)
+    old.lrp_running(TCP)
+    play, instructions = adopted_without_a_row(old, is_listed_first=is_listed_first)
+    assert instructions == [f"AwaitEnd {L}"]
+    assert play.wait(3) == READ
+    assert read(play, FROM_ROUTER) == []
+    assert play.wait(1) == READ
+    assert read(play) == SIGNAL
+
+
+def test_a_cell_that_reconnects_drains_an_instance_that_was_replaced() -> None:
+    play = Play(reads_sockets=True)
+    play.lrp_running(TCP)
+    assert play.list_rows() == []
+    assert play.wait(3) == READ
+    assert read(play) == SIGNAL
+
+
+def test_a_replaced_instance_that_writes_to_a_volume_stops_at_once() -> None:
+    old, row = Play(reads_sockets=True), instance()
+    row.needs.volumes.add(volume="data", written=True)
+    old.see(row)
+    old.lrp_running()
+    assert SIGNAL[0] in adopted_without_a_row(old)[1]

@@ -40,7 +40,7 @@ def test_adopted_it_is_this_cells_and_its_record_says_so() -> None:
     assert play.answer(_adopted()) == ["Record started l-i9"]
     container = play.machine.containers[L]
     assert (container.view, container.row_revision) == (RowView.HELD, EPOCH + 5)
-    assert play.list_rows(revision=EPOCH + 9) == ["Signal INT l-i9"]  # it is not listed any more
+    assert play.after_drain(play.list_rows(revision=EPOCH + 9)) == ["Signal INT l-i9"]
 
 
 def test_it_is_asked_again_as_long_as_nothing_is_decided() -> None:
@@ -57,13 +57,13 @@ def test_refused_it_is_stopped() -> None:
     play = Play()
     play.lrp_running()
     play.list_rows(revision=EPOCH + 3)
-    assert play.refuse("ResourceConflict") == ["Signal INT l-i9"]
+    assert play.after_drain(play.refuse("ResourceConflict")) == ["Signal INT l-i9"]
 
 
 def test_within_an_epoch_what_is_not_listed_is_stopped() -> None:
     play = Play()
     play.lrp_running()
-    assert play.list_rows(revision=1000) == ["Signal INT l-i9"]
+    assert play.after_drain(play.list_rows(revision=1000)) == ["Signal INT l-i9"]
 
 
 def test_one_that_does_not_run_yet_is_not_reported() -> None:

@@ -158,13 +158,13 @@ def test_an_instance_that_the_bbs_has_lost_is_stopped_after_a_whole_list() -> No
     play = Play()
     play.lrp_running()
     assert play.list_rows(revision=10) == []  # a member that is behind proves nothing
-    assert play.list_rows(revision=50) == [f"Signal INT {L}"]
+    assert play.after_drain(play.list_rows(revision=50)) == [f"Signal INT {L}"]
 
 
 def test_an_instance_that_was_stopped_meanwhile_is_told_by_the_refusal() -> None:
     play = Play()
     play.lrp_started()
-    assert play.refuse(Reason.RESOURCE_NOT_FOUND) == [f"Signal INT {L}"]
+    assert play.after_drain(play.refuse(Reason.RESOURCE_NOT_FOUND)) == [f"Signal INT {L}"]
     play.feed(e.Ended(L, Exit(0)))
     assert play.feed(e.Destroyed(L)) == [f"Forget {L}"]
 
@@ -265,6 +265,6 @@ def test_somebody_else_s_row_and_no_container_is_nothing(row: ActualLrp) -> None
 def test_somebody_else_s_row_and_a_running_container_stops_it(row: ActualLrp) -> None:
     play = Play()
     play.lrp_running()
-    assert play.see(row) == [f"Signal INT {L}"]
+    assert play.after_drain(play.see(row)) == [f"Signal INT {L}"]
     play.feed(e.Ended(L, Exit(0)))
     assert play.feed(e.Destroyed(L)) == [f"Forget {L}"]

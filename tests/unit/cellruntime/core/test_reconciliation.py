@@ -209,6 +209,8 @@ def test_table_of_instances(here: str, there: str) -> None:
     row = LRP_THERE[there]
     news = instance("CRASHED", revision=20) if row is None else row
     out = play.see(news, removed=row is None)
+    if here == "RUNNING" and there in DELETED:
+        out = play.after_drain(out)
     assert out + (play.feed(answer) if answer else []) == LRPS[here, there]
 
 
