@@ -54,7 +54,7 @@ def _identity(line: str) -> str:
 
 def processes(run: str) -> Iterator[str]:
     """What the run started, whoever its parent is now."""
-    for process in _all_processes():
+    for process in all_processes():
         if process.variables.get(RUN_VARIABLE) == run:
             test = process.variables.get("PYTEST_CURRENT_TEST")
             yield f"{process}{f' (started by {test})' if test else ''}"
@@ -62,21 +62,21 @@ def processes(run: str) -> Iterator[str]:
 
 def contained() -> Iterator[str]:
     """What runs in a cgroup of ours: containers have an environment of their own."""
-    for process in _all_processes():
+    for process in all_processes():
         if any(NAME.fullmatch(part) for part in process.cgroup.split("/")):
             yield f"{process} (in {process.cgroup})"
 
 
 def others(run: str) -> Iterator[str]:
     """Another run's processes, and the cells of a cluster that no run started."""
-    for process in _all_processes():
+    for process in all_processes():
         mark = process.variables.get(RUN_VARIABLE)
         if mark != run and (mark or "--role=cell" in process.command):
             yield str(process)
 
 
 @dataclass(frozen=True)
-class _Process:
+class Process:
     pid: int
     command: str
     variables: dict[str, str]
@@ -86,7 +86,7 @@ class _Process:
         return f"process {self.pid}: {self.command[:200]}"
 
 
-def _all_processes() -> Iterator[_Process]:
+def all_processes() -> Iterator[Process]:
     """All but this one; empty values for what has just ended or may not be looked at."""
     for folder in Path("/proc").glob("[0-9]*"):
         if int(folder.name) != os.getpid():
@@ -94,7 +94,7 @@ def _all_processes() -> Iterator[_Process]:
             pairs = (pair.partition("=") for pair in _read(folder / "environ").split("\0"))
             variables = {name: value for name, _, value in pairs}
             cgroup = _read(folder / "cgroup").replace("\n", "/")
-            yield _Process(int(folder.name), command, variables, cgroup)
+            yield Process(int(folder.name), command, variables, cgroup)
 
 
 def mounts() -> Iterator[str]:

@@ -93,5 +93,7 @@ locked | newest | lowest) ;;
 esac
 check_python
 PYTHON=$(outer_python)
+if is_recorded place "$(place)" && is_recorded contents "$(contents)"; then exit 0; fi
+[ "${1:-}" = --guarded ] || exec "$PYTHON" -m tools.guard sh tools/setup.sh --guarded
 is_recorded place "$(place)" || make_environment
 is_recorded contents "$(contents)" || install_packages

@@ -1,0 +1,1 @@
+"""Scripts that install, test, document and package diegod."""
