@@ -1,6 +1,6 @@
 """The failover time and the loss of PostgreSQL and SQLite on replicated volumes, then pgbench.
 
-The faults and the checks are those of `make failovers`, with the default settings.
+The faults and the checks are those of `make stress KIND=failovers`, with the default settings.
 """
 
 from collections.abc import Iterator

@@ -38,4 +38,7 @@ async def run_one_domain():
 
 
 async def run():
-    return [*await run_full(), *await run_one_domain()]
+    """A twenty-fifth of the full size, with the same proportions and the default lease."""
+    small = await measure(Shape(cells=10, lrps=50, domains=5))
+    large = await measure(Shape(cells=40, lrps=200, domains=20), with_faults=True)
+    return [ratio("member CPU for each instance, 40 cells to 10", large, small)]
