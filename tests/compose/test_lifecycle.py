@@ -149,9 +149,9 @@ def test_memory_has_no_limit_unless_the_domain_has_a_quota(project: Project) -> 
     hungry = "dd if=/dev/zero of=/dev/null bs=600M count=1 2>/dev/null; echo $?"
     project.deploy(app=idle).succeeded()
     assert project.shell("app", hungry) == "0\n"
-    assert project.shell("app", "cat /proc/1/oom_score_adj; ulimit -Sn; ulimit -Hn").split() == [
-        *("900", "100", "200")
-    ]
+    assert project.shell("app", "cat /proc/1/oom_score_adj") == "900\n"
+    # Not `ulimit`: in runc 1.1.5, a race can change the limit of an exec (runc issue 4195).
+    assert project.shell("app", "grep 'open files' /proc/1/limits").split()[3:5] == ["100", "200"]
 
     project.dev.run("domain", "quota", project.name, "--memory-mb", "2g").succeeded()
     rejected = project.lrp("scale", "app", "2")
