@@ -4,10 +4,12 @@ An answer is the reason of a skipped test and ends up in the run's last lines ("
 it begins with "needs". Does not belong here: what one single test needs (it asks for that itself).
 """
 
+import fcntl
 import functools
 import os
 import shutil
 import subprocess
+from pathlib import Path
 
 TOOLS = ("runc", "conmon", "busybox", "nft", "ip")
 
@@ -29,3 +31,11 @@ def may_isolate() -> bool:
     """Root in a locked-down container has the name only."""
     command = ["unshare", "--mount", "--net", "--pid", "--ipc", "--uts", "--fork", "true"]
     return subprocess.run(command, capture_output=True, check=False).returncode == 0
+
+
+def run_tool(script: str) -> None:
+    """Run an installation script in tools. Other workers wait, and then find its work done."""
+    path = Path(__file__).parents[1] / "tools" / script
+    with path.open() as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        subprocess.run(["sh", path], check=True)

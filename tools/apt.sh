@@ -18,5 +18,8 @@ command -v apt-get >/dev/null 2>&1 || fail "apt-get was not found; install these
 
 echo "set-up: installing with apt-get: $* (DIEGOD_NO_APT=1 skips this)"
 export DEBIAN_FRONTEND=noninteractive
+# Parallel tests and make targets install concurrently, and apt fails if it is locked.
+exec 9</var/lib/apt
+flock 9
 apt-get update -qq
-apt-get install -qq -y --no-install-recommends --no-remove "$@" </dev/null
+apt-get install -qq -y --no-install-recommends --no-remove "$@" </dev/null 9<&-

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Prints the path of Docker Compose, the reference for `make test-compose`. If PATH has none that is
+# Prints the path of Docker Compose, the reference of the suite compose. If PATH has none that is
 # recent enough, it installs conda-forge's below .cache/programs.
 set -eu
 cache="$(cd "$(dirname "$0")/.." && pwd)/.cache/programs"

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Builds .cache/machines/root: a Debian root file system with systemd and without diegod.
 #
-# `make test-packages` boots copies of it in namespaces (tests/packages/site.py). It has this host's
+# The suite packages boots copies of it in namespaces (tests/packages/site.py). It has this host's
 # Debian release, because diegod's package is built for that release.
 set -eu
 cd "$(dirname "$0")/.."

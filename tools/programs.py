@@ -3,7 +3,7 @@
 `newest` takes each program from Debian unstable, Debian experimental or conda-forge, whichever has
 the highest version. `oldest` takes the lowest supported version of Debian's older releases.
 Packages are unpacked below .cache/programs and nothing is installed. The chosen programs are linked
-into .cache/programs/CHOICE/bin, which `make test-programs` puts first in PATH.
+into .cache/programs/CHOICE/bin, which `make test SUITE=programs` puts first in PATH.
 """
 
 import shutil

@@ -2,7 +2,7 @@
 # Builds the test VM in .cache/vm: the disk, kernel and initrd of a Debian with systemd and cgroup v2,
 # without diegod.
 #
-# Called by `make test-vm`, whose tests start copies of it in QEMU (tests/vm/machine.py). It is built
+# The tests of the suite vm start copies of it in QEMU (tests/vm/machine.py). It is built
 # once, from this host's Debian release, because diegod's package is built for that release.
 set -eu
 cd "$(dirname "$0")/.."

@@ -2,7 +2,7 @@
 # Builds the Windows test environment in .cache/windows: Wine with a real Windows CPython, this clone's own
 # packages, and the stand-in for the host services that Wine lacks (plugins/windows_hcs/tests/standin).
 #
-# Called by `make test-windows`. Wine and the compiler are Debian's; Python and the C runtime that it
+# The suite windows calls it. Wine and the compiler are Debian's; Python and the C runtime that it
 # wants come from conda-forge, and its packages from requirements.lock, with their hashes.
 set -eu
 cd "$(dirname "$0")/.."

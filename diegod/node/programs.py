@@ -1,7 +1,8 @@
 """The external programs that diegod runs, with their supported versions.
 
 Backends declare theirs in `BackendPlugin.programs`. `diegod doctor`, the table in docs/install.md
-and `make test-programs` all read these declarations. Raise `newest` only after that run passes.
+and `make test SUITE=programs` all read these declarations. Raise `newest` only after that run
+passes.
 """
 
 import os

@@ -1,1 +1,1 @@
-"""The example specs for etcd, Redis, PostgreSQL and Patroni under faults: `make test-apps`."""
+"""The example specs for etcd, Redis, PostgreSQL and Patroni under faults."""

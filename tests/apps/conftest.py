@@ -1,18 +1,13 @@
-"""These tests take minutes, so only `make test-apps` collects them."""
+"""A cluster of three machines for each test."""
 
-import os
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from tests.apps.application import Application
-from tests.cluster import ready_program
 from tests.cluster.site_on_machines import site_on_machines
 from tests.cluster.terminal import new_terminal
-
-if "DIEGOD_TEST_APPS" not in os.environ:
-    collect_ignore_glob = ["test_*.py"]
 
 
 @pytest.fixture
@@ -22,10 +17,7 @@ def machine_count() -> int:
 
 @pytest.fixture
 def app(tmp_path: Path, machine_count: int) -> Iterator[Application]:
-    try:
-        with site_on_machines(new_terminal(tmp_path / "home"), machine_count) as site:
-            application = Application(site, tmp_path)
-            yield application
-            application.print_logs()
-    finally:
-        ready_program.close()
+    with site_on_machines(new_terminal(tmp_path / "home"), machine_count) as site:
+        application = Application(site, tmp_path)
+        yield application
+        application.print_logs()

@@ -25,7 +25,7 @@ from diegod.cellruntime.volumes.offsite.mirror import DirectoryMirror
 from diegod.world import SystemClock
 from tests.cluster.waiting import until
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.long, pytest.mark.root]
 
 TRANSFERS = """
 import random, sqlite3, sys

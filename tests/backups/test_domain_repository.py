@@ -13,7 +13,7 @@ from diegod.restic.runner import Restic
 from diegod.v1.record_pb2 import Volume, VolumeFolder
 from tests.backups.restic_files import create_repository
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.long, pytest.mark.root]
 
 VOLUME, FOLDER = Volume(name="data", domain="shop"), VolumeFolder(folder_id="g")
 

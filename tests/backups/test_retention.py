@@ -6,7 +6,7 @@ from diegod.specs import volume_backups
 from diegod.specs.volume_snapshots import AmbiguousSnapshotError, choose
 from tests.backups.site import REPOSITORY, Site, old_task
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.long, pytest.mark.root]
 
 PRECIOUS = {"rows": b"precious"}
 
@@ -38,7 +38,6 @@ def test_retention_is_per_path(site: Site) -> None:
     assert [each.path for each in site.snapshots()] == ["", "", "a,b *.sql"]
 
 
-@pytest.mark.long
 def test_an_empty_backup_prunes_nothing(site: Site) -> None:
     data = site.create()
     data.write(PRECIOUS)
@@ -48,7 +47,6 @@ def test_an_empty_backup_prunes_nothing(site: Site) -> None:
     assert [each.files for each in site.snapshots()] == [1, 0]
 
 
-@pytest.mark.long
 def test_a_snapshot_from_the_future_does_not_displace_the_new_one(site: Site) -> None:
     data = site.create()
     data.write({"rows": b"old"})
@@ -80,7 +78,6 @@ def test_a_schedule_of_the_previous_release_cannot_prune_a_lost_volume(empty_sit
     assert new.read() == {"fresh": b"1"}
 
 
-@pytest.mark.long
 def test_cells_and_clients_of_the_previous_release_work_alongside(empty_site: Site) -> None:
     site = empty_site
     site.add_repository(site.folder)

@@ -15,7 +15,7 @@ import pytest
 from diegod.specs.volume_snapshots import AmbiguousSnapshotError, VolumeSnapshot, choose
 from tests.backups.site import Data, Files, Running, Site, stop_at
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.long, pytest.mark.root]
 
 STEPS = 12
 _FIRST, _, _LAST = os.environ.get("DIEGOD_BACKUP_SEEDS", "1").partition("..")

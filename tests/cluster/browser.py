@@ -13,6 +13,8 @@ from typing import Any
 
 import aiohttp
 
+from tests.needs import run_tool
+
 #: It looks for nothing outside, and leaves nothing behind but its folder.
 _OPTIONS = (
     "--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-sync",
@@ -26,6 +28,8 @@ _START_S, _ANSWER_S, _UNTIL_S = 30.0, 20.0, 10.0
 
 
 def program() -> str | None:
+    if shutil.which("chromium") is None:
+        run_tool("chromium.sh")
     return shutil.which("chromium")
 
 

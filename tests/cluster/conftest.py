@@ -11,15 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster import browser, ready_program
+from tests.cluster import browser
 from tests.cluster.dev import BACKENDS, Dev, dev_cluster
 from tests.cluster.terminal import Terminal, new_terminal
-
-
-@pytest.fixture(scope="session", autouse=True)
-def _program_that_waits() -> Iterator[None]:
-    yield
-    ready_program.close()
 
 
 @pytest.fixture

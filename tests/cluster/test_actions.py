@@ -16,6 +16,8 @@ from tests.cluster import same_definitions
 from tests.cluster.dev import Dev
 from tests.cluster.waiting import until
 
+pytestmark = pytest.mark.long
+
 
 class Neighbour:
     """Has an archive to be fetched, and keeps what it is sent."""

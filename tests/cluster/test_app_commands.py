@@ -14,7 +14,7 @@ from tests.cluster.dev import ONLY_EXEC
 from tests.cluster.terminal import PROGRAM, ended
 from tests.cluster.waiting import until
 
-pytestmark = ONLY_EXEC
+pytestmark = [pytest.mark.long, ONLY_EXEC]
 DOMAIN = "app-commands"
 
 

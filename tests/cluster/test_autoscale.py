@@ -10,6 +10,8 @@ import pytest
 from tests.cluster.dev import BEST_BACKEND
 from tests.cluster.waiting import until
 
+pytestmark = pytest.mark.long
+
 WINDOWS = ("--scale-up-window", "5s", "--scale-down-window", "10s")
 #: An instance uses a CPU for as long as its file exists.
 WORKER = "trap 'exit 0' TERM; while :; do [ -e /tmp/$0 ] || sleep 0.5; done"

@@ -21,7 +21,7 @@ from tests.cluster.roles import Processes, Site, new_site, write_settings
 from tests.cluster.terminal import Terminal, new_terminal
 from tests.cluster.waiting import is_alive, until, whole_lines
 
-pytestmark = pytest.mark.timeout(240)
+pytestmark = [pytest.mark.long, pytest.mark.timeout(240)]
 BBS, BRAIN, CELL = "bbs-1", "brain-1", "cell-1"
 SETTLED_S = 40.0  # a lease, a brain that takes over, and a machine that is busy
 

@@ -22,6 +22,7 @@ from tests.images import registry
 from tests.images.packing import pack, run
 
 pytestmark = [
+    pytest.mark.long,
     pytest.mark.root,
     pytest.mark.skipif(registry.program() is None, reason="needs docker-registry"),
 ]

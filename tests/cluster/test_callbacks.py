@@ -12,7 +12,7 @@ import pytest
 from tests.cluster.dev import ONLY_EXEC, Dev
 from tests.cluster.waiting import until
 
-pytestmark = ONLY_EXEC
+pytestmark = [pytest.mark.long, ONLY_EXEC]
 
 
 @dataclass

@@ -16,6 +16,7 @@ from tests.images import registry
 from tests.images.packing import pack, run
 
 pytestmark = [
+    pytest.mark.long,
     pytest.mark.root,
     pytest.mark.skipif(bool(tools.missing()), reason="needs skopeo and umoci"),
     pytest.mark.parametrize("dev", ["runc"], indirect=True),

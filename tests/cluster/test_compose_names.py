@@ -12,6 +12,7 @@ from tests.cluster.waiting import until
 from tests.images.packing import run
 
 pytestmark = [
+    pytest.mark.long,
     pytest.mark.root,
     pytest.mark.skipif(bool(tools.missing()), reason="needs skopeo and umoci"),
     pytest.mark.parametrize("dev", ["runc"], indirect=True),

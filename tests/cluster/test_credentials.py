@@ -18,6 +18,8 @@ from tests.cluster.terminal import ended, new_terminal
 from tests.cluster.waiting import until
 from tests.unit.config.credential_values import DAY_S, credential_value
 
+pytestmark = pytest.mark.long
+
 ROLES = ("bbs", "brain", "cell")
 
 

@@ -2,6 +2,7 @@
 
 import signal
 
+import pytest
 from google.protobuf.descriptor import FieldDescriptor
 from google.protobuf.message import Message
 
@@ -13,6 +14,8 @@ from tests.cluster.dev import ONLY_EXEC, Dev
 from tests.cluster.terminal import ended
 from tests.unit.cli import records
 from tests.unit.cli.dashboard.site import Site, a_cluster, a_site
+
+pytestmark = pytest.mark.long
 
 MARKUP = "<img src=x onerror=hit()><script>hit()</script>\"'>&lt;b&gt;javascript:hit()"
 #: What leads to a record, so that its page can be asked for.
@@ -89,6 +92,7 @@ async def test_keys_go_from_box_to_box(tab: Tab) -> None:
 
 
 @ONLY_EXEC
+@pytest.mark.ci
 async def test_a_cluster_as_it_changes(dev: Dev, tab: Tab) -> None:
     serving = dev.terminal.start("dashboard", "--print-url")
     try:

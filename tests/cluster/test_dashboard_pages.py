@@ -18,6 +18,8 @@ from tests.cluster.test_dashboard import MARKUP
 from tests.unit.cli import records
 from tests.unit.cli.dashboard.site import Site, a_backup, a_site
 
+pytestmark = pytest.mark.long
+
 LONG_HOST = ".".join(["a-very-long-label-of-a-host-name"] * 5)
 #: The text of the page. A hidden part is omitted.
 TEXT = "document.querySelector('main').innerText"

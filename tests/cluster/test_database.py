@@ -15,7 +15,7 @@ from tests.cluster.terminal import Terminal
 from tests.cluster.waiting import until
 from tests.images import debian, redis
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.long, pytest.mark.root]
 
 _PACKAGES = Path(__file__).parents[2] / ".cache/packages"
 

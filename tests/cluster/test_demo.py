@@ -17,6 +17,8 @@ from demo.places import ROOT, Places
 from demo.snapshot import Mine
 from demo.steps import STEPS
 
+pytestmark = pytest.mark.long
+
 PLACES = Places()
 COMMAND = [sys.executable, "-m", "demo"]
 ALL_S = 90.0
@@ -96,6 +98,7 @@ def require_nothing_left() -> None:
 
 @pytest.mark.root
 @pytest.mark.timeout(2 * ALL_S)
+@pytest.mark.ci
 def test_all_is_seen(demos: Demos) -> None:
     began = time.monotonic()
     demo = demos.start()

@@ -31,6 +31,8 @@ from tests.cluster.leftovers import container_pids, roles, traces
 from tests.cluster.terminal import Done, Terminal, ended
 from tests.cluster.waiting import is_alive, until
 
+pytestmark = pytest.mark.long
+
 NOBODY = 65534
 MACHINE_LOST_S = 16.0  # the lease of 10 s, 2 s to replace, and a busy machine
 SLEEPER = "echo $$; trap 'exit 0' TERM; sleep 600 & wait"
@@ -233,7 +235,6 @@ def test_a_lost_machine_is_replaced(dev: Dev) -> None:
 # -- beginnings and ends --------------------------------------------------------------------------
 
 
-@pytest.mark.long
 def test_killed_taken_up_begun_anew_and_stopped(terminal: Terminal) -> None:
     """One cluster through its life: SIGKILL, a second start, --fresh, Ctrl-C, a last start."""
     first = start_dev(terminal, BEST_BACKEND, "--cells", "1")
@@ -293,7 +294,6 @@ def ended_at_last(first: Dev) -> Iterator[list[Dev]]:
         end_dev(runs[-1])
 
 
-@pytest.mark.long
 def test_detached_it_is_used_stopped_copied_begun_anew_and_removed(
     terminal: Terminal, tmp_path: Path
 ) -> None:

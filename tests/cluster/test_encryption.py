@@ -14,6 +14,8 @@ from tests.cluster.roles import Processes, Site, new_site, refused_start, write_
 from tests.cluster.terminal import PROGRAM, Terminal, new_terminal
 from tests.cluster.waiting import until
 
+pytestmark = pytest.mark.long
+
 MEMBERS = ("bbs-1", "bbs-2", "bbs-3")
 NOT_CURABLE = 78
 CANARY = "a-canary-in-an-annotation"
@@ -124,7 +126,6 @@ def readable_on_disk(site: Site) -> list[str]:
     ]
 
 
-@pytest.mark.long
 def test_a_key_is_changed_and_the_old_one_dropped(tmp_path: Path) -> None:
     site = site_of(tmp_path, *MEMBERS)
     processes = Processes(site)

@@ -17,7 +17,7 @@ from tests.small_disk import tmpfs
 FATAL = 70
 MEMBER = "bbs-1"
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.long, pytest.mark.root]
 
 
 @pytest.fixture

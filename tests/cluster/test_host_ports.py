@@ -2,10 +2,14 @@
 
 import urllib.request
 
+import pytest
+
 from diegod.process.ports import free_ports
 from tests.cluster.dev import Dev
 from tests.cluster.test_lrps import ps, rm, web_spec
 from tests.cluster.waiting import until
+
+pytestmark = pytest.mark.long
 
 
 def answers(port: int) -> bool:
@@ -16,6 +20,7 @@ def answers(port: int) -> bool:
         return False
 
 
+@pytest.mark.ci
 def test_it_answers_there_also_after_a_restart_and_keeps_others_off(dev: Dev) -> None:
     (port,) = free_ports(1)
 

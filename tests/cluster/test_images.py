@@ -17,6 +17,7 @@ from tests.images.packing import run
 from tests.images.registry import PASSWORD, USER, Registry
 
 pytestmark = [
+    pytest.mark.long,
     pytest.mark.root,
     pytest.mark.skipif(registry.program() is None, reason="needs docker-registry"),
 ]
@@ -44,6 +45,7 @@ def _answer(dev: Dev, name: str) -> str:
 
 
 @ON_RUNC
+@pytest.mark.ci
 def test_nginx_serves_and_keeps_its_bytes_until_somebody_asks_anew(dev, images) -> None:
     at, layout = images
     at.push(f"oci:{layout}:one", "nginx:1.22")

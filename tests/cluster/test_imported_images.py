@@ -11,6 +11,7 @@ from tests.cluster.test_lrps import ps, rm
 from tests.images.packing import pack, run
 
 pytestmark = [
+    pytest.mark.long,
     pytest.mark.root,
     pytest.mark.skipif(bool(tools.missing()), reason="needs skopeo and umoci"),
 ]

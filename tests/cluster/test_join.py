@@ -14,7 +14,7 @@ from tests.cluster.machines import Machine, machines
 from tests.cluster.terminal import new_terminal
 from tests.cluster.waiting import until
 
-pytestmark = [pytest.mark.root, pytest.mark.cluster]
+pytestmark = [pytest.mark.long, pytest.mark.root, pytest.mark.cluster]
 
 
 @pytest.fixture
@@ -96,7 +96,6 @@ asyncio.run(main(sys.argv[1], sys.argv[2:]))
 """
 
 
-@pytest.mark.long
 @pytest.mark.timeout(300)
 def test_a_machine_is_put_out_and_comes_back(site: Site) -> None:
     address = [machine.address for machine in site.machines]

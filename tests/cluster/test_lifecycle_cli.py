@@ -10,6 +10,8 @@ from tests.cluster.leftovers import container_pids
 from tests.cluster.terminal import Done
 from tests.cluster.waiting import until
 
+pytestmark = pytest.mark.long
+
 GOES_ON = "trap 'exit 0' TERM; echo up $VERSION; sleep 600 & wait"
 FAILS = "exit 3"
 POLICY = {"max_in_flight": 2, "min_healthy_ms": 300, "progress_deadline_ms": 30_000}

@@ -16,7 +16,7 @@ from diegod.v1.record_pb2 import Task
 from tests.cluster.roles import Processes, Site, new_site
 from tests.cluster.terminal import Terminal, new_terminal
 
-pytestmark = pytest.mark.timeout(240)
+pytestmark = [pytest.mark.long, pytest.mark.timeout(240)]
 MEMBERS = ("bbs-1", "bbs-2", "bbs-3")
 WRITES = 20
 

@@ -16,6 +16,8 @@ from tests.cluster.roles import Node, Processes, new_site, refused_start
 from tests.cluster.terminal import PROGRAM, Done, new_terminal
 from tests.cluster.waiting import until
 
+pytestmark = pytest.mark.long
+
 REFUSED, NOT_CURABLE = 4, 78
 VOTES_S = 30.0
 

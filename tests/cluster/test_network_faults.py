@@ -19,7 +19,7 @@ from tests.cluster.site_on_machines import site_on, site_on_machines
 from tests.cluster.terminal import Terminal
 from tests.cluster.waiting import is_alive, until
 
-pytestmark = [pytest.mark.root, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.long, pytest.mark.root, pytest.mark.timeout(240)]
 
 #: The promise is 2 s, which `make bench ARGS=rotation` measures. A lease lasts 10 s.
 _EVICTED_WITHIN_S = 6.0

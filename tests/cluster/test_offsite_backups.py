@@ -11,6 +11,7 @@ from tests.cluster.terminal import new_terminal
 from tests.cluster.waiting import until
 
 pytestmark = [
+    pytest.mark.long,
     pytest.mark.root,
     pytest.mark.cluster,
     pytest.mark.skipif(not shutil.which("restic"), reason="needs restic"),

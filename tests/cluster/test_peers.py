@@ -14,7 +14,7 @@ from tests.cluster.site_on_machines import SiteOnMachines, site_on_machines
 from tests.cluster.terminal import Terminal
 from tests.cluster.waiting import until
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.long, pytest.mark.root]
 
 #: An instance is healthy only once it has reached the next one by name, so none can be healthy
 #: before a name has worked for an instance that is not. Only instance 0 is ready.

@@ -11,7 +11,7 @@ from tests.cluster.pushed_app import WAIT_S, PushedApp, push_cluster
 from tests.cluster.router_process import router
 from tests.cluster.waiting import until
 
-pytestmark = [pytest.mark.root, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.long, pytest.mark.root, pytest.mark.timeout(400)]
 
 
 @pytest.fixture(scope="module")

@@ -9,7 +9,7 @@ from diegod.models import limits
 from tests.cluster.pushed_app import GATE, SERVE, WAIT_S, PushedApp, push_cluster
 from tests.cluster.waiting import until
 
-pytestmark = [pytest.mark.root, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.long, pytest.mark.root, pytest.mark.timeout(400)]
 
 STILL_SERVING = "of site continues to serve"
 AT_GATE = "at the 1st gate"

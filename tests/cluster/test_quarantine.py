@@ -19,6 +19,8 @@ from tests.cluster.roles import Processes, Site, new_site, refused_start
 from tests.cluster.terminal import PROGRAM, new_terminal
 from tests.cluster.waiting import until
 
+pytestmark = pytest.mark.long
+
 MEMBERS = ("bbs-1", "bbs-2", "bbs-3")
 NOT_CURABLE = 78
 COMPARED_EVERY = 1000

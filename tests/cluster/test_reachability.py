@@ -24,6 +24,7 @@ _LABEL_BYTES = 32
 
 
 @pytest.mark.timeout(400)
+@pytest.mark.ci
 def test_who_reaches_whom(terminal: Terminal) -> None:
     with (
         machines(4) as (*members, outsider),

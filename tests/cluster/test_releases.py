@@ -16,6 +16,8 @@ from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 from tests.cluster.mixed import MEMBERS, NEW, OLD, Mixed, founded_by
 from tests.cluster.waiting import until
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture(scope="module")
 def mixed(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mixed]:
@@ -23,6 +25,7 @@ def mixed(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mixed]:
         yield made
 
 
+@pytest.mark.ci
 async def test_an_upgrade_from_the_first_release(mixed: Mixed) -> None:
     await mixed.write()
     for id_ in NEW:

@@ -19,6 +19,8 @@ from diegod.security.identity import Role
 from tests.cluster.roles import HOST, Processes, Site, new_site
 from tests.cluster.terminal import new_terminal
 
+pytestmark = pytest.mark.long
+
 LIFE_S, DAY_S = 30, 86_400
 NODES = {"bbs-1": Role.BBS, "brain-1": Role.BRAIN, "cell-1": Role.CELL}
 _WHOSE = re.compile(r"the certificate of (\S+) (?:expires in|has expired) ")

@@ -1,4 +1,4 @@
-"""Replicated volumes with real containers and btrfs. `make failovers` has the database faults."""
+"""Replicated volumes with real containers and btrfs. The stress tests add databases."""
 
 import shutil
 from pathlib import Path
@@ -11,6 +11,7 @@ from tests.cluster.dev import dev_cluster
 from tests.cluster.waiting import until
 
 pytestmark = [
+    pytest.mark.long,
     pytest.mark.root,
     pytest.mark.timeout(400),
     pytest.mark.skipif(bool(host_problem("")), reason="needs btrfs"),

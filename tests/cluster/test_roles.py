@@ -20,6 +20,8 @@ from tests.cluster.roles import HOST, Node, Processes, Site, new_site
 from tests.cluster.terminal import Terminal, new_terminal
 from tests.cluster.waiting import is_alive, until, whole_lines
 
+pytestmark = pytest.mark.long
+
 MEMBERS = ("bbs-1", "bbs-2", "bbs-3")
 BRAINS = ("brain-1", "brain-2")
 CELL = "cell-1"

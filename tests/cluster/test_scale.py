@@ -10,6 +10,8 @@ from benchmarks.scale.observer import observing
 from diegod.models.cluster.size import SMALL_CLUSTER_CELLS
 from diegod.raftbbs.api.internal.renewal_replies import assigned_member
 
+pytestmark = pytest.mark.long
+
 SHAPE = Shape(cells=SMALL_CLUSTER_CELLS + 8, lrps=40, instances_each=2, domains=20)
 _IN_DOMAIN = SHAPE.instances // SHAPE.domains
 _POLLS = ("message VolumeService/List", "message ImportedImageService/List")
@@ -31,6 +33,7 @@ async def _two_renewals(scale):
 
 
 @pytest.mark.timeout(400)
+@pytest.mark.ci
 async def test_messages_and_rows_follow_the_work_and_not_the_cells(tmp_path):
     async with scale_cluster(SHAPE, tmp_path / "c") as scale, observing(scale.client) as seen:
         addresses = scale.dev.layout.bbs_addresses

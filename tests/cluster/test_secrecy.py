@@ -14,7 +14,7 @@ import pytest
 from tests.cluster.roles import Processes, Site, new_site, write_settings
 from tests.cluster.terminal import Terminal, new_terminal
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.long, pytest.mark.root]
 
 SECRET = "kT9-a-secret-that-nobody-may-read"
 FORMS = (SECRET.encode(), b64encode(SECRET.encode()).rstrip(b"="), SECRET.encode().hex().encode())
@@ -108,6 +108,7 @@ def on_disk(folder: Path) -> list[str]:
     return found
 
 
+@pytest.mark.ci
 def test_nothing_of_the_platform_has_a_secret(site: Site, processes: Processes) -> None:
     user = site.user()
     shown: list[str] = []

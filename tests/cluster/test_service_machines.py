@@ -11,7 +11,7 @@ from tests.cluster.steady_client import CLIENTS
 from tests.cluster.terminal import Terminal
 from tests.cluster.waiting import until
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.long, pytest.mark.root]
 
 _PAGE = "mkdir -p /tmp/w; echo $DIEGOD_CELL_ID > /tmp/w/index.html; exec httpd -f -p 8080 -h /tmp/w"
 

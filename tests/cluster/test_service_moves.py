@@ -13,6 +13,8 @@ from tests.cluster.steady_asking import asked_all_the_time, in_container
 from tests.cluster.terminal import Terminal
 from tests.cluster.waiting import until
 
+pytestmark = pytest.mark.long
+
 
 def _from_a_container(dev: Dev, cell_id: str) -> tuple[str, tuple[str, ...]]:
     """Where the service is for a container of this cell, and what leads into its network."""

@@ -3,9 +3,13 @@
 import subprocess
 import sys
 
+import pytest
+
 from diegod.process.ports import free_ports
 from tests.cluster.terminal import Terminal, new_terminal
 from tests.cluster.waiting import until
+
+pytestmark = pytest.mark.long
 
 
 def test_the_certificate_the_member_list_and_the_context_follow(tmp_path):

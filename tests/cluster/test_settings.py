@@ -8,7 +8,7 @@ from tests.cluster.roles import Processes, new_site
 from tests.cluster.terminal import PROGRAM, new_terminal
 from tests.cluster.waiting import until
 
-pytestmark = [pytest.mark.cluster, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.long, pytest.mark.cluster, pytest.mark.timeout(300)]
 
 
 @pytest.fixture

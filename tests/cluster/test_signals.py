@@ -16,6 +16,8 @@ from tests.cluster.roles import HOST, Node, Processes, Site, host_ports, new_sit
 from tests.cluster.terminal import Terminal, new_terminal
 from tests.cluster.waiting import until
 
+pytestmark = pytest.mark.long
+
 BESIDE = ("brain", "cell")
 ROLES = ("bbs", *BESIDE)
 CERTIFICATES = ["bbs/one", "brain/one", "ca", "cell/one"]
@@ -92,6 +94,7 @@ def _settings(site: Site, node: Node, whom: str) -> dict[str, dict[str, object]]
     }
 
 
+@pytest.mark.ci
 def test_it_tells_the_figures_of_all_its_roles(machine: Machine) -> None:
     run = ["lrp", "run", "web", "--domain", "shop", "--detach", "--", "sleep", "600"]
     machine.user.run(*run).succeeded()

@@ -18,6 +18,8 @@ from tests.cluster.roles import Site, new_site, refused_start
 from tests.cluster.situations import Stage
 from tests.cluster.terminal import PROGRAM, Done, new_terminal
 
+pytestmark = pytest.mark.long
+
 FAILED, USAGE, HOST_FAULT, NOT_CURABLE = 1, 2, 71, 78
 ROOT = pytest.mark.root
 

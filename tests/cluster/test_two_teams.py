@@ -11,7 +11,7 @@ from tests.cluster.dev import add_operator, dev_cluster
 from tests.cluster.terminal import ended, new_terminal
 from tests.cluster.waiting import until
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.long, pytest.mark.root]
 
 REFUSED = 4
 
@@ -51,6 +51,7 @@ def page(dev, host, path):
         return ""
 
 
+@pytest.mark.ci
 def test_a_host_name_stays_with_its_domain_until_an_admin_shares_it(dev):
     blog = as_user(dev, "blog")
     blog.run(*web("blogweb", "blog"), *serve("blog")).succeeded()

@@ -28,6 +28,8 @@ from diegod.v1.lrp_pb2 import ControlLrpRequest
 from diegod.v1.record_pb2 import Volume
 from tests.cluster.mixed import MEMBERS, NEW, OLD, founded_by
 
+pytestmark = pytest.mark.long
+
 OTHERS = {"brain-1": "brain", "cell-old": "cell", "cell-new": "cell"}
 BUSYBOX = "preloaded:busybox"
 
@@ -257,6 +259,7 @@ async def _compare_states(mixed):
 
 
 @pytest.mark.timeout(400)
+@pytest.mark.ci
 async def test_an_upgrade_from_format_3(mixed):
     async with mixed.site.client(timeout_s=30.0) as admin:
         while await mixed.cluster_format(OLD) < 3:

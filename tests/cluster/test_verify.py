@@ -9,13 +9,14 @@ from tests.cluster.dev import ONLY_EXEC, Dev
 from tests.cluster.terminal import ended
 from tests.cluster.waiting import until
 
+pytestmark = pytest.mark.long
+
 #: 15 s of faults, up to a minute until all has ended, on a busy machine.
 LONG_S = 110.0
 
 
-@ONLY_EXEC  # `make storm` judges runc's containers
+@ONLY_EXEC  # `make stress KIND=storm` judges runc's containers
 @pytest.mark.timeout(180)
-@pytest.mark.long
 def test_no_task_is_started_twice_and_every_end_is_known_or_explained(dev: Dev) -> None:
     done = dev.run(
         "verify", "once", "--tasks", "20", "--for", "15s", "--seed", "7", "-o", "json",

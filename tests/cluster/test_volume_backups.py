@@ -7,7 +7,7 @@ from tests.cluster.dev import Dev, dev_cluster
 from tests.cluster.terminal import Terminal
 from tests.cluster.waiting import until
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.long, pytest.mark.root]
 
 REPOSITORY = ("--repository", "offsite", "--folder", "shared")
 DATABASE = "echo 1 >/d/fresh; trap 'exit 0' TERM; while :; do sleep 0.1; done"
@@ -73,7 +73,6 @@ def test_the_data_of_a_lost_cell_is_restored(terminal: Terminal) -> None:
         assert (taken.status, "already backs up volume data-1" in taken.err) == (4, True)
 
 
-@pytest.mark.long
 @pytest.mark.timeout(300)
 def test_one_lost_folder_of_a_per_instance_volume_is_restored(terminal: Terminal) -> None:
     with dev_cluster(terminal, "runc") as dev:

@@ -9,6 +9,7 @@ from tests.cluster.test_volumes import instances, run, starts
 from tests.cluster.waiting import until
 
 pytestmark = [
+    pytest.mark.long,
     pytest.mark.root,
     pytest.mark.parametrize("dev", ["runc"], indirect=True),
 ]

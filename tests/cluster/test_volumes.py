@@ -11,6 +11,7 @@ from tests.cluster.leftovers import container_pids
 from tests.cluster.waiting import until
 
 pytestmark = [
+    pytest.mark.long,
     pytest.mark.root,
     pytest.mark.parametrize("dev", ["runc"], indirect=True),
 ]

@@ -20,6 +20,8 @@ from diegod.plugins import scaffold
 from tests.repo import console, tree
 from tools import lock
 
+pytestmark = pytest.mark.long
+
 #: Their folders.
 PLUGINS = ("runc", "docker", "windows_hcs")
 DISTRIBUTIONS = {"diegod", "diegod-runc", "diegod-docker", "diegod-windows-hcs"}

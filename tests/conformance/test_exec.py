@@ -17,6 +17,8 @@ from diegod.testing.suite_input import InputSuite, TerminalSuite
 from diegod.testing.suite_interactive_exec import InteractiveExecSuite
 from diegod.testing.suite_lifecycle import LifecycleSuite
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture(scope="session")
 def busybox_root(tmp_path_factory: pytest.TempPathFactory) -> str:

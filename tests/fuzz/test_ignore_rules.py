@@ -16,6 +16,8 @@ from tests.unit.client.sources.trees import (
     write_files,
 )
 
+pytestmark = pytest.mark.long
+
 NAMES = ("x", "ax", "a.c", "B.c", ".c", "é", "a x", "x ", "#x", "!x", "[a]", "*", "-", "1")
 FILES = [d + name for d in ("", "a/", "b/", "ab/", "a/a/", "a/b/", "a/b/a/") for name in NAMES]
 COMMON = ("a", "b", "x", ".c", "*", "**", "?", "é", "[ab]", "[a-c]", "\\*", "B")

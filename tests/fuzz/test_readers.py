@@ -1,6 +1,7 @@
 """Whatever a file holds, its reader answers with what it says, or with lines about what is wrong.
 
-A few examples here, the same in each run; `make fuzz` goes on for as long as it is told.
+A few examples here, the same in each run; `make stress KIND=fuzz` goes on for as long as it is
+told.
 """
 
 import base64

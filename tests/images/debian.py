@@ -1,8 +1,10 @@
 """A root file system from Debian packages, without running any of their scripts."""
 
+import fcntl
 import os
 import shutil
 import subprocess
+import tempfile
 from pathlib import Path
 
 _ALWAYS = ("libc6", "busybox-static")
@@ -37,11 +39,9 @@ def unpack(packages: tuple[str, ...], cache: Path, root: Path) -> None:
     cache.mkdir(parents=True, exist_ok=True)
     root.mkdir(parents=True)
     wanted = list(dict.fromkeys([*_ALWAYS, *packages]))
-    missing = [name for name in wanted if not list(cache.glob(f"{name}_*.deb"))]
-    if missing:
-        options = ("-qq", "-o", "APT::Sandbox::User=root", *_IGNORE_INSTALLED)
-        command = ["apt-get", "download", *options, *missing]
-        subprocess.run(command, cwd=cache, check=True, capture_output=True)
+    with (cache / "download.lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        _download([name for name in wanted if not list(cache.glob(f"{name}_*.deb"))], cache)
     for name in wanted:
         package = next(iter(cache.glob(f"{name}_*.deb")))
         subprocess.run(["dpkg", "-x", str(package), str(root)], check=True)
@@ -53,6 +53,18 @@ def unpack(packages: tuple[str, ...], cache: Path, root: Path) -> None:
     (root / "etc/passwd").write_text(_PASSWD)
     (root / "etc/group").write_text(_GROUP)
     subprocess.run(["chroot", str(root), "/bin/busybox", "--install", "-s", "/bin"], check=True)
+
+
+def _download(names: list[str], cache: Path) -> None:
+    """An interrupted download must not leave a partial file in the cache."""
+    if not names:
+        return
+    with tempfile.TemporaryDirectory(dir=cache) as scratch:
+        options = ("-qq", "-o", "APT::Sandbox::User=root", *_IGNORE_INSTALLED)
+        command = ["apt-get", "download", *options, *names]
+        subprocess.run(command, cwd=scratch, check=True, capture_output=True)
+        for file in list(Path(scratch).glob("*.deb")):
+            file.rename(cache / file.name)
 
 
 def _merge_usr(root: Path) -> None:

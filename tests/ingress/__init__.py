@@ -1,1 +1,1 @@
-"""Real web applications behind a real router. `make test-ingress` runs these tests."""
+"""Real web applications behind a real router. `make test SUITE=ingress` runs these tests."""

@@ -1,1 +1,1 @@
-"""The Debian package, made and installed: `make test-packages`."""
+"""The Debian package, made and installed: `make test SUITE=packages`."""

@@ -1,10 +1,11 @@
-"""The package, and machines that have it installed. Only `make test-packages` runs these tests.
+"""The package, and machines that have it installed.
 
 `DIEGOD_TEST_PACKAGE=FILE` uses a package that is already built. With `DIEGOD_TEST_WORK_TREE=1`, the
 machines run the work tree's code and units instead of that package's.
 """
 
-import os
+import fcntl
+import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -13,13 +14,17 @@ import pytest
 from tests.packages.installed import layers_under_test, package_under_test
 from tests.packages.site import SystemdSite, new_site
 
-if "DIEGOD_TEST_PACKAGES" not in os.environ:
-    collect_ignore_glob = ["test_*.py"]
-
 
 @pytest.fixture(scope="session")
-def package() -> Path:
-    return package_under_test()
+def package(tmp_path_factory, worker_id) -> Path:
+    """The first worker builds it for all."""
+    own = tmp_path_factory.getbasetemp()
+    shared = own if worker_id == "master" else own.parent
+    with (shared / "package.lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not any(shared.glob("*.deb")):
+            shutil.copy(package_under_test(), shared)
+    return next(shared.glob("*.deb"))
 
 
 @pytest.fixture(scope="session")

@@ -6,6 +6,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+from tests.needs import run_tool
 from tests.repo import tree
 
 #: tools/machines.sh builds it.
@@ -41,6 +42,7 @@ def layers_under_test(package: Path, directory: Path) -> list[Path]:
 
 def layers_with(package: Path, directory: Path) -> list[Path]:
     """Return the layers of a root file system with the package, from the top down."""
+    run_tool("machines.sh")
     command = ["unshare", "--mount", "--net", "sh", "-ec", _INSTALL, "sh", DEBIAN, package]
     done = subprocess.run(command, cwd=directory, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr

@@ -64,6 +64,7 @@ def status(host):
     return json.loads(host.run("diegod status -o json").stdout)
 
 
+@pytest.mark.ci
 def test_total_loss_and_a_rebuild_on_new_addresses(site):
     m1, _ = site.cluster(2)
     start_sftp_server(site, m1)

@@ -1,1 +1,1 @@
-"""Tests of `diegod push` with real builds. `make test-push` runs them."""
+"""Tests of `diegod push` with real builds. `make test SUITE=push` runs them."""

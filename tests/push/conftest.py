@@ -1,24 +1,16 @@
-"""These tests take minutes, so only `make test-push` collects them."""
+"""One cluster with a package index for all tests of this directory."""
 
-import os
 from collections.abc import Iterator
 
 import pytest
 
-from tests.cluster import ready_program
 from tests.push.cluster import PushCluster, push_cluster
 
-if "DIEGOD_TEST_PUSH" not in os.environ:
-    collect_ignore_glob = ["test_*.py"]
 
-
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def shared_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[PushCluster]:
-    try:
-        with push_cluster(tmp_path_factory.mktemp("push")) as cluster:
-            yield cluster
-    finally:
-        ready_program.close()
+    with push_cluster(tmp_path_factory.mktemp("push")) as cluster:
+        yield cluster
 
 
 @pytest.fixture

@@ -55,6 +55,7 @@ def database(cluster: PushCluster) -> Iterator[None]:
 
 
 @pytest.mark.usefixtures("database")
+@pytest.mark.ci
 def test_django_with_postgres_and_migrations(cluster: PushCluster) -> None:
     app = generated_apps.generate_django(cluster)
     procfile = "web: gunicorn shop.wsgi\nrelease: python manage.py migrate\n"
@@ -72,6 +73,7 @@ def test_django_with_postgres_and_migrations(cluster: PushCluster) -> None:
     assert cluster.request("django", "/note").json.keys() == {"id", "title"}
 
 
+@pytest.mark.ci
 def test_express(cluster: PushCluster) -> None:
     app = generated_apps.generate_express(cluster)
     assert "npm start" in cluster.push("express")

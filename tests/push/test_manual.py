@@ -48,7 +48,9 @@ def shell_example(page: str, heading: str) -> str:
     return re.search(r"```sh\n(.*?)```", section, re.DOTALL)[1]
 
 
-@pytest.mark.parametrize("page", ["README.md", "docs/first-ten-minutes.md"])
+@pytest.mark.parametrize(
+    "page", [pytest.param("README.md", marks=pytest.mark.ci), "docs/first-ten-minutes.md"]
+)
 def test_the_first_push(cluster, page, tmp_path, request):
     request.addfinalizer(lambda: cluster.dev.run("app", "rm", "hello"))
     for block in blocks((ROOT / page).read_text()):

@@ -1,6 +1,7 @@
 """The documentation: its links lead somewhere, and its `console` blocks do what they show."""
 
 import re
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -84,12 +85,18 @@ def blocks(path: Path) -> list[console.Block]:
 def pages_that_run() -> list[ParameterSet]:
     """A page with one block that needs root is run as root, as a whole."""
     return [
-        pytest.param(
-            path, id=tree.name_of(path), marks=[pytest.mark.root] if needs_root(path) else []
-        )
+        pytest.param(path, id=tree.name_of(path), marks=list(marks_of(path)))
         for path in tree.pages()
         if any(block.is_run and not block.has("installed") for block in blocks(path))
     ]
+
+
+def marks_of(path: Path) -> Iterator[pytest.MarkDecorator]:
+    yield pytest.mark.long
+    if path == tree.ROOT / "README.md":
+        yield pytest.mark.ci
+    if needs_root(path):
+        yield pytest.mark.root
 
 
 def needs_root(path: Path) -> bool:

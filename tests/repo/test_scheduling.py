@@ -12,21 +12,8 @@ import pytest
 
 from tests import worker_lock
 from tests.repo import tree
-from tests.scheduling import (
-    ALONE,
-    APART,
-    IN_EACH_PART,
-    LEFT_OUT,
-    LONG,
-    ON_SHARED_CLUSTERS,
-    PART_COUNT,
-    TOGETHER,
-    balanced_parts,
-    duration_s,
-    is_in_part,
-    place_in_line,
-    scope,
-)
+from tests.scheduling import ALONE, APART, LONG, ON_SHARED_CLUSTERS, TOGETHER, place_in_line, scope
+from tools.testing.suites import USING_PROGRAMS
 
 
 def test_a_file_stays_in_one_worker() -> None:
@@ -54,7 +41,7 @@ def test_a_file_stays_in_one_worker() -> None:
 
 def test_paths_that_are_named_are_there() -> None:
     files = [tree.name_of(path) for path in tree.all_files()]
-    for path in (*LONG, *LEFT_OUT, *APART, *ON_SHARED_CLUSTERS, *chain(*TOGETHER)):
+    for path in (*LONG, *USING_PROGRAMS, *APART, *ON_SHARED_CLUSTERS, *chain(*TOGETHER)):
         assert any(file.startswith(path) for file in files), path
 
 
@@ -97,61 +84,3 @@ def test_only_an_exclusive_test_makes_a_worker_wait(
         assert has_run.wait(0.2 if must_wait else 30) != must_wait
     other.join()
     assert has_run.is_set()
-
-
-def test_each_test_that_takes_long_is_in_one_part_and_all_others_in_each() -> None:
-    parts = [f"{number}/{PART_COUNT}" for number in range(1, PART_COUNT + 1)]
-    for path in LEFT_OUT:
-        test = path if path.endswith(".py") else f"{path}test_run.py"
-        expected = PART_COUNT if path in IN_EACH_PART else 1
-        assert [is_in_part(f"{test}::test_x", part) for part in parts].count(True) == expected
-    divided = f"tests/windows/test_x.py::test_x[part {parts[2]}]"
-    assert [part for part in parts if is_in_part(divided, part)] == [parts[2]]
-    assert all(is_in_part("tests/unit/cli/test_app.py::test_x", part) for part in parts)
-
-
-def test_the_parts_are_equally_long() -> None:
-    """The longest part decides whether CI keeps its time limit."""
-    durations = sorted(map(duration_s, balanced_parts(PART_COUNT)))
-    assert durations[-1] < 1.1 * durations[0]
-
-
-def test_ci_chooses_among_all_parts() -> None:
-    """With another number, it would silently omit the divided tests."""
-    assert f"% {PART_COUNT} + 1))/{PART_COUNT}" in (tree.ROOT / ".ci/run").read_text()
-
-
-@pytest.mark.parametrize("part", ["", "2/6"])
-def test_no_folder_takes_away_the_tests_of_another(part: str) -> None:
-    """A hook in any conftest.py gets all tests of the run, and may drop them without a failure."""
-    hooked = [
-        file.parent
-        for file in tree.ROOT.glob("plugins/*/tests/**/conftest.py")
-        if "pytest_collection_modifyitems" in file.read_text()
-    ]
-    assert hooked
-    in_other_parts = [f"--ignore={each}" for each in LEFT_OUT] if part else []
-    run = subprocess.run(
-        [
-            sys.executable,
-            "-m",
-            "pytest",
-            "--collect-only",
-            "-q",
-            *hooked,
-            __file__,
-            *in_other_parts,
-        ],
-        cwd=tree.ROOT,
-        env={**os.environ, "DIEGOD_TEST_PART": part},
-        capture_output=True,
-        text=True,
-    )
-    assert re.search(r"^\d+ tests collected in", run.stdout, re.MULTILINE), run.stdout[-2000:]
-
-
-def test_what_takes_long_is_left_out_in_the_folders_of_plugins_too() -> None:
-    paths = [__file__, "plugins/runc/tests/test_full_cell.py"]
-    command = [sys.executable, "-m", "pytest", "--collect-only", "-q", "-m", "long", *paths]
-    run = subprocess.run(command, cwd=tree.ROOT, capture_output=True, text=True)
-    assert run.stdout.startswith(f"{paths[1]}::"), run.stdout

@@ -24,14 +24,14 @@ def test_one_needs_and_other_reasons_stand_as_they_are() -> None:
 
 
 def run_a_test(folder: Path, source: str, **environment: str) -> subprocess.CompletedProcess[str]:
-    """Our conftest on a test file of its own."""
+    """Our plugin on a test file of its own."""
     (folder / "test_one.py").write_text(source)
     command = [
         sys.executable,
         "-m",
         "pytest",
         "-p",
-        "tests.conftest",
+        "tests.run_plugin",
         "-p",
         "no:cacheprovider",
         ".",

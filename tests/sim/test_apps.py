@@ -1,7 +1,11 @@
 """The story of concurrent deployments keeps its invariants."""
 
+import pytest
+
 from tests.sim.apps import deployments_never_interleave
 from tests.sim.ring import simulate
+
+pytestmark = pytest.mark.long
 
 
 def test_deployments_never_interleave():

@@ -7,6 +7,8 @@ import pytest
 from tests.sim.autoscaling import follows_the_load
 from tests.sim.ring import simulate
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.parametrize("metric", ["cpu_percent", "requests_per_second"])
 def test_an_lrp_follows_its_load_without_flapping(metric):

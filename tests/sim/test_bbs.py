@@ -14,6 +14,8 @@ from tests.mutants.table import MUTANTS
 from tests.sim.__main__ import SIMULATIONS, Tally, main
 from tests.sim.bbs import FAULTS_S, simulate
 
+pytestmark = pytest.mark.long
+
 #: So many that everything happens several times. `make sim` runs more of them.
 SEEDS = range(1, 25)
 #: Mutants that this simulation has to find (tests/mutants).

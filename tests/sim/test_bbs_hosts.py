@@ -4,6 +4,8 @@ import pytest
 
 from tests.sim.bbs_hosts import KINDS, simulate
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_the_cluster_handles(kind: str) -> None:

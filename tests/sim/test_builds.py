@@ -1,7 +1,11 @@
 """The story of image builds keeps its invariants."""
 
+import pytest
+
 from tests.sim.builds import builds_survive_faults
 from tests.sim.ring import simulate
+
+pytestmark = pytest.mark.long
 
 
 def test_builds_survive_faults():

@@ -22,6 +22,8 @@ from tests.sim.host import Machine, Process
 from tests.sim.loop import NothingLeftError, TimeStandsStillError, VirtualLoop
 from tests.sim.network import Network
 
+pytestmark = pytest.mark.long
+
 VERSION = method("diegod.v1.ClusterService/GetVersion")
 WATCH = method("diegod.v1.EventService/Watch")
 SUBMIT = method("diegod.internal.v1.RingService/Submit")

@@ -8,6 +8,8 @@ import pytest
 from tests.sim import refills
 from tests.sim.ring import simulate
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.parametrize(
     "story",

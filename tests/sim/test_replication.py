@@ -6,6 +6,8 @@ from tests.sim.replication import faults
 from tests.sim.replication.cluster import run_story
 from tests.sim.replication.stories import STORIES
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.parametrize("name", STORIES)
 def test_story(name: str) -> None:

@@ -19,6 +19,8 @@ from tests.sim.nemesis import Weather
 from tests.sim.ring import simulate
 from tests.sim.ring_faults import COMMON, KINDS
 
+pytestmark = pytest.mark.long
+
 #: The first ones, in which mutants of the whole system are seen (`tests/mutants/system.py`), and
 #: some that have found faults. `make sim` runs many more. In chunks that workers can share.
 CHUNKS = [(1, 2, 3, 4), (182, 196, 212)]

@@ -3,8 +3,12 @@
 from functools import partial
 from pathlib import Path
 
+import pytest
+
 from tests.sim import host_paths, stories
 from tests.sim.ring import simulate
+
+pytestmark = pytest.mark.long
 
 
 def test_a_guid_that_was_deleted_names_no_other_task() -> None:

@@ -1,27 +1,20 @@
-"""One machine for the whole run, with the package that was made last, and a cluster in it.
+"""One virtual machine for the whole run, with the Debian package and a cluster."""
 
-Only `make test-vm` has one; elsewhere these tests are not collected.
-"""
-
-import os
 from collections.abc import Iterator
 
 import pytest
 
-from tests.cluster import ready_program
 from tests.cluster.ledger import Database
-from tests.vm.site import PATIENCE_S, ROOT, Site, add_redis, site
-
-if "DIEGOD_TEST_VM" not in os.environ:
-    collect_ignore_glob = ["test_*.py"]
+from tests.needs import run_tool
+from tests.packages.installed import package_under_test
+from tests.vm.site import PATIENCE_S, Site, add_redis, site
 
 
 @pytest.fixture(scope="session")
 def vm(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
-    packages = sorted(ROOT.glob("dist/diegod_*.deb"), key=lambda file: file.stat().st_mtime)
-    with site(tmp_path_factory.mktemp("vm"), packages[-1]) as found:
+    run_tool("vm.sh")
+    with site(tmp_path_factory.mktemp("vm"), package_under_test()) as found:
         yield found
-    ready_program.close()
 
 
 @pytest.fixture(scope="session")

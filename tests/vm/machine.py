@@ -159,7 +159,7 @@ class Machine:
     def _command(self) -> list[str]:
         net = ",".join(["user,restrict=on", *(forward.option for forward in self._forwards)])
         qemu = shutil.which("qemu-system-x86_64")
-        assert qemu is not None, "no qemu-system-x86_64: `make test-vm` installs it"
+        assert qemu is not None, "no qemu-system-x86_64: `make test SUITE=vm` installs it"
         # Its clock counts instructions, so that no time limit in it passes only because it is slow.
         return [
             *("nice", "-n", "19", qemu, "-accel", "tcg", "-icount", "shift=0", "-cpu", "Westmere"),

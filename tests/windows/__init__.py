@@ -1,1 +1,1 @@
-"""`make test-windows`: a cell with the Windows backend, on a real Windows Python under Wine."""
+"""A cell with the Windows backend, on a real Windows Python under Wine."""

@@ -75,6 +75,7 @@ def _on_windows(part: Path, folder: Path) -> Path:
     return config
 
 
+@pytest.mark.ci
 def test_work_goes_where_its_root_file_system_is(cell: WindowsCell) -> None:
     say = ("--", "sh", "-c", "echo $DIEGOD_CELL_ID")
     for rootfs, there in (("preloaded:windows", WINDOWS), ("preloaded:busybox", LINUX)):

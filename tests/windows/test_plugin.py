@@ -2,10 +2,9 @@
 
 import pytest
 
-from tests.scheduling import PART_COUNT
 from tests.windows.wine import IMAGE, ROOT, python, windows_path
 
-_SUITE_S = 600.0
+_SUITE_S = 1800.0
 
 
 def test_a_user_can_try_it() -> None:
@@ -17,9 +16,8 @@ def test_a_user_can_try_it() -> None:
 
 
 @pytest.mark.timeout(_SUITE_S)
-@pytest.mark.parametrize("part", [f"part {n + 1}/{PART_COUNT}" for n in range(PART_COUNT)])
 def test_the_plugins_own_tests_pass_on_windows(
-    capsys: pytest.CaptureFixture[str], tmp_path_factory: pytest.TempPathFactory, part: str
+    capsys: pytest.CaptureFixture[str], tmp_path_factory: pytest.TempPathFactory
 ) -> None:
     tests = python(
         *("-m", "pytest", "-q", "-n", "2", "--timeout", "60", "-p", "no:cacheprovider"),
@@ -27,10 +25,9 @@ def test_the_plugins_own_tests_pass_on_windows(
         *("--basetemp", windows_path(tmp_path_factory.getbasetemp() / "windows")),
         windows_path(ROOT / "plugins" / "windows_hcs" / "tests"),
         DIEGOD_TEST_IMAGE=windows_path(IMAGE),
-        DIEGOD_TEST_PART=part.removeprefix("part "),
     )
     status = tests.status(_SUITE_S)
     with capsys.disabled():
-        print(f"\non Windows, {part}: {tests.said.strip().splitlines()[-1]}")
+        print(f"\non Windows: {tests.said.strip().splitlines()[-1]}")
     assert status == 0, tests.said
     assert "skipped" not in tests.said

@@ -15,7 +15,7 @@ from tests.dns_flood import check_one_container_is_limited
 from diegod_docker.backend import DockerBackend
 from diegod_docker.engine import DockerEngine
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.docker, pytest.mark.root]
 
 
 @pytest_asyncio.fixture

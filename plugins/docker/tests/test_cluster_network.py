@@ -18,7 +18,7 @@ from tests.namespaces import Namespace, new_namespace, source_seen
 
 from diegod_docker.backend import DockerBackend
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.docker, pytest.mark.root]
 
 _VIRTUAL = "240.0.0.0/5"
 _SIBLING = replace(OWNER, cell_id="cell-9")

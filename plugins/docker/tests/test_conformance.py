@@ -10,6 +10,8 @@ from diegod.testing.suite_concurrency import ConcurrencySuite
 from diegod.testing.suite_input import InputSuite, TerminalSuite
 from diegod.testing.suite_interactive_exec import ExecOverridesSuite, InteractiveExecSuite
 
+pytestmark = pytest.mark.docker
+
 
 @pytest.mark.root
 class TestDocker(

@@ -17,7 +17,7 @@ from tests.images.packing import pack
 
 from diegod_docker.engine import DockerEngine
 
-pytestmark = [pytest.mark.root, pytest.mark.cluster]
+pytestmark = [pytest.mark.docker, pytest.mark.ci, pytest.mark.root, pytest.mark.cluster]
 
 Diegod = Callable[..., "subprocess.CompletedProcess[str]"]
 

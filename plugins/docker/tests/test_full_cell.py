@@ -3,6 +3,8 @@
 import pytest
 from diegod.testing.suite_concurrency import FullCellSuite
 
+pytestmark = pytest.mark.docker
+
 
 @pytest.mark.root
 class TestFullCell(FullCellSuite):

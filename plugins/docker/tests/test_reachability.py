@@ -21,7 +21,7 @@ from tests.cluster.terminal import new_terminal
 from tests.cluster.waiting import until
 from tests.namespaces import Namespace, source_seen
 
-pytestmark = [pytest.mark.root, pytest.mark.cluster]
+pytestmark = [pytest.mark.docker, pytest.mark.root, pytest.mark.cluster]
 
 
 @pytest.mark.timeout(600)

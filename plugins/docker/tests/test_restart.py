@@ -12,7 +12,7 @@ from diegod.testing.backend_bench import Bench, output
 from plugins.docker.tests.conftest import make_backend
 from plugins.docker.tests.dockerd import Dockerd
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.docker, pytest.mark.root]
 
 _OBEDIENT = "trap 'echo bye; exit 0' TERM; echo up; while :; do sleep 0.05; done"
 _COUNTS = "n=0; while [ $n -lt 60 ]; do n=$((n+1)); echo $n; sleep 0.1; done; exit 7"

@@ -3,7 +3,7 @@
 Other tables are never touched. A new container adds one element to the map, and the elements of
 concurrent containers are batched into one transaction. The rules are written in nft's readable
 syntax, and only names and numbers that diegod generates are inserted into them. The syntax is that
-of the oldest supported nft: `make test-programs PROGRAMS=oldest` checks it.
+of the oldest supported nft: `make test SUITE=programs PROGRAMS=oldest` checks it.
 """
 
 import asyncio

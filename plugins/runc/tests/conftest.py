@@ -21,6 +21,13 @@ from diegod_runc.rootfs import build_busybox
 
 MakeBackend = Callable[..., RuncBackend]
 
+_WITH_BOTH_RUNTIMES = (
+    "test_conformance.py",
+    "test_options.py",
+    "test_recovery.py",
+    "test_userns.py",
+)
+
 MISSING = [
     program for program in ("runc", "conmon", "nft", "busybox") if shutil.which(program) is None
 ]
@@ -68,10 +75,16 @@ def crun() -> Iterator[str]:
         yield "crun"
 
 
+def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
+    if "runtime" in metafunc.fixturenames and metafunc.definition.path.name in _WITH_BOTH_RUNTIMES:
+        runtimes = ["runc", pytest.param("crun", marks=pytest.mark.crun)]
+        metafunc.parametrize("runtime", runtimes, indirect=True)
+
+
 @pytest.fixture
 def runtime(request: pytest.FixtureRequest) -> str:
-    """The OCI runtime of `make_backend`. `make test-crun` selects crun for all tests."""
-    return request.getfixturevalue("crun") if os.environ.get("DIEGOD_TEST_CRUN") else "runc"
+    """The OCI runtime of `make_backend`."""
+    return request.getfixturevalue("crun") if getattr(request, "param", "") == "crun" else "runc"
 
 
 @pytest.fixture

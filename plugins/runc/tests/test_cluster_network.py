@@ -33,7 +33,7 @@ from diegod_runc import netlink
 from diegod_runc.backend import RuncBackend
 from diegod_runc.names import Names
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.long, pytest.mark.root]
 
 MakeBackend = Callable[..., RuncBackend]
 

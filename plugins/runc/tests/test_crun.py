@@ -1,4 +1,4 @@
-"""The setting `runtime`, and crun's differences. `make test-crun` runs the conformance suite."""
+"""The setting `runtime`, and crun's differences. The suite `crun` has the other tests."""
 
 import asyncio
 import os

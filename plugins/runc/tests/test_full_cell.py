@@ -3,6 +3,8 @@
 import pytest
 from diegod.testing.suite_concurrency import FullCellSuite
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.root
 class TestFullCell(FullCellSuite):

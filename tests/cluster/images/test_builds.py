@@ -25,7 +25,7 @@ from tests.images.layers import add_layer, entry
 from tests.images.packing import run
 from tests.unit.cellruntime.images.test_image_copies import Ring
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.long, pytest.mark.root]
 NET_BIND_SERVICE = struct.pack("<5I", 0x02000001, 1 << 10 | 1 << 7, 0, 0, 0)
 
 

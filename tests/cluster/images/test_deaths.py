@@ -24,6 +24,8 @@ from tests.cluster.waiting import until
 from tests.images.registry import Registry
 from tests.small_disk import tmpfs
 
+pytestmark = pytest.mark.long
+
 AGENT = """
 import asyncio, sys
 from pathlib import Path

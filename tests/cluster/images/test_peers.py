@@ -21,6 +21,8 @@ from tests.cluster.images.conftest import AMD64, OpenStore
 from tests.images.hub import Hub
 from tests.images.registry import Registry
 
+pytestmark = pytest.mark.long
+
 
 class Cells:
     """Real stores and services. Implements `Dialer`; the cell "down" never answers."""

@@ -14,6 +14,8 @@ from tests.images.hub import Hub
 from tests.images.packing import run
 from tests.images.registry import Registry
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.parametrize(("name", "gets"), [("app:1", 1), ("counted:1", 2)])
 async def test_a_pull_costs_as_many_manifest_gets_as_with_docker(

@@ -1,21 +1,16 @@
 """One Docker Engine and one diegod cluster for all cases, on a private network."""
 
-import os
 import uuid
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from tests.cluster import ready_program
 from tests.cluster.machines import Machine, machines
 from tests.cluster.terminal import new_terminal
 from tests.compose.cases import images
 from tests.compose.cases.comparison import Comparison
 from tests.compose.cases.engines import Diegod, Docker, diegod_on, docker_on
-
-if "DIEGOD_TEST_COMPOSE" not in os.environ:
-    collect_ignore_glob = ["test_*.py"]
 
 Engines = tuple[Docker, Diegod, Machine]
 
@@ -41,7 +36,6 @@ def engines(
             docker.load(archive, image)
             diegod.load(archive, image)
         yield docker, diegod, client
-    ready_program.close()
 
 
 @pytest.fixture

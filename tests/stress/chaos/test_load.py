@@ -11,6 +11,8 @@ from tests.checkers.history import Done, Operation, Refused, Row, Unknown, Verb
 from tests.stress.chaos import calls
 from tests.stress.chaos.load import _Group
 
+pytestmark = pytest.mark.long
+
 
 def call(key: str, verb: Verb, value: str = "", expected: int = 0) -> Operation:
     return Operation("r1", 0, key, verb, 1, 1, Unknown(), value, expected)

@@ -14,7 +14,7 @@ from tests.stress.chaos.disks import Disk
 from tests.stress.chaos.network import HUB, HUB_ADDRESS, RAFT_PORT, Network, Rule
 from tests.stress.chaos.places import NETNS_FOLDER, Places
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.long, pytest.mark.root]
 
 MEMBERS = ("a", "b")
 _LISTEN = """

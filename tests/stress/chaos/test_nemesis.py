@@ -3,10 +3,14 @@
 import random
 from collections import Counter
 
+import pytest
+
 from diegod.raftbbs.failpoints import STEPS
 from tests.stress.chaos import nemesis
 from tests.stress.chaos.faults import Fault, KillAll, KillOne, Partition, Stop
 from tests.stress.chaos.nemesis import ALL_FAULTS, Deck
+
+pytestmark = pytest.mark.long
 
 
 def test_there_are_all_kinds() -> None:

@@ -9,6 +9,8 @@ import pytest
 
 from tests.stress.chaos.proxy import Proxy, Weather
 
+pytestmark = pytest.mark.long
+
 HOST = "127.0.0.1"
 
 

@@ -7,6 +7,8 @@ from tests.checkers.replay import Fault
 from tests.checkers.search import Verdict
 from tests.stress.chaos import raw
 
+pytestmark = pytest.mark.long
+
 #: Of the first ten seeds, those whose histories are known to be wrong.
 SEEDS = (1, 3, 4)
 

@@ -13,7 +13,7 @@ import pytest
 from tests.cluster.waiting import until
 from tests.stress.chaos import places
 
-pytestmark = [pytest.mark.root, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.long, pytest.mark.root, pytest.mark.timeout(400)]
 
 ROOT = Path(__file__).parents[3]
 KINDS = "SIGKILL of one,full partition,failpoint after_commit"

@@ -10,6 +10,8 @@ from tests.stress.chaos.nemesis import Event
 from tests.stress.chaos.verdict import Windows
 from tests.stress.chaos.watching import State, Watcher
 
+pytestmark = pytest.mark.long
+
 ROW = Row(7, "r7", "2")
 FEED = [Change(8, "lrp/a", ROW), Change(9, "lrp/b", ROW)]
 

@@ -1,1 +1,1 @@
-"""`make failovers`: faults under PostgreSQL and SQLite on replicated volumes."""
+"""`make stress KIND=failovers`: faults under PostgreSQL and SQLite on replicated volumes."""

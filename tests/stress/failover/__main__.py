@@ -21,7 +21,7 @@ from tests.stress.failover.trials import Trial, TrialRunner
 def main() -> int:
     options = _parse_arguments()
     if reason := needs.lacking():
-        print(f"make failovers {reason}", file=sys.stderr)
+        print(f"make stress KIND=failovers {reason}", file=sys.stderr)
         return 2
     for each in (signal.SIGTERM, signal.SIGHUP):  # SystemExit removes the machines
         signal.signal(each, lambda number, _: sys.exit(128 + number))

@@ -3,7 +3,6 @@
 import json
 import os
 import shutil
-import subprocess
 import tempfile
 import time
 from collections.abc import Callable, Iterator
@@ -19,7 +18,6 @@ from tests.cluster.waiting import until
 from tests.packages.host import SystemdHost
 from tests.packages.installed import layers_under_test, package_under_test
 from tests.packages.site import SystemdSite, new_site
-from tests.repo import tree
 from tests.stress.failover.clients import Clients
 from tests.stress.failover.connections import SqlError
 from tests.stress.failover.databases import DATABASES, POSTGRES, Database, DatabaseImages
@@ -132,7 +130,6 @@ class DatabaseCluster:
 @contextmanager
 def installed_site() -> Iterator[SystemdSite]:
     """An empty site for a program outside pytest. See tests/packages/conftest.py for variables."""
-    subprocess.run(["sh", "tools/machines.sh"], cwd=tree.ROOT, check=True)
     with tempfile.TemporaryDirectory(prefix="diegod-failover.") as name:
         layers = layers_under_test(package_under_test(), Path(name))
         with new_site(Path(name, "site"), layers) as site:

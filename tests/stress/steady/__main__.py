@@ -48,7 +48,7 @@ class Client(NamedTuple):
 def main(arguments: Sequence[str]) -> int:
     options = _parsed(arguments)
     if lacking := needs.lacking():
-        print(f"make steady {lacking}", file=sys.stderr)
+        print(f"make stress KIND=steady {lacking}", file=sys.stderr)
         return 2
     signal.signal(signal.SIGTERM, _exit)
     directory = Path(tempfile.mkdtemp(prefix="diegod-steady."))

@@ -10,7 +10,7 @@ import pytest
 
 from tests.stress.chaos import places
 
-pytestmark = [pytest.mark.root, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.long, pytest.mark.root, pytest.mark.timeout(400)]
 
 ROOT = Path(__file__).parents[3]
 TASKS = 60

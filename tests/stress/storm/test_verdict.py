@@ -12,6 +12,8 @@ from tests.stress.storm.faults import Event
 from tests.stress.storm.verdict import Verdict
 from tests.stress.storm.work import Wish
 
+pytestmark = pytest.mark.long
+
 WISH = Wish("storm-00000", "exec", 0, 0.1)
 LOST = Event("a machine lost", "cell-1", 100.0, 105.0)
 ELSEWHERE = Event("a brain cut off", "brain-1", 100.0, 105.0)

@@ -1,4 +1,4 @@
-"""The checker of `make failovers` accepts correct histories and rejects broken ones."""
+"""The checker of `make stress KIND=failovers` accepts correct histories and rejects broken ones."""
 
 import pytest
 

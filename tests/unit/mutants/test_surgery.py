@@ -15,6 +15,8 @@ from diegod.raftbbs.raft.flow import Flow
 from diegod.raftbbs.store.environment import Environment
 from tests.mutants.surgery import Surgery, TargetVanished, never_fails, says
 
+pytestmark = pytest.mark.long
+
 
 def test_a_function_is_replaced_wherever_it_was_imported() -> None:
     surgery, original = Surgery(), guards.stale_row

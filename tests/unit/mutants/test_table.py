@@ -11,6 +11,8 @@ from tests.mutants.surgery import Surgery, TargetVanished
 from tests.mutants.table import MUTANTS
 from tests.mutants.trial import ROOT
 
+pytestmark = pytest.mark.long
+
 #: The measures of the design's chapter on PySyncObj, each with what takes it away.
 MEASURES = {
     "M1": "one tick, one transaction, one flush",

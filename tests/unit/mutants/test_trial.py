@@ -1,7 +1,7 @@
 """A mutant on trial, in processes of its own: some of the table, and what is no kill.
 
-All of them are tried by `make mutants`. These here keep the machinery from rotting: a test that
-finds one, a scripted story, random histories of the log.
+All of them are tried by `make stress KIND=mutants`. These here keep the machinery from rotting: a
+test that finds one, a scripted story, random histories of the log.
 """
 
 from dataclasses import replace
@@ -41,7 +41,7 @@ def test_some_are_found_by_chance_alone() -> None:
 
 
 #: Each of these starts processes, which have limits of their own.
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
 HARMLESS = MUTANTS["any-role"]
 

@@ -48,6 +48,8 @@ from diegod.world.ids import SeededIds
 from tests.unit.raftbbs.backup.stores import BIRTH, COMMANDS, a_store
 from tests.unit.raftbbs.bbs import running
 
+pytestmark = pytest.mark.long
+
 BEGIN_S = 1_900_000_000.0
 
 

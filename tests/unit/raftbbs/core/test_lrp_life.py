@@ -10,6 +10,7 @@ from collections import Counter
 from pathlib import Path
 from typing import Any
 
+import pytest
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
@@ -22,6 +23,8 @@ from diegod.v1.definition_pb2 import UpdatePolicy
 from diegod.v1.record_pb2 import ActualLrp, LrpVersion, Rollout
 from tests.unit.raftbbs.core.lrp_scenario import Verb, Web
 from tests.unit.raftbbs.core.replica_board import ReplicaBoard
+
+pytestmark = pytest.mark.long
 
 CELLS = ("c1", "c2")
 REPAIRS = (

@@ -13,6 +13,8 @@ from tests.sim.raft_member import disks
 from tests.sim.raft_operator import CHANGE
 from tests.sim.raft_world import World
 
+pytestmark = pytest.mark.long
+
 SECONDS = 15.0
 SEEDS = [range(first, first + 4) for first in range(0, 16, 4)]
 SLOW = LogLimits(apply_entries=2)

@@ -14,6 +14,8 @@ from tests.sim.raft_faults import STORM_FAULTS, STORM_LIMITS, STORM_TIMING, Faul
 from tests.sim.raft_member import disks
 from tests.sim.raft_world import World
 
+pytestmark = pytest.mark.long
+
 SECONDS = 15.0
 SEEDS_OF_3, SEEDS_OF_5, SEEDS_WITH_NARROW_BOUNDS = range(6), range(3), range(100, 106)
 STORMS = [range(first, first + 10) for first in range(200, 230, 10)]

@@ -21,6 +21,8 @@ from diegod.raftbbs.store.pages import PagesDamaged
 from tests.unit.raftbbs.store import flipped
 from tests.unit.raftbbs.store.stores import write_store
 
+pytestmark = pytest.mark.long
+
 FLIPS = int(os.environ.get("DIEGOD_FLIPS", "100"))
 GROUPS = 4
 PAGE_BYTES = 4096

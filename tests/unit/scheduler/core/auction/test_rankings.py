@@ -23,6 +23,8 @@ from diegod.scheduler.strategies.spread import Spread
 from diegod.v1.record_pb2 import Cell
 from tests.unit.scheduler.core.auction_inputs import a_cell, a_lot, instance
 
+pytestmark = pytest.mark.long
+
 STRATEGIES: Mapping[str, PlacementStrategy] = {
     "spread": Spread(),
     "first cells first": Spread(binpack_weight=0.3),

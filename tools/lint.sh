@@ -1,8 +1,14 @@
 #!/bin/sh
-# Runs shellcheck on every shell script of the project.
+# Runs ruff, the import contracts, the generated code check, and shellcheck on every shell script.
 set -eu
 cd "$(dirname "$0")/.."
 
+.venv/bin/ruff check .
+.venv/bin/ruff format --check .
+.venv/bin/lint-imports
+sh tools/generate.sh --check
+
+command -v shellcheck >/dev/null 2>&1 || sh tools/apt.sh shellcheck
 shellcheck .ci/run tools/*.sh packaging/deb/hand-over packaging/deb/post* packaging/deb/prerm
 shellcheck --shell=sh diegod/builders/scripts/*.sh diegod/builders/python/*.sh \
     diegod/builders/node/*.sh diegod/builders/static/*.sh

@@ -1,13 +1,10 @@
-"""What the whole run keeps to, on each machine.
+"""The rules of every test run.
 
-- A test marked `root` is skipped where it can't run, with the reason.
-- Under `-n 2` the tests of a file stay together; what takes long begins first (`scheduling.py`).
-- `DIEGOD_TEST_PART=2/6` runs the second sixth of the long tests, and all other tests.
-- The run ends with one line that counts what was skipped, by reason. On CI, as root, a skipped test
-  fails the run: there nothing may be missing.
+- A test marked `root` is skipped where it cannot run, with the reason.
+- With several workers, the tests of a file stay together, and slow ones start first.
+- One line counts the skipped tests by reason. In CI, as root, a skipped test fails the run.
 - The run fails if it leaves something behind on the machine.
-- Ctrl-C works, also where the run was started in the background by a shell that ignores it there,
-  and with it every program that is started.
+- Ctrl-C runs the teardown of all fixtures, also if a shell started the run in the background.
 """
 
 import gc
@@ -21,10 +18,11 @@ import pytest
 from hypothesis import settings
 
 from tests import needs, skips, worker_lock
-from tests.scheduling import ALONE, LEFT_OUT, SuiteScheduling, is_in_part, place_in_line
+from tests.cluster import ready_program
+from tests.scheduling import ALONE, SuiteScheduling, place_in_line
 from tools import leaks
 
-# The same examples in each run, however slow the machine is. `make fuzz` looks for others.
+# The same examples in each run, however slow the machine is. The fuzzer finds others.
 settings.register_profile("suite", derandomize=True, deadline=None, database=None)
 settings.register_profile(
     "fuzz", max_examples=int(os.environ.get("EXAMPLES", "20000")), deadline=None
@@ -37,25 +35,30 @@ _COMPLAINTS = pytest.StashKey[list[str]]()
 
 
 def pytest_xdist_make_scheduler(config: pytest.Config, log: object) -> SuiteScheduling:
+    signal.signal(signal.SIGINT, _wait_for_workers)
     config.option.loadscopereorder = False  # it would begin with the files of most tests
     return SuiteScheduling(config, log)
+
+
+def _wait_for_workers(*_: object) -> None:
+    """The workers receive Ctrl-C too. If this process exited, xdist would stop their teardown."""
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _close_command_server() -> Iterator[None]:
+    """`Terminal.run` starts a server process, which the leak check would report."""
+    yield
+    ready_program.close()
 
 
 @pytest.hookimpl(wrapper=True)
 def pytest_collection_modifyitems(
     config: pytest.Config, items: list[pytest.Item]
 ) -> Iterator[None]:
-    """The one hook of a conftest.py that also gets the tests of other folders: of the plugins."""
-    for item in items:
-        if item.nodeid.startswith(LEFT_OUT):
-            item.add_marker(pytest.mark.long)
     yield  # pytest selects by marks, and puts together what shares a fixture
     if _is_worker(config):
         items.sort(key=lambda item: place_in_line(item.nodeid))
-    if part := os.environ.pop("DIEGOD_TEST_PART", ""):  # not for runs that tests start
-        others = [item for item in items if not is_in_part(item.nodeid, part)]
-        config.hook.pytest_deselected(items=others)
-        items[:] = [item for item in items if is_in_part(item.nodeid, part)]
     for item in items:
         is_root = item.get_closest_marker("root") is not None
         if is_root and (reason := needs.lacking()):

@@ -1,0 +1,1 @@
+"""Runs the test suites for `make test` and `make test-all`."""

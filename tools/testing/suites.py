@@ -1,0 +1,74 @@
+"""The test suites. Each is a pytest marker, and tests/suite_plugin.py gives every test one."""
+
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True)
+class Suite:
+    name: str
+    minutes: int  # the expected duration on two cores
+    contents: str
+    #: More workers than cores, because tests with clusters mostly wait.
+    workers: int = 3
+    #: All tests in this directory belong to the suite. Otherwise they carry its marker.
+    directory: str = ""
+    #: Replaces the default timeout of its tests. 0 means no timeout.
+    timeout_s: int | None = None
+
+    @property
+    def expression(self) -> str:
+        """The argument of `pytest -m`."""
+        return "quick or ci" if self.name == "ci" else self.name
+
+
+QUICK = Suite("quick", 8, "all tests that are in no other suite", workers=4)
+VM = Suite("vm", 60, "reboots and power cuts in an emulated Debian", 0, "tests/vm/", 0)
+
+#: Every test belongs to exactly one of these: the first that matches.
+PARTITION = (
+    Suite("packages", 30, "the manual on machines with systemd", 2, "tests/packages/", 1200),
+    Suite("compose", 17, "Compose projects under Docker and diegod", 2, "tests/compose/"),
+    Suite("push", 20, "real builds of Python, Node.js and static apps", 0, "tests/push/", 1800),
+    Suite("apps", 15, "the examples of etcd, Redis and PostgreSQL", 2, "tests/apps/"),
+    Suite("ingress", 12, "Django, Express and gRPC behind a router", 0, "tests/ingress/"),
+    Suite("windows", 9, "a Windows cell and client under Wine", 0, "tests/windows/", 600),
+    VM,
+    Suite("docker", 8, "the docker backend with a private Docker Engine"),
+    Suite("crun", 2, "the runc backend with crun as its runtime"),
+    Suite("long", 24, "clusters under faults, simulations, the manual's examples"),
+    QUICK,
+)
+
+CI = Suite("ci", 20, "quick, and a scenario for each claim of the README")
+PROGRAMS = Suite("programs", 20, "tests that run external programs, with their newest versions")
+
+SUITES = {suite.name: suite for suite in (*reversed(PARTITION), CI, PROGRAMS)}
+#: What `make test-all` runs. The others contain all tests of `ci`.
+RELEASE_SUITES = tuple(suite for suite in SUITES.values() if suite not in (VM, CI))
+
+#: The beginnings of the paths whose tests also have the marker `programs`.
+USING_PROGRAMS = (
+    "plugins/docker/tests/",
+    "plugins/runc/tests/",
+    "tests/backups/",
+    "tests/cluster/test_actions.py",
+    "tests/cluster/test_compose.py",
+    "tests/cluster/test_database.py",
+    "tests/cluster/test_image_configs.py",
+    "tests/cluster/test_images.py",
+    "tests/cluster/test_imported_images.py",
+    "tests/cluster/test_inside.py",
+    "tests/cluster/test_join.py",
+    "tests/cluster/test_mesh.py",
+    "tests/cluster/test_routes.py",
+    "tests/cluster/test_service_machines.py",
+    "tests/cluster/test_services.py",
+    "tests/cluster/test_volume_backups.py",
+    "tests/cluster/test_volumes.py",
+    "tests/repo/test_programs.py",
+    "tests/unit/cellruntime/images/",
+    "tests/unit/cellruntime/services/",
+    "tests/unit/haproxy/",
+    "tests/unit/router/",
+    "tests/unit/wireguard/",
+)
