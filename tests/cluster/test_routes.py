@@ -14,13 +14,17 @@ from diegod.process.ports import free_ports
 from diegod.security.certificate import alternative_names, hosts_of, parse_certificate
 from diegod.world.background import find_program
 from tests.cluster.dev import BEST_BACKEND, Dev
-from tests.cluster.pebble import pebble
+from tests.cluster.pebble import IS_INSTALLED, pebble, served_certificate
 from tests.cluster.router_process import router
 from tests.cluster.served import serve
 from tests.cluster.steady_asking import asked_all_the_time
 from tests.cluster.waiting import until
+from tests.stress.steady.web_clients import Behaviour, Destination, web_clients
 
-pytestmark = pytest.mark.skipif(find_program(HAPROXY) is None, reason="needs haproxy")
+pytestmark = [
+    pytest.mark.long,
+    pytest.mark.skipif(find_program(HAPROXY) is None, reason="needs haproxy"),
+]
 
 
 @pytest.mark.parametrize("dev", [BEST_BACKEND], indirect=True)
@@ -75,6 +79,39 @@ def test_a_route_gets_its_certificate_by_itself(dev: Dev, tmp_path: Path) -> Non
             assert {each["name"] for each in kept} == {"account", "shop.example.com"}
         finally:
             dev.run("lrp", "rm", "-y", "shop").succeeded()
+
+
+@pytest.mark.ci
+@pytest.mark.skipif(not IS_INSTALLED, reason="needs pebble")
+@pytest.mark.parametrize("dev", [BEST_BACKEND], indirect=True)
+def test_an_update_loses_no_request_over_https_or_tcp(dev: Dev, tmp_path: Path) -> None:
+    http, https, tcp = free_ports(3)
+    host = "secure.example.com"
+    clients = [Behaviour("keep-alive"), Behaviour("new connections", keep_alive=False)]
+
+    def instances() -> set[str]:
+        rows = dev.run("lrp", "ps", "secure", "-o", "json").succeeded().records
+        return {row["instance_guid"] for row in rows}
+
+    with (
+        pebble(tmp_path, http) as ca,
+        router(dev, tmp_path, http, f"https_port = {https}", *ca.settings()),
+    ):
+        serve(dev, 2, "--route", host, "--publish", f"{tcp}:8080", guid="secure")
+        try:
+            site = Destination(host, http, https, ca.client_context())
+            until("HTTPS", lambda: served_certificate(https, host, site.trust), 60.0)
+            old = instances()
+            with (
+                web_clients(site, clients) as secure,
+                asked_all_the_time(f"127.0.0.1:{tcp}") as raw,
+            ):
+                dev.run("lrp", "update", "secure", "-e", "VERSION=2", timeout_s=120).succeeded()
+                until("the old instances have stopped", lambda: not old & instances(), 60.0)
+            assert [failure for each in (*secure, raw) for failure in each.lost] == []
+            assert all(each.answered > 20 for each in (*secure, raw))
+        finally:
+            dev.run("lrp", "rm", "-y", "secure").succeeded()
 
 
 def names_at(port: int, hostname: str) -> list[str]:

@@ -10,6 +10,7 @@ from diegod import __version__
 from tests.repo import tree
 
 FORMAT_3_COMMIT = "350641a"
+PREVIOUS_RELEASE = "77aff79"
 
 
 def package_of(commit: str, directory: Path) -> Path:
@@ -19,6 +20,7 @@ def package_of(commit: str, directory: Path) -> Path:
         archive = subprocess.run(["git", "archive", commit], cwd=tree.ROOT, capture_output=True)
         assert archive.returncode == 0, f"this test needs {commit}: run git fetch --unshallow"
         subprocess.run(["tar", "-x"], input=archive.stdout, cwd=directory, check=True)
+        (directory / "tools/__init__.py").touch()  # or the checkout's tools would be imported
         subprocess.run([sys.executable, "-m", "tools.packages"], cwd=directory, check=True)
         cached.parent.mkdir(exist_ok=True)
         shutil.copy(next(directory.glob("dist/*.deb")), cached.with_suffix(".new"))

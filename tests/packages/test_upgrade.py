@@ -15,7 +15,7 @@ from tests.cluster import steady_client
 from tests.cluster.waiting import until
 from tests.packages.installed import layers_with
 from tests.packages.pages import follow
-from tests.packages.releases import FORMAT_3_COMMIT, package_of, with_version
+from tests.packages.releases import FORMAT_3_COMMIT, PREVIOUS_RELEASE, package_of, with_version
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster]
 
@@ -53,38 +53,59 @@ def join(first, host, role):
     host.run(f"diegod join {first.address}:8889 --token-file -", input=token)
 
 
-def test_an_upgrade_from_format_3_under_load_loses_no_request(site, old_layers, package):
-    site.layers = old_layers
-    m1, m2, m3 = site.cluster(3)
-    r1, visitor = site.boot("r1", 9), site.boot("visitor", 100)
-    join(m1, r1, "router")
-    site.allow_ssh(m1, m2, m3, r1)
+def upgrade_under_load(site, section, router, package):
+    """Follow a section on m1, m2 and m3, and return what its commands printed."""
+    members = m1, *_ = [site.hosts[name] for name in ("m1", "m2", "m3")]
+    machines, visitor = list(site.hosts.values()), site.boot("visitor", 100)
+    site.allow_ssh(*machines)
     shutil.copy(package, m1.path("/root"))
     m1.run(WEB.format("--publish 80:8080"))
-    until("the route", lambda: not visitor.run("curl -f 10.0.0.9", check=False).returncode, 30)
-    before = servers(m1, m2, m3)
+    request = f"curl -f {router.address}"
+    until("the route", lambda: not visitor.run(request, check=False).returncode, 30)
+    before = servers(*members)
+    assert __version__ not in versions(*machines)
     visitor.run("cat > client.py", input=Path(steady_client.__file__).read_text())
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
-    requests = visitor.start("python3 client.py 10.0.0.9 80 0.05", **pipes)
+    requests = visitor.start(f"python3 client.py {router.address} 80 0.05", **pipes)
     m1.run("diegod ca issue user load --out /mnt/shared/load")
-    members = " ".join(f"--address {host.address}:8889" for host in (m1, m2, m3))
-    visitor.run(f"diegod context add prod {members} --cert /mnt/shared/load --use")
+    addresses = " ".join(f"--address {host.address}:8889" for host in members)
+    visitor.run(f"diegod context add prod {addresses} --cert /mnt/shared/load --use")
     task = "diegod task run -q -- echo ran 2>&1 || echo failed"
     tasks = visitor.start(f"until [ -e stop ]; do {task}; sleep 3; done", **pipes)
 
-    printed = follow(site, PAGE, "### Upgrade from 0.2")[2]
+    printed = follow(site, PAGE, section)
 
     visitor.run("touch stop")
     result, outcomes = json.loads(requests.communicate()[0]), tasks.communicate()[0].splitlines()
-    print(printed, len(result["answered"]), "requests;", Counter(outcomes))
-    assert printed.endswith(f"upgraded to {__version__}: m2, m3, m1, r1\n")
-    assert versions(m1, m2, m3, r1) == [__version__] * 4
+    print(*printed, len(result["answered"]), "requests;", Counter(outcomes))
+    assert set(versions(*machines)) == {__version__}
     assert json.loads(m1.run("diegod status -o json").stdout)["bbs"]["cluster_format"] == 4
     assert all(before)
-    assert servers(m1, m2, m3) == before
+    assert servers(*members) == before
     assert result["answered"]
     assert result["lost"] == []
     assert set(outcomes) == {"ran"}
+    return printed
+
+
+@pytest.mark.ci
+def test_an_upgrade_from_the_previous_release_loses_no_request(site, package, tmp_path_factory):
+    previous = package_of(PREVIOUS_RELEASE, tmp_path_factory.mktemp("source"))
+    site.layers = layers_with(previous, tmp_path_factory.mktemp("previous"))
+    m1, m2, _ = site.cluster(3)
+    join(m1, m2, "router")
+    m1.run("diegod config set cell.router true")
+    printed = upgrade_under_load(site, "## Upgrade all machines", m2, package)
+    assert printed[-1].endswith(f"upgraded to {__version__}: m2, m3, m1\n")
+
+
+def test_an_upgrade_from_format_3_under_load_loses_no_request(site, old_layers, package):
+    site.layers = old_layers
+    m1, _, _ = site.cluster(3)
+    r1 = site.boot("r1", 9)
+    join(m1, r1, "router")
+    printed = upgrade_under_load(site, "### Upgrade from 0.2", r1, package)
+    assert printed[2].endswith(f"upgraded to {__version__}: m2, m3, m1, r1\n")
 
 
 def test_a_slowly_upgraded_cell_works_under_an_old_leader(site, old_layers, package):

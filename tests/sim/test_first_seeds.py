@@ -1,0 +1,14 @@
+"""The first seeds of every simulation of `make sim`."""
+
+import pytest
+
+from tests.sim.__main__ import SIMULATIONS
+
+pytestmark = [pytest.mark.long, pytest.mark.ci]
+
+
+@pytest.mark.parametrize("seed", [1, 2, 3])
+@pytest.mark.parametrize("name", SIMULATIONS)
+def test_no_invariant_is_violated(name, seed):
+    report = SIMULATIONS[name].simulate(seed)
+    assert report.violations == [], f"make sim SIM={name} SEEDS={seed}..{seed}"
