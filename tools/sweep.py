@@ -5,6 +5,7 @@ cgroups and other mounts do not name their creator. They are removed only if the
 of diegod's names, and no other cluster or test run is active.
 """
 
+import glob
 import os
 import re
 import shutil
@@ -22,6 +23,13 @@ _GUARDED_RUN = re.compile(r"\S*python\S* -m tools\.(guard|testing)\b")
 _FORWARDING = Path("/proc/sys/net/ipv4/ip_forward")
 #: Exists while cells have enabled forwarding. The last cell that stops disables it again.
 _FORWARDING_WAS_OFF = Path("/run/diegod/ip_forward/was-0")
+#: Of the runc tests, the chaos test and the exec backend, which do not use TMPDIR.
+_DIRECTORIES = (
+    "/run/diegod-*",
+    "/tmp/diegod-chaos-??????",
+    "/tmp/diegod-[0-9]*-" + "[0-9a-f]" * 16,
+)
+_MOUNTED_IN = ("/run/diegod", "/tmp/diegod-", f"{Path(__file__).resolve().parents[1]}/.cache/")
 #: The command that removes each kind of object, in the order of removal.
 _REMOVERS = {
     "mount ": ("umount", "--lazy"),
@@ -54,9 +62,10 @@ class Sweep:
 
 
 def _objects() -> set[str]:
-    directories = (path for parent in ("/run", "/tmp") for path in Path(parent).glob("diegod-*"))
+    """Other paths with diegod in their names may be the user's."""
+    directories = [path for pattern in _DIRECTORIES for path in glob.glob(pattern)]
     return {
-        *leaks.mounts(),
+        *(each for each in leaks.mounts() if each.removeprefix("mount ").startswith(_MOUNTED_IN)),
         *leaks.namespaces(),
         *leaks.links(),
         *leaks.tables(),

@@ -21,7 +21,8 @@ mount --bind "$0" /mnt; mount -t tmpfs none /tmp; cd /mnt
 _CREATE = """
 ip link add dg01234567 type bridge; nft add table ip diegod_01234567; ip netns add diegod-new
 mkdir -p /sys/fs/cgroup/diegod/01234567/web /run/diegod-new $TMPDIR/disk
-mount -t tmpfs none $TMPDIR/disk; ip link add other type bridge; setsid sleep 600 &
+mount -t tmpfs none $TMPDIR/disk; mkdir /tmp/diegod-notes; ip link add other type bridge
+setsid sleep 600 &
 """
 _LIST = """
 ls /sys/class/net /run/netns /sys/fs/cgroup /tmp; echo /run/diegod-*; nft list tables
@@ -71,7 +72,8 @@ def test_a_signal_removes_everything_new_with_our_names(number):
     output, errors = interrupted(int(number), before="ip link add dgffffffff type bridge")
     assert f"status {128 + number}" in output, errors
     assert {"other", "dgffffffff"} <= set(output.split())
-    for name in ("01234567", "diegod-new", "disk", "sleep", "\ndiegod"):
+    assert [each for each in output.split() if each.startswith("diegod")] == ["diegod-notes"]
+    for name in ("01234567", "diegod-new", "disk", "sleep"):
         assert name not in output
 
 

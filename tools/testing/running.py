@@ -18,6 +18,8 @@ def run_suite(guard: Guard, suite: Suite | None, arguments: Sequence[str], worke
     command += [f"--numprocesses={workers}", "--max-worker-restart=0"]
     if suite is not None:
         command += ["-m", suite.expression]
+        if suite.needs_browser:
+            guard.run(["sh", "tools/chromium.sh"])
     if suite != PROGRAMS:
         return guard.run([*command, *arguments])
     choice = os.environ.get("PROGRAMS") or "newest"

@@ -14,6 +14,8 @@ class Suite:
     directory: str = ""
     #: Replaces the default timeout of its tests. 0 means no timeout.
     timeout_s: int | None = None
+    #: Chromium is installed first, so that this does not count against the timeout of a test.
+    needs_browser: bool = False
 
     @property
     def expression(self) -> str:
@@ -30,16 +32,25 @@ PARTITION = (
     Suite("compose", 17, "Compose projects under Docker and diegod", 2, "tests/compose/"),
     Suite("push", 20, "real builds of Python, Node.js and static apps", 0, "tests/push/", 1800),
     Suite("apps", 15, "the examples of etcd, Redis and PostgreSQL", 2, "tests/apps/"),
-    Suite("ingress", 12, "Django, Express and gRPC behind a router", 0, "tests/ingress/"),
+    Suite(
+        "ingress",
+        12,
+        "Django, Express and gRPC behind a router",
+        0,
+        "tests/ingress/",
+        needs_browser=True,
+    ),
     Suite("windows", 9, "a Windows cell and client under Wine", 0, "tests/windows/", 600),
     VM,
     Suite("docker", 8, "the docker backend with a private Docker Engine"),
     Suite("crun", 2, "the runc backend with crun as its runtime"),
-    Suite("long", 24, "clusters under faults, simulations, the manual's examples"),
+    Suite(
+        "long", 24, "clusters under faults, simulations, the manual's examples", needs_browser=True
+    ),
     QUICK,
 )
 
-CI = Suite("ci", 20, "quick, and a scenario for each claim of the README")
+CI = Suite("ci", 20, "quick, and a scenario for each claim of the README", needs_browser=True)
 PROGRAMS = Suite("programs", 20, "tests that run external programs, with their newest versions")
 
 SUITES = {suite.name: suite for suite in (*reversed(PARTITION), CI, PROGRAMS)}
