@@ -25,5 +25,8 @@ def test_from_packages_to_a_service_that_survives_a_reboot(site):
     m2.shut_down()
     m2 = site.boot("m2", 2)
     assert m2.run("systemctl is-system-running --wait").stdout == "running\n"
+    # Until its lease expires, the cell would be PRESENT even without an agent.
+    assert m2.run("systemctl is-active diegod-control diegod-cell").stdout == "active\n" * 2
+    assert m1.run("diegod task run --on m2 -- echo back").stdout == "back\n"
     until("m2 is back", lambda: "3 PRESENT" in m1.run("diegod status", check=False).stdout, 60)
     assert "<h1>web/" in m1.run(request).stdout
