@@ -6,7 +6,7 @@ which certificates are ordered, and when (`https.plan`).
 """
 
 import asyncio
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import Protocol
@@ -82,14 +82,23 @@ class AcmeCertificates:
         self.has_read = asyncio.Event()
         self.problem = ""  # with the BBS or the account, not with an order
 
-    async def keep(self, names: Callable[[], HostNames], on_read: Callable[[], None]) -> None:
-        """Run until cancelled. `names` returns those that need a certificate now."""
+    async def keep(
+        self,
+        names: Callable[[], HostNames],
+        on_read: Callable[[], None],
+        proxy_started: Callable[[], Awaitable[None]],
+    ) -> None:
+        """Run until cancelled. `names` returns those that need a certificate now.
+
+        Orders wait for `proxy_started`, because the proxy answers the CA's challenges.
+        """
         async with asyncio.TaskGroup() as tasks:
             while True:
                 self._wake.clear()
                 wait_s = self._poll_s
                 try:
                     await self._read(on_read)
+                    await proxy_started()
                     planned = self.plan(names())
                     await self._clear_unneeded_failures(planned)
                     await self._start_orders(planned, tasks)

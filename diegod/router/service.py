@@ -148,7 +148,10 @@ class Router:
             tasks.create_task(self._users.poll(self._feed.news.set))
             self._feed.news.set()
             await self._https.start(
-                tasks, lambda: self._feed.directory.services.values(), self._feed.news.set
+                tasks,
+                lambda: self._feed.directory.services.values(),
+                self._feed.news.set,
+                self.begun,
             )
             while True:
                 await self._feed.news.wait()

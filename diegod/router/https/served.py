@@ -1,7 +1,7 @@
 """Keeps the certificates that a router serves up to date, from its directory and from ACME."""
 
 import asyncio
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 
 import structlog
@@ -54,6 +54,7 @@ class ServedCertificates:
         tasks: asyncio.TaskGroup,
         services: Callable[[], Iterable[Service]],
         on_change: Callable[[], None],
+        proxy_started: Callable[[], Awaitable[None]],
     ) -> None:
         """Return when all certificates are known. A proxy that is still running must not get a
         table without them."""
@@ -62,7 +63,9 @@ class ServedCertificates:
             await self._read_files(self._directory)
             tasks.create_task(self._keep_reading(self._directory))
         if self.acme is not None:
-            tasks.create_task(self.acme.keep(lambda: self._for_acme(self._names()), self._choose))
+            tasks.create_task(
+                self.acme.keep(lambda: self._for_acme(self._names()), self._choose, proxy_started)
+            )
             await self.acme.has_read.wait()
         if self._directory is not None or self.acme is not None:
             self._choose()

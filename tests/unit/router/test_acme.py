@@ -96,10 +96,11 @@ async def running(
     router_id: str = "r1",
     policy: AcmePolicy = AcmePolicy(PRODUCTION),  # noqa: B008
     names: HostNames = HostNames(frozenset({NAME})),  # noqa: B008
+    proxy_started=lambda: asyncio.sleep(0),
 ) -> AsyncIterator[RunningAcme]:
     acme = AcmeCertificates(store, authority, policy, router_id, SystemClock(), 0.002)
     router = RunningAcme(acme, names)
-    task = asyncio.create_task(acme.keep(lambda: router.names, router.count_read))
+    task = asyncio.create_task(acme.keep(lambda: router.names, router.count_read, proxy_started))
     try:
         yield router
         assert not task.done()
@@ -116,6 +117,16 @@ async def test_one_of_several_routers_creates_the_account_and_one_orders() -> No
         await one.settle()
         assert one.acme.thumbprint == two.acme.thumbprint != ""
     assert ca.ordered == [NAME]
+
+
+async def test_a_restarted_router_orders_only_after_its_proxy_has_started() -> None:
+    store, ca, started = SecretStore(), FakeAuthority(), asyncio.Event()
+    async with running(store, ca, proxy_started=started.wait) as router:
+        await router.acme.has_read.wait()
+        await asyncio.sleep(0.1)
+        assert ca.ordered == []
+        started.set()
+        await eventually(router.issued)
 
 
 async def test_a_certificate_survives_a_change_of_leader_and_an_edit_of_its_secret() -> None:

@@ -47,7 +47,9 @@ async def starting(directory, files, store, routed, ca=None):
 
     async def run():
         async with asyncio.TaskGroup() as tasks:
-            await https.start(tasks, lambda: [Service(routes=routes)], lambda: None)
+            await https.start(
+                tasks, lambda: [Service(routes=routes)], lambda: None, lambda: asyncio.sleep(0)
+            )
             started.set()
 
     task = asyncio.create_task(run())
