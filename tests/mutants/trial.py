@@ -28,6 +28,7 @@ _WRONG_USAGE = 4
 _PYTEST = (
     *("-m", "pytest", "-q", "--no-header", "--tb=no", "-p", "no:cacheprovider"),
     "--confcutdir=tests/unit",  # what holds for a whole run does not hold here
+    *("-p", "tests.suite_plugin"),  # it registers the markers
 )
 
 

@@ -99,6 +99,7 @@ def test_a_mutant_can_be_installed_and_taken_back(name: str) -> None:
 def test_all_the_tests_that_have_to_find_a_mutant_are_there() -> None:
     nodes = sorted({node for mutant in MUTANTS.values() for node in mutant.nodes})
     arguments = ["-m", "pytest", "--collect-only", "-q", "-p", "no:cacheprovider"]
+    arguments += ["-p", "tests.suite_plugin"]
     done = subprocess.run(
         [sys.executable, *arguments, "--confcutdir=tests/unit", *nodes],
         cwd=ROOT,
