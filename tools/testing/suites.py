@@ -28,24 +28,24 @@ VM = Suite("vm", 60, "reboots and power cuts in an emulated Debian", 0, "tests/v
 
 #: Every test belongs to exactly one of these: the first that matches.
 PARTITION = (
-    Suite("packages", 30, "the manual on machines with systemd", 2, "tests/packages/", 1200),
+    Suite("packages", 45, "the manual on machines with systemd", 2, "tests/packages/", 1200),
     Suite("compose", 17, "Compose projects under Docker and diegod", 2, "tests/compose/"),
-    Suite("push", 20, "real builds of Python, Node.js and static apps", 0, "tests/push/", 1800),
-    Suite("apps", 15, "the examples of etcd, Redis and PostgreSQL", 2, "tests/apps/"),
+    Suite("push", 30, "real builds of Python, Node.js and static apps", 0, "tests/push/", 1800),
+    Suite("apps", 18, "the examples of etcd, Redis and PostgreSQL", 2, "tests/apps/"),
     Suite(
         "ingress",
-        12,
+        15,
         "Django, Express and gRPC behind a router",
         0,
         "tests/ingress/",
         needs_browser=True,
     ),
-    Suite("windows", 9, "a Windows cell and client under Wine", 0, "tests/windows/", 600),
+    Suite("windows", 8, "a Windows cell and client under Wine", 0, "tests/windows/", 600),
     VM,
     Suite("docker", 8, "the docker backend with a private Docker Engine"),
-    Suite("crun", 2, "the runc backend with crun as its runtime"),
+    Suite("crun", 3, "the runc backend with crun as its runtime"),
     Suite(
-        "long", 24, "clusters under faults, simulations, the manual's examples", needs_browser=True
+        "long", 30, "clusters under faults, simulations, the manual's examples", needs_browser=True
     ),
     QUICK,
 )
