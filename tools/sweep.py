@@ -58,6 +58,8 @@ class Sweep:
         if is_alone and _FORWARDING_WAS_OFF.exists() and not self._was_forwarding_claimed:
             _FORWARDING.write_text("0")
             shutil.rmtree(_FORWARDING_WAS_OFF.parent, ignore_errors=True)
+            with suppress(OSError):  # it has other files
+                _FORWARDING_WAS_OFF.parents[1].rmdir()
         return sorted(_objects() - self._before)
 
 
