@@ -324,7 +324,7 @@ def optional_dns_provider(value: Any) -> str:
     """The code of one of lego's DNS providers, or "" for none."""
     if value == "manual":
         raise ValueError('"manual" requires a terminal: use a provider with an API, or "exec"')
-    expected = "the code of a lego DNS provider, such as cloudflare"
+    expected = "the code of a lego DNS provider, such as digitalocean"
     return _matching(value, _DNS_PROVIDER, expected) if value != "" else ""
 
 

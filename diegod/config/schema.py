@@ -457,8 +457,8 @@ class AcmeDnsSettings:
     provider: str = setting(
         "",
         rules.optional_dns_provider,
-        "the lego DNS provider that validates wildcard certificates (DNS-01), such as cloudflare; "
-        "`lego dnshelp` lists them. Empty: no wildcard certificates",
+        "the lego DNS provider that validates wildcard certificates (DNS-01), such as "
+        "digitalocean; `lego dnshelp` lists them. Empty: no wildcard certificates",
     )
     credentials_file: str = setting(
         "",
@@ -525,8 +525,8 @@ class RouterSettings:
     domain: str = setting(
         "",
         rules.optional_domain,
-        "the base domain for automatic routes: with apps.example.com, each LRP that has ports is "
-        "also reachable as NAME.apps.example.com",
+        "the base domain of automatic host names: with apps.example.com, each pushed web app and "
+        "each LRP with `automatic_hostname` is reachable as NAME.apps.example.com",
     )
     certificates: str = setting(
         "",

@@ -154,6 +154,9 @@ class Replica:
             state.remove_record(decision.record, decision.revision)
         elif isinstance(decision, FormatRaised):
             state.raise_format(decision.cluster_format)
+            if decision.changes:
+                provenance = Provenance(revision=context.revision, by=by, cause=cause)
+                changes.extend(state.record(decision.changes, provenance))
         if context.role == core.USER and _has_effect(decision):
             audits.note(command, decision, state.now.revision, state.now.at_ns)
         return decision

@@ -764,6 +764,7 @@ class GetStatusReply(_message.Message):
     MAINTENANCE_FIELD_NUMBER: _builtins.int
     LOOPBACK_LRPS_FIELD_NUMBER: _builtins.int
     BACKUPS_FIELD_NUMBER: _builtins.int
+    OPEN_LRPS_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
     lrps: _builtins.int
     short_lrps_total: _builtins.int
@@ -833,6 +834,10 @@ class GetStatusReply(_message.Message):
 
     @_builtins.property
     def backups(self) -> _backup_pb2.BackupOverview: ...
+    @_builtins.property
+    def open_lrps(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """If a machine has a public address: the process guids of LRPs that only `publish-all` makes reachable, at most 100"""
+
     def __init__(
         self,
         *,
@@ -858,10 +863,11 @@ class GetStatusReply(_message.Message):
         maintenance: _abc.Iterable[_builtins.str] | None = ...,
         loopback_lrps: _abc.Iterable[_builtins.str] | None = ...,
         backups: _backup_pb2.BackupOverview | None = ...,
+        open_lrps: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["backups", b"backups", "bbs", b"bbs", "mass_loss", b"mass_loss", "oldest_ended_task", b"oldest_ended_task"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["backups", b"backups", "bbs", b"bbs", "brain_id", b"brain_id", "cells", b"cells", "collected_tasks", b"collected_tasks", "collisions", b"collisions", "failing_schedules", b"failing_schedules", "full_domains", b"full_domains", "instances", b"instances", "loopback_lrps", b"loopback_lrps", "lrps", b"lrps", "maintenance", b"maintenance", "mass_loss", b"mass_loss", "notices", b"notices", "oldest_ended_task", b"oldest_ended_task", "revision", b"revision", "rollouts", b"rollouts", "short_lrps", b"short_lrps", "short_lrps_total", b"short_lrps_total", "stale_domains", b"stale_domains", "standstills", b"standstills", "tasks", b"tasks"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["backups", b"backups", "bbs", b"bbs", "brain_id", b"brain_id", "cells", b"cells", "collected_tasks", b"collected_tasks", "collisions", b"collisions", "failing_schedules", b"failing_schedules", "full_domains", b"full_domains", "instances", b"instances", "loopback_lrps", b"loopback_lrps", "lrps", b"lrps", "maintenance", b"maintenance", "mass_loss", b"mass_loss", "notices", b"notices", "oldest_ended_task", b"oldest_ended_task", "open_lrps", b"open_lrps", "revision", b"revision", "rollouts", b"rollouts", "short_lrps", b"short_lrps", "short_lrps_total", b"short_lrps_total", "stale_domains", b"stale_domains", "standstills", b"standstills", "tasks", b"tasks"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -1769,6 +1769,7 @@ class PortMapping(_message.Message):
     CONTAINER_PORT_FIELD_NUMBER: _builtins.int
     UDP_FIELD_NUMBER: _builtins.int
     HOST_PORT_FIELD_NUMBER: _builtins.int
+    PUBLIC_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     """A unique name of the characters [a-z0-9_]. The container gets the variable DIEGOD_PORT_<NAME>"""
     container_port: _builtins.int
@@ -1777,6 +1778,8 @@ class PortMapping(_message.Message):
     """Forward UDP in addition to TCP"""
     host_port: _builtins.int
     """A fixed port on the cell, which limits the LRP to one instance per cell. Omitted: the cell picks a free port"""
+    public: _builtins.bool
+    """Whether clients outside the cluster may connect to the free port that the cell picks. Omitted: only if the cluster's `publish-all` is true"""
     def __init__(
         self,
         *,
@@ -1784,12 +1787,15 @@ class PortMapping(_message.Message):
         container_port: _builtins.int = ...,
         udp: _builtins.bool = ...,
         host_port: _builtins.int = ...,
+        public: _builtins.bool | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_public", b"_public", "public", b"public"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["container_port", b"container_port", "host_port", b"host_port", "name", b"name", "udp", b"udp"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_public", b"_public", "container_port", b"container_port", "host_port", b"host_port", "name", b"name", "public", b"public", "udp", b"udp"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    def WhichOneof(self, oneof_group: _Never) -> None: ...
+    _WhichOneofReturnType__public: _TypeAlias = _typing.Literal["public"]  # noqa: Y015
+    _WhichOneofArgType__public: _TypeAlias = _typing.Literal["_public", b"_public"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__public) -> _WhichOneofReturnType__public | None: ...
 
 Global___PortMapping: _TypeAlias = PortMapping  # noqa: Y015
 
@@ -2827,6 +2833,7 @@ class LrpDefinition(_message.Message):
     DRAIN_TIMEOUT_MS_FIELD_NUMBER: _builtins.int
     APP_FIELD_NUMBER: _builtins.int
     AUTOSCALE_FIELD_NUMBER: _builtins.int
+    AUTOMATIC_HOSTNAME_FIELD_NUMBER: _builtins.int
     process_guid: _builtins.str
     """The LRP's identifier in the cluster, of the characters [A-Za-z0-9_-]. In a spec file without `name`, it is the LRP's name"""
     domain: _builtins.str
@@ -2869,6 +2876,8 @@ class LrpDefinition(_message.Message):
     """The longest time that a stopping instance gets to finish its requests. It includes `drain_ms`, which is the minimum. Omitted: 30 s, or only `drain_ms` if that is 0 or if the wait would prolong an outage"""
     app: _builtins.str
     """The app of the same domain that the LRP belongs to. Removing the app removes the LRP"""
+    automatic_hostname: _builtins.bool
+    """Whether routers with a `domain` serve the first port as NAME.DOMAIN. Omitted: only if the cluster's `publish-all` is true and that port does not have `public: false`"""
     @_builtins.property
     def action(self) -> Global___Action:
         """The action that each instance runs"""
@@ -3008,11 +3017,14 @@ class LrpDefinition(_message.Message):
         drain_timeout_ms: _builtins.int | None = ...,
         app: _builtins.str = ...,
         autoscale: Global___AutoscalePolicy | None = ...,
+        automatic_hostname: _builtins.bool | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_cpu_weight", b"_cpu_weight", "_disk_mb", b"_disk_mb", "_drain_ms", b"_drain_ms", "_drain_timeout_ms", b"_drain_timeout_ms", "_instances", b"_instances", "_max_pids", b"_max_pids", "_memory_mb", b"_memory_mb", "_priority", b"_priority", "_start_timeout_ms", b"_start_timeout_ms", "_stop_timeout_ms", b"_stop_timeout_ms", "action", b"action", "autoscale", b"autoscale", "check_definition", b"check_definition", "container", b"container", "cpu_weight", b"cpu_weight", "crash_policy", b"crash_policy", "disk_mb", b"disk_mb", "drain_ms", b"drain_ms", "drain_timeout_ms", b"drain_timeout_ms", "instances", b"instances", "max_pids", b"max_pids", "memory_mb", b"memory_mb", "placement", b"placement", "priority", b"priority", "routes", b"routes", "setup", b"setup", "start_timeout_ms", b"start_timeout_ms", "stop_timeout_ms", b"stop_timeout_ms", "update", b"update"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_automatic_hostname", b"_automatic_hostname", "_cpu_weight", b"_cpu_weight", "_disk_mb", b"_disk_mb", "_drain_ms", b"_drain_ms", "_drain_timeout_ms", b"_drain_timeout_ms", "_instances", b"_instances", "_max_pids", b"_max_pids", "_memory_mb", b"_memory_mb", "_priority", b"_priority", "_start_timeout_ms", b"_start_timeout_ms", "_stop_timeout_ms", b"_stop_timeout_ms", "action", b"action", "automatic_hostname", b"automatic_hostname", "autoscale", b"autoscale", "check_definition", b"check_definition", "container", b"container", "cpu_weight", b"cpu_weight", "crash_policy", b"crash_policy", "disk_mb", b"disk_mb", "drain_ms", b"drain_ms", "drain_timeout_ms", b"drain_timeout_ms", "instances", b"instances", "max_pids", b"max_pids", "memory_mb", b"memory_mb", "placement", b"placement", "priority", b"priority", "routes", b"routes", "setup", b"setup", "start_timeout_ms", b"start_timeout_ms", "stop_timeout_ms", b"stop_timeout_ms", "update", b"update"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_cpu_weight", b"_cpu_weight", "_disk_mb", b"_disk_mb", "_drain_ms", b"_drain_ms", "_drain_timeout_ms", b"_drain_timeout_ms", "_instances", b"_instances", "_max_pids", b"_max_pids", "_memory_mb", b"_memory_mb", "_priority", b"_priority", "_start_timeout_ms", b"_start_timeout_ms", "_stop_timeout_ms", b"_stop_timeout_ms", "action", b"action", "aliases", b"aliases", "annotation", b"annotation", "app", b"app", "autoscale", b"autoscale", "check_definition", b"check_definition", "container", b"container", "cpu_weight", b"cpu_weight", "crash_policy", b"crash_policy", "depends_on", b"depends_on", "disk_mb", b"disk_mb", "domain", b"domain", "drain_ms", b"drain_ms", "drain_timeout_ms", b"drain_timeout_ms", "egress_rules", b"egress_rules", "environment_variables", b"environment_variables", "extra_hosts", b"extra_hosts", "hostname", b"hostname", "instances", b"instances", "max_pids", b"max_pids", "memory_mb", b"memory_mb", "metric_tags", b"metric_tags", "mode", b"mode", "name", b"name", "networks", b"networks", "placement", b"placement", "placement_tags", b"placement_tags", "ports", b"ports", "preempt", b"preempt", "priority", b"priority", "process_guid", b"process_guid", "published_ports", b"published_ports", "resolve_to_self", b"resolve_to_self", "rootfs", b"rootfs", "routes", b"routes", "secrets", b"secrets", "setup", b"setup", "sidecars", b"sidecars", "start_timeout_ms", b"start_timeout_ms", "stop_signal", b"stop_signal", "stop_timeout_ms", b"stop_timeout_ms", "update", b"update", "volume_mounted_files", b"volume_mounted_files", "volume_mounts", b"volume_mounts"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_automatic_hostname", b"_automatic_hostname", "_cpu_weight", b"_cpu_weight", "_disk_mb", b"_disk_mb", "_drain_ms", b"_drain_ms", "_drain_timeout_ms", b"_drain_timeout_ms", "_instances", b"_instances", "_max_pids", b"_max_pids", "_memory_mb", b"_memory_mb", "_priority", b"_priority", "_start_timeout_ms", b"_start_timeout_ms", "_stop_timeout_ms", b"_stop_timeout_ms", "action", b"action", "aliases", b"aliases", "annotation", b"annotation", "app", b"app", "automatic_hostname", b"automatic_hostname", "autoscale", b"autoscale", "check_definition", b"check_definition", "container", b"container", "cpu_weight", b"cpu_weight", "crash_policy", b"crash_policy", "depends_on", b"depends_on", "disk_mb", b"disk_mb", "domain", b"domain", "drain_ms", b"drain_ms", "drain_timeout_ms", b"drain_timeout_ms", "egress_rules", b"egress_rules", "environment_variables", b"environment_variables", "extra_hosts", b"extra_hosts", "hostname", b"hostname", "instances", b"instances", "max_pids", b"max_pids", "memory_mb", b"memory_mb", "metric_tags", b"metric_tags", "mode", b"mode", "name", b"name", "networks", b"networks", "placement", b"placement", "placement_tags", b"placement_tags", "ports", b"ports", "preempt", b"preempt", "priority", b"priority", "process_guid", b"process_guid", "published_ports", b"published_ports", "resolve_to_self", b"resolve_to_self", "rootfs", b"rootfs", "routes", b"routes", "secrets", b"secrets", "setup", b"setup", "sidecars", b"sidecars", "start_timeout_ms", b"start_timeout_ms", "stop_signal", b"stop_signal", "stop_timeout_ms", b"stop_timeout_ms", "update", b"update", "volume_mounted_files", b"volume_mounted_files", "volume_mounts", b"volume_mounts"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__automatic_hostname: _TypeAlias = _typing.Literal["automatic_hostname"]  # noqa: Y015
+    _WhichOneofArgType__automatic_hostname: _TypeAlias = _typing.Literal["_automatic_hostname", b"_automatic_hostname"]  # noqa: Y015
     _WhichOneofReturnType__cpu_weight: _TypeAlias = _typing.Literal["cpu_weight"]  # noqa: Y015
     _WhichOneofArgType__cpu_weight: _TypeAlias = _typing.Literal["_cpu_weight", b"_cpu_weight"]  # noqa: Y015
     _WhichOneofReturnType__disk_mb: _TypeAlias = _typing.Literal["disk_mb"]  # noqa: Y015
@@ -3033,6 +3045,8 @@ class LrpDefinition(_message.Message):
     _WhichOneofArgType__start_timeout_ms: _TypeAlias = _typing.Literal["_start_timeout_ms", b"_start_timeout_ms"]  # noqa: Y015
     _WhichOneofReturnType__stop_timeout_ms: _TypeAlias = _typing.Literal["stop_timeout_ms"]  # noqa: Y015
     _WhichOneofArgType__stop_timeout_ms: _TypeAlias = _typing.Literal["_stop_timeout_ms", b"_stop_timeout_ms"]  # noqa: Y015
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__automatic_hostname) -> _WhichOneofReturnType__automatic_hostname | None: ...
     @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__cpu_weight) -> _WhichOneofReturnType__cpu_weight | None: ...
     @_typing.overload

@@ -116,6 +116,23 @@ Global___FloatingAddress: _TypeAlias = FloatingAddress  # noqa: Y015
 class IngressRouter(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
+    class _Naming:
+        ValueType = _typing.NewType("ValueType", _builtins.int)
+        V: _TypeAlias = ValueType  # noqa: Y015
+
+    class _NamingEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[IngressRouter._Naming.ValueType], _builtins.type):
+        DESCRIPTOR: _descriptor.EnumDescriptor
+        ALL: IngressRouter._Naming.ValueType  # 0
+        UNLESS_PRIVATE: IngressRouter._Naming.ValueType  # 1
+        ON_REQUEST: IngressRouter._Naming.ValueType  # 2
+
+    class Naming(_Naming, metaclass=_NamingEnumTypeWrapper):
+        """The LRPs that get a host name in `domain`. ALL: each that has a port. UNLESS_PRIVATE: as with `publish-all`. ON_REQUEST: those with `automatic_hostname`."""
+
+    ALL: IngressRouter.Naming.ValueType  # 0
+    UNLESS_PRIVATE: IngressRouter.Naming.ValueType  # 1
+    ON_REQUEST: IngressRouter.Naming.ValueType  # 2
+
     NODE_ID_FIELD_NUMBER: _builtins.int
     IS_REPORTING_FIELD_NUMBER: _builtins.int
     REPORTED_AT_FIELD_NUMBER: _builtins.int
@@ -127,6 +144,7 @@ class IngressRouter(_message.Message):
     HTTPS_PORT_FIELD_NUMBER: _builtins.int
     ACME_SERVER_FIELD_NUMBER: _builtins.int
     UNSUPPORTED_OPTIONS_FIELD_NUMBER: _builtins.int
+    NAMING_FIELD_NUMBER: _builtins.int
     node_id: _builtins.str
     is_reporting: _builtins.bool
     """False: no report in the last 15 s. The other fields are from its last report, if any"""
@@ -139,6 +157,7 @@ class IngressRouter(_message.Message):
     """0: it does not serve HTTPS"""
     acme_server: _builtins.str
     """The host name of its ACME CA. Empty: it does not use ACME"""
+    naming: Global___IngressRouter.Naming.ValueType
     @_builtins.property
     def reported_at(self) -> _timestamp_pb2.Timestamp:
         """Unset: the current leader has no report"""
@@ -167,10 +186,11 @@ class IngressRouter(_message.Message):
         https_port: _builtins.int = ...,
         acme_server: _builtins.str = ...,
         unsupported_options: _abc.Iterable[_builtins.str] | None = ...,
+        naming: Global___IngressRouter.Naming.ValueType = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["reported_at", b"reported_at"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["acme_server", b"acme_server", "domain", b"domain", "features", b"features", "http_port", b"http_port", "https_port", b"https_port", "is_reporting", b"is_reporting", "node_id", b"node_id", "problems", b"problems", "reported_at", b"reported_at", "unsupported_options", b"unsupported_options", "version", b"version"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["acme_server", b"acme_server", "domain", b"domain", "features", b"features", "http_port", b"http_port", "https_port", b"https_port", "is_reporting", b"is_reporting", "naming", b"naming", "node_id", b"node_id", "problems", b"problems", "reported_at", b"reported_at", "unsupported_options", b"unsupported_options", "version", b"version"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -1632,6 +1632,7 @@ class DesiredLrp(_message.Message):
     APP_FIELD_NUMBER: _builtins.int
     AUTOSCALE_FIELD_NUMBER: _builtins.int
     LAST_AUTOSCALE_FIELD_NUMBER: _builtins.int
+    AUTOMATIC_HOSTNAME_FIELD_NUMBER: _builtins.int
     process_guid: _builtins.str
     domain: _builtins.str
     instances: _builtins.int
@@ -1651,6 +1652,8 @@ class DesiredLrp(_message.Message):
     name: _builtins.str
     """Its name in its domain. Empty: `process_guid`"""
     app: _builtins.str
+    """Copied from the definition"""
+    automatic_hostname: _builtins.bool
     """Copied from the definition"""
     @_builtins.property
     def needs(self) -> Global___PlacementNeeds: ...
@@ -1743,12 +1746,15 @@ class DesiredLrp(_message.Message):
         app: _builtins.str = ...,
         autoscale: _definition_pb2.AutoscalePolicy | None = ...,
         last_autoscale: Global___AutoscaleStep | None = ...,
+        automatic_hostname: _builtins.bool | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["autoscale", b"autoscale", "counts", b"counts", "crash_policy", b"crash_policy", "created_at", b"created_at", "definition", b"definition", "last_autoscale", b"last_autoscale", "needs", b"needs", "provenance", b"provenance", "rollout", b"rollout", "routes", b"routes", "update", b"update", "waiting", b"waiting"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_automatic_hostname", b"_automatic_hostname", "automatic_hostname", b"automatic_hostname", "autoscale", b"autoscale", "counts", b"counts", "crash_policy", b"crash_policy", "created_at", b"created_at", "definition", b"definition", "last_autoscale", b"last_autoscale", "needs", b"needs", "provenance", b"provenance", "rollout", b"rollout", "routes", b"routes", "update", b"update", "waiting", b"waiting"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["aliases", b"aliases", "app", b"app", "autoscale", b"autoscale", "counts", b"counts", "crash_policy", b"crash_policy", "created_at", b"created_at", "definition", b"definition", "definition_revision", b"definition_revision", "depends_on", b"depends_on", "domain", b"domain", "instances", b"instances", "last_autoscale", b"last_autoscale", "mode", b"mode", "name", b"name", "needs", b"needs", "networks", b"networks", "ports", b"ports", "process_guid", b"process_guid", "provenance", b"provenance", "removing", b"removing", "rollout", b"rollout", "routes", b"routes", "routes_moved_in", b"routes_moved_in", "routes_moved_out", b"routes_moved_out", "scaled_revision", b"scaled_revision", "stopped", b"stopped", "update", b"update", "version", b"version", "virtual_address", b"virtual_address", "waiting", b"waiting"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_automatic_hostname", b"_automatic_hostname", "aliases", b"aliases", "app", b"app", "automatic_hostname", b"automatic_hostname", "autoscale", b"autoscale", "counts", b"counts", "crash_policy", b"crash_policy", "created_at", b"created_at", "definition", b"definition", "definition_revision", b"definition_revision", "depends_on", b"depends_on", "domain", b"domain", "instances", b"instances", "last_autoscale", b"last_autoscale", "mode", b"mode", "name", b"name", "needs", b"needs", "networks", b"networks", "ports", b"ports", "process_guid", b"process_guid", "provenance", b"provenance", "removing", b"removing", "rollout", b"rollout", "routes", b"routes", "routes_moved_in", b"routes_moved_in", "routes_moved_out", b"routes_moved_out", "scaled_revision", b"scaled_revision", "stopped", b"stopped", "update", b"update", "version", b"version", "virtual_address", b"virtual_address", "waiting", b"waiting"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    def WhichOneof(self, oneof_group: _Never) -> None: ...
+    _WhichOneofReturnType__automatic_hostname: _TypeAlias = _typing.Literal["automatic_hostname"]  # noqa: Y015
+    _WhichOneofArgType__automatic_hostname: _TypeAlias = _typing.Literal["_automatic_hostname", b"_automatic_hostname"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__automatic_hostname) -> _WhichOneofReturnType__automatic_hostname | None: ...
 
 Global___DesiredLrp: _TypeAlias = DesiredLrp  # noqa: Y015
 
@@ -3122,6 +3128,8 @@ class PeerProblem(_message.Message):
         """This cell cannot create the tunnel. `detail` has the reason"""
         PACKETS_TOO_LARGE: PeerProblem._Cause.ValueType  # 8
         """Small packets arrive, but not packets of the tunnel's MTU"""
+        AGENT_STARTING: PeerProblem._Cause.ValueType  # 9
+        """The machine answers again after an outage, and has no tunnel yet"""
 
     class Cause(_Cause, metaclass=_CauseEnumTypeWrapper): ...
     UNKNOWN: PeerProblem.Cause.ValueType  # 0
@@ -3141,6 +3149,8 @@ class PeerProblem(_message.Message):
     """This cell cannot create the tunnel. `detail` has the reason"""
     PACKETS_TOO_LARGE: PeerProblem.Cause.ValueType  # 8
     """Small packets arrive, but not packets of the tunnel's MTU"""
+    AGENT_STARTING: PeerProblem.Cause.ValueType  # 9
+    """The machine answers again after an outage, and has no tunnel yet"""
 
     CELL_ID_FIELD_NUMBER: _builtins.int
     PEER_CELL_ID_FIELD_NUMBER: _builtins.int

@@ -2466,6 +2466,7 @@ class StoredRouter(_message.Message):
     DOMAIN_FIELD_NUMBER: _builtins.int
     HTTP_PORTS_FIELD_NUMBER: _builtins.int
     IP_FIELD_NUMBER: _builtins.int
+    ADDRESSES_FIELD_NUMBER: _builtins.int
     node_id: _builtins.str
     domain: _builtins.str
     """[router] domain: each service is also reached as NAME.DOMAIN"""
@@ -2473,6 +2474,10 @@ class StoredRouter(_message.Message):
     """Its address. Empty: it runs in a cell, or the address is unknown"""
     @_builtins.property
     def http_ports(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]: ...
+    @_builtins.property
+    def addresses(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """From format 5: all addresses of its machine, unless it runs in a cell"""
+
     def __init__(
         self,
         *,
@@ -2480,10 +2485,11 @@ class StoredRouter(_message.Message):
         domain: _builtins.str = ...,
         http_ports: _abc.Iterable[_builtins.int] | None = ...,
         ip: _builtins.str = ...,
+        addresses: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["domain", b"domain", "http_ports", b"http_ports", "ip", b"ip", "node_id", b"node_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["addresses", b"addresses", "domain", b"domain", "http_ports", b"http_ports", "ip", b"ip", "node_id", b"node_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -2497,12 +2503,15 @@ class RegisterRouter(_message.Message):
     HTTP_PORTS_FIELD_NUMBER: _builtins.int
     IP_FIELD_NUMBER: _builtins.int
     WITHDRAW_FIELD_NUMBER: _builtins.int
+    ADDRESSES_FIELD_NUMBER: _builtins.int
     hosts_domain: _builtins.str
     ip: _builtins.str
     withdraw: _builtins.bool
     """The machine no longer runs a router"""
     @_builtins.property
     def http_ports(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]: ...
+    @_builtins.property
+    def addresses(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
     def __init__(
         self,
         *,
@@ -2510,10 +2519,11 @@ class RegisterRouter(_message.Message):
         http_ports: _abc.Iterable[_builtins.int] | None = ...,
         ip: _builtins.str = ...,
         withdraw: _builtins.bool = ...,
+        addresses: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["hosts_domain", b"hosts_domain", "http_ports", b"http_ports", "ip", b"ip", "withdraw", b"withdraw"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["addresses", b"addresses", "hosts_domain", b"hosts_domain", "http_ports", b"http_ports", "ip", b"ip", "withdraw", b"withdraw"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -839,6 +839,8 @@ class RenewReply(_message.Message):
     SECRETS_REVISION_FIELD_NUMBER: _builtins.int
     HAS_USERS_FIELD_NUMBER: _builtins.int
     ROUTER_IPS_FIELD_NUMBER: _builtins.int
+    IS_PRIVATE_BY_DEFAULT_FIELD_NUMBER: _builtins.int
+    HOST_PORT_CLIENTS_FIELD_NUMBER: _builtins.int
     WATCH_ADDRESS_FIELD_NUMBER: _builtins.int
     VERSIONS_FIELD_NUMBER: _builtins.int
     nonce: _builtins.int
@@ -849,6 +851,8 @@ class RenewReply(_message.Message):
     """For a cell: when a secret was last set; 0: never"""
     has_users: _builtins.bool
     """For a cell: access control is enabled, and the members know that"""
+    is_private_by_default: _builtins.bool
+    """For a cell: the cluster has format 5, and `publish-all` is not true"""
     watch_address: _builtins.str
     """The remaining fields are sent only to the cells of a large cluster.
     The member that should serve this cell's watches
@@ -856,6 +860,10 @@ class RenewReply(_message.Message):
     @_builtins.property
     def router_ips(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """For a cell: the routers that its firewall must admit to host ports"""
+
+    @_builtins.property
+    def host_port_clients(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """For a cell: that setting's networks"""
 
     @_builtins.property
     def versions(self) -> Global___ListVersions: ...
@@ -868,12 +876,14 @@ class RenewReply(_message.Message):
         secrets_revision: _builtins.int = ...,
         has_users: _builtins.bool = ...,
         router_ips: _abc.Iterable[_builtins.str] | None = ...,
+        is_private_by_default: _builtins.bool = ...,
+        host_port_clients: _abc.Iterable[_builtins.str] | None = ...,
         watch_address: _builtins.str = ...,
         versions: Global___ListVersions | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["versions", b"versions"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["has_users", b"has_users", "held", b"held", "nonce", b"nonce", "router_ips", b"router_ips", "secrets_revision", b"secrets_revision", "ttl_ms", b"ttl_ms", "versions", b"versions", "watch_address", b"watch_address"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["has_users", b"has_users", "held", b"held", "host_port_clients", b"host_port_clients", "is_private_by_default", b"is_private_by_default", "nonce", b"nonce", "router_ips", b"router_ips", "secrets_revision", b"secrets_revision", "ttl_ms", b"ttl_ms", "versions", b"versions", "watch_address", b"watch_address"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1133,6 +1143,7 @@ class WatchServicesReply(_message.Message):
     MAINTENANCE_FIELD_NUMBER: _builtins.int
     POLICY_DIGEST_FIELD_NUMBER: _builtins.int
     PROGRESS_MS_FIELD_NUMBER: _builtins.int
+    IS_PRIVATE_BY_DEFAULT_FIELD_NUMBER: _builtins.int
     rows_end: _builtins.bool
     """The initial state is complete, as of `revision`"""
     revision: _builtins.int
@@ -1141,6 +1152,8 @@ class WatchServicesReply(_message.Message):
     """Identifies the policy by which the rows were selected"""
     progress_ms: _builtins.int
     """The next reply follows within this time. 0: 2 s"""
+    is_private_by_default: _builtins.bool
+    """Only for routers. As in RenewReply"""
     @_builtins.property
     def services(self) -> _containers.RepeatedCompositeFieldContainer[Global___Service]: ...
     @_builtins.property
@@ -1177,12 +1190,15 @@ class WatchServicesReply(_message.Message):
         maintenance: _abc.Iterable[Global___DomainMaintenance] | None = ...,
         policy_digest: _builtins.bytes = ...,
         progress_ms: _builtins.int = ...,
+        is_private_by_default: _builtins.bool | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["policy", b"policy", "served", b"served"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_is_private_by_default", b"_is_private_by_default", "is_private_by_default", b"is_private_by_default", "policy", b"policy", "served", b"served"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["instances", b"instances", "maintenance", b"maintenance", "peers", b"peers", "policy", b"policy", "policy_digest", b"policy_digest", "progress_ms", b"progress_ms", "revision", b"revision", "rows_end", b"rows_end", "served", b"served", "services", b"services", "tasks", b"tasks"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_is_private_by_default", b"_is_private_by_default", "instances", b"instances", "is_private_by_default", b"is_private_by_default", "maintenance", b"maintenance", "peers", b"peers", "policy", b"policy", "policy_digest", b"policy_digest", "progress_ms", b"progress_ms", "revision", b"revision", "rows_end", b"rows_end", "served", b"served", "services", b"services", "tasks", b"tasks"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    def WhichOneof(self, oneof_group: _Never) -> None: ...
+    _WhichOneofReturnType__is_private_by_default: _TypeAlias = _typing.Literal["is_private_by_default"]  # noqa: Y015
+    _WhichOneofArgType__is_private_by_default: _TypeAlias = _typing.Literal["_is_private_by_default", b"_is_private_by_default"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__is_private_by_default) -> _WhichOneofReturnType__is_private_by_default | None: ...
 
 Global___WatchServicesReply: _TypeAlias = WatchServicesReply  # noqa: Y015
 
@@ -1309,6 +1325,7 @@ class Service(_message.Message):
     ALIASES_FIELD_NUMBER: _builtins.int
     NETWORKS_FIELD_NUMBER: _builtins.int
     SPLIT_FIELD_NUMBER: _builtins.int
+    AUTOMATIC_HOSTNAME_FIELD_NUMBER: _builtins.int
     process_guid: _builtins.str
     domain: _builtins.str
     virtual_address: _builtins.str
@@ -1316,6 +1333,7 @@ class Service(_message.Message):
     instances: _builtins.int
     name: _builtins.str
     """Empty: `process_guid`"""
+    automatic_hostname: _builtins.bool
     @_builtins.property
     def ports(self) -> _containers.RepeatedCompositeFieldContainer[_definition_pb2.PortMapping]: ...
     @_builtins.property
@@ -1341,12 +1359,15 @@ class Service(_message.Message):
         aliases: _abc.Iterable[_builtins.str] | None = ...,
         networks: _abc.Iterable[_builtins.str] | None = ...,
         split: Global___TrafficSplit | None = ...,
+        automatic_hostname: _builtins.bool | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["routes", b"routes", "split", b"split"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_automatic_hostname", b"_automatic_hostname", "automatic_hostname", b"automatic_hostname", "routes", b"routes", "split", b"split"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["aliases", b"aliases", "domain", b"domain", "instances", b"instances", "name", b"name", "networks", b"networks", "ports", b"ports", "process_guid", b"process_guid", "routes", b"routes", "split", b"split", "virtual_address", b"virtual_address"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_automatic_hostname", b"_automatic_hostname", "aliases", b"aliases", "automatic_hostname", b"automatic_hostname", "domain", b"domain", "instances", b"instances", "name", b"name", "networks", b"networks", "ports", b"ports", "process_guid", b"process_guid", "routes", b"routes", "split", b"split", "virtual_address", b"virtual_address"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    def WhichOneof(self, oneof_group: _Never) -> None: ...
+    _WhichOneofReturnType__automatic_hostname: _TypeAlias = _typing.Literal["automatic_hostname"]  # noqa: Y015
+    _WhichOneofArgType__automatic_hostname: _TypeAlias = _typing.Literal["_automatic_hostname", b"_automatic_hostname"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__automatic_hostname) -> _WhichOneofReturnType__automatic_hostname | None: ...
 
 Global___Service: _TypeAlias = Service  # noqa: Y015
 

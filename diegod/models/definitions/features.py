@@ -67,6 +67,9 @@ DRAIN_TIMEOUT = "drain-timeout"
 #: The cell applies `host`, `headers` and `statuses` of an HTTP check.
 HTTP_CHECK_OPTIONS = "http-check-options"
 
+#: The cell rejects outsiders at private host ports.
+PORT_FILTER = "port-filter"
+
 #: Field of a task or LRP definition -> the feature that it needs whenever it is set.
 _OF_FIELD: Mapping[str, str] = {
     "container": "container-options",
@@ -191,7 +194,7 @@ CELL_FEATURES = frozenset(
         *_OF_FIELD.values(),
         VOLUME_REFILLS,
         *_OF_CONTENT,
-        *(EXEC_OVERRIDES, PORT_FORWARD, HOST_ACCESS, GRANTS, ROUTE_OPTIONS),
+        *(EXEC_OVERRIDES, PORT_FORWARD, HOST_ACCESS, GRANTS, ROUTE_OPTIONS, PORT_FILTER),
     }
 )
 ROUTER_FEATURES = frozenset({*_OF_ROUTE_FIELD.values(), CANARY_SHARE})

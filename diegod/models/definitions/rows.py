@@ -93,6 +93,9 @@ def lrp_row(definition: definition_pb2.LrpDefinition) -> record_pb2.DesiredLrp:
         app=definition.app,
         autoscale=definition.autoscale if definition.HasField("autoscale") else None,
         networks=definition.networks,
+        automatic_hostname=(
+            definition.automatic_hostname if definition.HasField("automatic_hostname") else None
+        ),
     )
 
 

@@ -5,8 +5,8 @@ from ipaddress import ip_address
 
 #: The label of a floating IPv4 address. IPv6 addresses have no labels.
 FLOATING_LABEL = "diegod-floating"
-#: The packet mark of a container's traffic to a floating address that its own machine holds.
-FLOATING_MARK = 0x0D1E0001
+#: The packet mark of a container's traffic to the router of its own machine.
+ROUTER_MARK = 0x0D1E0001
 
 
 def parse_floating_address(text: str) -> str:

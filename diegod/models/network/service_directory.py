@@ -64,6 +64,7 @@ class _Update:
     maintenance: dict[str, list[RouteMaintenance] | None] = field(default_factory=dict)
     policy: NetworkPolicy | None = None
     served: frozenset[str] | None = None
+    is_private_by_default: bool | None = None
 
 
 class ServiceDirectory:
@@ -85,6 +86,7 @@ class ServiceDirectory:
         self.peers_version = self.hosts_version = 0
         self.policy = NetworkPolicy()
         self.maintenance: dict[str, list[RouteMaintenance]] = {}  # by domain; only for routers
+        self.is_private_by_default = False  # only for routers
         self._served: frozenset[str] | None = None  # None: the BBS sends all services
         self.readers: WeakSet[ChangeReader] = WeakSet()
 
@@ -154,6 +156,8 @@ class ServiceDirectory:
             update.policy = reply.policy
         if reply.HasField("served"):
             update.served = frozenset(reply.served.domains)
+        if reply.HasField("is_private_by_default"):
+            update.is_private_by_default = reply.is_private_by_default
 
     def _apply(self, update: _Update) -> bool:
         before = self.peers_version, self.policy, self._served
@@ -168,6 +172,9 @@ class ServiceDirectory:
             self.policy = update.policy
         if update.served is not None:
             self._served = update.served
+        if update.is_private_by_default not in (None, self.is_private_by_default):
+            self.is_private_by_default = not self.is_private_by_default
+            changes.services.update(self.services)
         for reader in self.readers:
             reader.unread.add(changes)
         after = self.peers_version, self.policy, self._served

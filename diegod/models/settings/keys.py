@@ -7,7 +7,9 @@ Does not belong here: the keys that `diegod.toml` also has (`config.cluster_keys
 
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
+from ipaddress import ip_network
 
 from diegod.models import limits
 from diegod.models.backups import policy as backup_policy
@@ -18,6 +20,10 @@ from diegod.models.validation import field_rules as rules
 
 GRANTS = "grants"
 PATH_LOCATIONS = "path-locations"
+#: Whether automatic host ports and host names are public where a definition does not decide.
+PUBLISH_ALL = "publish-all"
+#: The networks outside the cluster that may connect to private host ports.
+HOST_PORT_CLIENTS = "host-port-clients"
 #: The prefix of the keys that replace the official images of builders, such as base-image.python.
 BASE_IMAGE = "base-image."
 _BASE_IMAGE_KEY = re.compile(r"base-image\.[a-z0-9][a-z0-9_-]{0,63}")
@@ -42,7 +48,24 @@ def _normal_image(text: str) -> str:
     return name
 
 
+def _normal_boolean(text: str) -> str:
+    if text.lower() not in ("true", "false"):
+        raise ValueError(f'"{rules.shortened(text)}" is not true or false')
+    return text.lower()
+
+
+def _normal_network(text: str) -> str:
+    with suppress(ValueError):
+        if "%" not in text:
+            return str(ip_network(text))
+    raise ValueError(
+        f'"{rules.shortened(text)}" is not an IP address or a network, such as 203.0.113.0/24'
+    )
+
+
 KEYS: Mapping[str, SettingKey] = {
+    PUBLISH_ALL: SettingKey(normalize=_normal_boolean),
+    HOST_PORT_CLIENTS: SettingKey(normalize=_normal_network, is_list=True),
     GRANTS: SettingKey(
         normalize=lambda text: str(parse_grant(text)), is_list=True, per_domain=True, per_cell=True
     ),

@@ -1,7 +1,7 @@
 """Validates the node that a cell reports. Other cells pass its values to `nft` and `ip`."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from ipaddress import IPv4Address, ip_address, ip_network
 
 from diegod.models.errors import Problem
@@ -51,11 +51,16 @@ def is_ipv4_address(text: str) -> bool:
         return False
 
 
+def address_problems(path: str, addresses: Sequence[str]) -> Iterator[Problem]:
+    """Cells write a machine's addresses into their firewall rules."""
+    if len(addresses) > HOST_ADDRESSES_MAX:
+        yield Problem(path, f"has more than {HOST_ADDRESSES_MAX} entries")
+    elif not all(map(_is_address, addresses)):
+        yield Problem(path, "must contain only IP addresses")
+
+
 def _host_problems(node: NetworkNode) -> Iterator[Problem]:
-    if len(node.host_addresses) > HOST_ADDRESSES_MAX:
-        yield Problem("host_addresses", f"has more than {HOST_ADDRESSES_MAX} entries")
-    elif not all(map(_is_address, node.host_addresses)):
-        yield Problem("host_addresses", "must contain only IP addresses")
+    yield from address_problems("host_addresses", node.host_addresses)
     if len(node.host_networks) > HOST_NETWORKS_MAX:
         yield Problem("host_networks", f"has more than {HOST_NETWORKS_MAX} entries")
     elif not all(map(_is_network, node.host_networks)):

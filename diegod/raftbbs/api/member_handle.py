@@ -14,6 +14,7 @@ from diegod.internal.v1.command_pb2 import Command, Outcome
 from diegod.models.definitions.file_layers import layer_references
 from diegod.models.definitions.format_4_fields import format_4_fields
 from diegod.models.errors import DomainError, Problem, Reason
+from diegod.models.network.exposure import TOO_EARLY, asks_for_privacy, remove_exposure
 from diegod.models.validation import admission
 from diegod.models.validation.constraint_rules import asks_of_cells
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
@@ -30,12 +31,13 @@ from diegod.raftbbs.api.resources.secret_references import (
 from diegod.raftbbs.api.workloads.quota_admission import QuotaAdmission
 from diegod.raftbbs.core import FROM_FORMAT, RULES
 from diegod.raftbbs.core.cluster.load_limits import NEW_WORK, QUEUE_DELAY_S_MAX, RETRY_AFTER_S
-from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4
+from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4, FORMAT_5
 from diegod.raftbbs.core.record_kind import KEY_BYTES_MAX
 from diegod.raftbbs.member import Member
 from diegod.raftbbs.store.envelope import EnvelopeError
 from diegod.raftbbs.store.state import StateView
 from diegod.security.identity import Principal
+from diegod.v1.definition_pb2 import LrpDefinition
 
 M = TypeVar("M", bound=Message)
 R = TypeVar("R")
@@ -138,6 +140,11 @@ class MemberHandle:
         if (fields := format_4_fields(definition)) and not self.has_format(FORMAT_4):
             why = f"{fields} need cluster format 4: upgrade every BBS member first"
             found.append(Problem("", why))
+        # Every LRP waits for an imminent format 5. Otherwise a new cluster would count as upgraded.
+        if isinstance(definition, LrpDefinition) and not self.has_format(FORMAT_5):
+            if asks_for_privacy(definition):
+                found.append(Problem("", f"{TOO_EARLY}: upgrade every BBS member first"))
+            remove_exposure(definition)  # everything is public until then
         if has_secrets(definition) and [*self._unresolved(definition)]:
             await self.read(stale=False)  # one of them may have been set a moment ago
             found += self._unresolved(definition)

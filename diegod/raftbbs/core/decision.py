@@ -121,9 +121,10 @@ class RecordRemoved(NamedTuple):
 
 
 class FormatRaised(NamedTuple):
-    """From this point of the log on, the cluster has this format. No row changes."""
+    """From this point of the log on, the cluster has this format."""
 
     cluster_format: int
+    changes: tuple[RowChange, ...] = ()  # those that preserve the behaviour of the previous format
 
 
 Decision: TypeAlias = (

@@ -29,6 +29,9 @@ differ and one of them is quarantined. So each change to a rule applies only fro
         share of the traffic. Instances report their open ports, and can finish their requests.
         The cluster stores apps and their releases, and tasks and LRPs can belong to an app.
         A task can be an array, whose elements share its definition.
+    5   Automatic host ports and host names are private unless a definition asks for them. A cluster
+        that has LRPs when it reaches this format gets the setting `publish-all`. Routers record
+        their machines' addresses.
 
 A rule checks `view.cluster_format() >= FORMAT_3`; a whole command or record kind declares
 `from_format`. The leader raises the format once every member supports the next one. A new cluster
@@ -40,17 +43,27 @@ each other (`raftbbs.raft.formats`), and the format of the store's file (`store.
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
-from diegod.raftbbs.core.decision import Decision, FormatRaised, Refused
+from diegod.models.settings.keys import PUBLISH_ALL
+from diegod.models.settings.table import setting_key
+from diegod.raftbbs.core.decision import Decision, FormatRaised, Refused, created
 from diegod.raftbbs.core.view import CommandContext, View
+from diegod.v1.record_pb2 import Setting
 
 FIRST_RELEASE = 2
 FORMAT_3 = 3
 FORMAT_4 = 4
+FORMAT_5 = 5
 
 
 def knows_health(view: View) -> bool:
     """Whether all members write down how healthy instances are."""
     return view.cluster_format() >= FORMAT_3
+
+
+def is_private_by_default(view: View) -> bool:
+    """See `models.network.exposure`."""
+    setting = view.get(Setting, setting_key(PUBLISH_ALL))
+    return view.cluster_format() >= FORMAT_5 and (setting is None or "true" not in setting.values)
 
 
 def raise_format(view: View, command: c.RaiseFormat, context: CommandContext) -> Decision:
@@ -62,4 +75,8 @@ def raise_format(view: View, command: c.RaiseFormat, context: CommandContext) ->
             f"the cluster has format {now}, so it can only be raised to {now + 1}, not to "
             f"{command.cluster_format}",
         )
+    is_decided = view.get(Setting, setting_key(PUBLISH_ALL)) is not None
+    if command.cluster_format == FORMAT_5 and not is_decided and view.has_lrps():
+        stays_open = created(Setting(key=PUBLISH_ALL, values=["true"]))
+        return FormatRaised(FORMAT_5, stays_open.changes)
     return FormatRaised(command.cluster_format)

@@ -4,12 +4,12 @@ import struct
 from dataclasses import dataclass
 from typing import Self
 
-from diegod.raftbbs.core.formats import FORMAT_4
+from diegod.raftbbs.core.formats import FORMAT_5
 
 HASH_BYTES = 32
 #: The latest format of a cluster that this version knows; `core.formats` says what each adds. The
 #: format of a store's own file (`identity`) is another thing, and changes more seldom.
-CLUSTER_FORMAT = FORMAT_4
+CLUSTER_FORMAT = FORMAT_5
 _COUNTERS = struct.Struct(">QqQQQI32sQ")
 
 

@@ -145,6 +145,9 @@ class StateView:
         """
         return stories.read(self.tables, self.transaction, row)
 
+    def has_lrps(self) -> bool:
+        return next(iter(self.tables.desired_lrps.scan(self.transaction)), None) is not None
+
     def desired_lrp(self, process_guid: str) -> DesiredLrp | None:
         return self.tables.desired_lrps.get(self.transaction, process_guid)
 

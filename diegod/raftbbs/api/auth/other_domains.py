@@ -58,7 +58,8 @@ VISIBLE: Mapping[type[Message], frozenset[str]] = {
     ),
     r.DesiredLrp: _fields(
         "process_guid domain instances definition_revision needs created_at counts mode rollout "
-        "update version stopped removing ports virtual_address routes name provenance waiting app"
+        "update version stopped removing ports virtual_address routes name provenance waiting app "
+        "automatic_hostname"
     ),
     r.ActualLrp: _fields(
         "process_guid index domain instance_guid state presence definition_revision needs "

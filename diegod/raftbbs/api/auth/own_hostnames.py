@@ -58,6 +58,7 @@ def _router(router: IngressRouter, own: Collection[str]) -> IngressRouter:
             *(RouterProblem(part=part, message=_HIDDEN) for part in general),
         ],
         domain=router.domain,
+        naming=router.naming,
         http_port=router.http_port,
         https_port=router.https_port,
         acme_server=router.acme_server,

@@ -9,12 +9,14 @@ from diegod.models.cluster.outages import told
 from diegod.models.lifecycle.instance_counts import InstanceCondition
 from diegod.models.lifecycle.instance_health import state_name
 from diegod.models.network.collisions import Collisions
+from diegod.models.network.exposure import depends_on_publish_all, has_public_address
 from diegod.models.network.maintenance import target_of
 from diegod.models.timestamps import NS_PER_S, nanoseconds
 from diegod.raftbbs.api.instance_index import InstanceIndex, InstanceSummary
 from diegod.raftbbs.api.member_handle import unhurried
 from diegod.raftbbs.api.workloads.paused_repairs import kept_while_stale, mass_loss_of
 from diegod.raftbbs.api.workloads.schedules import tell_outcome
+from diegod.raftbbs.core.formats import FORMAT_5, is_private_by_default
 from diegod.raftbbs.offsite.reporting import backup_overview
 from diegod.raftbbs.store.state import StateView
 from diegod.v1.cluster_pb2 import CellNotice, GetStatusReply, LrpShortfall
@@ -25,6 +27,7 @@ from diegod.v1.record_pb2 import (
     DesiredLrp,
     Domain,
     Lock,
+    NetworkNode,
     PlacementObstacle,
     Rollout,
     Task,
@@ -39,6 +42,7 @@ _FAILING_MAX = 100
 _FULL_MAX = 100
 _LOOPBACK_MAX = 100
 _COLLISIONS_MAX = 100
+_OPEN_MAX = 100
 _NOTICES_MAX = 20
 _NOTICES_OF_NS = 86_400 * NS_PER_S
 
@@ -135,7 +139,11 @@ async def _count_lrps(
     state: StateView, reply: GetStatusReply, counted: dict[str, _Counted]
 ) -> None:
     collisions = Collisions(router.domain for router in state.routers())
+    is_open, has_domain = _is_open_to_internet(state), any(each.domain for each in state.routers())
     async for _, desired in unhurried(state.tables.desired_lrps.scan(state.transaction)):
+        is_listed = is_open and len(reply.open_lrps) < _OPEN_MAX
+        if is_listed and depends_on_publish_all(desired, has_router_domain=has_domain):
+            reply.open_lrps.append(desired.process_guid)
         reply.lrps += 1
         collisions.note(desired)
         if desired.rollout.state != Rollout.DONE and len(reply.rollouts) < ROLLOUTS_MAX:
@@ -147,6 +155,16 @@ async def _count_lrps(
     if any(user.domains for user in state.users()):  # otherwise a domain is no boundary
         reply.collisions.extend(collisions.of_hosts(state.scan(Domain)))
     del reply.collisions[_COLLISIONS_MAX:]
+
+
+def _is_open_to_internet(state: StateView) -> bool:
+    """Before format 5, no command can close the ports."""
+    if state.cluster_format() < FORMAT_5 or is_private_by_default(state):
+        return False
+    nodes = (each for each in state.scan(NetworkNode) if not each.HasField("removed_at"))
+    return any(has_public_address(each.host_addresses) for each in nodes) or any(
+        has_public_address(each.addresses) for each in state.routers()
+    )
 
 
 def _note_shortfall(reply: GetStatusReply, desired: DesiredLrp, counted: _Counted) -> None:

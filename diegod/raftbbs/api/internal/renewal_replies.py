@@ -13,11 +13,14 @@ from google.protobuf.message import Message
 from diegod.internal.v1.command_pb2 import StoredSecret
 from diegod.internal.v1.ring_pb2 import ListVersions, RenewReply
 from diegod.models.cluster.size import is_large
+from diegod.models.settings.keys import HOST_PORT_CLIENTS
+from diegod.models.settings.table import setting_key
 from diegod.models.validation.secret_rules import MESH
 from diegod.raftbbs.api.member_handle import MemberHandle
+from diegod.raftbbs.core.formats import is_private_by_default
 from diegod.raftbbs.core.resources.secrets import secret_key
 from diegod.raftbbs.store.state import StateView
-from diegod.v1.record_pb2 import Cell, NetworkNode, Volume
+from diegod.v1.record_pb2 import Cell, NetworkNode, Setting, Volume
 
 _REFRESH_S = 1.0
 #: A follower that lacks more log entries than this is assigned no watches.
@@ -70,10 +73,14 @@ def assigned_member(cell_id: str, addresses: Iterable[str]) -> str:
 
 
 def _facts(state: StateView) -> RenewReply:
+    clients = state.get(Setting, setting_key(HOST_PORT_CLIENTS))
+    ips = (ip for router in state.routers() for ip in (router.ip, *router.addresses))
     return RenewReply(
         secrets_revision=state.secrets_revision(),
         has_users=state.has_users(),
-        router_ips=[each.ip for each in state.routers() if each.ip],
+        router_ips=dict.fromkeys(filter(None, ips)),
+        is_private_by_default=is_private_by_default(state),
+        host_port_clients=clients.values if clients else (),
     )
 
 

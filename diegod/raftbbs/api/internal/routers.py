@@ -6,7 +6,9 @@ from diegod.internal.v1 import command_pb2 as c
 from diegod.internal.v1 import ring_pb2 as api
 from diegod.models.errors import Problem
 from diegod.models.limits import HOSTNAME_BYTES_MAX
+from diegod.models.validation.network_node_rules import address_problems
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid, raise_refusal
+from diegod.raftbbs.core.formats import FORMAT_5
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
 
@@ -33,11 +35,16 @@ class RouterService:
                 IPv4Address(request.ip)
         except ValueError:
             raise invalid([Problem("ip", "is not an IPv4 address")]) from None
+        if problems := [*address_problems("addresses", request.addresses)]:
+            raise invalid(problems)
+        if not self._handle.has_format(FORMAT_5):  # earlier members would store another record
+            request.ClearField("addresses")
         record = c.StoredRouter(
             node_id=caller.id,
             domain=request.hosts_domain,
             http_ports=request.http_ports,
             ip=request.ip,
+            addresses=request.addresses,
         )
         with self._handle.state() as state:
             stored = [each for each in state.routers() if each.node_id == caller.id]

@@ -95,6 +95,7 @@ def _service(row: DesiredLrp) -> Service:
         virtual_address=row.virtual_address,
         ports=row.ports,
         instances=row.instances,
+        automatic_hostname=row.automatic_hostname if row.HasField("automatic_hostname") else None,
     )
 
 

@@ -20,7 +20,7 @@ from diegod.raftbbs.api.service_feed.network_stream import (
 )
 from diegod.raftbbs.api.service_feed.rows import ROWS_PER_REPLY, add_proxy_rows
 from diegod.raftbbs.api.service_feed.withheld_routes import adapt, resend_for_maintenance
-from diegod.raftbbs.core.formats import FORMAT_4
+from diegod.raftbbs.core.formats import FORMAT_4, is_private_by_default
 from diegod.raftbbs.feed import FeedWatcher, Interest
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
@@ -64,6 +64,8 @@ class ServiceWatch:
                     and not request.features
                 ):
                     self._earlier.notice(caller.id)
+                with self._handle.state() as state:  # raising the format changes it, too
+                    reply.is_private_by_default = is_private_by_default(state)
                 yield reply
 
     def _adapted(

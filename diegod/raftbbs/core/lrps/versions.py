@@ -27,6 +27,7 @@ _Field: TypeAlias = Literal[
     "routes",
     "aliases",
     "networks",
+    "automatic_hostname",
 ]
 
 #: What a row takes from its definition, but for the number of instances: that is the row's own.
@@ -40,6 +41,7 @@ _FROM_DEFINITION: tuple[_Field, ...] = (
     "routes",
     "aliases",
     "networks",
+    "automatic_hostname",
 )
 
 

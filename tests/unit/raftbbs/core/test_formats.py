@@ -5,9 +5,11 @@ from pathlib import Path
 import pytest
 
 from diegod.internal.v1.command_pb2 import Command, DesireTask, RaiseFormat
+from diegod.models.settings.keys import PUBLISH_ALL
+from diegod.raftbbs.core.formats import is_private_by_default
 from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 from diegod.raftbbs.store.state import FormatUnknown
-from tests.unit.raftbbs.core.replica_board import ReplicaBoard, a_task
+from tests.unit.raftbbs.core.replica_board import ReplicaBoard, a_task, an_lrp
 
 
 @pytest.fixture
@@ -63,3 +65,21 @@ def test_from_then_on_hashes_are_equal_whatever_was_before(tmp_path: Path) -> No
         hashes.append((before, board.state().counters().state_hash))
     assert hashes[0][0] != hashes[1][0]
     assert hashes[0][1] == hashes[1][1]
+
+
+@pytest.mark.parametrize(
+    ("has_lrps", "setting", "is_private"),
+    [(False, "", True), (True, "", False), (True, "false", True), (False, "true", False)],
+)
+def test_format_5_closes_nothing_in_an_upgraded_cluster(tmp_path, has_lrps, setting, is_private):
+    board = ReplicaBoard.open(tmp_path, cluster_format=4)
+    if has_lrps:
+        board.entry(
+            Command(by="user/ann", desire_lrp={"desired_lrp": an_lrp(), "definition": b"x"})
+        )
+    if setting:
+        board.entry(Command(by="user/ann", set_setting={"key": PUBLISH_ALL, "values": [setting]}))
+    assert not is_private_by_default(board.state())
+    changes = board.entry(_to(5)).changes
+    assert is_private_by_default(board.state()) is is_private
+    assert len(changes) == (has_lrps and not setting)

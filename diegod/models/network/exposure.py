@@ -1,0 +1,69 @@
+"""Decides which of an LRP's automatic host ports and host names outsiders can reach. Pure.
+
+Routes, fixed host ports and published ports are always reachable. The rest is private unless the
+definition asks for it. Before cluster format 5, everything was public, so an upgraded cluster has
+the setting `publish-all`, which applies wherever a definition does not decide.
+"""
+
+from collections.abc import Iterable
+from ipaddress import ip_address, ip_network
+
+from google.protobuf.message import Message
+
+from diegod.internal.v1.ring_pb2 import Service
+from diegod.v1.definition_pb2 import LrpDefinition, PortMapping
+from diegod.v1.ingress_pb2 import IngressRouter
+from diegod.v1.record_pb2 import DesiredLrp
+
+EXPOSURE_FORMAT = 5
+TOO_EARLY = "`public: false` and `automatic_hostname: false` need cluster format 5"
+
+#: The internet routes none of these. `ipaddress` also lists the ranges for documentation.
+_PRIVATE_NETWORKS = tuple(
+    map(ip_network, ("10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7"))
+)
+
+
+def is_public_port(port: PortMapping, *, is_private_by_default: bool) -> bool:
+    return port.public if port.HasField("public") else not is_private_by_default
+
+
+def has_automatic_hostname(
+    lrp: Service | DesiredLrp, naming: "IngressRouter.Naming.ValueType"
+) -> bool:
+    if not lrp.ports or naming == IngressRouter.ALL:
+        return bool(lrp.ports)
+    if lrp.HasField("automatic_hostname") or naming == IngressRouter.ON_REQUEST:
+        return lrp.automatic_hostname
+    return is_public_port(lrp.ports[0], is_private_by_default=False)
+
+
+def depends_on_publish_all(lrp: DesiredLrp, *, has_router_domain: bool) -> bool:
+    """Whether a host port or a host name of the LRP closes when `publish-all` becomes false."""
+    has_open_port = any(not (each.host_port or each.HasField("public")) for each in lrp.ports)
+    has_open_name = not lrp.HasField("automatic_hostname") and has_automatic_hostname(
+        lrp, IngressRouter.UNLESS_PRIVATE
+    )
+    return (has_open_port and not lrp.needs.host_network) or (has_open_name and has_router_domain)
+
+
+def asks_for_privacy(definition: Message) -> bool:
+    """Whether the definition closes something that is open before `EXPOSURE_FORMAT`."""
+    return isinstance(definition, LrpDefinition) and (
+        (definition.HasField("automatic_hostname") and not definition.automatic_hostname)
+        or any(each.HasField("public") and not each.public for each in definition.ports)
+    )
+
+
+def remove_exposure(definition: LrpDefinition) -> None:
+    definition.ClearField("automatic_hostname")
+    for port in definition.ports:
+        port.ClearField("public")
+
+
+def has_public_address(addresses: Iterable[str]) -> bool:
+    """A machine behind a provider's NAT has none, although outsiders may reach it."""
+    return any(
+        not (each.is_loopback or each.is_link_local or any(each in n for n in _PRIVATE_NETWORKS))
+        for each in map(ip_address, addresses)
+    )
