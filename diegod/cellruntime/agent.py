@@ -404,7 +404,7 @@ class Agent:
         if not self.machine.state.is_listed:
             return None
         return {
-            handle: local_container(each.address, each.definition)
+            handle: local_container(each.address, each.definition, each.ports)
             for handle, each in self.machine.containers.items()
             if not each.destroyed
         }
@@ -470,7 +470,7 @@ class Agent:
     async def _keep_services(self, services: CellServices) -> None:
         """A clone gets no lease, and must not replace the original in the cluster network."""
         await self._registration.leased.wait()
-        services.admit_routers(lambda: self._registration.router_ips)
+        services.follow_port_policy(lambda: self._registration.port_policy)
         await services.keep(self.row.report_notice, self._local_containers)
 
     async def _until_stopped(self) -> None:

@@ -196,7 +196,7 @@ class Executor:
             async with on_its_subnet, in_turn, self._making.hold(2):
                 prepared = await self._prepare_backend(work, image, name)
         if self._services is not None:
-            await self._services.admit(handle, name, prepared.address, work.definition)
+            await self._services.admit(handle, name, prepared.address, work.definition, work.ports)
         return prepared
 
     async def _prepare_backend(

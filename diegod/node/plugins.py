@@ -4,6 +4,7 @@ from functools import cache
 
 from diegod.builders import builtin as builders_builtin
 from diegod.cellruntime import builtin as cell_builtin
+from diegod.config.schema import Settings
 from diegod.plugins.manager import Plugins, load_plugins
 from diegod.router import builtin as router_builtin
 from diegod.scheduler import builtin as scheduler_builtin
@@ -13,3 +14,16 @@ from diegod.scheduler import builtin as scheduler_builtin
 def load_all_plugins() -> Plugins:
     """Looked for once a process: what is installed does not change under it."""
     return load_plugins([cell_builtin, scheduler_builtin, router_builtin, builders_builtin])
+
+
+def backend_settings(name: str, settings: Settings) -> dict[str, object]:
+    """Return a backend's own settings, completed with those of the machine."""
+    given: dict[str, object] = dict(settings.backends.get(name, {}))
+    if settings.cell.images.preloaded:
+        given.setdefault("preloaded", dict(settings.cell.images.preloaded))
+    if name == "runc":
+        given.setdefault("run_dir", settings.node.run_dir)
+        given.setdefault("address", settings.node.advertise or settings.node.bind)
+        if settings.cell.container_subnet:
+            given.setdefault("subnet", settings.cell.container_subnet)
+    return given

@@ -17,6 +17,7 @@ TOOL, IN_USERSPACE = "wg", "wireguard-go"
 _MTU = 1500
 _MTU_MIN = 576
 _DISCARD_PORT = 9
+_TIMEOUT_S = 30.0
 #: Of a socket: the largest packet that the route to its peer takes.
 _PATH_MTU = {socket.AF_INET: (socket.IPPROTO_IP, 14), socket.AF_INET6: (socket.IPPROTO_IPV6, 24)}
 
@@ -87,14 +88,10 @@ class WireguardLink:
         return answered
 
     def _make(self) -> None:
-        made = subprocess.run(
-            [_program("ip"), "link", "add", self._name, "type", "wireguard"],
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            text=True,
-            check=False,
-        )
-        if made.returncode == 0:
+        if (
+            _result([_program("ip"), "link", "add", self._name, "type", "wireguard"]).returncode
+            == 0
+        ):
             return
         if os.geteuid() != 0:
             raise WireguardError("only root can create a network interface: start diegod as root")
@@ -150,8 +147,19 @@ def _program(name: str) -> str:
     return found
 
 
+def _result(command: Sequence[str], given: str = "") -> "subprocess.CompletedProcess[str]":
+    """`wg` waits without a limit for a wireguard-go that is frozen."""
+    try:
+        return subprocess.run(
+            command, input=given, capture_output=True, text=True, timeout=_TIMEOUT_S, check=False
+        )
+    except subprocess.TimeoutExpired:
+        name = Path(command[0]).name
+        raise WireguardError(f"{name} did not finish within {_TIMEOUT_S:g} s") from None
+
+
 def _run(command: Sequence[str], given: str = "") -> str:
-    done = subprocess.run(command, input=given, capture_output=True, text=True, check=False)
+    done = _result(command, given)
     if done.returncode:
         said = " ".join(done.stderr.split()) or f"status {done.returncode}"
         raise WireguardError(f"{Path(command[0]).name} {' '.join(command[1:3])}: {said}")

@@ -38,7 +38,10 @@ def read_tables(name: str, version: int = 4) -> list[IptablesTable]:
     """Return this table from each installed variant. Creates no table in the kernel."""
     # Reading a legacy table would create it.
     listing = _LEGACY_TABLES_6 if version == 6 else _LEGACY_TABLES
-    has_legacy = listing.exists() and name in listing.read_text().split()
+    try:
+        has_legacy = listing.exists() and name in listing.read_text().split()
+    except OSError as error:  # only root can read it
+        raise IptablesError(f"cannot read {listing}: {error.strerror}") from None
     variants = [NFT, LEGACY] if has_legacy else [NFT]
     if version == 6:
         variants = [each.replace("iptables", "ip6tables") for each in variants]

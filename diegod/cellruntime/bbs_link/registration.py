@@ -6,12 +6,13 @@ Losing the lease stops no container.
 """
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 
 import structlog
 
 from diegod.cellruntime.core import events as e
 from diegod.cellruntime.interfaces import CellBbs
+from diegod.cellruntime.network.port_filter import HostPortPolicy
 from diegod.internal.v1.command_pb2 import Command, RegisterCell
 from diegod.internal.v1.ring_pb2 import RenewRequest
 from diegod.models.cluster.renewal import renew_after_s
@@ -62,7 +63,7 @@ class Registration:
         #: What users may do is written down: members of the BBS know it, and this cell does not.
         #: Until it is heard that it isn't, it may be: the BBS can be away while an agent begins.
         self.has_users = True
-        self.router_ips: Sequence[str] = ()
+        self.port_policy = HostPortPolicy()
 
     def held(self) -> bool:
         return self._clock.boottime() < self._lease_until
@@ -141,7 +142,7 @@ class Registration:
             return False
         self._is_large, self._failures = bool(reply.watch_address), 0
         self.has_users = reply.has_users
-        self.router_ips = tuple(reply.router_ips)
+        self.port_policy = HostPortPolicy.of(reply)
         if reply.secrets_revision > self._secrets_revision:
             self._secrets_revision = reply.secrets_revision
             self.secrets_changed.set()

@@ -22,6 +22,7 @@ from diegod.cellruntime.network import (
     table,
     tunnels,
 )
+from diegod.cellruntime.network.conntrack import conntrack_alarms
 from diegod.cellruntime.network.elements import Element
 from diegod.cellruntime.network.flow_review import FlowReview
 from diegod.cellruntime.network.forwarding_plan import ForwardingPlan, Topology
@@ -30,8 +31,15 @@ from diegod.cellruntime.network.liveness import Reach
 from diegod.cellruntime.network.local_containers import LocalContainer
 from diegod.cellruntime.network.membership import NetworkMembership
 from diegod.cellruntime.network.path_checks import PathChecks, PathTargets
+from diegod.cellruntime.network.paths import PeerPath
 from diegod.cellruntime.network.peer_paths import PeerPaths
 from diegod.cellruntime.network.peer_reports import PeerReports
+from diegod.cellruntime.network.port_filter import (
+    HostPortPolicy,
+    classify_ports,
+    client_elements,
+    port_elements,
+)
 from diegod.cellruntime.network.probes import PeerProbes
 from diegod.cellruntime.network.programs import NetworkError
 from diegod.cellruntime.network.ruleset import RuleFrame, TunnelNames
@@ -43,6 +51,7 @@ from diegod.contracts.network import BridgeNetwork, ClusterNetwork, SupportsClus
 from diegod.models.network.reachability import Scope
 from diegod.models.network.service_directory import ServiceDirectory
 from diegod.models.network.services import NETWORK as SERVICE_RANGE
+from diegod.process.open_ports import OpenPorts
 from diegod.rpc.service_feed import ServiceFeed
 from diegod.rpc.traffic import Counts
 from diegod.v1.cluster_pb2 import Alarm
@@ -100,7 +109,9 @@ class CellNetwork:
         self._checks = 0
         self._firewall_notice = ""  # of the last full check
         self.problem = ""  # with the host's firewall
-        self.router_ips: Callable[[], Sequence[str]] = tuple
+        self.port_policy: Callable[[], HostPortPolicy] = HostPortPolicy
+        self.open_ports = OpenPorts()  # as in the kernel's table
+        self._filter_inputs: tuple[Mapping[str, PeerPath], HostPortPolicy] = ({}, HostPortPolicy())
         self._path_checks = PathChecks(settings.short_id, membership.description.cell_id)
         membership.unprobed_bridges = self._path_checks.unprobed_bridges
         self._probed_bridges: Sequence[BridgeNetwork] = ()
@@ -132,6 +143,8 @@ class CellNetwork:
     def alarms(self, dns_problem: str) -> Iterator[Alarm]:
         """`dns_problem`: why a DNS server is not running, or ""."""
         yield from self._path_checks.alarms(dns_problem)
+        if self.is_active and (usage := host_view.conntrack_usage()):
+            yield from conntrack_alarms(*usage)
         for name, backend in self.membership.backends.items():
             if self.membership.host.is_ipv6_only and not backend.bridge_network().has_ipv6:
                 yield Alarm(
@@ -232,13 +245,24 @@ class CellNetwork:
             )
         self._probes.used = self._plan.used_cells() if containers else ()
         self._admit_probes(containers)
+        open_ports = self._filter_ports(containers)
         is_new_table = await self._table.write(self._frame(dns), self._plan.elements)
+        self.open_ports = open_ports
         if not self._has_written:
-            host_view.keep_half_closed_connections()
+            host_view.raise_conntrack_limits()
         self._has_written = True
         lost = frozenset(c for c in directory.missing_cells if reaches.get(c) is Reach.NONE)
         self._flows.review(lost, is_new_table=is_new_table)
         self._reports.update(self._problems(), len(topology.paths), directory.missing_cells)
+
+    def _filter_ports(self, containers: Sequence[LocalContainer]) -> OpenPorts:
+        paths, policy = inputs = (self._peers.paths, self.port_policy())
+        if inputs != self._filter_inputs:
+            self._filter_inputs = inputs
+            self._plan.elements.replace("clients", client_elements(paths.values(), policy))
+        ports = classify_ports(containers, self._feed.directory.services, policy)
+        self._plan.elements.replace("private ports", port_elements(ports))
+        return ports
 
     def _problems(self) -> list[PeerProblem]:
         problems = self._probes.problems()
@@ -253,6 +277,8 @@ class CellNetwork:
         """Find what other software has changed. Returns a notice for the operator, or ""."""
         self._checks += 1
         notice = ""
+        if self.is_active and self.port_policy() != self._filter_inputs[1]:
+            self._feed.news.set()
         if self.is_active and not self._table.is_intact():
             notice = _RESTORED
             self._bridge_inputs = None
@@ -300,7 +326,8 @@ class CellNetwork:
 
     async def _open_firewall(self) -> None:
         """A failure is reported, but the rest of the network does not depend on it."""
-        inputs = (self._peers.paths, self.bridges(), [*self.router_ips()])
+        router_ips = self.port_policy().router_ips
+        inputs = (self._peers.paths, self.bridges(), router_ips)
         if not self._settings.manages_firewall or inputs == self._firewall_inputs:
             return
         self._firewall.ipv6_bridges = [each.bridge for each in self.bridges() if each.has_ipv6]
@@ -309,7 +336,7 @@ class CellNetwork:
         )
         bridges = [each.bridge for each in self.bridges()]
         try:
-            await self._firewall.apply(bridges, self._interfaces(), [*machines, *self.router_ips()])
+            await self._firewall.apply(bridges, self._interfaces(), [*machines, *router_ips])
         except BackendError as error:
             self.problem, self._firewall_inputs = str(error), None
         else:

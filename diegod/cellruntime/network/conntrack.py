@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from diegod.cellruntime.network import programs
 from diegod.cellruntime.network.ruleset import CUT_MARK
+from diegod.v1.cluster_pb2 import Alarm
 
 _ENTRY = re.compile(
     r"^(?P<protocol>tcp|udp) +\d+ \d+ (?:(?P<state>[A-Z_0-9]+) )?"
@@ -20,6 +21,7 @@ _ENTRY = re.compile(
     re.MULTILINE,
 )
 _UNANSWERED, _CLOSED = "SYN_SENT", ("TIME_WAIT", "CLOSE")
+_NEARLY_FULL = 0.8
 
 
 class TrackedFlow(NamedTuple):
@@ -88,3 +90,15 @@ def run_commands(arguments: Iterable[Sequence[str]]) -> None:
     for each in arguments:
         with suppress(programs.NetworkError):  # it also fails if the entry has expired meanwhile
             programs.run_blocking("conntrack", each)
+
+
+def conntrack_alarms(count: int, limit: int) -> Iterator[Alarm]:
+    """The kernel drops new connections when its table is full. A limit of 0 means none. Pure."""
+    if limit and count >= _NEARLY_FULL * limit:
+        setting = f"net.netfilter.nf_conntrack_max={2 * limit}"
+        yield Alarm(
+            kind="conntrack",
+            what=f"its table of {limit:,} tracked connections is nearly full, so new ones may fail",
+            fix="raise the limit, also in /etc/sysctl.d",
+            command=f"sysctl {setting}",
+        )

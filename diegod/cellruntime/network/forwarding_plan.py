@@ -15,7 +15,7 @@ from diegod.cellruntime.network.conntrack import FlowAction, TrackedFlow
 from diegod.cellruntime.network.elements import Element, Elements
 from diegod.cellruntime.network.liveness import Reach
 from diegod.cellruntime.network.local_containers import LocalContainer
-from diegod.cellruntime.network.paths import PeerPath, Tunnel
+from diegod.cellruntime.network.paths import PeerPath, Tunnel, host_port_ranges
 from diegod.cellruntime.network.rotation import CellWay, FlowTarget, place, rotation_of
 from diegod.contracts.network import DOCKER_RESOLVER
 from diegod.internal.v1.ring_pb2 import Service, ServiceInstance, TaskAddress
@@ -231,8 +231,7 @@ class ForwardingPlan:
         paths = self._topology.paths.values()
         subnets = [subnet for path in paths for subnet in path.networks]
         self._subnets = list(collapse_addresses(subnets))
-        ranges = [range(p.node.first_host_port, p.node.last_host_port + 1) for p in paths]
-        self._guarded = _merged(ranges) if self._policy.isolates_any else []
+        self._guarded = host_port_ranges(paths) if self._policy.isolates_any else []
         self.elements.replace("cluster", self._of_cluster())
 
     def _update_policy(self, directory: ServiceDirectory, outdated: _Outdated) -> bool:
@@ -268,9 +267,7 @@ class ForwardingPlan:
 
     def _of_cluster(self) -> Iterator[Element]:
         yield from (Element(ruleset.SUBNETS, str(each)) for each in self._subnets)
-        for ports in self._guarded:
-            text = f"{ports[0]}-{ports[-1]}" if len(ports) > 1 else str(ports[0])
-            yield Element(ruleset.GUARDED_PORTS, text)
+        yield from ruleset.range_elements(ruleset.GUARDED_PORTS, self._guarded)
         for closed in self._policy_message.closed_host_ports:
             for host in self._ways[closed.cell_id].hosts if closed.cell_id in self._ways else ():
                 yield _guarded_host_port(host, closed.port)
@@ -387,13 +384,3 @@ def _way(path: PeerPath, reach: Reach | None, *, has_ipv6: bool) -> CellWay:
 def _ipv4(addresses: Iterable[str]) -> Iterator[str]:
     """A virtual IP can be translated only to an IPv4 address."""
     return (each for each in addresses if each and ":" not in each)
-
-
-def _merged(ranges: Iterable[range]) -> list[range]:
-    found: list[range] = []
-    for each in sorted((r for r in ranges if r.start), key=lambda r: r.start):
-        if found and each.start <= found[-1].stop:
-            found[-1] = range(found[-1].start, max(found[-1].stop, each.stop))
-        else:
-            found.append(each)
-    return found

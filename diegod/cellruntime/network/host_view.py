@@ -17,8 +17,14 @@ _PREFIX_MIN = 8
 #: The BBS accepts no more than these.
 _ADDRESSES_MAX, _NETWORKS_MAX = 256, 1024
 _CONF = Path("/proc/sys/net/ipv4/conf")
-_CLOSE_WAIT = Path("/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_close_wait")
-_CLOSE_WAIT_S = 3600
+_NETFILTER = Path("/proc/sys/net/netfilter")
+_CONNTRACK_MINIMUMS = {
+    # By default, conntrack forgets a connection's translation 60 s after one side has finished.
+    "nf_conntrack_tcp_timeout_close_wait": 3600,
+    # A machine with 1 GB has 8,192 entries by default. These need 40 MB when all are in use.
+    "nf_conntrack_buckets": 65_536,
+    "nf_conntrack_max": 131_072,
+}
 
 
 @dataclass(frozen=True)
@@ -69,11 +75,21 @@ def mac_of(bridge: str) -> str:
     return str(json.loads(run_blocking("ip", ["-j", "link", "show", "dev", bridge]))[0]["address"])
 
 
-def keep_half_closed_connections() -> None:
-    """By default, conntrack forgets a connection's translation 60 s after one side has finished."""
-    with suppress(OSError):  # read-only in some containers
-        if int(_CLOSE_WAIT.read_text()) < _CLOSE_WAIT_S:
-            _CLOSE_WAIT.write_text(str(_CLOSE_WAIT_S))
+def raise_conntrack_limits(directory: Path = _NETFILTER) -> None:
+    for name, minimum in _CONNTRACK_MINIMUMS.items():
+        with suppress(OSError):  # read-only in containers
+            if int((directory / name).read_text()) < minimum:
+                (directory / name).write_text(str(minimum))
+
+
+def conntrack_usage(directory: Path = _NETFILTER) -> tuple[int, int] | None:
+    """Return the number of tracked connections and its limit, if the kernel reports them."""
+    with suppress(OSError):
+        count, limit = (
+            int((directory / f"nf_conntrack_{n}").read_text()) for n in ("count", "max")
+        )
+        return count, limit
+    return None
 
 
 def route_loopback(bridge: str) -> None:

@@ -19,6 +19,8 @@ IDLE_ROUNDS = 10
 USED_PEERS_PER_ROUND = 100
 #: A new peer needs a moment to add its routes, and a WireGuard handshake may take seconds.
 _ROUNDS_BEFORE_REPORT = 20
+#: After a reboot, a machine answers for up to a minute before its agent has created the tunnel.
+_AGENT_START_ROUNDS = 200
 
 
 class Lane(Enum):
@@ -69,6 +71,7 @@ class PeerLiveness:
         self._states = {lane: _LaneState() for lane in Lane}
         self._rounds = 0
         self._has_answered = False
+        self._silent_round: int | None = None  # the last one in which the whole machine was silent
 
     def address_of(self, lane: Lane) -> str:
         """Return the address to probe, or "" if the peer has no such lane."""
@@ -93,6 +96,10 @@ class PeerLiveness:
         for state in self._states.values():
             state.misses += state.is_awaited
             state.is_awaited = False
+        if self._is_up(Lane.TUNNEL):
+            self._silent_round = None
+        elif self._states[Lane.TUNNEL].has_answered and self._is_machine_silent:
+            self._silent_round = self._rounds
         due = []
         for lane in filter(self.address_of, (Lane.TUNNEL, Lane.HOST_PORTS, Lane.MACHINE)):
             state = self._states[lane]
@@ -152,10 +159,18 @@ class PeerLiveness:
             return PeerProblem.NO_ANSWER
         if path.obstacle is not None:
             return path.obstacle
+        since = self._silent_round
+        if since is not None and self._rounds - since <= _AGENT_START_ROUNDS:
+            return PeerProblem.AGENT_STARTING
         if path.tunnel is Tunnel.VXLAN:
             return PeerProblem.VXLAN_BLOCKED
         is_blocked = path.tunnel is Tunnel.WIREGUARD or not self._is_up(Lane.HOST_PORTS)
         return PeerProblem.WIREGUARD_BLOCKED if path.is_meshed and is_blocked else None
+
+    @property
+    def _is_machine_silent(self) -> bool:
+        lanes = filter(self.address_of, (Lane.HOST_PORTS, Lane.MACHINE))
+        return all(self._states[lane].is_silent for lane in lanes)
 
     @property
     def _is_new(self) -> bool:

@@ -6,12 +6,15 @@ existed when it went missing, so only their addresses are held until it returns 
 """
 
 import json
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import astuple, dataclass
 from ipaddress import IPv4Address, IPv4Network
 from typing import Any, NamedTuple
 
+from diegod.contracts.backend import PortSpec
+from diegod.models.network.exposure import is_public_port
+from diegod.models.network.published_ports import PortClaim, claims_of
 from diegod.models.network.reachability import Scope
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
 
@@ -25,20 +28,50 @@ _SCOPE_LINGER_S = 30.0
 _RESERVED, _FREE_MIN = 3, 32
 
 
+class HostPort(NamedTuple):
+    """The port of the cell for one of a definition's `ports`."""
+
+    number: int
+    container_port: int
+    udp: bool = False
+    is_fixed: bool = False
+    is_private: bool = False  # the container's own definition has `public: false`
+
+
 class LocalContainer(NamedTuple):
     address: str
     scope: Scope
     is_internal: bool = False  # it must not connect to anything outside the cluster
+    process_guid: str = ""
+    host_ports: tuple[HostPort, ...] = ()
+    published: tuple[PortClaim, ...] = ()
 
 
 def local_container(
-    address: str, definition: TaskDefinition | LrpDefinition | None
+    address: str, definition: TaskDefinition | LrpDefinition | None, ports: Sequence[PortSpec] = ()
 ) -> LocalContainer | None:
     """Return None for a container that has no address of its own, or no known definition."""
     if definition is None or not address or address.startswith("127."):
         return None
     scope = Scope.of(definition.domain, definition.networks)
-    return LocalContainer(address, scope, definition.container.internal)
+    container = LocalContainer(address, scope, definition.container.internal)
+    if not isinstance(definition, LrpDefinition):
+        return container
+    host_ports = (
+        HostPort(
+            mapped.host_port,
+            mapped.container_port,
+            mapped.udp,
+            is_fixed=bool(declared.host_port),
+            is_private=not is_public_port(declared, is_private_by_default=False),
+        )
+        for declared, mapped in zip(definition.ports, ports, strict=False)
+    )
+    return container._replace(
+        process_guid=definition.process_guid,
+        host_ports=tuple(host_ports),
+        published=claims_of(definition.published_ports),
+    )
 
 
 @dataclass
@@ -127,8 +160,12 @@ class LocalContainers:
         return json.dumps({"containers": self.by_handle, "uses": uses, "outages": outages})
 
     def _load(self, stored: Mapping[str, Any]) -> None:
-        for handle, (address, (domain, networks), *flags) in stored["containers"].items():
-            self.by_handle[handle] = LocalContainer(address, Scope.of(domain, networks), *flags)
+        for handle, (address, (domain, networks), *more) in stored["containers"].items():
+            container = LocalContainer(address, Scope.of(domain, networks), *more)
+            self.by_handle[handle] = container._replace(
+                host_ports=tuple(HostPort(*each) for each in container.host_ports),
+                published=tuple(PortClaim(*each) for each in container.published),
+            )
         self._uses = {str(IPv4Address(key)): _Period(*each) for key, each in stored["uses"].items()}
         self._outages = {key: _Outage(*each) for key, each in stored["outages"].items()}
 

@@ -51,6 +51,18 @@ class PeerPath:
         return str(self.networks[0][1]) if has_tunnel else ""
 
 
+def host_port_ranges(paths: Iterable[PeerPath]) -> list[range]:
+    """Return the automatic host ports of these cells, as ranges that do not overlap."""
+    found: list[range] = []
+    bounds = {(p.node.first_host_port, p.node.last_host_port + 1) for p in paths}
+    for start, stop in sorted(each for each in bounds if each[0]):
+        if found and start <= found[-1].stop:
+            found[-1] = range(found[-1].start, max(found[-1].stop, stop))
+        else:
+            found.append(range(start, stop))
+    return found
+
+
 def is_same_machine(own: NetworkNode, peer: NetworkNode) -> bool:
     """After a reboot, a cell's node has the earlier `machine_id` until its agent has started."""
     return peer.machine_id == own.machine_id or peer.host == own.host

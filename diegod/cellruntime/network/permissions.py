@@ -35,6 +35,7 @@ def of_service(
     addresses = {vip, *(each.address for each in placed)}
     addresses.update(instance_address(vip, each.instance.index) for each in placed)
     yield from of_addresses(policy, scopes, callee, addresses - {""})
+    yield from _of_exposure(service, placed)
     if policy.isolates_any:
         yield from _of_host_ports(policy, scopes, callee, placed)
 
@@ -83,6 +84,16 @@ def is_permitted(elements: Elements, number: int, address: str, port: NetworkPor
     if Element(ruleset.CLOSED, f"{number} . {address}") in elements:
         return False
     return _public(address, port) in elements or _open(number, address, port) in elements
+
+
+def _of_exposure(service: Service, placed: Sequence[PlacedInstance]) -> Iterator[Element]:
+    """Yield the automatic host ports that do not follow the cluster's default."""
+    for port in (each for each in service.ports if each.HasField("public") and not each.host_port):
+        name = ruleset.PUBLIC_HOST_PORTS if port.public else ruleset.PRIVATE_HOST_PORTS
+        for each in placed:
+            if host_port := each.host_port(port.container_port):
+                for host in each.way.hosts:
+                    yield Element(ruleset.set_for(name, host), f"{host} . {host_port}")
 
 
 def _of_host_ports(

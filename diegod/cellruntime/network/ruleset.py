@@ -17,7 +17,7 @@ from diegod.cellruntime.network.elements import Element
 from diegod.contracts.backend import DNS_QUERIES_PER_S_MAX
 from diegod.contracts.network import DOCKER_RESOLVER, BridgeNetwork
 from diegod.models.network.container_ipv6 import CONTAINER_RANGE_6
-from diegod.models.network.floating import FLOATING_MARK
+from diegod.models.network.floating import ROUTER_MARK
 from diegod.models.network.services import NETWORK as SERVICE_RANGE
 from diegod.wireguard.addresses import NETWORK as MESH_RANGE
 
@@ -35,6 +35,14 @@ GUARDED_PORTS = "guarded_ports"  # the host ports that need a permission
 GUARDED_HOST_PORTS = "guarded_host_ports"  # address . port: fixed ports need it only on their cell
 GUARDED_PUBLISHED = "guarded_published"  # address . protocol . port: the same for published ports
 VXLAN_PEERS, VXLAN_PEERS_6 = "vxlan_peers", "vxlan_peers6"
+# The filter for outsiders.
+PRIVATE_PORTS = "private_ports"  # host ports of this cell that only the next two sets may use
+MACHINES = "machines"  # the addresses of all cells and routers
+CLIENTS = "clients"  # the networks of the setting `host-port-clients`
+# The filter for this cell's containers, which other machines would take for the host itself.
+PRIVATE_RANGES = "private_ranges"  # the automatic host ports of all cells, without `publish-all`
+PUBLIC_HOST_PORTS = "public_host_ports"  # address . port, despite PRIVATE_RANGES
+PRIVATE_HOST_PORTS = "private_host_ports"  # address . port, despite `publish-all`
 # Permissions.
 OPEN = "open"  # scope . address
 CLOSED = "closed"  # scope . address, despite PUBLIC_PORTS
@@ -69,6 +77,12 @@ _SETS = {
     GUARDED_PUBLISHED: "set type ipv4_addr . inet_proto . inet_service",
     VXLAN_PEERS: "set type ipv4_addr",
     VXLAN_PEERS_6: "set type ipv6_addr",
+    PRIVATE_PORTS: "set type inet_service",
+    MACHINES: "set type ipv4_addr",
+    CLIENTS: "set type ipv4_addr; flags interval",
+    PRIVATE_RANGES: "set type inet_service; flags interval",
+    PUBLIC_HOST_PORTS: "set type ipv4_addr . inet_service",
+    PRIVATE_HOST_PORTS: "set type ipv4_addr . inet_service",
     OPEN: "set type mark . ipv4_addr",
     CLOSED: "set type mark . ipv4_addr",
     OPEN_PORTS: "set type mark . ipv4_addr . inet_proto . inet_service",
@@ -88,6 +102,10 @@ _DUAL_STACK = (
     SCOPES,
     INTERNAL,
     HOSTS,
+    MACHINES,
+    CLIENTS,
+    PUBLIC_HOST_PORTS,
+    PRIVATE_HOST_PORTS,
     GUARDED_HOST_PORTS,
     GUARDED_PUBLISHED,
     OPEN_PORTS,
@@ -123,6 +141,12 @@ class RuleFrame:
 def set_for(name: str, address: str) -> str:
     """Return the name of a dual-stack set for the IP version of this address."""
     return f"{name}6" if ":" in address else name
+
+
+def range_elements(set_name: str, ranges: Iterable[range]) -> Iterator[Element]:
+    """The ranges must not overlap. nft 0.9.8 rejects a range of one value."""
+    for ports in ranges:
+        yield Element(set_name, f"{ports[0]}-{ports[-1]}" if len(ports) > 1 else str(ports[0]))
 
 
 def pick_chain(count: int) -> Element:
@@ -228,6 +252,7 @@ def _nat_chains(frame: RuleFrame) -> Iterator[tuple[str, list[str]]]:
     yield (
         "to_host",
         [
+            *_private_port_rules("ip", ""),
             f"{_TCP_OR_UDP} th dport @{GUARDED_PORTS} goto to_container",
             f"{_TCP_OR_UDP} ip daddr . th dport @{GUARDED_HOST_PORTS} goto to_container",
             f"{_DESTINATION} @{GUARDED_PUBLISHED} goto to_container",
@@ -259,7 +284,7 @@ def _nat_chains(frame: RuleFrame) -> Iterator[tuple[str, list[str]]]:
         [
             f"ip daddr {SERVICE_RANGE} goto to_service",
             f"ip daddr {{ {resolvers} }} {_TCP_OR_UDP} th dport 53 goto to_dns",
-            f"meta mark {FLOATING_MARK} ip saddr @{INTERNAL} goto refuse",
+            f"meta mark {ROUTER_MARK} ip saddr @{INTERNAL} goto refuse",
             "fib daddr type local goto to_host",
             f"ip saddr @{PROBES} tcp dport {PROBE_PORT} return",
             f"ip daddr @{SUBNETS} goto to_container",
@@ -279,6 +304,13 @@ def _nat_chains(frame: RuleFrame) -> Iterator[tuple[str, list[str]]]:
     yield "leaving", ["type nat hook postrouting priority 90;", *_source_rules(frame)]
 
 
+def _private_port_rules(protocol: str, suffix: str) -> Iterator[str]:
+    port = f"{protocol} daddr . th dport"
+    yield f"{_TCP_OR_UDP} {port} @{PRIVATE_HOST_PORTS}{suffix} goto refuse"
+    is_not_public = f"{port} != @{PUBLIC_HOST_PORTS}{suffix}"
+    yield f"{_TCP_OR_UDP} th dport @{PRIVATE_RANGES} {is_not_public} goto refuse"
+
+
 def _ipv6_chains() -> Iterator[tuple[str, list[str]]]:
     destination = "ip6 daddr . meta l4proto . th dport"
     yield (
@@ -294,6 +326,7 @@ def _ipv6_chains() -> Iterator[tuple[str, list[str]]]:
     yield (
         "to_host6",
         [
+            *_private_port_rules("ip6", "6"),
             f"{_TCP_OR_UDP} th dport @{GUARDED_PORTS} goto check6",
             f"{_TCP_OR_UDP} ip6 daddr . th dport @{GUARDED_HOST_PORTS}6 goto check6",
             f"{destination} @{GUARDED_PUBLISHED}6 goto check6",
@@ -304,7 +337,7 @@ def _ipv6_chains() -> Iterator[tuple[str, list[str]]]:
         [
             # The host's addresses in these ranges are not in the sets.
             f"ip6 daddr {{ fe80::/10, {CONTAINER_RANGE_6} }} goto refuse",
-            f"meta mark {FLOATING_MARK} ip6 saddr @{INTERNAL}6 goto refuse",
+            f"meta mark {ROUTER_MARK} ip6 saddr @{INTERNAL}6 goto refuse",
             "fib daddr type local goto to_host6",
             f"ip6 saddr @{INTERNAL}6 goto refuse",
             f"ip6 daddr @{HOSTS}6 goto to_host6",
@@ -332,6 +365,24 @@ def _filter_chains(frame: RuleFrame) -> Iterator[tuple[str, list[str]]]:
     yield (
         "cutting",
         ["type filter hook prerouting priority -130;", f"ct mark {CUT_MARK} goto refuse"],
+    )
+    # Before any translation or proxy.
+    yield (
+        "private_port",
+        [
+            f"iifname {_names(['lo', tunnels.wireguard])} return",
+            *(f"ip saddr @{each} return" for each in (MACHINES, CLIENTS)),
+            *(f"ip6 saddr @{each}6 return" for each in (MACHINES, CLIENTS)),
+            "goto refuse",
+        ],
+    )
+    yield (
+        "filtering",
+        [
+            "type filter hook prerouting priority -140;",
+            f"ct state new {_TCP_OR_UDP} th dport @{PRIVATE_PORTS} fib daddr type local "
+            "jump private_port",
+        ],
     )
     # Also in `forwarding`: there, masquerading would give any container's packet a peer's address.
     yield (

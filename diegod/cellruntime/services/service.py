@@ -16,19 +16,21 @@ from diegod.cellruntime.network import programs
 from diegod.cellruntime.network.cell_network import CellNetwork
 from diegod.cellruntime.network.container_ledger import ContainerLedger
 from diegod.cellruntime.network.local_containers import LocalContainer, local_container
+from diegod.cellruntime.network.port_filter import HostPortPolicy
 from diegod.cellruntime.services import dns_servers, dnsmasq, known_hosts, service_proxy
 from diegod.cellruntime.services.dns_servers import DNS_PORT, DnsServers
 from diegod.cellruntime.services.dns_updates import DnsResult, DnsUpdates
 from diegod.cellruntime.services.service_proxy import RedirectingBackend, ServiceProxy
 from diegod.cellruntime.services.variables import named_place, service_variables
 from diegod.contracts.adapters import as_service_routing, as_udp_forwarding
-from diegod.contracts.backend import BackendError, ContainerBackend
+from diegod.contracts.backend import BackendError, ContainerBackend, PortSpec
 from diegod.contracts.network import SupportsClusterNetwork
 from diegod.haproxy.proxy import PROGRAM, HaproxyError
 from diegod.models.cluster.probe_failures import ProbeFailures
 from diegod.models.definitions.features import SCOPED_NAMES, Definition
 from diegod.models.network.reachability import Scope
 from diegod.models.network.traffic import RequestCounts
+from diegod.process.open_ports import OpenPortsFile
 from diegod.rpc.service_feed import ServiceFeed
 from diegod.rpc.traffic import Counts
 from diegod.v1.cluster_pb2 import Alarm
@@ -63,6 +65,7 @@ class CellServices:
         self._network = network
         self._ledger = ledger
         self._directory = directory
+        self._open_ports = OpenPortsFile(directory)
         self._owner_id = owner_id
         self._hindrance = hindrance
         self._proxy = ServiceProxy(feed, directory, owner_id, network.membership.description.host)
@@ -114,9 +117,8 @@ class CellServices:
         """Whether the address belongs to a container in the cluster network."""
         return self._network.is_container(address)
 
-    def admit_routers(self, ips: Callable[[], Sequence[str]]) -> None:
-        """Let the routers with these addresses pass the host's firewall."""
-        self._network.router_ips = ips
+    def follow_port_policy(self, policy: Callable[[], HostPortPolicy]) -> None:
+        self._network.port_policy = policy
 
     def alarms(self) -> Iterator[Alarm]:
         yield from self._network.alarms(self._dns_problem)
@@ -196,12 +198,20 @@ class CellServices:
     def note_containers_changed(self) -> None:
         self._feed.news.set()
 
-    async def admit(self, handle: str, backend: str, address: str, definition: Definition) -> None:
+    async def admit(
+        self,
+        handle: str,
+        backend: str,
+        address: str,
+        definition: Definition,
+        ports: Sequence[PortSpec] = (),
+    ) -> None:
         """Wait until a prepared container has its rules and names. Raises BackendError.
 
-        Without them, its first query for `db` could resolve to the `db` of another domain.
+        Without them, its first query for `db` could resolve to the `db` of another domain, and
+        outsiders could connect to its private host ports.
         """
-        directory, container = self._feed.directory, local_container(address, definition)
+        directory, container = self._feed.directory, local_container(address, definition, ports)
         if container is None or backend not in self._network.membership.backends:
             if definition.container.internal:
                 raise BackendError(
@@ -318,6 +328,8 @@ class CellServices:
                 notices.append(await self._network.check())
             except _ERRORS as error:
                 notices.append(f"cannot check the cluster network: {error}")
+            if self._network.is_active and not self._network.is_pending:
+                await asyncio.to_thread(self._open_ports.write, self._network.open_ports)
             notice = next(filter(None, notices), "")
             if notice and notice != reported:
                 report(notice)
@@ -343,6 +355,7 @@ async def _problem_of(work: Awaitable[None]) -> str:
 
 def remove(directory: Path) -> None:
     """Stop the DNS servers and the proxy that have their files in this directory. Blocking."""
+    OpenPortsFile(directory).remove()
     dns_servers.remove(directory)
     service_proxy.remove(directory)
 

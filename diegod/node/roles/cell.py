@@ -53,7 +53,7 @@ from diegod.node.cell_parts.volume_drivers import make_volume_drivers
 from diegod.node.cell_parts.volumes import VolumesOfBbs
 from diegod.node.metrics.cell_metrics import CellFigures
 from diegod.node.metrics.health import Ready, of_cell
-from diegod.node.plugins import load_all_plugins
+from diegod.node.plugins import backend_settings, load_all_plugins
 from diegod.node.roles import host_faults
 from diegod.node.roles.mesh import make_mesh
 from diegod.node.roles.mesh import remove as remove_mesh
@@ -363,15 +363,7 @@ def _make_backend(name: str, settings: Settings, owner: Owner) -> ContainerBacke
     record = plugins.backends.get(name)
     if record is None:
         raise StartError(plugins.why_not("backend", name) + ".", NOT_CURABLE)
-    given: dict[str, object] = dict(settings.backends.get(name, {}))
-    if settings.cell.images.preloaded:
-        given.setdefault("preloaded", dict(settings.cell.images.preloaded))
-    if name == "runc":
-        given.setdefault("run_dir", settings.node.run_dir)
-        given.setdefault("address", settings.node.advertise or settings.node.bind)
-        if settings.cell.container_subnet:
-            given.setdefault("subnet", settings.cell.container_subnet)
-    return record.factory(owner, data_folder(settings) / name, given)
+    return record.factory(owner, data_folder(settings) / name, backend_settings(name, settings))
 
 
 def _described(settings: Settings) -> Cell:

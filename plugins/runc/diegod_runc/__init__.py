@@ -15,10 +15,12 @@ def _make(owner: Owner, state_dir: Path, settings: Mapping[str, object]) -> Cont
     return RuncBackend(owner, state_dir, settings)
 
 
-def _problems(runtime: str = "runc") -> Sequence[Finding]:
+def _problems(
+    runtime: str = "runc", settings: Mapping[str, object] | None = None
+) -> Sequence[Finding]:
     from diegod_runc.doctor import problems
 
-    return problems(runtime)
+    return problems(runtime, settings)
 
 
 def _for_settings(settings: Mapping[str, object]) -> BackendPlugin:
@@ -28,7 +30,7 @@ def _for_settings(settings: Mapping[str, object]) -> BackendPlugin:
     [plugin] = diegod_backends()
     runtime = str(settings.get("runtime", "runc"))
     programs = used_with(runtime, kind_of(runtime))
-    return replace(plugin, problems=partial(_problems, runtime), programs=programs)
+    return replace(plugin, problems=partial(_problems, runtime, settings), programs=programs)
 
 
 @hookimpl

@@ -3,25 +3,28 @@
 `problems` inspects the host without changing it. The pure functions below it evaluate the results.
 """
 
+import json
 import os
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
 from diegod.contracts.backend import Finding
+from diegod.contracts.programs import Version, version_text
 
-from diegod_runc import etc, host, runtime_choice
+from diegod_runc import etc, host, runtime_choice, uplinks
 from diegod_runc.cgroups import Cgroups
 from diegod_runc.processes import TOOL_ENVIRONMENT
+from diegod_runc.programs import PROGRAMS
 
 _IP_FORWARD = Path("/proc/sys/net/ipv4/ip_forward")
 _TIMEOUT_S = 10
 _OURS = "diegod_"  # what our own tables' names begin with
 
 
-def problems(runtime: str = "runc") -> list[Finding]:
-    """Everything found, the worst first."""
+def problems(runtime: str = "runc", settings: Mapping[str, object] | None = None) -> list[Finding]:
+    """Everything found, the worst first. `settings`: those under [backends.runc]."""
     found = [
         *_missing_tools(host.missing(runtime)),
         *filter(None, [runtime_choice.problem(runtime)]),
@@ -29,6 +32,7 @@ def problems(runtime: str = "runc") -> list[Finding]:
         *_missing_bash(),
         *_missing_init(host.init()),
         *_missing_restic(),
+        *_escapes(_version_of(runtime)),
     ]
     if os.geteuid() != 0:
         found.append(
@@ -51,6 +55,9 @@ def problems(runtime: str = "runc") -> list[Finding]:
     found += [*_controllers(Cgroups.detect().lacking()), *_name_servers(host.resolver())]
     found += _bridge_filters(_can_filter_bridges())
     found += _forwarding(_IP_FORWARD.read_text().strip())
+    address, wanted = (settings or {}).get("address", ""), (settings or {}).get("uplinks")
+    allowed = uplinks.find(str(address), [*map(str, wanted)] if isinstance(wanted, list) else ())
+    found += _closed_links(allowed, uplinks.others(allowed))
     return found
 
 
@@ -113,6 +120,40 @@ def _missing_init(init: str) -> list[Finding]:
             "a process that does not handle TERM is killed only after its stop timeout, and"
             " orphaned processes, such as those of timed-out health checks, remain as zombies",
             "apt-get install --no-install-recommends --no-remove tini",
+            hinders=False,
+        )
+    ]
+
+
+def _version_of(runtime: str) -> Version | None:
+    """Return None for a runtime other than runc."""
+    program = host.find(runtime)
+    return PROGRAMS[0].version_in(_ran([program, "--version"]) or "") if program else None
+
+
+def _escapes(version: Version | None) -> list[Finding]:
+    if version is None or version >= (1, 3, 3) or (1, 2, 8) <= version < (1, 3):
+        return []
+    return [
+        Finding(
+            f"runc {version_text(version)} lacks the fixes for CVE-2025-31133 and CVE-2025-52565,"
+            " unless your distribution has added them",
+            "a hostile image can escape from its container",
+            "run only images that you trust, or install runc 1.2.8, 1.3.3 or newer",
+            hinders=False,
+        )
+    ]
+
+
+def _closed_links(allowed: Sequence[str], closed: Sequence[str]) -> list[Finding]:
+    if not closed:
+        return []
+    return [
+        Finding(
+            f"containers cannot connect to the networks behind {', '.join(closed)}",
+            "they may use only the interfaces in `uplinks`, so that a VPN or a management network"
+            " stays closed",
+            f"to allow it, set uplinks = {json.dumps([*allowed, *closed])} under [backends.runc]",
             hinders=False,
         )
     ]

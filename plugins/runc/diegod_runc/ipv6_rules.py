@@ -89,7 +89,7 @@ class Ipv6Rules:
         for network in self.unless_named:
             yield f"{inside} ip6 daddr {network} {_CONNECTION} != @named6 drop"
         if uplinks:
-            yield f"{inside} {new} ip6 saddr != @limited6 oifname != {_links(uplinks)} drop"
+            yield f"{inside} {new} ip6 saddr != @limited6 oifname != {_links(uplinks)} goto refuse"
 
     def _inbound(self, published: Published) -> dict[str, list[str]]:
         """Unlike a redirect, tproxy retains the port, so the host's firewall rules match it."""

@@ -23,7 +23,7 @@ from diegod.contracts.backend import (
 )
 from diegod.contracts.network import DOCKER_RESOLVER, ClusterNetwork
 from diegod.models.network.container_ipv6 import ipv6_of
-from diegod.models.network.floating import FLOATING_MARK
+from diegod.models.network.floating import ROUTER_MARK
 
 from diegod_runc import processes
 from diegod_runc.ipv6_rules import Ipv6Rules
@@ -108,6 +108,10 @@ class Rules:
                 {_set_of(_ranges(limits, self.unless_named) if self.unless_named else ())}
               }}
               set dns_clients {{ type ipv4_addr; flags dynamic, timeout; timeout 10s; }}
+              chain refuse {{
+                meta l4proto tcp reject with tcp reset
+                reject
+              }}
               chain early {{
                 type filter hook prerouting priority -300;
                 {self._docker_resolver()}
@@ -260,7 +264,7 @@ class Rules:
             return ""
         links = ", ".join(f'"{link}"' for link in (self.bridge, *self.uplinks))
         new = f'iifname "{self.bridge}" ct state new ct status & dnat == 0'
-        return f"{new} ip saddr != @limited oifname != {{ {links} }} drop"
+        return f"{new} ip saddr != @limited oifname != {{ {links} }} goto refuse"
 
     def _host_rules(self) -> str:
         if self.host_access:
@@ -268,10 +272,10 @@ class Rules:
         bridge = f'iifname "{self.bridge}"'
         return (
             f"{bridge} ct state established,related accept; "
-            f"{bridge} meta mark {FLOATING_MARK} accept; "
+            f"{bridge} meta mark {ROUTER_MARK} accept; "
             f"{bridge} ip protocol icmp accept; "
             f"{bridge} meta l4proto {{ tcp, udp }} th dport 53 accept; "
-            f"{bridge} drop"
+            f"{bridge} goto refuse"
         )
 
 

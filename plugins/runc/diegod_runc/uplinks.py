@@ -29,6 +29,17 @@ def find(own_address: str, wanted: Sequence[str] = (), *, ipv6: bool = False) ->
     return sorted(found - {""}) if has_default_route else []
 
 
+def others(allowed: Sequence[str]) -> list[str]:
+    """Return the interfaces with an address that `find` omits, except bridges and our tunnels."""
+    with netlink.Netlink() as kernel:
+        addressed = {each.link_index for each in kernel.addresses()}
+        links = [
+            e for e in kernel.links() if e.is_up and e.link_index in addressed and not e.is_bridge
+        ]
+    names = {each.name for each in links if not each.name.startswith(("lo", "dx", "diegod-"))}
+    return sorted(names.difference(allowed)) if allowed else []
+
+
 def of_ipv6(own_address: str) -> set[str]:
     """Return the interfaces of the IPv6 default route and of the host's IPv6 address."""
     with netlink.Netlink() as kernel:

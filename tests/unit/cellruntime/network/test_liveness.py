@@ -96,3 +96,17 @@ def test_many_used_peers_take_turns(used_peers, rounds):
         probes = run(peer, ALL, rounds=100, used_peers=used_peers)[1]
         assert probes * used_peers / 100 <= 200  # in one round
         assert run(peer, set(), rounds, used_peers=used_peers)[0][-1] is Reach.NONE
+
+
+def test_a_machine_that_returns_gets_time_to_start_its_agent():
+    peer = working()
+    run(peer, set())
+    run(peer, OUTSIDE, rounds=100)
+    assert peer.problem().cause == PeerProblem.AGENT_STARTING
+    run(peer, OUTSIDE, rounds=150)
+    assert peer.problem().cause == PeerProblem.VXLAN_BLOCKED
+
+    run(peer, set())
+    run(peer, ALL)
+    run(peer, OUTSIDE)
+    assert peer.problem().cause == PeerProblem.VXLAN_BLOCKED

@@ -1,0 +1,58 @@
+"""Each cell and router records what it makes reachable, in a file that `diegod doctor` reads.
+
+The file is as old as the role's rules and proxy, so it is also right while the role is down.
+"""
+
+import json
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+
+from diegod.models.network.published_ports import PortClaim
+
+FILE_NAME = "open-ports.json"
+
+
+@dataclass(frozen=True)
+class OpenPorts:
+    #: The kernel forwards these to containers. Each has its reason.
+    forwarded: list[tuple[PortClaim, str]] = field(default_factory=list)
+    #: Only the cluster can connect to these, even if a process listens on them.
+    private: list[int] = field(default_factory=list)
+    #: A router's proxy listens on these TCP ports.
+    proxied: list[tuple[int, str]] = field(default_factory=list)
+    hostnames: list[tuple[str, str]] = field(default_factory=list)
+
+
+class OpenPortsFile:
+    def __init__(self, directory: Path) -> None:
+        self._path = directory / FILE_NAME
+        self._written: OpenPorts | None = None
+
+    def write(self, ports: OpenPorts) -> None:
+        """Blocking. After an error, such as a full disk, the next call tries again."""
+        if ports != self._written:
+            with suppress(OSError):
+                self._path.parent.mkdir(parents=True, exist_ok=True)
+                temporary = self._path.with_suffix(".new")
+                temporary.touch(0o600)
+                temporary.write_text(json.dumps(asdict(ports)))
+                temporary.replace(self._path)
+                self._written = ports
+
+    def remove(self) -> None:
+        self._path.unlink(missing_ok=True)
+
+
+def read_open_ports(run_dir: Path) -> Iterator[OpenPorts]:
+    """Yield the records of all roles on this machine. It needs root."""
+    for path in sorted(run_dir.glob(f"*/{FILE_NAME}")):
+        with suppress(FileNotFoundError):  # the role was removed
+            stored = json.loads(path.read_text())
+            yield OpenPorts(
+                [(PortClaim(*claim), reason) for claim, reason in stored["forwarded"]],
+                stored["private"],
+                [(port, reason) for port, reason in stored["proxied"]],
+                [(name, reason) for name, reason in stored["hostnames"]],
+            )
