@@ -62,7 +62,7 @@ async def opened(layout: Layout, clock: Clock, ids: Ids) -> AsyncIterator[str]:
     bbs = RingClient(ClusterClient(dialer, layout.bbs_addresses, clock, ids))
     settings = {"address": HOST, "http_port": port, "access_log_lines_per_s": 0}
     emitter = HttpOnlyEmitter(_folder(layout), settings)
-    router = Router(ServiceFeed(bbs), {PROGRAM: emitter}, DOMAIN, users=bbs)
+    router = Router(ServiceFeed(bbs), {PROGRAM: emitter}, DOMAIN, users=bbs, names_all=True)
     telling = asyncio.create_task(TrafficReports(bbs, router.requests, from_outside=True).keep())
     registering = asyncio.create_task(keep_registered(bbs, router.registration))
     reporting = asyncio.create_task(keep_reporting(bbs, router.report))

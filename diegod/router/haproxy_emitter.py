@@ -133,6 +133,7 @@ class HaproxyEmitter:
         self._wants_ipv6 = "address" not in settings
         threads = min(_THREADS_MAX, os.cpu_count() or 1)
         self._proxy = Haproxy(state_dir, threads, old_processes_max, pipe)
+        self.bound_ports: frozenset[int] = frozenset()
         self._has_started = False
         self._pace = ReloadPace()
         self._rejections = Rejections()
@@ -183,6 +184,7 @@ class HaproxyEmitter:
                 has_reloaded = await self._apply_accepted(table, listeners)
         except HaproxyError as error:
             raise RouteEmitterError(str(error)) from None
+        self.bound_ports = frozenset({*listeners.ports, *tcp_ports, *tls_ports} - {*ports.unusable})
         # An error would make the router unready, so one route must not cause one.
         only_for_passthrough = (
             tls_ports and not table.certificates and tls_ports[0] not in tcp_ports

@@ -25,6 +25,12 @@ PROGRAM = "lego"
 _ORDER_S = 300.0
 #: The error type of RFC 8555 for a key that has no account.
 _NO_ACCOUNT = "urn:ietf:params:acme:error:accountDoesNotExist"
+#: `lego dnshelp` also describes the providers that a build omits.
+_NO_PROVIDER = "unrecognized DNS provider"
+_PROVIDER_FIX = (
+    "This build of lego omits it, as Debian's does for many providers: "
+    "install the official release of lego in /usr/local/bin on each router"
+)
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 #: The router's variables that an HTTP-01 order gets: proxies, trusted CAs and account binding.
 _INHERITED = re.compile(r"(?i:(https?|no)_proxy)|SSL_CERT_(FILE|DIR)|LEGO_(CA_|EAB).*")
@@ -69,6 +75,8 @@ class _LegoCommand:
         output = process_output.decode(errors="replace")
         if process.returncode:
             reason = _reason(without_credentials(output, self.credentials))
+            if _NO_PROVIDER in output:
+                reason += f". {_PROVIDER_FIX}"
             raise (_NoAccountError if _NO_ACCOUNT in output else OrderError)(reason)
         return output
 

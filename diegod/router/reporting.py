@@ -70,7 +70,7 @@ def report_of(
         if isinstance(emitter, ServesHttps):
             router.http_port, https_port = emitter.http_and_https_port
             router.https_port = https_port if https.certificates else 0
-    return RouterReport(router=router, certificates=https.states)
+    return RouterReport(router=router)
 
 
 def _problems(

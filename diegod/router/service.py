@@ -12,12 +12,20 @@ from dataclasses import dataclass, field, replace
 import structlog
 
 from diegod.contracts.adapters import as_route_emitter
-from diegod.contracts.routes import CountsRequests, RouteEmitter, RouteEmitterError, RouteTable
+from diegod.contracts.routes import (
+    Certificate,
+    CountsRequests,
+    RouteEmitter,
+    RouteEmitterError,
+    RouteTable,
+)
 from diegod.internal.v1.ring_pb2 import RouterReport
 from diegod.models.network.traffic import RequestCounts
 from diegod.router.access_log.serving import access_log_of
 from diegod.router.emitter_support import options_of_emitter, restricted
+from diegod.router.entrances import BindsPorts, RouterEntrances
 from diegod.router.floating.supervision import FloatingAddresses
+from diegod.router.https.needs import HostNames, host_names
 from diegod.router.https.served import ServedCertificates
 from diegod.router.instance_checks import InstanceChecks
 from diegod.router.registration import registration_of
@@ -33,6 +41,7 @@ from diegod.world.time_slices import run_in_slices
 
 _LOOK_EVERY_S = 2.0
 _CALL_MAX_S = 30.0
+_ENTRANCES_EVERY_S = 0.5
 
 _log = structlog.get_logger("router")
 
@@ -47,6 +56,7 @@ class _Emitting:
     told: asyncio.Event = field(default_factory=asyncio.Event)  # it has been told once
     withheld: Mapping[str, str] = field(default_factory=dict)  # host name -> the reason
     counts: Counts = field(default_factory=dict)  # the last totals that it returned
+    certificates: Sequence[Certificate] | None = None  # of the last table that it has processed
     count_problem: str = ""  # why the last count failed
 
     def own_table(self, name: str, table: RouteTable) -> RouteTable:
@@ -76,18 +86,24 @@ class Router:
         https: ServedCertificates | None = None,
         call_max_s: float = _CALL_MAX_S,
         users: RouteUserSource | None = None,
+        *,
+        names_all: bool = False,
     ) -> None:
-        """`domain`: see `RouteTables`. Without `https`, it serves no certificates."""
+        """`domain` and `names_all`: see `RouteTables`. `https` has the certificates."""
         self._https = https or ServedCertificates(SystemClock(), domain)
         self._feed = feed
         self._users = RouteUserCache(users, feed.directory)
-        self._tables = RouteTables(self._feed.ip_of, domain, self._users.auth_of)
+        self._tables = RouteTables(
+            self._feed.ip_of, domain, self._users.auth_of, names_all=names_all
+        )
         self._table = RouteTable()
         self._emitting = {name: _Emitting(emitter) for name, emitter in emitters.items()}
+        self._certificate_states: Sequence[IngressCertificate] = ()
         self._call_max_s = call_max_s
         self._checks = InstanceChecks()
         self.registration = registration_of(domain, emitters.values())
         self.floating: FloatingAddresses | None = None
+        self.entrances: RouterEntrances | None = None
         self.access_log = access_log_of(emitters.values())
 
     def status(self) -> RouterStatus:
@@ -116,6 +132,8 @@ class Router:
         of_hosts |= {f"{name}-options": each.withheld for name, each in self._emitting.items()}
         emitters = {name: each.emitter for name, each in self._emitting.items()}
         report = report_of(problems, of_hosts, emitters, self._https)
+        report.certificates.extend(self._served_certificates())
+        report.router.naming = self._tables.naming(self._feed.directory)
         if any(each.count_problem for each in self._emitting.values()):
             report.counting = RouterReport.FAILING
         elif any(isinstance(each, CountsRequests) for each in emitters.values()):
@@ -125,12 +143,25 @@ class Router:
             report.held_addresses.extend(self.floating.held())
         return report
 
+    def _served_certificates(self) -> Sequence[IngressCertificate]:
+        """A push prints an HTTPS URL as soon as the certificate is reported, so it must work."""
+        latest = (None, self._https.certificates)
+        if all(each.certificates in latest for each in self._emitting.values()):
+            self._certificate_states = self._https.states
+        return self._certificate_states
+
     def tcp_ports(self) -> frozenset[int]:
-        """Return the ports for HTTP, HTTPS and TCP routes, or none until the routes are known."""
-        if not all(each.told.is_set() for each in self._emitting.values()):
-            return frozenset()
-        of_routes = (each.external_port for each in self._table.tcp)
-        return frozenset((*self.registration.http_ports, *of_routes))
+        """Return the ports on which the proxy listens, or none until the routes are known.
+
+        A route's port that another process has bound is not among them.
+        """
+        emitters = (each.emitter for each in self._emitting.values())
+        return frozenset().union(*(e.bound_ports for e in emitters if isinstance(e, BindsPorts)))
+
+    def _host_names(self) -> HostNames:
+        directory = self._feed.directory
+        naming = self._tables.naming(directory)
+        return host_names(directory.services.values(), self._https.domain, naming)
 
     async def run(self) -> None:
         """Run until cancelled. Emitters wait until services and certificates are known."""
@@ -147,12 +178,9 @@ class Router:
             await self._users.load()
             tasks.create_task(self._users.poll(self._feed.news.set))
             self._feed.news.set()
-            await self._https.start(
-                tasks,
-                lambda: self._feed.directory.services.values(),
-                self._feed.news.set,
-                self.begun,
-            )
+            await self._https.start(tasks, self._host_names, self._feed.news.set, self.begun)
+            if self.entrances is not None:
+                tasks.create_task(self._keep_entrances(self.entrances))
             while True:
                 await self._feed.news.wait()
                 self._feed.news.clear()
@@ -163,6 +191,12 @@ class Router:
                 self._table = self._whole_table()
                 for emitting in self._emitting.values():
                     emitting.news.set()
+
+    async def _keep_entrances(self, entrances: RouterEntrances) -> None:
+        await self.begun()
+        while True:
+            await asyncio.to_thread(entrances.update, self._table, self.tcp_ports())
+            await asyncio.sleep(_ENTRANCES_EVERY_S)
 
     def _whole_table(self) -> RouteTable:
         return replace(
@@ -207,7 +241,9 @@ class Router:
         while True:
             if emitting.news.is_set():
                 emitting.news.clear()
-                problem = await self._problem(emitter.emit(emitting.own_table(name, self._table)))
+                table = self._table
+                problem = await self._problem(emitter.emit(emitting.own_table(name, table)))
+                emitting.certificates = table.certificates
             else:
                 problem = await self._problem(emitter.check())
             if problem != emitting.problem:

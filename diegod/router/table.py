@@ -18,6 +18,7 @@ from diegod.contracts.routes import (
     TcpRoute,
 )
 from diegod.internal.v1.ring_pb2 import Service, ServiceInstance
+from diegod.models.network.exposure import has_automatic_hostname
 from diegod.models.network.instance_preference import preferred
 from diegod.models.network.maintenance import entry_for
 from diegod.models.network.service_directory import ChangeReader, ServiceDirectory
@@ -29,6 +30,7 @@ from diegod.router.route_options import options_of
 from diegod.router.table_changes import service_order
 from diegod.v1 import definition_pb2
 from diegod.v1.definition_pb2 import PortMapping
+from diegod.v1.ingress_pb2 import IngressRouter
 from diegod.v1.record_pb2 import RouteMaintenance
 
 #: Returns the users in a secret, given its domain and name.
@@ -43,13 +45,19 @@ def _no_users(domain: str, secret: str) -> BasicAuth:
 class RouteTables:
     """Computes only the services that have changed, and the host names that they affect.
 
-    `ip_of` a cell's host; "": it can't be found, so its instances get nothing. `domain`: each
-    service is reached by its name in it, without a route; "": by its routes alone.
+    `ip_of` a cell's host; "": it can't be found, so its instances get nothing. `domain`: that of
+    the automatic host names; "": there are none. `names_all`: every service gets one.
     """
 
     def __init__(
-        self, ip_of: Callable[[str], str], domain: str = "", auth_of: _AuthOf = _no_users
+        self,
+        ip_of: Callable[[str], str],
+        domain: str = "",
+        auth_of: _AuthOf = _no_users,
+        *,
+        names_all: bool = False,
     ) -> None:
+        self._names_all = names_all
         self._auth_of = auth_of
         self._ip_of = ip_of
         self._domain = domain
@@ -69,6 +77,12 @@ class RouteTables:
             del self._ips[host]
             self._moved_hosts.add(host)
 
+    def naming(self, directory: ServiceDirectory) -> "IngressRouter.Naming.ValueType":
+        if self._names_all:
+            return IngressRouter.ALL
+        is_private = directory.is_private_by_default
+        return IngressRouter.ON_REQUEST if is_private else IngressRouter.UNLESS_PRIVATE
+
     def table(self, directory: ServiceDirectory) -> RouteTable:
         for _ in self.update_in_steps(directory):
             pass
@@ -82,13 +96,14 @@ class RouteTables:
         guids = sorted(self._outdated(directory), key=service_order)
         rows = [(g, directory.services.get(g), [*directory.instances(g)]) for g in guids]
         maintenance, has_tcp_changes = dict(directory.maintenance), False
+        naming = self.naming(directory)
         for guid, service, instances in rows:
             ports = self._service_ports(service, instances) if service else {}
             _replace_run(self._ports, _port_order, service_order(guid), [*ports.values()])
             has_tcp_changes |= self._tcp.pop(guid, None) is not None
             claims = None
             if service and ports:
-                claims = self._claims(service, ports, maintenance.get(service.domain, ()))
+                claims = self._claims(service, ports, maintenance.get(service.domain, ()), naming)
                 if tcp := _tcp_routes(service, ports):
                     self._tcp[guid], has_tcp_changes = tcp, True
             self._hosts.replace(guid, claims)
@@ -125,6 +140,7 @@ class RouteTables:
         service: Service,
         ports: Mapping[int, ServicePort],
         maintenance: Sequence[RouteMaintenance],
+        naming: "IngressRouter.Naming.ValueType",
     ) -> HostClaims:
         routes = [
             HttpRoute(each.hostname, each.path, to, self._options(maintenance, to, each))
@@ -132,7 +148,8 @@ class RouteTables:
             if (to := ports.get(each.port))
         ]
         names = automatic_names(service.process_guid, service.name, service.domain)
-        hostnames = [f"{name}.{self._domain}" for name in names if self._domain]
+        is_named = self._domain and has_automatic_hostname(service, naming)
+        hostnames = [f"{name}.{self._domain}" for name in names if is_named]
         entries = (entry_for(maintenance, each, "/") for each in hostnames)
         closed = maintenance_mode(next(filter(None, entries), None))
         return HostClaims(routes, hostnames, next(iter(ports.values())), closed, bool(service.name))

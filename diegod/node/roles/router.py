@@ -6,15 +6,19 @@ A cell also runs a router next to its agent if `[cell] router` is set.
 import asyncio
 import os
 from collections.abc import AsyncIterator, Callable, Mapping
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
+from ipaddress import ip_address
 from pathlib import Path
 
 import structlog
 
+from diegod.cellruntime.network.host_view import read_host
+from diegod.cellruntime.network.programs import NetworkError
 from diegod.config.schema import Settings
 from diegod.contracts.routes import RouteEmitter
 from diegod.haproxy.proxy import PROGRAM
+from diegod.models.validation.network_node_rules import HOST_ADDRESSES_MAX
 from diegod.node.metrics.health import Ready, of_router
 from diegod.node.plugins import load_all_plugins
 from diegod.node.roles.floating import add_floating_addresses, remove_floating_addresses
@@ -28,6 +32,7 @@ from diegod.process.statuses import HOST_FAULT, NOT_CURABLE, StartError
 from diegod.router.access_log.serving import serve_access_log
 from diegod.router.acme import AcmeCertificates, SharedCertificates
 from diegod.router.dns_provider import DnsProvider
+from diegod.router.entrances import RouterEntrances
 from diegod.router.https.plan import AcmePolicy
 from diegod.router.https.served import ServedCertificates
 from diegod.router.lego import Lego
@@ -68,6 +73,7 @@ async def run(live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready) -
     _add_alarms(alarms, router, settings)
     ip = await asyncio.to_thread(source_address, settings)
     router.registration.ip = "" if ":" in ip else ip
+    router.registration.addresses[:] = await asyncio.to_thread(_own_addresses, settings, ip)
     traffic = TrafficReports(bbs, router.requests, from_outside=True)
 
     def health() -> Health:
@@ -96,6 +102,18 @@ async def run(live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready) -
         await router.close()
         await bbs.close()
         await dialer.close()
+
+
+def _own_addresses(settings: Settings, source: str) -> list[str]:
+    """Return the addresses from which cells may see this router's connections. Blocking."""
+    found = [source, settings.node.advertise]  # the second may be that of a NAT gateway
+    with suppress(NetworkError):
+        found += read_host(()).addresses
+    valid = []
+    for each in found:
+        with suppress(ValueError):  # a host name
+            valid.append(str(ip_address(each.partition("%")[0])))
+    return [*dict.fromkeys(valid)][:HOST_ADDRESSES_MAX]
 
 
 def _add_alarms(alarms: NodeAlarms, router: Router, settings: Settings) -> None:
@@ -188,13 +206,10 @@ def make_router(settings: Settings, feed: ServiceFeed, sharing: RingClient, cloc
     named = settings.router.emitters or _DEFAULT
     folder = router_folder(settings)
     emitters = {name: _emitter(name, given, folder / name) for name, given in named.items()}
-    return Router(
-        feed,
-        emitters,
-        settings.router.domain,
-        _served_certificates(settings, sharing, clock),
-        users=sharing,
-    )
+    certificates = _served_certificates(settings, sharing, clock)
+    router = Router(feed, emitters, settings.router.domain, certificates, users=sharing)
+    router.entrances = RouterEntrances(folder)
+    return router
 
 
 def _served_certificates(
@@ -224,6 +239,8 @@ def router_folder(settings: Settings) -> Path:
 def remove(settings: Settings) -> None:
     """End what serves by the files of this router. Blocking."""
     remove_floating_addresses(router_folder(settings))
+    if os.path.exists(router_folder(settings)):
+        RouterEntrances(router_folder(settings)).remove()
     background.end(PROGRAM, router_folder(settings) / PROGRAM / "haproxy.cfg")
 
 

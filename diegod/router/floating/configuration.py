@@ -40,7 +40,7 @@ def multicast_group(address: str) -> str:
     return f"224.0.0.{_IPV4_GROUPS[number % len(_IPV4_GROUPS)]}"
 
 
-def keepalived_configuration(address: str, interface: str, directory: Path) -> str:
+def keepalived_configuration(address: str, interface: str, directory: Path, shell: str) -> str:
     """The kernel does not choose a /32, or a deprecated /128, as the source of a connection."""
     entry = f"{address}/128" if ":" in address else f"{address}/32 label {FLOATING_LABEL}"
     return f"""\
@@ -56,14 +56,14 @@ global_defs {{
     enable_script_security
 }}
 vrrp_script proxy {{
-    script "/bin/sh {directory / PROXY_CHECK}"
+    script "{shell} {directory / PROXY_CHECK}"
     interval 1
     timeout 2
     fall 3
     init_fail
 }}
 vrrp_script router {{
-    script "/bin/sh {directory / ROUTER_CHECK}"
+    script "{shell} {directory / ROUTER_CHECK}"
     interval 1
     fall {_ROUTER_RESTART_S}
     weight -100

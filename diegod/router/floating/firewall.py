@@ -9,7 +9,6 @@ from collections.abc import Collection
 from contextlib import suppress
 from ipaddress import ip_address
 
-from diegod.models.network.floating import FLOATING_MARK
 from diegod.router.floating.configuration import multicast_group
 from diegod.router.floating.host_network import FloatingError, run_program
 from diegod.world import iptables
@@ -56,7 +55,6 @@ class FloatingFirewall:
         rules = [
             "type filter hook prerouting priority -160",
             'iifname "lo" accept',
-            f'{to_router} iifname "dg*" meta mark set {FLOATING_MARK}',
             f"{to_router} accept",
             f"{to_address} tcp flags & (syn | ack) == syn drop",
             f"{to_address} meta l4proto udp drop",

@@ -43,7 +43,9 @@ class Keepalived:
         python = os.path.realpath(sys.executable)
         for name, script in check_scripts(python, proxy_socket, os.getpid()).items():
             _update(self._directory / name, script)
-        text = keepalived_configuration(self._address, interface, self._directory)
+        # keepalived 2.3 rejects a script whose directory is a symbolic link, as /bin usually is.
+        shell = os.path.join(os.path.realpath("/bin"), "sh")
+        text = keepalived_configuration(self._address, interface, self._directory, shell)
         if _update(self._file, text) and (pid := self.pid()):
             os.kill(pid, signal.SIGHUP)
 

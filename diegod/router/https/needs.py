@@ -5,9 +5,11 @@ from dataclasses import dataclass, replace
 
 from diegod.internal.v1.ring_pb2 import Service
 from diegod.models.network.certificate_states import is_covered, is_public
+from diegod.models.network.exposure import has_automatic_hostname
 from diegod.models.network.services import automatic_names
 from diegod.security.https_certificates import CertificateFacts
 from diegod.v1.definition_pb2 import HttpRoute
+from diegod.v1.ingress_pb2 import IngressRouter
 
 #: ACME takes over from a file that is about to expire, early enough for a few attempts.
 _TAKEOVER_S_MAX = 86_400.0
@@ -19,7 +21,9 @@ class HostNames:
     automatic: frozenset[str] = frozenset()  # below `[router] domain`
 
 
-def host_names(services: Iterable[Service], domain: str) -> HostNames:
+def host_names(
+    services: Iterable[Service], domain: str, naming: "IngressRouter.Naming.ValueType"
+) -> HostNames:
     """With TLS passthrough, the application has the certificate."""
     routed: set[str] = set()
     automatic: set[str] = set()
@@ -29,7 +33,8 @@ def host_names(services: Iterable[Service], domain: str) -> HostNames:
         routed.update(each.hostname for each in routes)
         passthrough.update(each.hostname for each in routes if each.protocol == HttpRoute.TLS)
         tls_ports = {each.port for each in routes if each.protocol == HttpRoute.TLS}
-        if domain and service.ports and service.ports[0].container_port not in tls_ports:
+        is_named = domain and has_automatic_hostname(service, naming)
+        if is_named and service.ports[0].container_port not in tls_ports:
             names = automatic_names(service.process_guid, service.name, service.domain)
             # A service with a name has a generated guid, which users do not visit.
             automatic.update(f"{name}.{domain}" for name in (names[-1:] if service.name else names))

@@ -1,18 +1,17 @@
 """Keeps the certificates that a router serves up to date, from its directory and from ACME."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from pathlib import Path
 
 import structlog
 
 from diegod.contracts.routes import Certificate
-from diegod.internal.v1.ring_pb2 import Service
 from diegod.models.network.certificate_states import wildcard_for
 from diegod.router.acme import AcmeCertificates
 from diegod.router.certificates import Found, read_folder
 from diegod.router.https.choice import Candidate, Origin, choose
-from diegod.router.https.needs import HostNames, for_acme, host_names
+from diegod.router.https.needs import HostNames, for_acme
 from diegod.router.https.plan import PlannedOrder
 from diegod.router.https.states import certificate_states
 from diegod.security.https_certificates import facts_of
@@ -38,7 +37,7 @@ class ServedCertificates:
         self.domain = domain
         self._directory = directory
         self._found = Found()
-        self._services: Callable[[], Iterable[Service]] = tuple
+        self._names: Callable[[], HostNames] = HostNames
         self._on_change: Callable[[], None] = lambda: None
         self.acme = acme
         self.certificates: tuple[Certificate, ...] = ()
@@ -52,13 +51,13 @@ class ServedCertificates:
     async def start(
         self,
         tasks: asyncio.TaskGroup,
-        services: Callable[[], Iterable[Service]],
+        names: Callable[[], HostNames],
         on_change: Callable[[], None],
         proxy_started: Callable[[], Awaitable[None]],
     ) -> None:
         """Return when all certificates are known. A proxy that is still running must not get a
         table without them."""
-        self._services, self._on_change = services, on_change
+        self._names, self._on_change = names, on_change
         if self._directory is not None:
             await self._read_files(self._directory)
             tasks.create_task(self._keep_reading(self._directory))
@@ -87,9 +86,6 @@ class ServedCertificates:
         while True:
             await asyncio.sleep(_CHOOSE_EVERY_S)
             self._choose()
-
-    def _names(self) -> HostNames:
-        return host_names(self._services(), self.domain)
 
     def _for_acme(self, names: HostNames) -> HostNames:
         files = (facts_of(each.pem) for each in self._found.certificates)

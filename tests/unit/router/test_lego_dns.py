@@ -34,6 +34,12 @@ async def test_wildcards_use_dns_and_other_names_use_http(folder, tmp_path, monk
         assert "a-wrong-token" not in str(raised.value)
         with pytest.raises(OrderError, match="lego rejects the DNS provider nope"):
             await replace(lego, dns=replace(dns, name="nope")).order("*.example.com", key)
+        omitted = replace(dns, name="cloudflare", credentials_file="")
+        with pytest.raises(OrderError, match=r"official release of lego|CLOUDFLARE_"):
+            await replace(lego, dns=omitted).order("*.example.com", key)
+        documented = replace(omitted, name="digitalocean")  # the manual's example is in every build
+        with pytest.raises(OrderError, match="DO_AUTH_TOKEN"):
+            await replace(lego, dns=documented).order("*.example.com", key)
         ca.credentials_file()
         names = ["*.example.com", "shop.example.org"]
         pems = await asyncio.gather(*(lego.order(name, key) for name in names))

@@ -125,3 +125,19 @@ def test_the_ready_canaries_share_their_percentage() -> None:
     targets = made(web, old, canary, unready).http[0].to.targets
     ready = [(each.weight, each.is_canary) for each in targets if not each.is_draining]
     assert ready == [(9, False), (1, True)]
+
+
+def test_automatic_host_names_follow_the_definition_and_the_default_of_the_cluster():
+    rows = {guid: service(guid) for guid in ("plain", "asks", "declines", "private")}
+    rows["asks"].automatic_hostname, rows["declines"].automatic_hostname = True, False
+    rows["private"].ports[0].public = False
+    directory, tables = ServiceDirectory(), RouteTables(str, "apps.test")
+
+    def named(of, **reply):
+        directory.take(WatchServicesReply(**reply))
+        return {each.to.process_guid for each in of.table(directory).http}
+
+    assert named(tables, services=rows.values(), rows_end=True) == {"plain", "asks"}
+    assert named(tables, is_private_by_default=True) == {"asks"}
+    assert named(RouteTables(str, "localhost", names_all=True)) == rows.keys()
+    assert named(tables, is_private_by_default=False) == {"plain", "asks"}
