@@ -15,6 +15,7 @@ _OWN = Path("/etc/systemd/system")
 #: As the installed packages have them.
 _SHIPPED = Path(sys.prefix) / "share/diegod/systemd"
 _PACKAGED = Path("/usr/lib/systemd/system")
+_SLICE = "diegod.slice"
 
 
 def units_of(roles: Sequence[str]) -> list[str]:
@@ -31,7 +32,7 @@ def are_possible(config: Path) -> bool:
 def start(roles: Sequence[str]) -> list[str]:
     """Start the units of these roles, now and with the machine. Raises StartError."""
     names = units_of(roles)
-    for name in names:
+    for name in (*names, _SLICE):
         if not ((_PACKAGED / name).exists() or (_OWN / name).exists()):
             unit = (_SHIPPED / name).read_text("utf-8")
             program = Path(sys.prefix) / "bin/diegod"

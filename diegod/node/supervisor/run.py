@@ -246,13 +246,15 @@ def health_endpoint(address: str) -> Iterator[Ready]:
 
     endpoint = HealthEndpoint(asyncio.get_running_loop())
     host, port = split_address(address)
-    # A machine may have a unit for members and one for its cell, with one file of settings.
-    for tried in (port, port + 1) if port else (port,):
+    # A machine may have three units, with one settings file. 8890 + 2 is Raft's default port.
+    ports = (port, port + 1, port + 3) if port else (port,)
+    for tried in ports:
         try:
             served = endpoint.start(host, tried)
         except OSError as error:
-            why = error.strerror or str(error)
-            _log.warning("health.not_served", host=host, port=tried, reason=why)
+            if tried == ports[-1]:
+                why = error.strerror or str(error)
+                _log.warning("health.not_served", host=host, port=port, reason=why)
         else:
             _log.info("health.served", host=host, port=served)
             break

@@ -1,4 +1,4 @@
-"""Two units of one machine, with one file of settings: both are heard."""
+"""The three units of a machine share one settings file, and each gets a health endpoint."""
 
 import asyncio
 import urllib.request
@@ -21,5 +21,7 @@ async def test_the_next_port_where_the_first_is_taken() -> None:
         cell(lambda: Health())
         assert await asyncio.to_thread(fetched, port) == "ok\n"
         assert await asyncio.to_thread(fetched, port + 1) == "ok\n"
-        with health_endpoint(address) as third:
-            third(lambda: Health())  # it works all the same
+        with health_endpoint(address) as router, health_endpoint(address) as without_port:
+            router(lambda: Health())
+            without_port(lambda: Health("never served"))
+            assert await asyncio.to_thread(fetched, port + 3) == "ok\n"
