@@ -1,6 +1,8 @@
 """Locates and writes files in the user's home directory, also under sudo."""
 
+import getpass
 import os
+import re
 from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -41,3 +43,8 @@ def replace_file(path: Path, content: str, owner: "pwd.struct_passwd | None") ->
         aside.replace(path)
     finally:
         aside.unlink(missing_ok=True)
+
+
+def local_user_name(environ: Mapping[str, str]) -> str:
+    name = (environ.get("SUDO_USER") or getpass.getuser()).lower()
+    return re.sub(r"[^a-z0-9]+", "-", name).strip("-") or "admin"

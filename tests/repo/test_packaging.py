@@ -7,7 +7,7 @@ import sys
 import tomllib
 from collections.abc import Mapping
 from functools import cache
-from importlib.metadata import packages_distributions
+from importlib.metadata import distribution, packages_distributions
 from pathlib import Path
 from typing import Any
 
@@ -19,7 +19,7 @@ from packaging.version import Version
 from tests.repo import tree
 from tests.repo.sources import imported
 from tools import lock
-from tools.packages import runtime
+from tools.packages import pins as package_pins
 
 #: Needs the extra `testing`, which is for people who write plugins.
 TESTING = tree.ROOT / "diegod/testing"
@@ -87,9 +87,9 @@ def test_a_distribution_asks_for_what_it_imports_and_nothing_else(path: Path) ->
     [package] = project(path)["tool"]["hatch"]["build"]["targets"]["wheel"]["packages"]
     modules = [p for p in tree.product_modules() if path.parent / package in p.parents]
     needed = _distributions([p for p in modules if TESTING not in p.parents])
-    assert needed - {about["name"]} == asked
+    assert needed - {about["name"], "diegod"} == asked
     for_tests = {_name(line) for line in about.get("optional-dependencies", {}).get("testing", [])}
-    assert _distributions(modules) <= asked | for_tests | {about["name"]}
+    assert _distributions(modules) <= asked | for_tests | {about["name"], "diegod"}
 
 
 def _distributions(modules: list[Path]) -> set[str]:
@@ -133,13 +133,44 @@ def test_each_distribution_says_what_it_is(path: Path) -> None:
     assert about["project"]["description"].endswith(".")
 
 
-def test_each_plugin_has_one_entry_point_and_asks_for_our_series() -> None:
+def test_each_plugin_has_one_entry_point() -> None:
     for path in lock.project_files(tree.ROOT)[1:]:
         about = project(path)["project"]
         name = about["name"].removeprefix("diegod-").replace("-", "_")
         package = f"diegod_{name}"  # or its module `plugin`, where importing it has to cost little
         assert about["entry-points"]["diegod"] in ({name: package}, {name: f"{package}.plugin"})
-        assert "diegod<0.5,>=0.4.dev0" in [str(Requirement(line)) for line in about["dependencies"]]
+
+
+def test_nothing_makes_pip_fetch_our_names_from_an_index() -> None:
+    """The name diegod is not ours on PyPI."""
+    projects = [path for path in tree.text_files() if path.name.startswith("pyproject.toml")]
+    assert len(projects) >= 6
+    for path in projects:
+        about = project(path)["project"]
+        groups = [about.get("dependencies", []), *about.get("optional-dependencies", {}).values()]
+        assert not [line for group in groups for line in group if lock.is_ours(line)], path
+    by_name = re.compile(
+        r"""(pipx?|uv tool|uv pip) install +['"]?diegod[\w\[\]-]*['"]?(\s*$|`)""", re.M
+    )
+    assert not [path for path in tree.text_files() if by_name.search(path.read_text("utf-8"))]
+
+
+def required_by(*names: str) -> set[str]:
+    """Return the distributions that these need, directly or indirectly."""
+    found, left = set(), list(names)
+    while left:
+        for each in map(Requirement, distribution(left.pop()).requires or ()):
+            name = canonicalize_name(each.name)
+            if name not in found and (each.marker is None or each.marker.evaluate({"extra": ""})):
+                found.add(name)
+                left.append(name)
+    return found
+
+
+def test_a_server_installs_exactly_what_the_distributions_need() -> None:
+    runtime = required_by("diegod", "diegod-runc", "diegod-docker")
+    assert {name for name in runtime if not lock.is_ours(name)} == package_pins.RUNTIME
+    assert required_by("hatchling") | {"hatchling", "setuptools"} == package_pins.BUILD
 
 
 def test_the_makefile_has_the_words_and_old_make_reads_it() -> None:
@@ -175,7 +206,7 @@ def test_no_file_names_a_strange_site() -> None:
 def test_the_debian_package_asks_for_what_the_lock_has_for_each_python() -> None:
     several = {name for name, versions in pins().items() if len(versions) > 1}
     assert several
-    asked = runtime.pins(tree.ROOT / "requirements.lock", several)
+    asked = package_pins.pins(several)
     for name in several:
         assert len(re.findall(rf"^{re.escape(name)}==", asked, re.MULTILINE)) == len(pins()[name])
 

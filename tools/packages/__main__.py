@@ -1,7 +1,9 @@
-"""`make packages` builds dist/diegod_VERSION_ARCH.deb for this host's Debian release.
+"""`make packages` builds dist/diegod_VERSION_pyX.Y_ARCH.deb for this host's Debian release.
 
 The package holds a virtual environment in /opt/diegod, /usr/bin/diegod, systemd units, completions
 and a manual page. Its contents do not depend on the location of the checkout.
+
+`diegod machine init` runs this on servers, with only pip and the packages in `pins.BUILD`.
 """
 
 import gzip
@@ -12,11 +14,9 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from typer._completion_shared import get_completion_script
-
 from diegod import __version__
 
-from . import runtime
+from .pins import RUNTIME, WITHOUT_WHEEL, pins
 
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGING = ROOT / "packaging"
@@ -33,6 +33,11 @@ import sys
 from diegod.cli import main
 
 sys.exit(main())
+"""
+_PRINT_COMPLETION = """\
+import sys
+from typer._completion_shared import get_completion_script
+print(get_completion_script(prog_name="diegod", complete_var="_DIEGOD_COMPLETE", shell=sys.argv[1]))
 """
 _PLUGINS = ("runc", "docker")
 
@@ -56,8 +61,8 @@ def build(place: Path, python: str, target: Path) -> Path:
     _compile(stage / PREFIX, python, release)
     _install_around(stage)
     _write_control(stage, release, architecture)
-    file = target / f"diegod_{_debian_version()}_{architecture}.deb"
-    _run("dpkg-deb", "--root-owner-group", "-Zzstd", "-z9", "--build", str(stage), str(file))
+    file = target / f"diegod_{_debian_version()}_py{release}_{architecture}.deb"
+    _run("dpkg-deb", "--root-owner-group", "-Zzstd", "-z3", "--build", str(stage), str(file))
     return file
 
 
@@ -73,17 +78,15 @@ def _debian_version() -> str:
 def _install_environment(prefix: Path, python: str, place: Path) -> None:
     """The lock's packages with their hashes, then those without a wheel and ours, built here."""
     _run(python, "-m", "venv", "--without-pip", str(prefix))
-    wanted = runtime.names()
-    sources = wanted.intersection(runtime.WITHOUT_WHEEL)
-    wheels, pins = place / "wheels", place / "runtime.lock"
-    pins.write_text(runtime.pins(ROOT / "requirements.lock", sources))
+    wheels, lock = place / "wheels", place / "runtime.lock"
+    lock.write_text(pins(WITHOUT_WHEEL))
     build_wheel = ["wheel", "--no-deps", "--no-build-isolation", "--wheel-dir", str(wheels)]
-    _pip(*build_wheel, "--require-hashes", "--use-pep517", "--requirement", str(pins))
+    _pip(*build_wheel, "--require-hashes", "--use-pep517", "--requirement", str(lock))
     projects = [ROOT, *(ROOT / "plugins" / name for name in _PLUGINS)]
     _pip(*build_wheel, *map(str, projects))
-    pins.write_text(runtime.pins(ROOT / "requirements.lock", wanted - sources))
+    lock.write_text(pins(RUNTIME - WITHOUT_WHEEL))
     install = ["--python", str(prefix / "bin/python3"), "install", "--no-deps", "--no-compile"]
-    _pip(*install, "--only-binary=:all:", "--require-hashes", "--requirement", str(pins))
+    _pip(*install, "--only-binary=:all:", "--require-hashes", "--requirement", str(lock))
     _pip(*install, "--no-index", *map(str, sorted(wheels.glob("*.whl"))))
     _pip("--python", str(prefix / "bin/python3"), "check")  # that nothing lacks what it asks for
     for script in (prefix / "bin").iterdir():
@@ -103,20 +106,18 @@ def _compile(prefix: Path, python: str, release: str) -> None:
 
 
 def _install_around(stage: Path) -> None:
+    python = (str(stage / PREFIX / "bin/python3"), "-B")
     (stage / "usr/bin").mkdir(parents=True)
     (stage / "usr/bin/diegod").symlink_to(f"/{PREFIX}/bin/diegod")
-    for unit in sorted((PACKAGING / "systemd").glob("*.service")):
+    for unit in sorted((PACKAGING / "systemd").iterdir()):
         _write(stage / "usr/lib/systemd/system" / unit.name, unit.read_text("utf-8"))
     for drop_in in sorted((PACKAGING / "deb/systemd").glob("*.service.d/*.conf")):
         place = stage / "usr/lib/systemd/system" / drop_in.parent.name / drop_in.name
         _write(place, drop_in.read_text("utf-8"))
     _write(stage / PREFIX / "libexec/hand-over", (PACKAGING / "deb/hand-over").read_text(), 0o755)
     for shell, path in COMPLETIONS.items():
-        script = get_completion_script(
-            prog_name="diegod", complete_var="_DIEGOD_COMPLETE", shell=shell
-        )
-        _write(stage / path, script + "\n")
-    page = _output(sys.executable, "-m", "tools.reference.manual")
+        _write(stage / path, _output(*python, "-c", _PRINT_COMPLETION, shell) + "\n")
+    page = _output(*python, "-m", "tools.reference.manual")
     _write_compressed(stage / "usr/share/man/man1/diegod.1.gz", page + "\n")
     documents = stage / "usr/share/doc/diegod"
     _write_compressed(documents / "changelog.gz", (ROOT / "CHANGELOG.md").read_text("utf-8"))

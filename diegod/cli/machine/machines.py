@@ -1,61 +1,50 @@
-"""`diegod machine …`: adds remote machines over SSH, and removes machines from the cluster."""
+"""`diegod machine …`: sets up remote machines over SSH, and removes machines from the cluster."""
 
 import shlex
-import subprocess
-from collections.abc import Sequence
-from pathlib import Path
 from typing import Annotated
 
 import typer
 
+from diegod.cli.machine.init_remote import (
+    IdOption,
+    PackageOption,
+    SshOption,
+    TargetArgument,
+    checked_packages,
+    init_machine,
+)
 from diegod.cli.machine.removal import put_out
 from diegod.cli.machine.set_address import set_address
 from diegod.cli.machine.token import RoleOption, roles_of
+from diegod.cli.remote.installer import MachineInstaller
+from diegod.cli.remote.ssh_flags import shell_of
 from diegod.cli.terminal.asking import YesOption
-from diegod.cli.terminal.errors import FAILED, NO_ANSWER, USAGE, CliError
+from diegod.cli.terminal.errors import REFUSED, USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import command_group, verb
 from diegod.security.hosts import is_loopback, split_address
 
-app = command_group("Add machines over SSH, or remove and revoke them.")
+app = command_group("Set up machines over SSH, or remove and revoke them.")
 
 _TTL_S = 600
-_NO_PROGRAM = 127
-_NO_CONNECTION = 255  # ssh's own
-_INSTALL = (
-    'set -e; file=$(mktemp --suffix=.deb); trap \'rm -f "$file"\' EXIT; cat >"$file"; '
-    'chmod 644 "$file"; apt-get install -qq -y --no-remove "$file" >&2'
-)
+
+verb(app, "init")(init_machine)
 
 
 @verb(app, "add")
 async def add(
     session: Session,
-    target: Annotated[
-        str, typer.Argument(metavar="root@HOST", help="SSH destination of the machine.")
-    ],
+    target: TargetArgument,
     role: RoleOption = None,
-    package: Annotated[
-        Path | None,
-        typer.Option(
-            "--package", metavar="FILE", help="Debian package (.deb) of diegod to install first."
-        ),
-    ] = None,
-    id_: Annotated[
-        str,
-        typer.Option(
-            "--id", metavar="NAME", help="Node ID of the machine (default: its host name)."
-        ),
-    ] = "",
+    package: PackageOption = None,
+    id_: IdOption = "",
     zone: Annotated[
         str,
         typer.Option(
             "--zone", help="Availability zone of the machine. Instances are spread across zones."
         ),
     ] = "",
-    ssh: Annotated[
-        str, typer.Option("--ssh", metavar="COMMAND", help='SSH command, such as "ssh -p 2222".')
-    ] = "ssh",
+    ssh: SshOption = "ssh",
     join_options: Annotated[
         str,
         typer.Option(
@@ -67,16 +56,15 @@ async def add(
 ) -> None:
     """Add a machine to the cluster over SSH.
 
-    Installs diegod if --package is given, then runs diegod join on the machine. Your SSH
+    Installs diegod and its programs if necessary, then runs diegod join on the machine. Your SSH
     configuration applies, and ssh prompts for passwords and host keys as usual. The join token is
-    valid for one machine and ten minutes, and is sent through ssh's standard input.
+    valid for one machine and ten minutes, and is sent through ssh's standard input. You can run
+    the command again after an interruption.
 
     Examples:
-        diegod machine add root@10.0.0.2 --package diegod.deb
+        diegod machine add root@10.0.0.2
     """
-    if target.startswith("-"):
-        raise CliError(f'"{target}" is not a valid SSH destination. Use USER@HOST', USAGE)
-    way = [*shlex.split(ssh), "--", target]
+    machine = MachineInstaller(shell_of(target, ssh), session.say)
     address = session.target.addresses[0]
     if is_loopback(split_address(address)[0]):
         raise CliError(
@@ -85,20 +73,33 @@ async def add(
             "diegod machine set-address on its machine",
             USAGE,
         )
-    if package is not None:
-        _install(session, way, package)
+    roles, packages = roles_of(role), checked_packages(package)
+    options = [*(["--id", id_] if id_ else []), *shlex.split(join_options)]
     async with session.client() as client:
+        cluster = (await client.version()).cluster_name
+    await machine.describe()
+    is_packaged = bool(packages) or not machine.has_other_installation
+    if is_packaged:
+        await machine.install_new(packages)
+    async with session.client() as client:
+        cause = f"diegod machine add {target}"
         token, made = await client.machines.create_token(
-            roles_of(role), ttl_s=_TTL_S, zone=zone, cause=f"diegod machine add {target}"
+            roles, ttl_s=_TTL_S, zone=zone, cause=cause
         )
         address = client.connection.responding() or address
-        command = ["diegod", "join", address, "--token-file", "-"]
-        command += ["--id", id_] if id_ else []
-        status = _run(way, [*command, *shlex.split(join_options)], token.encode())
-        if status:
-            await client.machines.revoke_token(made.token_id, "the machine failed to join")
-            raise _failure(target, status)
-    session.say(f"{target} joined the cluster. To list the cells: diegod cell ls")
+        command, has_joined = ["diegod", "join", address, "--token-file", "-", *options], False
+        try:
+            has_joined = await machine.set_up(command, stdin=token, is_packaged=is_packaged)
+        finally:
+            if not has_joined:
+                await client.machines.revoke_token(made.token_id, "the machine did not join")
+    if has_joined:
+        session.say(f"{target} joined the cluster. To list the cells: diegod cell ls")
+        return
+    name, own = await machine.identity()
+    if own != cluster:
+        raise CliError(f"{target} is already {name} of cluster {own}", REFUSED)
+    session.say(f"{target} is already {name} of cluster {cluster}")
 
 
 @verb(app, "rm")
@@ -120,32 +121,3 @@ async def rm(
 
 
 verb(app, "set-address")(set_address)
-
-
-def _install(session: Session, way: Sequence[str], package: Path) -> None:
-    try:
-        content = package.read_bytes()
-    except OSError as error:
-        raise CliError(f"--package {package}: {error.strerror}", USAGE) from None
-    session.say(f"installing {package.name} on the machine")
-    if status := _run(way, ["sh", "-c", _INSTALL], content):
-        raise _failure(way[-1], status)
-
-
-def _run(way: Sequence[str], command: Sequence[str], given: bytes) -> int:
-    """Run a command over SSH, with its output and ssh's prompts on this terminal."""
-    try:
-        done = subprocess.run([*way, shlex.join(command)], input=given, check=False)
-    except OSError as error:
-        raise CliError(f"{way[0]}: {error.strerror}. Install the OpenSSH client", FAILED) from None
-    return done.returncode
-
-
-def _failure(target: str, status: int) -> CliError:
-    if status == _NO_CONNECTION:
-        return CliError(f"cannot connect to {target} over SSH (see the error above)", NO_ANSWER)
-    if status == _NO_PROGRAM:
-        return CliError(
-            f"diegod is not installed on {target}. Install it with --package FILE.deb", FAILED
-        )
-    return CliError(f"{target} failed to join (see the error above)", FAILED)

@@ -37,17 +37,19 @@ class MachineShell:
     def destination(self) -> str:
         return self.ssh[-1] if self.ssh else "this machine"
 
-    async def run(self, script: str, *arguments: str, stdin: Path | None = None) -> ProcessOutput:
+    async def run(
+        self, script: str, *arguments: str, stdin: Path | None = None, as_root: bool = True
+    ) -> ProcessOutput:
         """Run `sh -e`, with the arguments as $1, $2 and so on. Raises CliError if ssh fails."""
-        command = ["sh", "-c", _AS_ROOT, "sh", "sh", "-ec", script, "sh", *arguments]
+        command = ["sh", "-ec", script, "sh", *arguments]
+        command = ["sh", "-c", _AS_ROOT, "sh", *command] if as_root else command
         output = await capture([*self.ssh, shlex.join(command)] if self.ssh else command, stdin)
         if self.ssh and output.status == _SSH_FAILED:
-            raise CliError(
-                f"the SSH connection to {self.node_id} ({self.destination}) failed. If it has "
-                f"another SSH address, add: --host {self.node_id}=USER@HOST",
-                NO_ANSWER,
-                output.last_lines,
-            )
+            message = f"cannot connect to {self.destination} over SSH"
+            if self.node_id != self.destination:
+                name = self.node_id
+                message += f". If {name} has another SSH address, add: --host {name}=USER@HOST"
+            raise CliError(message, NO_ANSWER, output.last_lines)
         return output
 
     async def require(

@@ -56,16 +56,20 @@ class SshFlags:
             return MachineShell(machine.node_id)
         host = (named or machine).host or machine.node_id
         destination = host if "@" in host else f"{self.user}@{host}"
-        return MachineShell(machine.node_id, (*self._command(), *_TIMEOUTS, "--", destination))
+        return shell_of(destination, self.ssh, machine.node_id)
 
-    def _command(self) -> list[str]:
-        try:
-            program, *options = shlex.split(self.ssh)
-        except ValueError:
-            raise CliError("--ssh is empty, or has an unclosed quotation mark", USAGE) from None
-        if shutil.which(program) is None:
-            raise CliError(f"{program} was not found. Install the OpenSSH client", FAILED)
-        return [program, *options]
+
+def shell_of(destination: str, ssh: str, node_id: str = "") -> MachineShell:
+    """`ssh` is the value of --ssh. A machine without a node ID is named by its destination."""
+    if not node_id and destination[:1] in ("", "-"):
+        raise CliError(f'"{destination}" is not a valid SSH destination. Use USER@HOST', USAGE)
+    try:
+        program, *options = shlex.split(ssh)
+    except ValueError:
+        raise CliError("--ssh is empty, or has an unclosed quotation mark", USAGE) from None
+    if shutil.which(program) is None:
+        raise CliError(f"{program} was not found. Install the OpenSSH client", FAILED)
+    return MachineShell(node_id or destination, (program, *options, *_TIMEOUTS, "--", destination))
 
 
 def local_node() -> tuple[str, str] | None:

@@ -8,24 +8,10 @@ import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
+from diegod.cli.remote.package_files import package_for, require_package
 from diegod.cli.terminal.errors import FAILED, REFUSED, USAGE, CliError
 
-_AR_MAGIC = b"!<arch>\n"
 _SIGNAL_STATUS = 128
-
-
-def require_package(file: Path) -> None:
-    if not file.is_file():
-        raise CliError(f"{file} does not exist or is not a file", USAGE)
-    with file.open("rb") as content:
-        if content.read(len(_AR_MAGIC)) != _AR_MAGIC:
-            raise CliError(f"{file} is not a diegod package (it is not a .deb file)", USAGE)
-
-
-def package_for(architecture: str, packages: Sequence[Path]) -> Path | None:
-    """Select by file name, because only Debian systems have the tools to read a package."""
-    named = [each for each in packages if each.name.endswith(f"_{architecture}.deb")]
-    return named[0] if named else packages[0] if len(packages) == 1 else None
 
 
 def replacement_of_this_program(packages: Sequence[Path]) -> Path | None:
@@ -34,7 +20,9 @@ def replacement_of_this_program(packages: Sequence[Path]) -> Path | None:
         return None
     architecture = _dpkg("--print-architecture").stdout.strip()
     installed = _run("dpkg-query", "--show", "--showformat=${Version}", "diegod").stdout
-    for package in packages:
+    python = f"{sys.version_info.major}.{sys.version_info.minor}"
+    best = package_for(architecture, python, packages)
+    for package in sorted(packages, key=lambda each: each != best):
         if _dpkg("--field", str(package), "Architecture").stdout.strip() == architecture:
             version = _dpkg("--field", str(package), "Version").stdout.strip()
             if not _dpkg("--compare-versions", version, "lt", installed).returncode:

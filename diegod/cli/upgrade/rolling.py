@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING
 
 from diegod import __version__
 from diegod.cli.record.cluster_health import ClusterHealth, read_health
+from diegod.cli.remote.installer import MachineInstaller
 from diegod.cli.remote.inventory import ClusterMachine, machines_of
 from diegod.cli.remote.ssh_flags import SshFlags
 from diegod.cli.terminal.errors import FAILED, CliError, one_line
 from diegod.cli.terminal.session import Session
-from diegod.cli.upgrade.installer import MachineInstaller
 from diegod.cli.upgrade.rules import UpgradeObstacle, in_order, needs_for_quorum, obstacles
 from diegod.cli.upgrade.waiting import wait_until_stable
 from diegod.v1.cluster_pb2 import BbsMember, GetBbsStatusRequest, GetStatusReply
@@ -42,10 +42,10 @@ class RollingUpgrade:
         for machine in in_order(known.values(), leader):
             name = machine.node_id
             if name not in self.installers and name not in self.skipped:
-                installer = MachineInstaller(self.ssh.shell(machine, cluster))
+                installer = MachineInstaller(self.ssh.shell(machine, cluster), self.session.say)
                 self.installers[name] = installer
                 self.session.say(f"{name}: checking")
-                await installer.prepare(self.packages, cluster)
+                await installer.prepare_upgrade(self.packages, cluster)
                 if not installer.is_current:
                     self._pending[name] = machine
         return in_order(self._pending.values(), leader)
@@ -75,7 +75,7 @@ class RollingUpgrade:
         if bbs.leader_id == name and sum(not each.learner for each in bbs.members) > 1:
             self.session.say(f"{name}: moved leadership to {await self.client.members.transfer()}")
         self.session.say(f"{name}: installing {__version__}")
-        await installer.install()
+        await installer.install_upgrade()
         del self._pending[name]
         self.upgraded.append(name)
         started = await installer.running_units()

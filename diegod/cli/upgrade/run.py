@@ -9,6 +9,7 @@ import typer
 from diegod import __version__
 from diegod.cli.record.cluster_health import ClusterHealth, read_health
 from diegod.cli.remote.inventory import ClusterMachine, machines_of
+from diegod.cli.remote.package_files import require_package
 from diegod.cli.remote.ssh_flags import SshFlags
 from diegod.cli.terminal.asking import YesOption, is_agreed
 from diegod.cli.terminal.errors import DONE, FAILED, NOT_FOUND, CliError, one_line
@@ -18,7 +19,7 @@ from diegod.cli.terminal.verbs import verb
 from diegod.cli.upgrade.check import cluster_findings
 from diegod.cli.upgrade.findings import NOTE, REFUSES
 from diegod.cli.upgrade.group import app
-from diegod.cli.upgrade.packages import replacement_of_this_program, require_package, run_unpacked
+from diegod.cli.upgrade.packages import replacement_of_this_program, run_unpacked
 from diegod.cli.upgrade.rolling import RollingUpgrade
 from diegod.cli.upgrade.rules import obstacles
 
@@ -26,13 +27,15 @@ from diegod.cli.upgrade.rules import obstacles
 @verb(app, "run")
 async def run(
     session: Session,
-    packages: Annotated[
-        list[Path],
-        typer.Argument(
-            metavar="FILE...", help="Debian package of the new version, one for each architecture."
-        ),
-    ],
     ssh: SshFlags,
+    packages: Annotated[
+        list[Path] | None,
+        typer.Argument(
+            metavar="[FILE]...",
+            help="Debian package of the new version, one for each architecture and Python version "
+            "(default: each machine builds this client's version).",
+        ),
+    ] = None,
     skip: Annotated[
         list[str] | None,
         typer.Option("--skip", metavar="MACHINE", help="Do not upgrade this machine (repeatable)."),
@@ -70,9 +73,11 @@ async def run(
     Containers keep running.
 
     Examples:
-        diegod upgrade run diegod_0.3.0_amd64.deb
-        diegod upgrade run diegod_0.3.0_amd64.deb --user admin --host r1=10.0.0.9
+        # Upgrade the cluster to the version of this client
+        diegod upgrade run
+        diegod upgrade run diegod_0.4.0_py3.13_amd64.deb --user admin --host r1=10.0.0.9
     """
+    packages = packages or []
     ssh.named_machines()  # reports an invalid --host before anything else happens
     for package in packages:
         require_package(package)

@@ -5,9 +5,7 @@ briefly before the machine's systemd units start.
 """
 
 import asyncio
-import getpass
 import os
-import re
 import shutil
 import sys
 from collections.abc import Mapping
@@ -25,6 +23,7 @@ from diegod.config.contexts import (
 )
 from diegod.config.load import load_settings
 from diegod.config.schema import Settings
+from diegod.config.user_files import local_user_name
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.host_port import join_host_port
 from diegod.node.setup.machine_files import Machine, write_settings
@@ -73,11 +72,6 @@ async def found(
     shutil.rmtree(ca)
     key_file = machine.config.parent / "keys" / f"{_KEY_NAME}.key"
     return Founded(settings, authority.sha256, key_file)
-
-
-def local_user_name(environ: Mapping[str, str]) -> str:
-    name = (environ.get("SUDO_USER") or getpass.getuser()).lower()
-    return re.sub(r"[^a-z0-9]+", "-", name).strip("-") or "admin"
 
 
 def _befriend(authority: Authority, address: str, environ: Mapping[str, str], clock: Clock) -> Path:

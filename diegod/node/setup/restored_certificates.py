@@ -11,8 +11,8 @@ from diegod.config.contexts import (
     read_contexts,
     write_contexts,
 )
+from diegod.config.user_files import local_user_name
 from diegod.models.timestamps import NS_PER_S
-from diegod.node.setup.init_cluster import local_user_name
 from diegod.node.setup.machine_files import Machine
 from diegod.process.statuses import WRONG_USAGE, StartError
 from diegod.raftbbs.api.auth.issuer import Issuer

@@ -7,8 +7,8 @@ import pytest
 
 from diegod.cli.record.cluster_health import ClusterHealth
 from diegod.cli.remote.inventory import ClusterMachine, machines_of
+from diegod.cli.remote.package_files import package_for
 from diegod.cli.remote.ssh_flags import SshFlags
-from diegod.cli.upgrade.packages import package_for
 from diegod.cli.upgrade.rules import UpgradeObstacle, in_order, needs_for_quorum, obstacles
 from diegod.cli.upgrade.waiting import wait_until_stable
 from diegod.models.errors import DomainError, Reason
@@ -81,9 +81,15 @@ def test_a_fault_restarts_the_stable_period(failing, kinds, elapsed_s):
 
 def test_each_machine_gets_the_package_of_its_architecture():
     packages = [Path("diegod_1_amd64.deb"), Path("diegod_1_arm64.deb")]
-    assert package_for("arm64", packages) == packages[1]
-    assert package_for("riscv64", packages) is None
-    assert package_for("arm64", [Path("diegod.deb")]) == Path("diegod.deb")
+    assert package_for("arm64", "3.11", packages) == packages[1]
+    assert package_for("riscv64", "3.11", packages) is None
+    assert package_for("arm64", "3.11", [Path("diegod.deb")]) == Path("diegod.deb")
+
+
+def test_each_machine_gets_the_package_of_its_python():
+    packages = [Path("diegod_1_py3.11_amd64.deb"), Path("diegod_1_py3.13_amd64.deb")]
+    assert package_for("amd64", "3.13", packages) == packages[1]
+    assert package_for("amd64", "3.12", packages) is None
 
 
 def test_an_address_from_the_cluster_is_never_an_option_of_ssh():

@@ -1,0 +1,200 @@
+"""Installs diegod on one machine, from a Debian package or from this client's own source.
+
+The steps that run on the machine are in `installer.sh`.
+"""
+
+import re
+import tempfile
+from collections.abc import Callable, Sequence
+from importlib.resources import files
+from pathlib import Path
+
+from diegod import __version__
+from diegod.cli.remote.package_files import package_for
+from diegod.cli.remote.settings import setting_rows
+from diegod.cli.remote.shell import MachineShell
+from diegod.cli.remote.source import pack_source
+from diegod.cli.terminal.errors import FAILED, REFUSED, USAGE, CliError
+
+_PYTHON_MIN = (3, 11)
+_NEEDED_PYTHON = re.compile(r"python3 \(>= (\d+\.\d+)")
+_SUPPORTED = "Use Debian 12, Debian 13, Ubuntu 24.04 or newer"
+
+
+class MachineInstaller:
+    """The methods raise CliError. Call `describe` first."""
+
+    def __init__(self, shell: MachineShell, say: Callable[[str], None]) -> None:
+        self.shell = shell
+        self.facts: dict[str, str] = {}  # see `describe` in the script
+        self._say = say
+        self._script = files("diegod.cli.remote").joinpath("installer.sh").read_text("utf-8")
+        self._has_copy = False
+
+    @property
+    def version(self) -> str:
+        """That of the Debian package before any installation, or "" if the machine has none."""
+        return _python_version(self.facts.get("version", ""))
+
+    @property
+    def is_current(self) -> bool:
+        return self.version == __version__ and "is_installed" in self.facts
+
+    @property
+    def has_other_installation(self) -> bool:
+        """Whether diegod was installed without the package, for example with pip."""
+        return "has_command" in self.facts and not self.version
+
+    async def describe(self) -> None:
+        output = await self.shell.run(self._script, "describe", _debian_version(), as_root=False)
+        if output.status:
+            raise CliError(f"{self.shell.node_id}: cannot run sh", FAILED, output.last_lines)
+        self.facts = _variables(output.stdout)
+
+    async def step(self, failure: str, *arguments: str, stdin: Path | None = None) -> str:
+        """Run a function of the script as root, and return its output."""
+        return await self.shell.require(failure, self._script, *arguments, stdin=stdin)
+
+    async def values(self, failure: str, *arguments: str) -> dict[str, str]:
+        return _variables(await self.step(failure, *arguments))
+
+    async def identity(self) -> tuple[str, str]:
+        """Return the machine's node ID and the name of its cluster, or empty strings."""
+        output = await self.step("cannot read its diegod settings as root", "show_settings")
+        settings = {row["key"]: row["value"] for row in setting_rows(output)}
+        return settings.get("node.id", ""), settings.get("cluster.name", "")
+
+    async def install_new(self, packages: Sequence[Path]) -> None:
+        """Install diegod with its programs. A machine that is in a cluster is never upgraded."""
+        name = self.shell.node_id
+        if "architecture" not in self.facts or "has_systemd" not in self.facts:
+            raise CliError(f"{name} needs apt and systemd. {_SUPPORTED}", FAILED)
+        if "is_installed" in self.facts and (
+            self.is_current or "is_newer" in self.facts or any(await self.identity())
+        ):
+            self._say(f"{name}: diegod {self.version} is installed")
+            return
+        try:
+            await self._provide_package(packages)
+            self._say(f"{name}: installing diegod and its programs")
+            await self.step("apt cannot install diegod and its programs", "install_new")
+        except CliError:
+            await self.remove_copy()
+            raise
+        await self.remove_copy()
+
+    async def set_up(
+        self,
+        command: Sequence[str],
+        context: str = "",
+        *,
+        stdin: str = "",
+        is_packaged: bool = True,
+    ) -> bool:
+        """Run `diegod init` or `join`, and print its output. False: it has been done before.
+
+        Without the package, the machine's paths are not known, so the command just runs.
+        """
+        name = self.shell.node_id
+        script = (self._script, "set_up", context) if is_packaged else ('exec "$@" 2>&1',)
+        with tempfile.TemporaryDirectory(prefix="diegod-") as scratch:
+            (given := Path(scratch, "input")).write_text(stdin, "utf-8")
+            output = await self.shell.run(*script, *command, stdin=given, as_root=is_packaged)
+        if output.status:
+            raise CliError(f"{name} failed to {command[1]}", FAILED, output.last_lines)
+        if "is_set_up" in _variables(output.stdout):
+            return False
+        for line in output.last_lines:
+            self._say(f"{name}: {line}")
+        return True
+
+    async def prepare_upgrade(self, packages: Sequence[Path], cluster: str) -> None:
+        """Fail if the installation would. Changes only apt's lists and a cache directory."""
+        name = self.shell.node_id
+        await self.describe()
+        if not self.version:
+            message = f"{name} does not use the Debian package. Upgrade it manually"
+            raise CliError(f"{message}, and add: --skip {name}", FAILED)
+        # A private address can belong to another machine in the client's own network.
+        if (found := await self.identity()) != (name, cluster):
+            what = f"{found[0]} of cluster {found[1]}" if any(found) else "in no cluster"
+            raise CliError(
+                f"{self.shell.destination} is {what}, not {name} of {cluster}. Specify the right "
+                f"destination with: --host {name}=USER@HOST",
+                REFUSED,
+            )
+        if "is_newer" in self.facts:
+            message = f"{name} has {self.version}, which is newer than {__version__}"
+            raise CliError(f"{message}. This command does not downgrade", REFUSED)
+        if packages or not self.is_current:
+            version = await self._provide_package(packages)
+            if version != __version__:
+                raise CliError(
+                    f"the package has version {version}, but this client has {__version__}. Upgrade"
+                    " the client first, because only the new version can check the cluster",
+                    USAGE,
+                )
+        if not self.is_current:
+            failure = f"{__version__} cannot be installed until the problem above is fixed"
+            await self.step(failure, "check_upgrade")
+
+    async def install_upgrade(self) -> None:
+        failure = "the installation failed. Read `journalctl -u 'diegod-*'` on that machine"
+        await self.step(failure, "install_upgrade")
+
+    async def running_units(self) -> dict[str, str]:
+        """Return the active units, each with an ID that changes when it restarts."""
+        found = await self.values("cannot list its units", "running_units")
+        return {unit: run for unit, run in found.items() if unit.startswith("diegod-")}
+
+    async def remove_copy(self) -> None:
+        """Waits for an installation that is in progress."""
+        if self._has_copy:
+            await self.step("cannot remove the copy", "remove_copy")
+            self._has_copy = False
+
+    async def _provide_package(self, packages: Sequence[Path]) -> str:
+        """Copy or build the package, and return its version."""
+        name, self._has_copy = self.shell.node_id, True
+        output = await self.shell.run(self._script, "update_lists")
+        python = ".".join(re.findall(r"\d+", _variables(output.stdout).get("python", ""))[:2])
+        if output.status or not python:
+            raise CliError(f"{name}: cannot update apt's lists as root", FAILED, output.last_lines)
+        if tuple(map(int, python.split("."))) < _PYTHON_MIN:
+            raise CliError(f"{name} has Python {python}, which is too old. {_SUPPORTED}", FAILED)
+        if packages:
+            return await self._copy(packages, python)
+        self._say(f"{name}: building diegod {__version__} for Python {python}")
+        with tempfile.TemporaryDirectory(prefix="diegod-") as scratch:
+            pack_source(archive := Path(scratch, "source.tar.gz"))
+            failure = "cannot build the package. It needs apt's mirror and a Python package index"
+            await self.step(failure, "build_package", stdin=archive)
+        return __version__
+
+    async def _copy(self, packages: Sequence[Path], python: str) -> str:
+        name, architecture = self.shell.node_id, self.facts["architecture"]
+        fix = f"Add diegod_VERSION_py{python}_{architecture}.deb, or specify no package"
+        package = package_for(architecture, python, packages)
+        if package is None:
+            raise CliError(f"{name} has {architecture} and Python {python}. {fix}", USAGE)
+        failure = f"cannot store or read {package.name} in /var/cache"
+        copied = _variables(await self.step(failure, "receive_package", stdin=package))
+        if copied["name"] != "diegod":
+            raise CliError(f"{package} is not a diegod package (it is {copied['name']})", USAGE)
+        if (needed := _NEEDED_PYTHON.search(copied["depends"])) and needed[1] != python:
+            message = f"{package} is for Python {needed[1]}, but {name} has Python {python}"
+            raise CliError(f"{message}. {fix}", USAGE)
+        return _python_version(copied["version"])
+
+
+def _variables(output: str) -> dict[str, str]:
+    return dict(line.split("=", 1) for line in output.splitlines() if "=" in line)
+
+
+def _python_version(debian: str) -> str:
+    """Convert `0.3.0~dev0` to `0.3.0.dev0`, and `0.3.0~rc1` to `0.3.0rc1`."""
+    return debian.replace("~dev", ".dev").replace("~", "")
+
+
+def _debian_version() -> str:
+    return re.sub(r"\.?(dev|a|b|rc)", r"~\1", __version__, count=1)

@@ -1,0 +1,201 @@
+#!/bin/sh
+# Installs diegod on the machine on which it runs. A client sends this script over SSH, and names
+# one of the functions at its end. Results are printed as NAME=VALUE.
+set -eu
+umask 022
+export LC_ALL=C.UTF-8 DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
+
+# The directory has a fixed name, so the next run replaces what a killed run has left.
+dir=/var/cache/diegod-upgrade
+package=$dir/diegod.deb
+settings=/etc/diegod/diegod.toml
+# It exists from the start of `diegod init` or `join` until that command has succeeded.
+unfinished=/var/lib/diegod-setup-unfinished
+
+# A detached command inherits the lock, and retains it after the SSH connection is lost.
+lock() {
+    exec 9>/run/diegod-upgrade.lock
+    flock 9
+}
+
+# Its own session and a log file let it finish after Ctrl-C or a lost connection.
+detached() {
+    setsid --fork --wait "$@" >"$dir/log" 2>&1
+}
+
+# A new server often updates itself for some minutes. apt can wait for only one of its three locks.
+run_apt() {
+    for _ in $(seq 60); do
+        detached "$@" </dev/null && return
+        grep -Eq 'Could not get lock|locked by' "$dir/log" || break
+        sleep 5
+    done
+    cat "$dir/log" >&2
+    return 1
+}
+
+apt_install() {
+    run_apt apt-get install -q -y -o Dpkg::Use-Pty=0 "$@"
+}
+
+is_installed() {
+    [ "$(dpkg-query --show --showformat='${db:Status-Status}' "$1" 2>/dev/null)" = installed ]
+}
+
+install_missing() {
+    missing=
+    for each in "$@"; do
+        is_installed "$each" || missing="$missing $each"
+    done
+    # shellcheck disable=SC2086 # it is a list
+    [ -z "$missing" ] || apt_install --no-remove --no-install-recommends $missing
+}
+
+# Cloud images have the package busybox, which busybox-static replaces.
+replace_busybox() {
+    removed=$(apt-get install --simulate -qq busybox-static | awk '$1 == "Remv" { print $2 }')
+    [ "$removed" = busybox ] && apt_install --no-install-recommends busybox-static
+}
+
+has_enabled_unit() {
+    systemctl is-enabled --quiet diegod-control diegod-cell diegod-router
+}
+
+move_unfinished_setup() { # CONTEXT
+    home=$(getent passwd "${SUDO_USER:-root}" | cut -d: -f6)
+    aside=$(mktemp -d /var/lib/diegod-unfinished.XXXXXX)
+    for each in /etc/diegod/* /var/lib/diegod/* ${1:+"$home/.config/diegod/$1"}; do
+        if [ -e "$each" ] && [ -z "$(find "$unfinished" -newer "$each")" ]; then
+            mv --backup=numbered "$each" "$aside"
+        fi
+    done
+    rmdir "$aside" 2>/dev/null || echo "moved the files of an unfinished setup to $aside"
+}
+
+# --- The steps. Only `describe` runs without root.
+
+describe() { # CLIENT_VERSION
+    echo
+    echo "server_address=$(echo "${SSH_CONNECTION:-}" | cut -d' ' -f3)"
+    [ ! -d /run/systemd/system ] || echo has_systemd=1
+    ! command -v diegod >/dev/null || echo has_command=1
+    command -v apt-get >/dev/null || return 0
+    echo "architecture=$(dpkg --print-architecture)"
+    version=$(dpkg-query --show --showformat='${Version}' diegod 2>/dev/null) || return 0
+    echo "version=$version"
+    ! is_installed diegod || echo is_installed=1
+    ! dpkg --compare-versions "$version" gt "$1" || echo is_newer=1
+}
+
+show_settings() {
+    [ ! -e "$settings" ] || diegod config show --effective -o json
+}
+
+# A broken third-party repository must not stop the installation. A missing package is named later.
+update_lists() {
+    lock
+    rm -rf "$dir"
+    mkdir "$dir"
+    run_apt apt-get update -q || true
+    [ -z "$(dpkg --audit)" ] || run_apt dpkg --configure -a || apt_install --fix-broken --no-remove
+    echo
+    apt-cache policy python3 | awk '/Installed: [0-9]|Candidate: [0-9]/ { print "python=" $2; exit }'
+}
+
+receive_package() {
+    lock
+    cat >"$package"
+    dpkg-deb --show --showformat='\nname=${Package}\nversion=${Version}\ndepends=${Depends}\n' "$package"
+}
+
+# Standard input has the client's own source. pip checks every download against the lock file.
+build_package() {
+    lock
+    mkdir "$dir/source" "$dir/tmp"
+    tar -xz --no-same-owner -C "$dir/source"
+    install_missing python3 python3-venv ca-certificates
+    trap 'rm -rf "$dir/source" "$dir/tmp" "$dir/tools"' EXIT
+    cd "$dir/source"
+    export TMPDIR="$dir/tmp" PIP_NO_CACHE_DIR=1 PIP_DISABLE_PIP_VERSION_CHECK=1
+    /usr/bin/python3 -m venv "$dir/tools"
+    /usr/bin/python3 -m tools.packages.pins >build.lock
+    "$dir/tools/bin/pip" install -q --no-deps --only-binary=:all: --require-hashes -r build.lock
+    nice "$dir/tools/bin/python3" -m tools.packages
+    mv dist/*.deb "$package"
+}
+
+check_upgrade() {
+    lock
+    apt-get install --simulate -qq --no-remove "$package"
+    trap 'rm -rf "$dir/new"' EXIT
+    dpkg-deb --extract "$package" "$dir/new"
+    cd "$dir"/new/opt/diegod/lib/python3*/site-packages
+    ls -d /opt/diegod/lib/python3*/site-packages >installed-before.pth
+    "$dir/new/opt/diegod/bin/python3" -I -m diegod upgrade check --machine-only
+}
+
+# The programs come first, so that a machine with the package has them too.
+install_new() {
+    lock
+    programs=$(dpkg-deb --field "$package" Recommends | tr -d ,)
+    if is_installed busybox && ! replace_busybox; then
+        programs=$(echo "$programs" | sed 's/busybox-static//')
+    fi
+    # shellcheck disable=SC2086 # it is a list
+    install_missing $programs
+    apt_install --no-remove --no-install-recommends "$package"
+}
+
+install_upgrade() {
+    lock
+    apt_install --no-remove "$package"
+}
+
+# Prints is_set_up=1 instead if the machine is already in a cluster.
+set_up() { # CONTEXT COMMAND...
+    lock
+    [ ! -e "$unfinished" ] || has_enabled_unit || move_unfinished_setup "$1"
+    rm -f "$unfinished"
+    shift
+    if [ -e "$settings" ]; then
+        echo is_set_up=1
+        return
+    fi
+    mkdir -p "$dir"
+    trap 'cat "$dir/log"; rm -rf "$dir"' EXIT
+    touch "$unfinished"
+    sync "$unfinished"
+    # shellcheck disable=SC2016 # the inner shell expands them
+    detached sh -c '"$@" && rm "$0"' "$unfinished" "$@"
+}
+
+issue_certificate() { # USER
+    files=$(mktemp -d /run/diegod-user.XXXXXX)
+    trap 'rm -rf "$files"' EXIT
+    diegod ca issue user "$1" --config "$settings" --out "$files" >/dev/null
+    echo
+    for name in user.crt user.key; do
+        echo "$name=$(base64 -w 0 "$files/$name")"
+    done
+}
+
+show_ca() {
+    echo
+    echo "ca.crt=$(base64 -w 0 /etc/diegod/tls/ca.crt)"
+}
+
+running_units() {
+    echo
+    for unit in diegod-control diegod-cell diegod-router; do
+        if systemctl is-active --quiet $unit; then
+            echo "$unit=$(systemctl show --value --property InvocationID $unit)"
+        fi
+    done
+}
+
+remove_copy() {
+    lock
+    rm -rf "$dir"
+}
+
+"$@"

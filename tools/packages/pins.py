@@ -1,0 +1,46 @@
+"""Selects entries of requirements.lock. It needs only the standard library.
+
+`python -m tools.packages.pins` prints those of the tools that build the package.
+tests/repo/test_lock.py compares the lists with what the distributions require.
+"""
+# ruff: noqa: SIM905
+
+import re
+from collections.abc import Collection
+from pathlib import Path
+
+LOCK = Path(__file__).resolve().parents[2] / "requirements.lock"
+
+#: The outside packages that diegod and its backends need, directly or indirectly.
+RUNTIME = frozenset(
+    """
+    aiohappyeyeballs aiohttp aiosignal annotated-doc apprise attrs certifi cffi
+    charset-normalizer click cronsim cryptography frozenlist googleapis-common-protos grpcio
+    grpcio-health-checking grpcio-reflection idna lmdb markdown markdown-it-py mdurl multidict
+    numpy oauthlib packaging pluggy prometheus-client propcache protobuf pycparser pygments
+    pysyncobj pyyaml requests requests-oauthlib rich ruamel-yaml shellingham structlog typer
+    typing-extensions tzdata urllib3 yarl
+    """.split()
+)
+BUILD = frozenset(
+    "hatchling packaging pathspec pluggy setuptools tomlkit trove-classifiers".split()
+)
+#: These are built from their source, by the pinned setuptools.
+WITHOUT_WHEEL = frozenset({"pysyncobj"})
+
+_PIN = re.compile(r"^(?P<name>[a-z0-9._-]+)==.*(?:\n .*)*", re.MULTILINE)
+
+
+def pins(wanted: Collection[str], lock: Path = LOCK) -> str:
+    """Return their entries with the hashes. Raises ValueError if the lock lacks one.
+
+    A package may have several entries, each for some versions of Python.
+    """
+    found = [match for match in _PIN.finditer(lock.read_text("utf-8")) if match["name"] in wanted]
+    if missing := set(wanted) - {match["name"] for match in found}:
+        raise ValueError(f"{lock} lacks {', '.join(sorted(missing))}")
+    return "\n".join(match[0] for match in found) + "\n"
+
+
+if __name__ == "__main__":
+    print(pins(BUILD), end="")
