@@ -5,7 +5,6 @@ belong here: querying the cluster (`diegod.cli.lrp.planning`), terminal output
 (`diegod.cli.definition.plans`), and documents without instances (`plan_others.py`).
 """
 
-import re
 from collections.abc import Sequence
 from copy import deepcopy
 from dataclasses import dataclass
@@ -77,7 +76,7 @@ def plan(current: DesiredLrp | None, instances: Sequence[ActualLrp], new: LrpDef
         return _refused(current, new)
     changes = tuple(differences(_as_scaled(current), new))
     of_definition = [change for change in changes if change.path != "instances"]
-    is_seen = any(_field(change) not in in_place.fields_of(new) for change in changes)
+    is_seen = not all(in_place.is_in_place(new, change.path) for change in changes)
     is_rollout = is_seen or current.removing
     if not changes and not current.removing:
         return _nothing(current, instances)
@@ -136,11 +135,6 @@ def _as_scaled(current: DesiredLrp) -> LrpDefinition:
     definition.CopyFrom(current.definition)
     definition.instances = latest_instances(current)
     return definition
-
-
-def _field(change: FieldChange) -> str:
-    """Of the definition itself, whatever is meant below it."""
-    return re.split(r"[.\[]", change.path)[0]
 
 
 def _wanted(new: LrpDefinition) -> int:

@@ -1,7 +1,6 @@
 """Builds an app from its Dockerfile: as a task on a builder cell, or else on this machine."""
 
 import tempfile
-from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
@@ -103,7 +102,6 @@ async def build_on_client(
             f"neither buildah nor docker is in PATH. Install one of them, or {mark}",
             FAILED,
         )
-    architectures = Counter(cell.arch for cell in cells if cell.arch)
     with tempfile.TemporaryDirectory(prefix="diegod-build-") as scratch, _source_errors():
         _read(source, dockerfile)
         archive = await build_archive(
@@ -113,7 +111,7 @@ async def build_on_client(
             dockerfile=dockerfile,
             arguments=build.environment_variables,
             secrets=local_secrets(build, mark),
-            arch=max(architectures, key=architectures.__getitem__, default=""),
+            cells=cells,
             clear_cache=clear_cache,
         )
         return await import_built_image(session, archive, app, domain)

@@ -3,7 +3,6 @@
 import asyncio
 import mmap
 import os
-import platform
 import stat
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import ExitStack
@@ -13,7 +12,7 @@ from typing import TypeVar
 
 from diegod.builders.dockerfile.secret_ids import secrets_by_id
 from diegod.cli.apps.build_process import run_builder
-from diegod.cli.image.builders import BuildExtras, BuiltImage, build_command
+from diegod.cli.image.builders import BuildExtras, BuiltImage, build_command, platform_flags
 from diegod.cli.image.importing import show_progress
 from diegod.cli.terminal.errors import FAILED, USAGE, CliError
 from diegod.cli.terminal.meter import Meter
@@ -22,10 +21,10 @@ from diegod.client import image_archives
 from diegod.client.file_layers import LayerEntry, entry_content
 from diegod.client.sources import SourceTree
 from diegod.v1.app_pb2 import BuildConfig
+from diegod.v1.record_pb2 import Cell
 
 T = TypeVar("T")
 
-_ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 #: Ordinary files also contain shorter texts.
 _SEARCHED_BYTES_MIN = 8
 
@@ -50,16 +49,14 @@ async def build_archive(
     dockerfile: str,
     arguments: Mapping[str, str],
     secrets: Mapping[str, bytes],
-    arch: str,
+    cells: Iterable[Cell],
     clear_cache: bool,
 ) -> Path:
     """Build from a copy of the selected files, and return the image's archive in `scratch`."""
     context, archive, id_file = scratch / "context", scratch / "image.tar", scratch / "id"
     await _in_thread(partial(_copy_entries, source.entries, context))
     flags = [("force-rm", "true"), *([("no-cache", "true")] if clear_cache else [])]
-    machine = platform.machine().lower()
-    if arch not in ("", _ARCHITECTURES.get(machine, machine)):
-        flags.append(("platform", f"linux/{arch}"))
+    flags += platform_flags(cells)
     pairs = [f"{name}={value}" for name, value in sorted(arguments.items())]
     extras = BuildExtras(flags=flags, secrets=list(secrets.items()))
     command = build_command(builder, id_file, context, context / dockerfile, pairs, extras=extras)

@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
+from diegod.cli.definition.name_support import has_exposure
 from diegod.cli.record.workloads import or_none
 from diegod.models.network.certificate_states import is_covered, is_public
 from diegod.models.network.host_port import join_host_port
@@ -27,7 +28,13 @@ async def app_ingress(client: "Client", app: str, domain: str) -> AppIngress:
     return AppIngress(
         default_hostname(ingress, app, domain, is_taken=is_taken),
         lambda hostname: has_certificate(ingress, hostname),
+        has_router(ingress),
+        await has_exposure(client),
     )
+
+
+def has_router(ingress: GetIngressReply) -> bool:
+    return bool(ingress.routers or ingress.earlier_router_ids or ingress.is_partial)
 
 
 def default_hostname(ingress: GetIngressReply, app: str, domain: str, *, is_taken: bool) -> str:

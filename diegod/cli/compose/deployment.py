@@ -22,6 +22,7 @@ from diegod.cli.compose.network_owners import absent_network_owners
 from diegod.cli.compose.network_steps import complete_network
 from diegod.cli.compose.newer_options import remove_unsupported_options
 from diegod.cli.compose.port_conflicts import port_conflicts
+from diegod.cli.compose.private_ports import close_unpublished_ports, closing_notes
 from diegod.cli.compose.project_parts import (
     build_images,
     import_images,
@@ -106,7 +107,7 @@ async def deploy_project(session: Session, project: ComposeProject, options: Dep
     differences = DifferencePrinter(session, project.log, strict=options.strict)
     differences.report()
     async with session.client() as client:
-        built = build_images(await _needed_builds(session, client, project, options))
+        built = await build_images(client, await _needed_builds(session, client, project, options))
         deployment = _Deployment(session, client, project, options, built)
         order = await plan_order(client, project, await deployment.prepare())
         changes = await deployment.check(order.documents)
@@ -148,7 +149,7 @@ async def prepare_one_off(
     differences = DifferencePrinter(session, project.log, strict=options.strict, only_breaking=True)
     differences.report()
     async with session.client() as client:
-        built = build_images(await _needed_builds(session, client, project, options))
+        built = await build_images(client, await _needed_builds(session, client, project, options))
         deployment = _Deployment(session, client, project, options, built)
         images = await deployment.complete_services()
         (service,) = project.services
@@ -217,6 +218,7 @@ class _Deployment:
         documents = ordered(assembled(project, names, prefix=prefix, scoped_names=scoped_names))
         await keep_exposed(client, with_image_ports(documents))
         await keep_routes(client, documents)
+        await close_unpublished_ports(client, documents)
         await keep_running_data(client, project, documents, prefix)
         return documents
 
@@ -253,6 +255,8 @@ class _Deployment:
         hint = "not in the file; use --remove-orphans to remove it"
         for lrp in changes.orphans:
             session.say(f"{name_of(lrp)}: {'remove' if self.options.remove_orphans else hint}")
+        for note in closing_notes(changes.plans):
+            session.say(note)
         if self.options.dry_run:
             print_plans(session, plans, self.options.command, can_name_revision=False)
             return
@@ -286,7 +290,9 @@ class _Deployment:
         for plan in changes.volume_updates:
             await store_volume(session, client, self.project.volume_options[plan.name], cause)
         await self.store_resources(changes)
-        await ask_images(session, client, with_image_ports(changes.changed))
+        if inferred := with_image_ports(changes.changed):
+            await ask_images(session, client, inferred)
+            await close_unpublished_ports(client, inferred)
         await order.store_jobs(client, cause)
         lrps = await stored(session, client, order.without_existing_tasks(), cause, quiet=True)
         created = {e.name for e in changes.plans if e.kind == "lrp" and e.action is Action.CREATE}

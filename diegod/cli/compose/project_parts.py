@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from diegod.cli.image.builders import BuildExtras, BuiltImage, build_image
+from diegod.cli.image.builders import BuildExtras, BuiltImage, build_image, platform_flags
 from diegod.cli.image.importing import import_archive
 from diegod.cli.lrp.group import present
 from diegod.cli.terminal.session import Session
@@ -27,15 +27,19 @@ if TYPE_CHECKING:
 _DIGEST_CHARS = 12
 
 
-def build_images(builds: Iterable[ImageBuild]) -> dict[ImageBuild, tuple[str, BuiltImage]]:
+async def build_images(
+    client: "Client", builds: Collection[ImageBuild]
+) -> dict[ImageBuild, tuple[str, BuiltImage]]:
     """Each with its name. The tag is of its content: another image is another name, and an LRP is
     replaced when there is one."""
     found = {}
+    of_cells = platform_flags(each.cell for each in await client.cells.list()) if builds else []
     for build in builds:
         dockerfile: Path | str = build.dockerfile
         if dockerfile and isinstance(build.context, Path):
             dockerfile = build.context / dockerfile
-        extras = BuildExtras(build.inline_dockerfile, build.flags, build.secrets, build.pulls)
+        flags = build.flags if "platform" in dict(build.flags) else (*build.flags, *of_cells)
+        extras = BuildExtras(build.inline_dockerfile, flags, build.secrets, build.pulls)
         arguments = [f"{name}={value}" for name, value in build.arguments]
         image = build_image(build.context, dockerfile, arguments, build.target, extras)
         tag = image.digest.rpartition(":")[2][:_DIGEST_CHARS]

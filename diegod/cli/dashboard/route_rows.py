@@ -6,6 +6,7 @@ from typing import Any
 from diegod.cli.definition.route_warnings import unsupported_option_warnings
 from diegod.cli.record.ingress_texts import state_text
 from diegod.models.network.certificate_states import CertificatesByHost
+from diegod.models.network.exposure import has_automatic_hostname
 from diegod.models.network.host_names import hostname_problems
 from diegod.models.network.maintenance import entry_for, target_of
 from diegod.models.network.route_option_text import option_texts, options_summary
@@ -77,8 +78,9 @@ class RouteRows:
     def _automatic(self, lrp: DesiredLrp) -> Iterator[HttpRoute]:
         """Only the shortest name, for each domain of the routers."""
         names = automatic_names(lrp.process_guid, lrp.name, lrp.domain)
-        for suffix in sorted({each.domain for each in self._ingress.routers} - {""}):
-            if names and lrp.ports:
+        routers = (e for e in self._ingress.routers if has_automatic_hostname(lrp, e.naming))
+        for suffix in sorted({each.domain for each in routers} - {""}):
+            if names:
                 hostname = f"{min(names, key=len)}.{suffix}"
                 yield HttpRoute(hostname=hostname, path="/", port=lrp.ports[0].container_port)
 

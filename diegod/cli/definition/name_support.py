@@ -3,13 +3,14 @@
 A BBS of an earlier release would store the new fields and ignore them, so the CLI checks first.
 """
 
-from collections.abc import Iterable
+from collections.abc import Collection
 from typing import TYPE_CHECKING
 
 from diegod.cli.record.workloads import or_none
 from diegod.cli.terminal.errors import REFUSED, CliError
 from diegod.models.definitions.format_4_fields import format_4_fields
 from diegod.models.errors import DomainError, Reason
+from diegod.models.network.exposure import EXPOSURE_FORMAT, TOO_EARLY, asks_for_privacy
 from diegod.models.network.name_support import cell_obstacle, format_obstacle
 from diegod.models.network.workload_names import guid_of
 from diegod.models.validation.admission import Definition, Work
@@ -25,11 +26,18 @@ async def names_obstacle(client: "Client") -> str:
     return why or cell_obstacle(status.cell for status in await client.cells.list())
 
 
-async def check_format(client: "Client", definitions: Iterable[Definition]) -> None:
+async def check_format(client: "Client", definitions: Collection[Definition]) -> None:
     """Raise CliError if the BBS would ignore a field of these definitions."""
     fields = next(filter(None, map(format_4_fields, definitions)), "")
     if fields and (why := format_obstacle((await client.bbs_status()).cluster_format)):
         raise CliError(f"{fields} are not available yet, because {why}", REFUSED)
+    if any(map(asks_for_privacy, definitions)) and not await has_exposure(client):
+        raise CliError(f"{TOO_EARLY}: upgrade every BBS member first", REFUSED)
+
+
+async def has_exposure(client: "Client") -> bool:
+    """Whether the BBS applies `public` and `automatic_hostname`."""
+    return (await client.bbs_status()).cluster_format >= EXPOSURE_FORMAT
 
 
 async def name_conflict(client: "Client", new: Work) -> str:

@@ -1,17 +1,21 @@
 """Builds an image from a Dockerfile on this machine, with buildah or else with Docker."""
 
 import json
+import platform
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Iterator, Sequence
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from diegod.cli.terminal.errors import FAILED, CliError
+from diegod.v1.record_pb2 import Cell
 
 _BUILDAH, _DOCKER = "buildah", "docker"
 _STDERR = 2
+_ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 
 
 @dataclass(frozen=True)
@@ -26,13 +30,13 @@ class BuiltImage:
         _run(self.save_command(archive))
 
     def save_command(self, archive: Path) -> list[str]:
-        if Path(self.builder).stem == _DOCKER:
+        if _name_of(self.builder) == _DOCKER:
             return [self.builder, "save", "--output", str(archive), self.digest]
         return [self.builder, "push", "--quiet", self.digest, f"docker-archive:{archive}"]
 
     def volumes(self) -> list[str]:
         """Return the paths that the image declares with `VOLUME`."""
-        is_docker = Path(self.builder).name == _DOCKER
+        is_docker = _name_of(self.builder) == _DOCKER
         words = ["image", "inspect"] if is_docker else ["inspect", "--type", "image"]
         ended = subprocess.run(
             [self.builder, *words, self.digest], stdout=subprocess.PIPE, check=False
@@ -41,8 +45,8 @@ class BuiltImage:
             found = json.loads(ended.stdout)
             config = found[0]["Config"] if is_docker else found["Docker"]["config"]
             return sorted(config.get("Volumes") or ())
-        except (ValueError, LookupError):
-            name = Path(self.builder).name
+        except (ValueError, LookupError, TypeError):
+            name = _name_of(self.builder)
             raise CliError(f"{name} cannot inspect the image {self.digest}", FAILED) from None
 
 
@@ -60,6 +64,20 @@ _NO_EXTRAS = BuildExtras()
 def find_builder() -> str | None:
     """Return the path of buildah, or else that of docker."""
     return shutil.which(_BUILDAH) or shutil.which(_DOCKER)
+
+
+def _name_of(builder: str) -> str:
+    """On Windows, the file is `docker.exe` or `docker.EXE`."""
+    return Path(builder).stem.lower()
+
+
+def platform_flags(cells: Iterable[Cell]) -> list[tuple[str, str]]:
+    """Select the architecture of most cells, unless this machine has it too."""
+    counts = Counter(cell.arch for cell in cells if cell.arch and cell.os != "windows")
+    machine = platform.machine().lower()
+    own = _ARCHITECTURES.get(machine, machine)
+    arch = max(counts, key=lambda each: (counts[each], each == own), default=own)
+    return [] if arch == own else [("platform", f"linux/{arch}")]
 
 
 def build_image(
@@ -101,9 +119,9 @@ def build_command(
     options = [word for each in arguments for word in ("--build-arg", each)]
     options += ["--file", str(dockerfile)] if dockerfile else []
     options += ["--target", target] if target else []
-    if Path(builder).name == _BUILDAH:  # OCI's own format has no place for a HEALTHCHECK
+    if _name_of(builder) == _BUILDAH:  # OCI's own format has no place for a HEALTHCHECK
         options += ["--format", "docker", "--layers"]
-    options += _extra_options(extras, id_file.parent, Path(builder).name)
+    options += _extra_options(extras, id_file.parent, _name_of(builder))
     return [builder, "build", "--iidfile", str(id_file), *options, str(context)]
 
 

@@ -6,7 +6,7 @@ from typing import Annotated
 
 import typer
 
-from diegod.cli.image.builders import build_image
+from diegod.cli.image.builders import BuildExtras, build_image, platform_flags
 from diegod.cli.image.group import app
 from diegod.cli.image.importing import OwnerOption, import_archive
 from diegod.cli.terminal.errors import USAGE, CliError
@@ -47,7 +47,8 @@ async def build(
     """Build an image from a Dockerfile and import it.
 
     Run the image with --image NAME; no registry is needed. The build uses buildah, or docker if
-    buildah is not installed. Layers are cached on this machine for the next build.
+    buildah is not installed. Layers are cached on this machine for the next build. The image
+    is built for the architecture of most cells.
 
     Examples:
         # Build the current directory, and run the image
@@ -63,7 +64,9 @@ async def build(
         )
     if not folder.is_dir():
         raise CliError(f"{folder}: no such directory", USAGE)
-    image = build_image(folder, file, build_arg or [])
+    async with session.client() as client:
+        flags = platform_flags(each.cell for each in await client.cells.list())
+    image = build_image(folder, file, build_arg or [], extras=BuildExtras(flags=flags))
     with tempfile.TemporaryDirectory(prefix="diegod-build-") as scratch:
         archive = Path(scratch) / "image.tar"
         image.save(archive)

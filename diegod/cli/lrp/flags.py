@@ -28,8 +28,8 @@ class PortFlags:
             "-p",
             "--port",
             metavar="PORT[/udp][:NAME]",
-            help="Container port to expose (repeatable). The cell maps a free host port to it. "
-            "To choose the host port, use HOST_PORT:PORT, such as 8080:80. An address "
+            help="Container port to expose to the cluster (repeatable). To publish it on the cell, "
+            "use HOST_PORT:PORT, such as 8080:80, or 0:80 for a free host port. An address "
             "or a range, as in 127.0.0.1:8080:80 or 7000-7100/udp, is published only as given.",
         ),
     ] = None
@@ -124,8 +124,12 @@ def port_mapping(text: str) -> PortMapping:
     """`8080`, `8080:http`, `53/udp` or `53/udp:dns`; or `8080:80`, as Docker has it."""
     if published := _PUBLISHED.fullmatch(text):
         host_port, port, protocol = published.groups()
+        fixed = int(host_port or 0)
         return PortMapping(
-            container_port=int(port), host_port=int(host_port or 0), udp=protocol == "udp"
+            container_port=int(port),
+            host_port=fixed,
+            udp=protocol == "udp",
+            public=not fixed or None,
         )
     match = _PORT.fullmatch(text)
     if match is None:

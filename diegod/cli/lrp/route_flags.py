@@ -40,6 +40,13 @@ class RouteFlags:
             "to container port 8080 (default: the first container port).",
         ),
     ] = None
+    automatic_hostname: Annotated[
+        bool | None,
+        typer.Option(
+            "--automatic-hostname/--no-automatic-hostname",
+            help="Route NAME.DOMAIN to the first port, where DOMAIN is the setting router.domain.",
+        ),
+    ] = None
 
     options: RouteOptionFlags = RouteOptionFlags()  # noqa: RUF009 - it is immutable
 
@@ -48,6 +55,8 @@ class RouteFlags:
 
         An HTTP route retains its options. The option flags change the routes of --route.
         """
+        if self.automatic_hostname is not None:
+            definition.automatic_hostname = self.automatic_hostname
         given = LrpDefinition(ports=definition.ports, rootfs=definition.rootfs)
         set_routes(given, self.route, self.publish)
         if problems := [*new_route_problems("routes", given.routes, definition.routes)]:

@@ -96,6 +96,10 @@ async def set_setting(
     path that has the same content on all of these cells, such as an NFS mount. The value
     `builder` marks the cells that build the Dockerfiles of the domain's apps.
 
+    The key `host-port-clients` lists the networks that may connect to private host ports, such as
+    that of an outside load balancer. With `publish-all` set to true, as it is after an upgrade from
+    0.3, the automatic host ports and host names of LRPs are public by default.
+
     The key `path-locations` records which cell has a domain's data at a host path. Workloads that
     mount the path run only there. It is set automatically at the path's first use. To move a
     service, stop it, copy the data, grant the path on the new cell, and set the location.

@@ -7,9 +7,10 @@ network follow. The command changes nothing.
 import os
 import platform
 import sys
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from diegod.cli.terminal.errors import EXPECTED, FAILED, as_cli_error
 from diegod.cli.terminal.render import Column, RecordView, print_rows
@@ -17,6 +18,9 @@ from diegod.cli.terminal.session import TIMEOUT_S, Session
 from diegod.cli.terminal.verbs import single, verb
 from diegod.config.errors import ContextError
 from diegod.contracts.programs import OutsideProgram, Support, Version, version_text
+
+if TYPE_CHECKING:
+    from diegod.config.schema import Settings
 
 app = single()
 
@@ -32,6 +36,8 @@ class Row:
 
 #: What a backend lacks, where another one isolates.
 _NOTED = {"LACKING": "note"}
+#: A note in one of these checks means that the feature does not work on this host.
+_FEATURES = ("images", "services", "routes", "automatic HTTPS")
 #: The host's checks must not wait long for a cluster that is down.
 _CLUSTER_TIMEOUT_S = 2.0
 
@@ -53,19 +59,34 @@ def doctor(session: Session) -> int:
     """Troubleshoot this host's setup and the cluster network.
 
     Checks that the required programs are installed in supported versions, and prints a fix for each
-    problem. If the cluster answers, also lists the machines that cannot reach each other. Changes
-    nothing. Exits with status 1 if a check fails.
+    problem. Lists the ports and host names of this machine that outsiders can reach, unless a
+    firewall blocks them. If the cluster answers, also lists the machines that cannot reach each
+    other. Changes nothing. Exits with status 1 if a check fails.
     """
     from diegod.node.programs import PROGRAMS
 
     system = Row("system", "ok", f"{platform.system()} {platform.release()}")
-    checked = [system, *_backends(), *_images(), *_services(), *_firewall(), *_kernel()]
-    checked += [*_floating(), _replicated_volumes(), *_versions(PROGRAMS)]
+    checked = [
+        system,
+        *_backends(),
+        *_images(),
+        *_services(),
+        *_ingress(),
+        *_firewall(),
+        *_kernel(),
+    ]
+    checked += [_replicated_volumes(), *_versions(PROGRAMS)]
     rows = list(dict.fromkeys(checked))  # two backends may declare the same program
-    rows += _network(session)
+    rows += [*_reachable(), *_network(session)]
     print_rows(session, _VIEW, rows)
     lacking = [row for row in rows if row.state == "LACKING"]
-    session.say(f"failed checks: {len(lacking)}" if lacking else "this host meets all requirements")
+    unavailable = [row.check for row in rows if row.state == "note" and row.check in _FEATURES]
+    if lacking:
+        session.say(f"failed checks: {len(lacking)}")
+    elif unavailable:
+        session.say(f"this host can run diegod, but without: {', '.join(unavailable)}")
+    else:
+        session.say("this host meets all requirements")
     return FAILED if lacking else 0
 
 
@@ -141,9 +162,11 @@ def _is_ready(rows: Sequence[Row]) -> bool:
 
 def _asked(check: str, name: str) -> Iterator[Row]:
     """The backend's own findings, then the versions of its programs."""
-    from diegod.node.plugins import load_all_plugins
+    from diegod.node.plugins import backend_settings, load_all_plugins
 
-    backend = load_all_plugins().backends[name].configured(_backend_settings())
+    settings = _settings()
+    given = {name: backend_settings(name, settings)} if settings else {}
+    backend = load_all_plugins().backends[name].configured(given)
     findings = backend.problems() if backend.problems is not None else ()
     versions = [*_versions(backend.programs)]
     if _is_ready(versions) and not any(finding.hinders for finding in findings):
@@ -154,14 +177,15 @@ def _asked(check: str, name: str) -> Iterator[Row]:
     yield from versions
 
 
-def _backend_settings() -> Mapping[str, Mapping[str, object]]:
+def _settings() -> "Settings | None":
     from diegod.config.errors import ConfigError
     from diegod.config.load import load_settings
 
+    file = os.environ.get("DIEGOD_CONFIG")
     try:
-        return load_settings(None, os.environ).settings.backends
+        return load_settings(Path(file) if file else None, os.environ).settings
     except ConfigError:  # `config check` reports that
-        return {}
+        return None
 
 
 def _versions(programs: Sequence[OutsideProgram]) -> Iterator[Row]:
@@ -209,6 +233,9 @@ def _firewall() -> Iterator[Row]:
     """Check for firewalls that block the traffic of containers, on any backend."""
     from diegod.cellruntime.network.firewall_check import firewall_problems
 
+    if sys.platform == "linux" and os.geteuid() != 0:
+        yield _skipped("firewall")
+        return
     for finding in firewall_problems():
         state = "LACKING" if finding.hinders else "note"
         yield Row("firewall", state, finding.what, finding.why, finding.cure)
@@ -222,30 +249,51 @@ def _kernel() -> Iterator[Row]:
         yield Row("network", "note", finding.what, finding.why, finding.cure)
 
 
-def _floating() -> Iterator[Row]:
-    """Only a router that has floating addresses needs keepalived."""
-    from diegod.config.errors import ConfigError
-    from diegod.config.load import load_settings
+def _ingress() -> Iterator[Row]:
+    """A missing program is a failure only if this machine's settings need it."""
     from diegod.node.settings.checks import runs_router
     from diegod.world.background import find_program
 
-    try:
-        settings = load_settings(None, os.environ).settings
-    except ConfigError:  # `config check` reports that
-        return
-    is_router = any(runs_router(role, settings) for role in settings.roles)
-    if is_router and settings.router.floating_addresses and not find_program("keepalived"):
+    settings = _settings()
+    is_router = settings and any(runs_router(role, settings) for role in settings.roles)
+    router = settings.router if settings and is_router else None
+    has_haproxy = router and "haproxy" in (router.emitters or ["haproxy"])
+    for check, program, is_needed, consequence in (
+        ("routes", "haproxy", has_haproxy, "this host cannot serve routes or published ports"),
+        ("automatic HTTPS", "lego", router and router.acme.email, "it cannot order certificates"),
+    ):
+        if not find_program(program):
+            finding, state = f"not in PATH: {program}", "LACKING" if is_needed else "note"
+            why = f"without it, {consequence}"
+            yield Row(check, state, finding, why, f"apt-get install {program}")
+    if router and router.floating_addresses and not find_program("keepalived"):
         why = "without it, this router cannot hold a floating address"
         yield Row(
             "floating", "LACKING", "not in PATH: keepalived", why, "apt-get install keepalived"
         )
 
 
+def _reachable() -> Iterator[Row]:
+    """Only a machine that is part of a cluster has this check."""
+    from diegod.cli.machine.reachable import host_listeners, own_ports, reachable
+    from diegod.process.open_ports import read_open_ports
+
+    if sys.platform != "linux" or (settings := _settings()) is None:
+        return
+    if os.geteuid() != 0:
+        yield _skipped("reachable")
+        return
+    records = [*read_open_ports(Path(settings.node.run_dir))]
+    for what, reason in reachable(host_listeners(), records, own_ports(settings)):
+        yield Row("reachable", "note", f"{what}: {reason}")
+
+
+def _skipped(check: str) -> Row:
+    return Row(check, "unknown", "not checked: it needs root", cure="run diegod doctor as root")
+
+
 def _replicated_volumes() -> Row:
     """Plain volumes need no btrfs, so this check fails only if the settings name a pool."""
-    from diegod.config.errors import ConfigError
-    from diegod.config.load import load_settings
-
     check, why = "replicated volumes", "only volumes with --replicas need btrfs"
     if sys.platform != "linux":
         return Row(check, "note", "only Linux cells can store them", why)
@@ -253,11 +301,7 @@ def _replicated_volumes() -> Row:
         return Row(check, "note", "not checked: they need root", why, "run diegod doctor as root")
     from diegod.cellruntime.volumes.btrfs.support import host_problem
 
-    file = os.environ.get("DIEGOD_CONFIG")
-    try:
-        pool = load_settings(Path(file) if file else None, os.environ).settings.cell.volumes.pool
-    except ConfigError:  # `config check` reports that
-        pool = ""
+    pool = settings.cell.volumes.pool if (settings := _settings()) else ""
     if not (problem := host_problem(pool)):
         return Row(check, "ok", "ready")
     finding, _, fix = problem.partition(": ")

@@ -84,6 +84,12 @@ def told(reply: GetStatusReply, now: float) -> Iterator[Concern]:
         what = f"{listed(reply.loopback_lrps)}: the app listens only on 127.0.0.1."
         fix = "Configure it to listen on 0.0.0.0."
         yield Concern("unreachable", f"{what} {fix}", f"diegod explain {reply.loopback_lrps[0]}")
+    if reply.open_lrps:
+        text = (
+            "publish-all is true, so outsiders can reach the host ports or automatic host names of "
+            f"{listed(reply.open_lrps)}. `diegod doctor` on a machine lists them. To close them:"
+        )
+        yield Concern("warning", text, "diegod config set publish-all false")
     yield from map(_collision, reply.collisions[:SHOWN_MAX])
     if len(reply.collisions) > SHOWN_MAX:
         more = f"{len(reply.collisions) - SHOWN_MAX} more."

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
 #: Alarms about a future outage. Earlier releases do not mark them as warnings.
 _WARNING_KINDS = ("backup", "certificate")
+_TUNNEL_KINDS = ("vxlan_blocked", "wireguard_blocked", "no_tunnel", "agent_starting")
 #: These parts of a router affect only single certificates.
 _CERTIFICATE_PARTS = ("acme", "certificates")
 
@@ -128,7 +129,7 @@ def _of_alarms(status: GetStatusReply) -> Iterator[HealthProblem]:
 def _of_network(findings: Sequence[NetworkFinding]) -> Iterator[HealthProblem]:
     """A blocked tunnel is a problem even if declared ports still work through host ports."""
     for each in findings:
-        if each.is_failure or each.kind in ("vxlan_blocked", "wireguard_blocked", "no_tunnel"):
+        if each.is_failure or each.kind in _TUNNEL_KINDS:
             yield HealthProblem("network", each.kind, ",".join(each.cell_ids), each.text, each.fix)
 
 

@@ -1,14 +1,17 @@
 """Lists the problems of the cluster network, for `status`, `doctor` and the dashboard."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from copy import copy
 from typing import TYPE_CHECKING
 
 from diegod.cli.record.peer_findings import NetworkFinding, named, peer_findings
+from diegod.models.definitions.features import PORT_FILTER
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.enforcement import can_isolate, has_joined, isolation_obstacle
+from diegod.models.network.exposure import EXPOSURE_FORMAT, has_public_address
 from diegod.models.network.reachability import AccessPolicy
 from diegod.v1.cluster_pb2 import GetNetworkReply
-from diegod.v1.record_pb2 import Cell, ContainerSubnet, NetworkNode
+from diegod.v1.record_pb2 import Cell, ContainerSubnet, NetworkNode, PeerProblem
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -32,11 +35,36 @@ async def read_network(client: "Client") -> GetNetworkReply:
 def network_findings(network: GetNetworkReply, cells: Sequence[Cell]) -> list[NetworkFinding]:
     nodes = {node.cell_id: node for node in network.nodes}
     present = [cell for cell in cells if cell.state == Cell.PRESENT]
+    absent = {cell.cell_id for cell in cells if cell.state == Cell.MISSING}
     return [
         *_unenforced_isolation(network, cells, nodes),
-        *peer_findings(network.problems, network.nodes),
+        *peer_findings((_without_guess(each, absent) for each in network.problems), network.nodes),
         *host_port_findings(network, present),
+        *_unfiltered_cells(network, present, nodes),
     ]
+
+
+def _without_guess(problem: PeerProblem, missing: Collection[str]) -> PeerProblem:
+    """A machine has no tunnel until its agent has started, whatever its firewall does."""
+    is_guess = problem.cause in (PeerProblem.VXLAN_BLOCKED, PeerProblem.WIREGUARD_BLOCKED)
+    if is_guess and problem.peer_cell_id in missing:
+        problem = copy(problem)
+        problem.cause, problem.uses_host_ports = PeerProblem.AGENT_STARTING, False
+    return problem
+
+
+def _unfiltered_cells(
+    network: GetNetworkReply, cells: Sequence[Cell], nodes: Mapping[str, NetworkNode]
+) -> Iterator[NetworkFinding]:
+    old = tuple(
+        each.cell_id
+        for each in cells
+        if PORT_FILTER not in each.features
+        and has_public_address(nodes.get(each.cell_id, NetworkNode()).host_addresses)
+    )
+    if old and network.cluster_format >= EXPOSURE_FORMAT:
+        text = f"outsiders can reach all host ports of {named(old)}: an older diegod runs there"
+        yield NetworkFinding(HOST_PORTS, "unfiltered", old, text, "upgrade diegod there")
 
 
 def isolation_advice(network: GetNetworkReply) -> Iterator[NetworkFinding]:

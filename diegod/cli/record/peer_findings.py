@@ -176,6 +176,11 @@ def _cause_and_fix(group: _Group, ports: Mapping[tuple[int, _Machine], int]) -> 
                 f"a firewall probably blocks UDP port {group.problem.udp_port} for {tunnel}",
                 _firewall_commands(group, ports),
             )
+        case PeerProblem.AGENT_STARTING:
+            return (
+                f"the machine of {hub.name} answers, but its agent is starting or is not running",
+                f"wait a moment, or read `journalctl -u diegod-cell` on {hub.name}",
+            )
         case PeerProblem.PUBLIC_ADDRESSES:
             return (
                 "VXLAN is not authenticated, so it is not used with public addresses",

@@ -14,7 +14,7 @@ from diegod.specs.apps.config import changed_variables, process_of
 from diegod.specs.apps.process_checks import check_definition, checks_port
 from diegod.specs.apps.procfile import WEB
 from diegod.specs.apps.shell_commands import run_action
-from diegod.specs.apps.web_routes import AppIngress, web_routes
+from diegod.specs.apps.web_routes import AppIngress, set_exposure, web_routes
 from diegod.v1.app_pb2 import AppConfig, AppProcess, Release
 from diegod.v1.definition_pb2 import (
     Action,
@@ -86,6 +86,10 @@ def lrp_definitions(
                 definition.routes.CopyFrom(routes)
         port = _port(release, exposed_ports if has_own_image(release) else ())
         _set_port_and_checks(definition, process, before, port, release.config)
+        if process.type == WEB:
+            set_exposure(
+                definition, release.config, previous or AppConfig(), ingress or AppIngress()
+            )
         fill_defaults(definition)
         definitions[process.type] = definition
     return definitions

@@ -3,11 +3,14 @@
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from diegod.models.network.route_options import same_route
+from diegod.models.network.route_options import is_protected, same_route
 from diegod.models.network.routes import claims, http_claim
 from diegod.v1.app_pb2 import AppConfig
-from diegod.v1.definition_pb2 import HttpRoute, Routes, TcpRoute
+from diegod.v1.definition_pb2 import HttpRoute, LrpDefinition, Routes, TcpRoute
 from diegod.v1.record_pb2 import DesiredLrp
+
+#: Marks an LRP whose first port a push has made public.
+_PUBLIC_TAG = "app.public_port"
 
 
 @dataclass(frozen=True)
@@ -17,6 +20,8 @@ class AppIngress:
     default_hostname: str = ""  # the route of an app that has no other. Empty: none
     #: Whether the routers have a certificate for a host name. Its route then redirects to HTTPS.
     has_certificate: Callable[[str], bool] = lambda hostname: False
+    has_router: bool = True
+    has_exposure: bool = False  # the cluster applies `public` and `automatic_hostname`
 
 
 def web_routes(
@@ -45,6 +50,26 @@ def web_routes(
     )
     redirect_to_https(merged, ingress.has_certificate)
     return merged
+
+
+def set_exposure(
+    web: LrpDefinition, config: AppConfig, previous: AppConfig, ingress: AppIngress
+) -> None:
+    """Give `web` its automatic host name, and a public port while no route leads to it.
+
+    A route's protection is never bypassed, and a value that a user has set is retained.
+    """
+    if not ingress.has_exposure or not web.ports:
+        return
+    if config.no_route != previous.no_route or not web.HasField("automatic_hostname"):
+        web.automatic_hostname = not config.no_route
+    port, routes = web.ports[0], web.routes
+    if web.metric_tags.pop(_PUBLIC_TAG, None):
+        port.ClearField("public")
+    is_routed = ingress.has_router and (routes.http or routes.tcp)
+    is_closed = config.no_route or any(map(is_protected, routes.http))
+    if not (is_routed or is_closed or port.HasField("public") or port.host_port):
+        port.public, web.metric_tags[_PUBLIC_TAG] = True, "no route"
 
 
 def redirect_to_https(routes: Routes, has_certificate: Callable[[str], bool]) -> None:

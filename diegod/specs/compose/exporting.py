@@ -20,6 +20,7 @@ from diegod.specs.compose.extension import EXTENSION
 from diegod.specs.compose.http_routes import exported_routes
 from diegod.specs.compose.instance_settings import exported_settings
 from diegod.specs.compose.memory import KEPT_LIMIT_TAG, RESERVED_MB
+from diegod.specs.compose.network import is_published
 from diegod.specs.compose.project import EXPOSED_TAG, PORTS_TAG, PROJECT_TAG, SERVICE_TAG
 from diegod.specs.compose.route_tags import ROUTES_TAG
 from diegod.specs.compose.volume_extension import exported_volume_options
@@ -45,7 +46,7 @@ _SAID = (
     *("cpu_weight", "max_pids", "environment_variables", "check_definition.checks"),
     *("ports", "routes", "name", "aliases", "hostname", "extra_hosts", "networks"),
     *("resolve_to_self", "published_ports", "container.network_mode", "container.network_of"),
-    *("container.internal", "drain_timeout_ms"),
+    *("container.internal", "drain_timeout_ms", "automatic_hostname"),
     *("check_definition.status_check", "crash_policy.on_success", "update.max_crashes"),
     *("container.memory_limit_mb", "container.hard_ulimits", "container.oom_score_adj"),
     *("start_timeout_ms", "stop_signal", "stop_timeout_ms", "metric_tags", "depends_on"),
@@ -217,14 +218,9 @@ class _Exported:
         found = []
         for each in given.ports:
             number, fixed = each.container_port, f"{each.host_port}:" if each.host_port else ""
-            published = {
-                other.udp
-                for other in given.published_ports
-                if 0 <= number - other.container_port < max(other.count, 1)
-            }
-            if number in outside or fixed or not published:
+            if number in outside or fixed or each.public:
                 found.append(f"{outside.get(number, fixed)}{number}")
-            if each.udp and (fixed or True not in published):
+            if each.udp and (fixed or each.public):
                 found.append(f"{fixed}{number}/udp")
             if fixed and not each.udp:
                 self.notes.append(
@@ -234,7 +230,7 @@ class _Exported:
 
     def expose(self) -> list[str]:
         is_on_host = self._given.container.network_mode == ContainerOptions.HOST
-        ports = self._given.ports if is_on_host else ()
+        ports = (e for e in self._given.ports if is_on_host or not is_published(self._given, e))
         return [f"{each.container_port}{'/udp' if each.udp else ''}" for each in ports]
 
     def network_mode(self) -> str:

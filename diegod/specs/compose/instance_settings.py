@@ -1,4 +1,4 @@
-"""Converts `drain_timeout`, `start_timeout` and `http_check` of `x-diegod`, and back."""
+"""Converts the timeouts, `http_check` and `automatic_hostname` of `x-diegod`, and back."""
 
 from typing import Any
 
@@ -22,6 +22,11 @@ def _drain_timeout(service: ComposeService, part: ComposePart, path: str) -> Non
 def _start_timeout(service: ComposeService, part: ComposePart, path: str) -> None:
     if lrp := _lrp(service, part, path):
         lrp.start_timeout_ms = _duration_ms(part, limits.START_TIMEOUT_MS_MAX)
+
+
+def _automatic_hostname(service: ComposeService, part: ComposePart, path: str) -> None:
+    if lrp := _lrp(service, part, path):
+        lrp.automatic_hostname = values.truth(part)
 
 
 def _http_check(service: ComposeService, part: ComposePart, path: str) -> None:
@@ -77,6 +82,8 @@ def _duration_ms(part: ComposePart, longest_ms: int) -> int:
 def exported_settings(lrp: LrpDefinition) -> dict[str, Any]:
     """Return these keys of `x-diegod`, with the LRP's first HTTP liveness check."""
     found: dict[str, Any] = {}
+    if lrp.HasField("automatic_hostname"):
+        found["automatic_hostname"] = lrp.automatic_hostname
     if lrp.HasField("drain_timeout_ms"):
         found["drain_timeout"] = f"{lrp.drain_timeout_ms}ms"
     if (check := _first_http_check(lrp)) is not None:
@@ -97,4 +104,5 @@ INSTANCE_FIELDS: dict[str, ServiceFieldReader] = {
     "drain_timeout": _drain_timeout,
     "start_timeout": _start_timeout,
     "http_check": _http_check,
+    "automatic_hostname": _automatic_hostname,
 }

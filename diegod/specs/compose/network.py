@@ -24,7 +24,7 @@ from diegod.specs.port_syntax import (
     parse_ports,
     parse_range,
 )
-from diegod.v1.definition_pb2 import ContainerOptions, LrpDefinition
+from diegod.v1.definition_pb2 import ContainerOptions, LrpDefinition, PortMapping
 
 _PORT_NAME = re.compile(r"[a-z0-9_]+")
 _NO_OTHERS = "only TCP and UDP can reach a container: run this service directly on the host"
@@ -94,7 +94,9 @@ def ports(service: ComposeService, part: ComposePart, path: str) -> None:
         if is_declared:
             _declare(lrp, entry)
         if is_declared and not request.outside:
-            continue  # each declared port gets a free port of the cell
+            for port in (each for each in lrp.ports if each.container_port in request.inside):
+                port.public = True  # each declared port gets a free port of the cell
+            continue
         if is_declared and not _needs_cell(entry, udp):
             _publish_on_routers(service, lrp, entry)
         else:
@@ -130,6 +132,17 @@ def add_exposed_ports(service: ComposeService) -> None:
     port = _KNOWN_PORTS.get(found.path) if found and service.build is None else None
     if port and not lrp.ports and mode == ContainerOptions.BRIDGE and takes_image_ports(lrp):
         lrp.ports.add(container_port=port)
+
+
+def is_published(lrp: LrpDefinition, port: PortMapping) -> bool:
+    """Whether a declared port belongs under `ports`, and not under `expose`."""
+    number = port.container_port
+    on_cell = (each for each in lrp.published_ports if not each.host_ip)
+    return (
+        bool(port.public or port.host_port)
+        or any(each.port == number for each in lrp.routes.tcp)
+        or any(0 <= number - each.container_port < max(each.count, 1) for each in on_cell)
+    )
 
 
 def _is_before(fields: ComposeMap, first: str, second: str) -> bool:

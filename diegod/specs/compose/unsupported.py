@@ -145,7 +145,7 @@ LEFT_OUT_BELOW: Mapping[str, Ignored] = {
     "build.provenance": _ATTESTATION,
     "build.sbom": _ATTESTATION,
     "build.tags": Ignored("the image has one name, and its tag is derived from its content"),
-    "build.platforms": Ignored("the image is built for `platform`, or else for this machine"),
+    "build.platforms": Ignored("the image is built for `platform`, or else for most of the cells"),
     "build.isolation": Ignored("the builder chooses the isolation", same=("default",)),
     "build.privileged": Ignored(_PRIVILEGED_BUILD, True, _OFF),
     "build.entitlements": Ignored(

@@ -9,11 +9,13 @@ from diegod.cli.apps.urls import (
     certificates_of,
     expects_certificate,
     has_certificate,
+    has_router,
     instance_urls,
     route_urls,
 )
 from diegod.cli.terminal.render import print_json, print_yaml
 from diegod.cli.terminal.session import Output
+from diegod.models.network.exposure import has_automatic_hostname
 from diegod.specs.apps.definitions import lrp_name
 from diegod.specs.apps.procfile import WEB
 from diegod.specs.apps.web_routes import redirect_to_https
@@ -55,21 +57,23 @@ async def print_result(app: LockedApp) -> None:
 async def _urls(app: LockedApp, web: DesiredLrp) -> list[str]:
     hostnames = [each.hostname for each in web.routes.http if each.protocol != HttpRoute.TLS]
     ingress = await _after_certificate_orders(app, hostnames)
-    has_router = bool(ingress.routers or ingress.earlier_router_ids or ingress.is_partial)
-    if has_router and (web.routes.http or web.routes.tcp):
+    if has_router(ingress) and (web.routes.http or web.routes.tcp):
         await _redirect(app, web.process_guid, ingress)
         for route in web.routes.tcp:
             app.detail(f"The routers forward TCP port {route.external_port} to the app")
         return route_urls(web.routes, ingress)
     if app.require_release().config.no_route:
-        for base in sorted({each.domain for each in ingress.routers} - {""}):
+        naming = (each for each in ingress.routers if has_automatic_hostname(web, each.naming))
+        for base in sorted({each.domain for each in naming} - {""}):
             app.detail(f"note: the routers still serve the app at its automatic names in {base}")
         return []
-    if has_router:
+    if has_router(ingress):
         why = "The app has no route: specify --route HOST, or set [router] domain on the routers."
     else:
         why = "The cluster has no router: set router = true under [cell] on one machine."
     app.detail(why)
+    if web.HasField("automatic_hostname") and not (web.ports[0].public or web.ports[0].host_port):
+        app.detail("Its port is private, so only the cluster's machines can use the address.")
     app.detail("The address below is that of an instance, and changes when it is replaced.")
     instances = await app.client.lrps.instances(process_guid=web.process_guid)
     return list(instance_urls(instances))[:1]

@@ -94,3 +94,24 @@ def test_an_lrp_runs_only_the_release_that_has_its_variables():
     assert runs_release(web, release(environment_variables={"A": "1"}))
     assert not runs_release(web, release(environment_variables={"A": "2"}))
     assert not runs_release(web, release())
+
+
+def test_the_port_is_public_only_while_no_route_leads_to_the_app():
+    def pushed(new, has_router, before=None):
+        present = {"shop": DesiredLrp(definition=before)} if before else {}
+        ingress = AppIngress(has_router=has_router, has_exposure=True)
+        return lrp_definitions(new, present=present, ingress=ingress)["web"]
+
+    first = pushed(release("shop.example.com"), has_router=False)
+    assert not admission.problems(first)
+    assert first.ports[0].public
+    assert first.automatic_hostname
+    assert pushed(release(), has_router=True).ports[0].public
+    assert not pushed(release("shop.example.com"), True, first).ports[0].HasField("public")
+
+    first.routes.http[0].allow_from.append("192.0.2.1")
+    assert not pushed(release("shop.example.com"), False, first).ports[0].public
+    hidden = pushed(release(no_route=True), has_router=False)
+    assert hidden.HasField("automatic_hostname")
+    assert not hidden.automatic_hostname
+    assert not hidden.ports[0].public
