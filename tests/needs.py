@@ -33,9 +33,9 @@ def may_isolate() -> bool:
     return subprocess.run(command, capture_output=True, check=False).returncode == 0
 
 
-def run_tool(script: str) -> None:
+def run_tool(script: str, *arguments: str) -> None:
     """Run an installation script in tools. Other workers wait, and then find its work done."""
     path = Path(__file__).parents[1] / "tools" / script
     with path.open() as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        subprocess.run(["sh", path], check=True)
+        subprocess.run(["sh", path, *arguments], check=True)

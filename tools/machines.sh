@@ -1,8 +1,10 @@
 #!/bin/sh
-# Builds .cache/machines/root: a Debian root file system with systemd and without diegod.
+# Builds a Debian root file system with systemd and without diegod. The suite packages boots copies
+# of it in namespaces (tests/packages/site.py).
 #
-# The suite packages boots copies of it in namespaces (tests/packages/site.py). It has this host's
-# Debian release, because diegod's package is built for that release.
+#     machines.sh           .cache/machines/root, with diegod's programs. It has this host's Debian
+#                           release, because diegod's package is built for that release.
+#     machines.sh RELEASE   .cache/bare-machines/RELEASE/root, which is as bare as a cloud's image.
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -24,6 +26,14 @@ MASKED="systemd-sysctl systemd-binfmt systemd-modules-load systemd-pstore system
 # The tests that need these units start them.
 DISABLED="ssh docker docker.socket containerd haproxy keepalived"
 
+# shellcheck source=/dev/null
+SUITE=${1:-$(. /etc/os-release && echo "${VERSION_CODENAME:-}")}
+if [ $# = 1 ]; then
+    TARGET=.cache/bare-machines/$SUITE
+    PACKAGES=systemd-sysv,dbus,procps,openssh-server,sudo,busybox
+    DISABLED=ssh
+fi
+
 recipe() {
     echo "$SUITE"
     cksum <tools/machines.sh
@@ -40,8 +50,6 @@ configure() { # ROOT
     : >"$1/etc/apt/sources.list"
 }
 
-# shellcheck source=/dev/null
-SUITE=$(. /etc/os-release && echo "${VERSION_CODENAME:-}")
 [ "$(recipe)" != "$(cat "$TARGET/made-from" 2>/dev/null || true)" ] || exit 0
 command -v mmdebstrap >/dev/null 2>&1 || sh tools/apt.sh mmdebstrap
 command -v mke2fs >/dev/null 2>&1 || sh tools/apt.sh e2fsprogs

@@ -3,7 +3,8 @@
 # without diegod.
 #
 # The tests of the suite vm start copies of it in QEMU (tests/vm/machine.py). It is built
-# once, from this host's Debian release, because diegod's package is built for that release.
+# once, from this host's Debian release, because diegod's package is built for that release. For
+# another release, set DIEGOD_TEST_RELEASE=trixie and DIEGOD_TEST_PACKAGE to a package built there.
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -13,7 +14,8 @@ TARGET=.cache/vm
 # reaches no mirror. The last one takes the orders of the tests.
 PACKAGES=linux-image-cloud-amd64,initramfs-tools,systemd-sysv,udev,dbus,procps,ca-certificates
 PACKAGES=$PACKAGES,python3,runc,conmon,tini,busybox-static,bash-static,nftables,iproute2
-PACKAGES=$PACKAGES,conntrack,skopeo,umoci,haproxy,dnsmasq-base,restic,btrfs-progs,qemu-guest-agent
+PACKAGES=$PACKAGES,conntrack,skopeo,umoci,haproxy,dnsmasq-base,restic,btrfs-progs,lego
+PACKAGES=$PACKAGES,wireguard-tools,crun,qemu-guest-agent
 
 fail() {
     echo "set-up: $*" >&2
@@ -37,7 +39,7 @@ recipe() {
 # Where this host takes Debian's packages from.
 mirror() {
     # shellcheck disable=SC2016 # apt expands it
-    apt-get indextargets --format '$(REPO_URI)' | grep -v security | head -n 1
+    apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | head -n 1
 }
 
 # Emulated, each of these costs seconds at a boot and helps no test.
@@ -65,7 +67,7 @@ make_machine() {
 }
 
 # shellcheck source=/dev/null
-SUITE=$(. /etc/os-release && echo "${VERSION_CODENAME:-}")
+SUITE=${DIEGOD_TEST_RELEASE:-$(. /etc/os-release && echo "${VERSION_CODENAME:-}")}
 [ "$(recipe)" != "$(cat "$TARGET/made-from" 2>/dev/null || true)" ] || exit 0
 install_programs
 rm -rf "$TARGET"

@@ -57,5 +57,6 @@ mount -t tmpfs -o mode=755 none run
 pivot_root . media
 umount --lazy /media
 mount --make-rshared /
+# The last argument lets the systemd of Debian 13 boot on a host with cgroup v1.
 exec env -i container=other setpriv --bounding-set -sys_time,-sys_module,-sys_rawio \
-    /lib/systemd/systemd --unit=multi-user.target </dev/null
+    /lib/systemd/systemd --unit=multi-user.target SYSTEMD_CGROUP_ENABLE_LEGACY_FORCE=1 </dev/null

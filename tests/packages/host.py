@@ -29,6 +29,7 @@ class SystemdHost:
     def __init__(self, name: str, number: int, disk: Path, layers: list[Path], shared: Path):
         self.name = name
         self.number = number
+        self.layers = layers
         self.address = f"10.0.0.{number}"
         self.address6 = f"fd00::{number}"
         self._console = disk / "console"

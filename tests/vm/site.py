@@ -25,6 +25,8 @@ _CALL_S = 120
 CELL_MEMORY_MB = 320
 
 _API_PORT = 8889
+#: The source address of the forwarded connections.
+_QEMU_HOST = "10.0.2.2"
 _CONTAINER_PORTS = range(61000, 61016)
 _SETTINGS = f"""\
 roles = ["bbs", "brain", "cell"]
@@ -111,6 +113,7 @@ def site(folder: Path, package: Path) -> Iterator[Site]:
         address = ("--address", f"127.0.0.1:{found.port_here(_API_PORT)}", "--cert", "alice")
         user.run("context", "add", "vm", *address).succeeded()
         until("a cell", lambda: found.run("cell", "ls", "-o", "json").out, PATIENCE_S)
+        found.run("config", "set", "host-port-clients", _QEMU_HOST).succeeded()
         yield found
     finally:
         machine.cut_power()

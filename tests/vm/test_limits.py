@@ -2,6 +2,8 @@
 
 import json
 
+import pytest
+
 from tests.cluster.ledger import Database, Writer
 from tests.cluster.terminal import Done
 from tests.vm.site import CELL_MEMORY_MB, PATIENCE_S, Site
@@ -11,6 +13,15 @@ _GROUPS = "/sys/fs/cgroup/diegod/*/l-*"
 _PIDS = f"cat {_GROUPS}/cgroup.procs | sort -n"
 
 
+@pytest.fixture(scope="module", params=["crun", "runc"])
+def runtime(vm: Site, request: pytest.FixtureRequest) -> str:
+    settings = f'[backends.runc]\nruntime = "{request.param}"\n'
+    vm.machine.write("/etc/diegod/conf.d/runtime.toml", settings)
+    vm.machine.run("systemctl restart diegod-cell").succeeded()
+    return str(request.param)
+
+
+@pytest.mark.usefixtures("runtime")
 def test_a_program_that_takes_too_much_memory_is_ended_and_it_is_said(vm: Site) -> None:
     greedy = "head -c 64m /dev/zero | tail"  # which keeps all of a line that has no end
     done = vm.run("task", "run", "-m", "16", "--", "sh", "-c", greedy)
@@ -18,18 +29,18 @@ def test_a_program_that_takes_too_much_memory_is_ended_and_it_is_said(vm: Site) 
     assert "out of memory" in done.err, done.shown
 
 
-def test_a_program_that_takes_too_many_processes_gets_no_more(vm: Site) -> None:
+def test_a_program_that_takes_too_many_processes_gets_no_more(vm: Site, runtime: str) -> None:
     many = "for i in 1 2 3 4 5 6 7 8; do sleep 60 & done; echo all"
     task = {
         "kind": "task",
-        "task_guid": "many",
+        "task_guid": runtime,
         "rootfs": "preloaded:busybox",
         "action": {"run": {"path": "sh", "args": ["-c", many]}},
         "max_pids": 4,
     }
     vm.run("task", "submit", "-", given=json.dumps(task).encode()).succeeded()
-    assert vm.run("task", "wait", "many").status == 1
-    assert "can't fork" in vm.run("task", "logs", "many").err
+    assert vm.run("task", "wait", runtime).status == 1
+    assert "can't fork" in vm.run("task", "logs", runtime).err
 
 
 def test_a_container_without_a_memory_limit_is_killed_at_the_limit_of_the_cell(
@@ -50,6 +61,7 @@ def test_a_container_without_a_memory_limit_is_killed_at_the_limit_of_the_cell(
     assert vm.machine.run(others).out == before
 
 
+@pytest.mark.usefixtures("runtime")
 def test_a_granted_device_allows_only_its_permissions(vm: Site) -> None:
     """On cgroup v2, a BPF program enforces them."""
     grants = ("--domain", "devices", "--cell", "one", "device=/dev/kmsg", "privileged")
@@ -81,3 +93,12 @@ def test_containers_live_on_while_their_host_is_looked_after(vm: Site, database:
     assert database.missing(client.acknowledged) == []
     limits = vm.machine.run(f"cat {_GROUPS}/memory.max").out.split()
     assert limits == [str(128 << 20)]
+
+
+def test_the_control_plane_has_priority_over_the_containers(vm: Site, database: Database) -> None:
+    def value(file: str) -> int:
+        return int(vm.machine.run(f"cat /sys/fs/cgroup/{file}").succeeded().out)
+
+    assert value("diegod.slice/cpu.weight") >= 10 * value("diegod/cpu.weight")
+    assert value("diegod.slice/diegod-control.service/memory.min") > 0
+    assert value("diegod.slice/memory.min") > 0

@@ -1,0 +1,136 @@
+"""Follows the README from a bare server to an HTTPS site, with a laptop that runs Debian 12."""
+
+import os
+import shutil
+import signal
+import subprocess
+from contextlib import ExitStack
+
+import pytest
+
+from diegod import __version__
+from tests.cluster.pebble import pebble
+from tests.cluster.waiting import until
+from tests.images import registry
+from tests.packages.outsider import (
+    USUAL_PORTS,
+    doctor_list,
+    host_port,
+    http_status,
+    import_busybox,
+    open_ports,
+)
+from tests.packages.pages import follow
+from tests.packages.releases import with_version
+from tests.packages.rented_servers import DEBIAN_12, DEBIAN_13, boot_rented, package_mirror
+from tests.push.base_images import image_source
+
+pytestmark = [pytest.mark.root, pytest.mark.cluster]
+
+#: The server's address in the README.
+PUBLIC = "203.0.113.7"
+DATABASE = """\
+services:
+  db: {image: box, command: [/bin/httpd, -f, -p, "6379", -h, /www], expose: ["6379"]}
+"""
+
+
+@pytest.fixture
+def laptop(site):
+    with package_mirror(site):
+        yield site.boot("laptop", 100)
+
+
+def replace_internet(stack, site, server, directory):
+    """The server's own settings name local stand-ins for Docker Hub and Let's Encrypt."""
+    nginx = image_source("nginx:stable")
+    with server.network.entered():
+        acme = stack.enter_context(pebble(site.shared / "pebble", 80))
+        hub = stack.enter_context(registry.running(directory / "hub"))
+        hub.push(nginx, "library/nginx:stable")
+    settings = (
+        f'[cell.images.mirrors]\n"docker.io" = ["{hub.address}"]\n'
+        f'[router.acme]\nserver = "{acme.server}"\nca_file = "/mnt/shared/pebble/pebble.pem"\n'
+    )
+    server.run("mkdir -p /etc/diegod/conf.d; cat > /etc/diegod/conf.d/test.toml", input=settings)
+
+
+@pytest.mark.ci
+def test_two_commands_give_a_safe_https_site_on_debian_13(site, laptop, tmp_path):
+    server = boot_rented(site, "server", 1, DEBIAN_13)
+    site.allow_ssh(laptop, server)
+    server.network.run(f"ip address add {PUBLIC} dev eth0")
+    for client in (laptop.network, site.switch):
+        client.run(f"ip route add {PUBLIC} via {server.address}")
+    laptop.run(f"sed -i 's/^/{PUBLIC},/' .ssh/known_hosts")
+    laptop.run("mkdir hello; echo '<h1>Hello</h1>' > hello/index.html")
+    with ExitStack() as stack:
+        replace_internet(stack, site, server, tmp_path)
+        print(*follow(site, "README.md", "## Run it on a server", on="laptop"))
+    name = "hello.apps.example.com"
+    request = f"curl -sS --cacert /mnt/shared/pebble/root.pem --resolve {name}:443:{PUBLIC}"
+    assert laptop.run(f"{request} https://{name}").stdout == "<h1>Hello</h1>\n"
+
+    import_busybox(laptop)
+    laptop.run("mkdir shop; cd shop; cat > compose.yaml; diegod compose up -d", input=DATABASE)
+    server.run(f"busybox wget -qO- http://{PUBLIC}:{host_port(laptop, 'db', 'shop')}")
+    assert open_ports(site, PUBLIC) == USUAL_PORTS | {443}
+    assert open_ports(site, server.address6) == {22, 80, 443}
+    assert http_status(site, PUBLIC, "db.shop.apps.example.com") == 404
+    assert http_status(site, PUBLIC, "db.apps.example.com") == 404
+    assert doctor_list(server) == (USUAL_PORTS | {443}, {name, "hello.default.apps.example.com"})
+    laptop.run("diegod status --check")
+    assert "diegod" not in server.run("ls /var/cache").stdout
+
+
+def test_an_interrupted_setup_continues_on_debian_12_and_debian_13_joins(
+    site, laptop, package, tmp_path
+):
+    m1, m2 = boot_rented(site, "m1", 1, DEBIAN_12), boot_rented(site, "m2", 2, DEBIAN_13)
+    site.allow_ssh(laptop, m1, m2)
+    m1.run("useradd -m admin; cp -r .ssh ~admin; chown -R admin ~admin")
+    m1.run("echo 'admin ALL=NOPASSWD: ALL' > /etc/sudoers.d/admin")
+    init = f"diegod machine init admin@{m1.address}"
+
+    # A new server is updating itself, so its locks are taken. The user presses Ctrl-C later.
+    hold = "perl -e 'use Fcntl; open(F, q(>), shift); $l = pack(q(ssx60), F_WRLCK, 0);"
+    hold += " fcntl(F, F_SETLK, $l) or die; sleep shift'"
+    m1.start(f"{hold} /var/lib/apt/lists/lock 8")
+    m1.start(f"{hold} /var/lib/dpkg/lock-frontend 20")
+    first = laptop.start(init, stderr=subprocess.PIPE, start_new_session=True)
+    until("apt installs the programs", m1.path("/usr/bin/skopeo").exists, 600)
+    os.killpg(first.pid, signal.SIGINT)
+    assert "Traceback" not in first.communicate()[1]
+
+    # The power fails while the cluster is being created.
+    second = laptop.start(init, stderr=subprocess.DEVNULL)
+    until("init has written the settings", m1.path("/etc/diegod/diegod.toml").exists, 600)
+    layers, site.layers = site.layers, m1.layers
+    m1.power_off()
+    m1, site.layers = site.boot("m1", 1), layers
+    second.wait(120)
+    assert "moved the files of an unfinished setup" in laptop.run(init, timeout_s=600).stderr
+    assert laptop.run("diegod task run echo ran").stdout == "ran\n"
+    assert m1.run("dpkg-query -W busybox-static lego")
+
+    # Nothing changes when the command runs again, and another computer gets access.
+    assert "is already m1 of cluster prod" in laptop.run(init).stderr
+    assert laptop.run(f"export XDG_CONFIG_HOME=/root/other; {init}; diegod task ls -o name").stdout
+    for command in (f"{init} --name test", f"diegod machine init root@{m2.address}"):
+        assert laptop.run(command, check=False).returncode == 4
+
+    add = f"diegod machine add root@{m2.address}"
+    shutil.copy(package, laptop.path("/root/diegod.deb"))
+    mismatch = laptop.run(f"{add} --package diegod.deb", check=False)
+    assert mismatch.returncode == 2
+    assert "is for Python 3.11, but root@10.0.0.2 has Python 3.13" in mismatch.stderr
+    laptop.run(add, timeout_s=600)
+    assert "is already m2 of cluster prod" in laptop.run(add).stderr
+    assert laptop.run("diegod task run --on m2 echo joined").stdout == "joined\n"
+
+    # Each machine builds the version of the client.
+    shutil.copy(with_version(package, "99.0.0", tmp_path), laptop.path("/root/next.deb"))
+    laptop.run("dpkg -i next.deb")
+    until("health", lambda: not laptop.run("diegod status --check", check=False).returncode, 90)
+    assert __version__ in laptop.run("diegod upgrade run --stable-s 5", timeout_s=900).stdout
+    assert all("99.0.0" in host.run("diegod --version").stdout for host in (m1, m2))
