@@ -66,10 +66,8 @@ def join(site, m1, name, number, role):
 def fetch(m1, cell, url, *, hostname="", flags=""):
     """Return what a new container prints for a request. It fails the test if the request hangs."""
     header = f"--header 'Host: {hostname}'" if hostname else ""
-    task = f"diegod task run --image box --on {cell} {flags} -- /bin/wget -T 20 -qO- {header} {url}"
-    printed = m1.run(f"{task} 2>&1", check=False).stdout
-    assert "timed out" not in printed
-    return printed
+    task = f"diegod task run --image box --on {cell} {flags} -- /bin/wget -qO- {header} {url}"
+    return m1.run(f"{task} 2>&1", check=False, timeout_s=30).stdout
 
 
 @pytest.mark.parametrize("backend", ["runc", "docker"])
@@ -80,8 +78,8 @@ def test_outsiders_reach_only_published_ports_and_requested_names(site, backend)
     m1.run(f"diegod lrp run named {SERVER.format('--automatic-hostname')}")
     private, public = host_port(m1, "db", "shop"), host_port(m1, "any", "shop")
     published = {18081, 18082, public}
-    assert open_ports(site, m1.address) == USUAL_PORTS | published
-    assert open_ports(site, m1.address6) == {22, 80} | published
+    for address in (m1.address, m1.address6):
+        assert open_ports(site, address) == USUAL_PORTS | published
     names = {"named.apps.test", "named.default.apps.test"}
     until("doctor's list", lambda: doctor_list(m1) == (USUAL_PORTS | published, names), 20)
     assert http_status(site, m1.address, "named.apps.test") == 200
@@ -131,16 +129,14 @@ def test_a_container_reaches_the_router_of_its_machine_and_no_other_host_service
         assert "refused" in fetch(m1, "m1", f"{url}:8889", flags=gateway)
 
     closed = {"kind": "task", "task_guid": "closed", "rootfs": "docker://box"}
-    closed["action"] = {
-        "run": {"path": "/bin/wget", "args": ["-qT3", "-O-", f"{m1.address}:18081"]}
-    }
+    closed["action"] = {"run": {"path": "/bin/nc", "args": ["-w3", m1.address, "18081"]}}
     for guid, limit in (
         ("internal", {"container": {"internal": True}}),
         ("egress", {"egress_rules": [{"destinations": ["192.0.2.1"]}]}),
     ):
         m1.run("diegod task submit -", input=json.dumps(closed | limit | {"task_guid": guid}))
         assert m1.run(f"diegod task wait {guid}", check=False).returncode == 1
-        assert "wget:" in m1.run(f"diegod task logs {guid} 2>&1").stdout
+        assert "nc:" in m1.run(f"diegod task logs {guid} 2>&1").stdout
 
     m1.run("ip link add vpn up type veth peer name office; ip link set office up")
     m1.run("ip address add 10.8.0.1/24 dev vpn")

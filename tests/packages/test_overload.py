@@ -42,7 +42,12 @@ def test_no_election_no_missing_cell_and_no_fenced_database(site):
         for clients in cluster.clients.values():
             stack.enter_context(clients.running(MACHINES))
         for name, script in LOADS.items():
-            spec = {"kind": "lrp", "process_guid": name, "instances": 3, "rootfs": "preloaded:host"}
+            spec = {
+                "kind": "lrp",
+                "process_guid": name,
+                "instances": 3,
+                "rootfs": "preloaded:busybox",
+            }
             spec |= {"placement": {"max_per_cell": 1}, "memory_mb": 256}
             spec["action"] = {"run": {"path": "sh", "args": ["-c", script]}}
             operator.run("diegod lrp apply - --detach", input=json.dumps(spec))

@@ -74,8 +74,8 @@ def test_two_commands_give_a_safe_https_site_on_debian_13(site, laptop, tmp_path
     import_busybox(laptop)
     laptop.run("mkdir shop; cd shop; cat > compose.yaml; diegod compose up -d", input=DATABASE)
     server.run(f"busybox wget -qO- http://{PUBLIC}:{host_port(laptop, 'db', 'shop')}")
-    assert open_ports(site, PUBLIC) == USUAL_PORTS | {443}
-    assert open_ports(site, server.address6) == {22, 80, 443}
+    for address in (PUBLIC, server.address6):
+        assert open_ports(site, address) == USUAL_PORTS | {443}
     assert http_status(site, PUBLIC, "db.shop.apps.example.com") == 404
     assert http_status(site, PUBLIC, "db.apps.example.com") == 404
     assert doctor_list(server) == (USUAL_PORTS | {443}, {name, "hello.default.apps.example.com"})
