@@ -28,7 +28,7 @@ PROGRAMS = (
     OutsideProgram("restic", "backups", "restic",
                    "0.14", "0.19", "restic ", ("version",)),
     OutsideProgram("btrfs", "replicated volumes (also mkfs.btrfs)", "btrfs-progs",
-                   "5.10", "6.2", "btrfs-progs v"),
+                   "5.10", "7.3", "btrfs-progs v"),
     OutsideProgram("haproxy", "services and routes", "haproxy",
                    "2.4", "3.4", "HA-?Proxy version ", ("-v",)),
     OutsideProgram("dnsmasq", "DNS names of services", "dnsmasq-base",

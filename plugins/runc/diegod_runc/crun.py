@@ -19,9 +19,9 @@ from diegod_runc.procfs import Process
 from diegod_runc.runc import EXITED_EARLY, ContainerPausedError, Runc
 
 _READ_PAUSE_S = 0.002
-_NOT_FOUND = re.compile(r"executable file `.*` not found|open executable: Not a directory")
+_NOT_FOUND = re.compile(r"executable file `.*` not found|open (executable|`.*`): Not a directory")
 _NOT_EXECUTABLE = re.compile(
-    r"open executable: (Permission denied|Operation not permitted)"
+    r"open (executable|`.*`): (Permission denied|Operation not permitted)"
     r"|the path `.*` (exists but it is not executable|is not a regular file)"
 )
 _PAUSED = re.compile(r"the container `.*` is paused")

@@ -12,7 +12,7 @@ PROGRAMS = (
     OutsideProgram("runc", "running containers", "runc",
                    "1.1", "1.4", "runc version "),
     OutsideProgram("crun", "running containers, if `runtime` selects it", "crun",
-                   "1.8", "1.8", "crun version "),
+                   "1.8", "1.28", "crun version "),
     OutsideProgram("conmon", "container output and exit statuses", "conmon",
                    "2.0.25", "2.2", "conmon version "),
     OutsideProgram("nft", "container networking", "nftables",

@@ -27,7 +27,8 @@ from diegod_runc import processes
 from diegod_runc.procfs import Process
 
 _INIT = "runc:[2:INIT]"  # the name of a container's first process until its program is run
-_CACHE = ".cache"  # crun stores compiled seccomp profiles next to the containers
+#: An entry of the log. runc writes it on one line, and newer versions of crun on several.
+_LOG_ENTRY = re.compile(r"^\{(?:.+|(?:\n[ \t].*)*\n\})", re.MULTILINE)
 _NOISE = re.compile(
     r"^(runc \w+ failed: |unable to start container process: |exec failed: "
     r"|error during container init: )+"  # from runc 1.2 on
@@ -153,7 +154,8 @@ class Runc:
     def handles(self) -> list[str]:
         if not self.root.is_dir():
             return []
-        return sorted(entry.name for entry in self.root.iterdir() if entry.name != _CACHE)
+        # crun has its own directories there, such as .cache and .empty-directory.
+        return sorted(entry.name for entry in self.root.iterdir() if entry.name[0] != ".")
 
     def knows(self, handle: str) -> bool:
         return (self.root / handle).exists()
@@ -196,12 +198,12 @@ def refusal(message: str) -> BackendError:
 def last_error(log: Path) -> str:
     """The last error in runc's log, in its own words; "" when there is none."""
     try:
-        lines = log.read_text(errors="replace").splitlines()
+        entries = _LOG_ENTRY.findall(log.read_text(errors="replace"))
     except FileNotFoundError:
         return ""
-    for line in reversed(lines):
+    for text in reversed(entries):
         try:
-            entry = json.loads(line)
+            entry = json.loads(text)
         except ValueError:
             continue
         if entry.get("level") in ("error", "fatal"):

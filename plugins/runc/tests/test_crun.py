@@ -65,8 +65,9 @@ async def test_exec(bench: Bench, tmp_path: Path, user_namespace: bool) -> None:
     options = ContainerOptions(user_namespace=user_namespace)
     agent, spec = await bench.agent(), bench.spec("sleep", "600", user="1000", options=options)
     pid = (await bench.start(agent, spec)).pid
-    with pytest.raises(ProgramNotFound, match="cannot run /nope: no such file"):
-        await agent.exec(spec.handle, ["/nope"], {}, 10)
+    for path in ("/nope", "/etc/passwd/nope"):
+        with pytest.raises(ProgramNotFound, match=f"cannot run {path}: no such file"):
+            await agent.exec(spec.handle, [path], {}, 10)
     with pytest.raises(ProgramNotExecutable, match="cannot run /etc/passwd: permission denied"):
         await agent.exec(spec.handle, ["/etc/passwd"], {}, 10)
 

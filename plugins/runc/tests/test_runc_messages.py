@@ -43,6 +43,8 @@ def test_last_error_of_a_log(tmp_path: Path) -> None:
         '{"level":"error","ms'
     )
     assert last_error(log) == "runc create failed: second"
+    log.write_text('{\n  "msg": "crun 1.28 {}",\n  "level": "error"\n}\n{\n  "msg": "cut')
+    assert last_error(log) == "crun 1.28 {}"
 
 
 @pytest.mark.parametrize(
