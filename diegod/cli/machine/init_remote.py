@@ -31,6 +31,7 @@ from diegod.config.contexts import (
 from diegod.config.user_files import local_user_name, replace_file, sudo_user
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.host_port import canonical_host, join_host_port
+from diegod.security.errors import SecurityError
 from diegod.security.hosts import parse_host
 from diegod.security.identity import check_cluster
 
@@ -104,9 +105,12 @@ async def init_machine(
     Examples:
         diegod machine init root@203.0.113.7 --apps-domain example.com --acme-email me@example.com
     """
-    check_cluster(name)
-    if host:
-        parse_host(host)
+    try:
+        check_cluster(name)
+        if host:
+            parse_host(host)
+    except SecurityError as error:
+        raise CliError(str(error), USAGE) from None
     settings = _valid_settings(apps_domain, acme_email)
     machine = MachineInstaller(shell_of(target, ssh), session.say)
     packages = checked_packages(package)
@@ -150,7 +154,7 @@ def _valid_settings(apps_domain: str, acme_email: str) -> dict[str, str]:
     ):
         if value:
             for problem in change_problems(key, "", (), [value], is_set=True):
-                raise CliError(f"{flag}{problem.message.removeprefix(key)}", USAGE)
+                raise CliError(f"{flag}: {problem.message}", USAGE)
             settings[key] = value
     return settings
 
