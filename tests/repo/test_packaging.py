@@ -143,7 +143,7 @@ def test_each_plugin_has_one_entry_point() -> None:
 
 def test_nothing_makes_pip_fetch_our_names_from_an_index() -> None:
     """The name diegod is not ours on PyPI."""
-    projects = [path for path in tree.text_files() if path.name.startswith("pyproject.toml")]
+    projects = [path for path in tree.all_files() if path.name.startswith("pyproject.toml")]
     assert len(projects) >= 6
     for path in projects:
         about = project(path)["project"]

@@ -13,7 +13,7 @@ from tests.repo.sources import module_docstring
 _CODE = re.compile(r"`([^`\n]+)`")
 _FILE = re.compile(r"[\w./*-]*\w\.(?:py|proto|sh)")
 _FOLDER = re.compile(r"[\w*-]+(?:/[\w*-]+)+/?")
-_MODULE = re.compile(r"(diegod(?!\.toml)(?:_[a-z]+)?(?:\.\w+)+)")
+_MODULE = re.compile(r"(diegod(?!\.toml|\.slice)(?:_[a-z]+)?(?:\.\w+)+)")
 #: In a block of code as well, where other things look like folders.
 _IN_BLOCKS = re.compile(r"(?<![\w./~-])(?:diegod|tests|tools|plugins)/[\w./-]+\.(?:py|proto|sh)\b")
 

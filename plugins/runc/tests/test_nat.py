@@ -29,7 +29,7 @@ def test_loopback_is_out_of_reach_for_containers() -> None:
 
 
 def test_host_access_is_a_choice() -> None:
-    closed = 'iifname "dgab" drop'
+    closed = 'iifname "dgab" goto refuse'
     assert closed in RULES.text({})
     opened = Rules("t", "dgab", RULES.subnet, (), host_access=True)
     assert closed not in opened.text({})
@@ -83,7 +83,7 @@ def test_other_networks_of_the_host_are_for_those_who_have_rules() -> None:
     rules = Rules("t", "dgab", RULES.subnet, (), host_access=True, uplinks=("eth0",))
     assert (
         'iifname "dgab" ct state new ct status & dnat == 0 ip saddr != @limited'
-        ' oifname != { "dgab", "eth0" } drop'
+        ' oifname != { "dgab", "eth0" } goto refuse'
     ) in rules.text({})
 
 

@@ -13,6 +13,7 @@ from diegod.router.https.plan import WEEK_S, AcmePolicy, plan_orders, retry_dela
 from diegod.router.https.stored import order_for, stored_order
 from diegod.security.https_certificates import facts_of
 from diegod.v1.definition_pb2 import HttpRoute, PortMapping, Routes
+from diegod.v1.ingress_pb2 import IngressRouter
 from tests.unit.router.self_signed import self_signed
 
 CA = "https://ca.example.com/dir"
@@ -41,9 +42,10 @@ def test_passthrough_routes_and_generated_guids_need_no_certificate():
         Service(process_guid="db-3f9a", name="db", domain="shop", ports=ports),
         Service(process_guid="worker", domain="shop"),
     ]
-    names = host_names(services, "apps.test")
+    names = host_names(services, "apps.test", IngressRouter.ALL)
     assert names.routed == {"web.example.com"}
     assert names.automatic == {"web.apps.test", "web.shop.apps.test", "db.shop.apps.test"}
+    assert not host_names(services, "apps.test", IngressRouter.ON_REQUEST).automatic
 
 
 @pytest.mark.parametrize(("days", "is_needed"), [(2, False), (0.9, True), (-1, True)])

@@ -8,14 +8,14 @@ import pytest
 
 from diegod.contracts.routes import HttpRoute, RouteTable, ServicePort
 from diegod.haproxy.proxy import PROGRAM
-from diegod.internal.v1.ring_pb2 import Service, SharedCertificate
+from diegod.internal.v1.ring_pb2 import SharedCertificate
 from diegod.process.ports import free_ports
 from diegod.router.acme import AcmeCertificates
 from diegod.router.haproxy_emitter import HaproxyEmitter
+from diegod.router.https.needs import HostNames
 from diegod.router.https.plan import AcmePolicy
 from diegod.router.https.served import ServedCertificates
 from diegod.security.https_certificates import PLACEHOLDER_NAME, facts_of
-from diegod.v1 import definition_pb2
 from diegod.world import SystemClock, background
 from tests.cluster.pebble import served_certificate
 from tests.unit.router.self_signed import self_signed
@@ -42,14 +42,12 @@ async def starting(directory, files, store, routed, ca=None):
     ca, clock = ca or FakeAuthority(may_finish=lambda _: False), SystemClock()
     acme = AcmeCertificates(store, ca, AcmePolicy(PRODUCTION), "r1", clock, 0.01)
     https = ServedCertificates(clock, "", directory / "files", acme)
-    routes = definition_pb2.Routes(http=[definition_pb2.HttpRoute(hostname=n) for n in routed])
+    names = HostNames(routed=frozenset(routed))
     started = asyncio.Event()
 
     async def run():
         async with asyncio.TaskGroup() as tasks:
-            await https.start(
-                tasks, lambda: [Service(routes=routes)], lambda: None, lambda: asyncio.sleep(0)
-            )
+            await https.start(tasks, lambda: names, lambda: None, lambda: asyncio.sleep(0))
             started.set()
 
     task = asyncio.create_task(run())

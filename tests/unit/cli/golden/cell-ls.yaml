@@ -59,6 +59,7 @@ cell:
   - network-modes
   - new-privileges
   - output-images
+  - port-filter
   - port-forward
   - port-options
   - published-ports
@@ -146,6 +147,7 @@ cell:
   - network-modes
   - new-privileges
   - output-images
+  - port-filter
   - port-forward
   - port-options
   - published-ports

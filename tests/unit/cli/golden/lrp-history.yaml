@@ -37,6 +37,7 @@ definition:
     container_port: 8080
     udp: false
     host_port: 0
+    public:
   check_definition:
     checks:
     - tcp_check:
@@ -126,4 +127,5 @@ definition:
   drain_timeout_ms:
   app: ""
   autoscale:
+  automatic_hostname:
 scheduling:

@@ -77,6 +77,7 @@ definition:
     container_port: 8080
     udp: false
     host_port: 0
+    public:
   check_definition:
     checks:
     - tcp_check:
@@ -166,6 +167,7 @@ definition:
   drain_timeout_ms:
   app: ""
   autoscale:
+  automatic_hostname:
 counts:
   unclaimed: 0
   claimed: 0
@@ -201,6 +203,7 @@ ports:
   container_port: 8080
   udp: false
   host_port: 0
+  public:
 virtual_address: ""
 routes:
   http:
@@ -233,3 +236,4 @@ routes_moved_out: []
 app: ""
 autoscale:
 last_autoscale:
+automatic_hostname:

@@ -81,6 +81,7 @@ collisions: []
 maintenance: []
 loopback_lrps: []
 backups:
+open_lrps: []
 healthy: false
 problems:
 - source: bbs

@@ -100,8 +100,12 @@ def test_routes_come_to_those_that_there_are_and_are_taken_back() -> None:
         ("8080:80", 8080, False),
         ("0.0.0.0:8080:80/tcp", 8080, False),
         ("53:80/udp", 53, True),
-        (":80", 0, False),
     ],
 )
 def test_two_numbers_mean_what_they_do_in_docker(text, host_port, udp):
     assert port_mapping(text) == PortMapping(container_port=80, host_port=host_port, udp=udp)
+
+
+@pytest.mark.parametrize("text", [":80", "0:80"])
+def test_an_omitted_host_port_publishes_an_automatic_one(text):
+    assert port_mapping(text) == PortMapping(container_port=80, public=True)

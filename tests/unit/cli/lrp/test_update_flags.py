@@ -238,7 +238,7 @@ def test_task_run_has_every_container_flag_of_lrp_run() -> None:
     only_for_lrps = {
         *("--start-timeout", "--drain-timeout", "--stop-timeout"),
         *("--check-host", "--check-header", "--check-status"),
-        *("name", "-n", "-p", "--route", "--publish", "--alias"),
+        *("name", "-n", "-p", "--route", "--publish", "--alias", "--automatic-hostname"),
         *("--check", "--check-interval-ms", "--check-timeout-ms", "--check-failures"),
         *("--max-in-flight", "--max-unavailable", "--canaries", "--min-healthy-ms"),
         "--canary-percent",

@@ -62,6 +62,8 @@ def test_doctor_names_what_is_missing_and_its_cure(
             "apt-get install --no-install-recommends --no-remove"
             " haproxy nftables iproute2 conntrack",
         ),
+        ("routes", "note", "apt-get install haproxy"),
+        ("automatic HTTPS", "note", "apt-get install lego"),
         ("program dnsmasq", "unknown", ""),
     ]
 

@@ -23,6 +23,8 @@ OF_THE_CONTROL_PLANE = {
     # Cells enforce these, but a cell that cannot do that gets no workloads at all.
     *("DomainDefinition.isolated", "DomainDefinition.allow_rules"),
     *("AllowedAccess.from_domain", "AllowedAccess.service", "AllowedAccess.port"),
+    # Cells and routers act on these, but the BBS accepts them only in cluster format 5.
+    *("PortMapping.public", "LrpDefinition.automatic_hostname"),
 }
 #: Fields since format 3 that need a feature -> its name.
 WITH_A_FEATURE = dict.fromkeys(

@@ -8,5 +8,5 @@ from diegod.v1.record_pb2 import Cell
 def test_every_feature_that_a_cell_of_format_3_lacks_is_listed() -> None:
     newer = features.CELL_FEATURES - features.of_cell(Cell(os="linux"))
     without_fields = {features.EXEC_OVERRIDES, features.HOST_ACCESS, features.GRANTS}
-    without_fields |= {features.PORT_FORWARD, features.VOLUME_REFILLS}
+    without_fields |= {features.PORT_FORWARD, features.VOLUME_REFILLS, features.PORT_FILTER}
     assert FIELDS_OF_FEATURE.keys() == newer - without_fields

@@ -292,5 +292,6 @@ def test_settings_jobs_waiting_versions_and_layers_are_retained(store: Environme
         assert state.lrp_definition("web", desired.definition_revision) == b"lrp"
         assert state.lrp_definition("web", desired.waiting.definition_revision) == b"next"
         assert list(domain.jobs) == [job]
-        assert [list(each.values) for each in state.scan(Setting)] == [["privileged"]]
+        settings = {each.key: list(each.values) for each in state.scan(Setting)}
+        assert settings == {"grants": ["privileged"], "publish-all": ["true"]}
         assert stored_layer.layer_domain == "d"

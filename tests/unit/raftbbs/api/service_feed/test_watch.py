@@ -120,7 +120,7 @@ async def test_an_earlier_router_has_no_target_for_a_protected_route(tmp_path: P
         }
 
     async def store(*more: dict[str, object]) -> None:
-        lrp = an_lrp(ports=_PORTS, routes={"http": [*http, *more]})
+        lrp = an_lrp(ports=_PORTS, routes={"http": [*http, *more]}, automatic_hostname=True)
         await bbs.lrps.desire(DesireLrpRequest(definition=lrp, replace_route_options=True), ANN)
 
     everything = {"*.test/", "a.test/", "b.test/", "web.apps.test/", "web.default.apps.test/"}
