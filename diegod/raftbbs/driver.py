@@ -13,6 +13,7 @@ from functools import partial
 from diegod.raftbbs import failpoints
 from diegod.raftbbs.member import Member
 from diegod.raftbbs.raft.api import Leadership
+from diegod.raftbbs.raft.stalls import CHECK_INTERVAL_S, STALL_S, StallReports
 from diegod.raftbbs.tick import Inbox, Ticking, TickResult
 from diegod.world import Clock
 
@@ -64,6 +65,7 @@ class ThreadDriver:
         self._condition = threading.Condition()
         self._handed_over: Inbox | None = None
         self._stopping = False
+        self._tick_began_s: float | None = None
         self._told: tuple[Leadership, int] | None = None
         self._told_at_s = 0.0
         self._loop = asyncio.get_running_loop()
@@ -81,6 +83,7 @@ class ThreadDriver:
         self._ticking.release_early(partial(self._bring_early, member))
         thread = threading.Thread(target=self._tick_for_ever, name="tick", daemon=True)
         thread.start()
+        reporting = asyncio.create_task(self._report_stalls(member))
         try:
             while True:
                 await self._woken.wait()
@@ -89,9 +92,20 @@ class ThreadDriver:
                 self._idle.clear()
                 self._hand_over(member.take())
         finally:
+            reporting.cancel()
             self._stop()
             # However long the last tick takes: nobody may close the store under it.
             await asyncio.to_thread(thread.join)
+
+    async def _report_stalls(self, member: Member) -> None:
+        reports = StallReports()
+        while True:
+            await asyncio.sleep(CHECK_INTERVAL_S if len(member.members.members) > 1 else 1.0)
+            began_s = self._tick_began_s
+            step_s = 0.0 if began_s is None else self._clock.monotonic() - began_s
+            if frame := reports.check(member.leadership, step_s):
+                for each in member.members.members:
+                    member.send(each.member_id, frame)
 
     def _hand_over(self, inbox: Inbox) -> None:
         with self._condition:
@@ -105,11 +119,13 @@ class ThreadDriver:
 
     def _tick_for_ever(self) -> None:
         try:
+            has_stalled = False
             while not self._stopping:
-                inbox = self._next_inbox()
-                result = self._ticking.tick(
-                    inbox or Inbox(), self._clock.monotonic(), self._clock.wall()
-                )
+                inbox = self._next_inbox(has_stalled=has_stalled)
+                self._tick_began_s = began_s = self._clock.monotonic()
+                result = self._ticking.tick(inbox or Inbox(), began_s, self._clock.wall())
+                self._tick_began_s = None
+                has_stalled = self._clock.monotonic() - began_s >= STALL_S
                 free = inbox is not None
                 if not free and self._is_old(result):
                     continue
@@ -149,11 +165,17 @@ class ThreadDriver:
         if free:
             self._idle.set()
 
-    def _next_inbox(self) -> Inbox | None:
-        """What was handed over; None when time has come instead."""
+    def _next_inbox(self, *, has_stalled: bool) -> Inbox | None:
+        """Return what was handed over, or None at the next deadline.
+
+        After a stall, deadlines have passed, and the frames that renew them wait on the event loop.
+        """
         with self._condition:
             if self._handed_over is None and not self._stopping:
                 left_s = self._ticking.next_deadline() - self._clock.monotonic()
+                if has_stalled:
+                    self._loop.call_soon_threadsafe(self.wake)
+                    left_s = _SLEEP_S_MAX
                 self._condition.wait(max(0.0, min(left_s, _SLEEP_S_MAX)))
             inbox, self._handed_over = self._handed_over, None
             return inbox

@@ -15,6 +15,7 @@ import heapq
 import random
 from collections.abc import Callable
 from concurrent.futures import Future
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TypeVar
@@ -32,6 +33,8 @@ from diegod.raftbbs.raft.api import (
 )
 from diegod.raftbbs.raft.engine import Engine
 from diegod.raftbbs.raft.snapshot import Background, inline
+from diegod.raftbbs.raft.stalls import CHECK_INTERVAL_S, StallReports
+from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 from diegod.raftbbs.store.environment import ReadTransaction, WriteTransaction
 from diegod.raftbbs.store.identity import StoreIdentity, Voter, create, load
 from diegod.raftbbs.store.members import of_identity
@@ -208,7 +211,19 @@ class World:
 
     def pause(self, who: str, seconds: float) -> None:
         """Let a member do nothing for a while."""
-        self.members[who].busy_until = self.now + seconds
+        member = self.members[who]
+        member.busy_until = self.now + seconds
+        if self.random.random() < 0.5:  # only its disk is slow
+            self._report_stall(member, member.life, StallReports(), self.now)
+
+    def _report_stall(self, member: Member, life: int, reports: StallReports, began: float) -> None:
+        if member.engine is None or member.life != life or self.now >= member.busy_until:
+            return
+        leadership = replace(member.leadership(), cluster_format=CLUSTER_FORMAT)
+        if frame := reports.check(leadership, self.now - began):
+            for peer, line in self.network.lines_from(member.id).items():
+                self.network.send(member.id, peer, line, frame)
+        self.after(CHECK_INTERVAL_S, lambda: self._report_stall(member, life, reports, began))
 
     def _applier(self, member: Member) -> Callable[[WriteTransaction, int, bytes], bytes]:
         def apply(transaction: WriteTransaction, index: int, command: bytes) -> bytes:

@@ -441,6 +441,30 @@ class TimeoutNow(_message.Message):
 Global___TimeoutNow: _TypeAlias = TimeoutNow  # noqa: Y015
 
 @_typing.final
+class Busy(_message.Message):
+    """From cluster format 5: the sender is alive, but its current step is slow, usually in a flush."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    TERM_FIELD_NUMBER: _builtins.int
+    LEADS_FIELD_NUMBER: _builtins.int
+    term: _builtins.int
+    leads: _builtins.bool
+    def __init__(
+        self,
+        *,
+        term: _builtins.int = ...,
+        leads: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["leads", b"leads", "term", b"term"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___Busy: _TypeAlias = Busy  # noqa: Y015
+
+@_typing.final
 class Quarantine(_message.Message):
     """Sent by a leader to a member whose state differs from the majority's."""
 
@@ -510,6 +534,7 @@ class RaftFrame(_message.Message):
     SNAPSHOT_CHUNK_FIELD_NUMBER: _builtins.int
     TIMEOUT_NOW_FIELD_NUMBER: _builtins.int
     QUARANTINE_FIELD_NUMBER: _builtins.int
+    BUSY_FIELD_NUMBER: _builtins.int
     CLOCK_NS_FIELD_NUMBER: _builtins.int
     TIME_NS_FIELD_NUMBER: _builtins.int
     CLOCKS_FIELD_NUMBER: _builtins.int
@@ -550,6 +575,8 @@ class RaftFrame(_message.Message):
     @_builtins.property
     def quarantine(self) -> Global___Quarantine: ...
     @_builtins.property
+    def busy(self) -> Global___Busy: ...
+    @_builtins.property
     def clocks(self) -> _containers.RepeatedCompositeFieldContainer[Global___MemberClock]:
         """The other members' clocks"""
 
@@ -571,15 +598,16 @@ class RaftFrame(_message.Message):
         snapshot_chunk: Global___SnapshotChunk | None = ...,
         timeout_now: Global___TimeoutNow | None = ...,
         quarantine: Global___Quarantine | None = ...,
+        busy: Global___Busy | None = ...,
         clock_ns: _builtins.int = ...,
         time_ns: _builtins.int = ...,
         clocks: _abc.Iterable[Global___MemberClock] | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["append_entries", b"append_entries", "append_reply", b"append_reply", "frame", b"frame", "hello", b"hello", "pre_vote_reply", b"pre_vote_reply", "pre_vote_request", b"pre_vote_request", "quarantine", b"quarantine", "read_index_reply", b"read_index_reply", "read_index_request", b"read_index_request", "snapshot_chunk", b"snapshot_chunk", "snapshot_offer", b"snapshot_offer", "snapshot_request", b"snapshot_request", "stale_term", b"stale_term", "timeout_now", b"timeout_now", "vote_reply", b"vote_reply", "vote_request", b"vote_request"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["append_entries", b"append_entries", "append_reply", b"append_reply", "busy", b"busy", "frame", b"frame", "hello", b"hello", "pre_vote_reply", b"pre_vote_reply", "pre_vote_request", b"pre_vote_request", "quarantine", b"quarantine", "read_index_reply", b"read_index_reply", "read_index_request", b"read_index_request", "snapshot_chunk", b"snapshot_chunk", "snapshot_offer", b"snapshot_offer", "snapshot_request", b"snapshot_request", "stale_term", b"stale_term", "timeout_now", b"timeout_now", "vote_reply", b"vote_reply", "vote_request", b"vote_request"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["append_entries", b"append_entries", "append_reply", b"append_reply", "clock_ns", b"clock_ns", "clocks", b"clocks", "frame", b"frame", "hello", b"hello", "pre_vote_reply", b"pre_vote_reply", "pre_vote_request", b"pre_vote_request", "quarantine", b"quarantine", "read_index_reply", b"read_index_reply", "read_index_request", b"read_index_request", "snapshot_chunk", b"snapshot_chunk", "snapshot_offer", b"snapshot_offer", "snapshot_request", b"snapshot_request", "stale_term", b"stale_term", "time_ns", b"time_ns", "timeout_now", b"timeout_now", "vote_reply", b"vote_reply", "vote_request", b"vote_request"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["append_entries", b"append_entries", "append_reply", b"append_reply", "busy", b"busy", "clock_ns", b"clock_ns", "clocks", b"clocks", "frame", b"frame", "hello", b"hello", "pre_vote_reply", b"pre_vote_reply", "pre_vote_request", b"pre_vote_request", "quarantine", b"quarantine", "read_index_reply", b"read_index_reply", "read_index_request", b"read_index_request", "snapshot_chunk", b"snapshot_chunk", "snapshot_offer", b"snapshot_offer", "snapshot_request", b"snapshot_request", "stale_term", b"stale_term", "time_ns", b"time_ns", "timeout_now", b"timeout_now", "vote_reply", b"vote_reply", "vote_request", b"vote_request"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    _WhichOneofReturnType_frame: _TypeAlias = _typing.Literal["hello", "append_entries", "append_reply", "vote_request", "vote_reply", "pre_vote_request", "pre_vote_reply", "stale_term", "read_index_request", "read_index_reply", "snapshot_offer", "snapshot_request", "snapshot_chunk", "timeout_now", "quarantine"]  # noqa: Y015
+    _WhichOneofReturnType_frame: _TypeAlias = _typing.Literal["hello", "append_entries", "append_reply", "vote_request", "vote_reply", "pre_vote_request", "pre_vote_reply", "stale_term", "read_index_request", "read_index_reply", "snapshot_offer", "snapshot_request", "snapshot_chunk", "timeout_now", "quarantine", "busy"]  # noqa: Y015
     _WhichOneofArgType_frame: _TypeAlias = _typing.Literal["frame", b"frame"]  # noqa: Y015
     def WhichOneof(self, oneof_group: _WhichOneofArgType_frame) -> _WhichOneofReturnType_frame | None: ...
 

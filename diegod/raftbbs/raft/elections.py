@@ -26,6 +26,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from diegod.internal.v1.raft_pb2 import (
+    Busy,
     PreVoteReply,
     PreVoteRequest,
     RaftFrame,
@@ -129,6 +130,17 @@ class Elections:
         library = self._library
         if message.term == library.term and peer == library.leader_id and not library.leads:
             self._called = message.term, now + self.timing.election_max_s
+
+    def on_busy(self, peer: str, busy: Busy, now: float) -> None:
+        """Restart the timeout for a peer whose step is slow."""
+        library = self._library
+        if busy.term != library.term:
+            return
+        if library.leads:
+            library.note_response(peer)
+        elif busy.leads and peer == library.leader_id:
+            self.heard_leader(now)
+            library.election_deadline = now + library.new_election_timeout()
 
     # What goes out.
 

@@ -154,7 +154,7 @@ def check(frame: RaftFrame) -> str:
     elif kind in ("vote_request", "pre_vote_request"):
         vote: VoteRequest | PreVoteRequest = getattr(frame, kind)
         _check_numbers(vote.term, vote.last_log_term, vote.last_log_index)
-    elif kind in ("vote_reply", "pre_vote_reply", "stale_term", "timeout_now"):
+    elif kind in ("vote_reply", "pre_vote_reply", "stale_term", "timeout_now", "busy"):
         _check_numbers(getattr(frame, kind).term)
     elif kind == "read_index_reply":
         _check_numbers(frame.read_index_reply.index)

@@ -105,7 +105,7 @@ class Handshake:
         """Whether a frame means anything from this peer. Refuses one of who has not said hello."""
         if peer in self._members:
             return True
-        if peer not in self._acquaintances:
+        if peer not in self._acquaintances and kind != "busy":  # it can overtake the hello
             raise FrameRefused(self._complaints.get(peer, "it has not sent its hello frame"))
         return kind in _OF_ACQUAINTANCES
 

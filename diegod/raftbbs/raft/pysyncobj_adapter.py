@@ -182,6 +182,11 @@ class PySyncObjAdapter:
         conf.raftMinTimeout = timing.election_min_s
         conf.raftMaxTimeout = conf.leaderFallbackTimeout = timing.election_max_s
 
+    def note_response(self, peer: str) -> None:
+        """A leader steps down when no majority has responded within the election timeout."""
+        if node := self._nodes.get(peer):
+            self._core._SyncObj__lastResponseTime[node] = syncobj.monotonicTime()
+
     def new_election_timeout(self) -> float:
         """A random duration between the bounds of an election."""
         return float(self._core._SyncObj__generateRaftTimeout())

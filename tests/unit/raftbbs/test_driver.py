@@ -141,6 +141,32 @@ async def test_the_end_waits_for_the_tick_that_is_under_way(
         assert run.failures == []
 
 
+async def test_a_slow_flush_is_reported_and_the_next_tick_gets_the_waiting_frames(
+    tmp_path, monkeypatch
+):
+    async with threaded(tmp_path / "m1") as run:
+        await _wait_until_idle(run.member)
+        sent, inboxes, go_on = asyncio.Queue(), [], threading.Event()
+        run.member.send = lambda _, frame: sent.put_nowait(frame)
+        tick = run.parts.ticking.tick
+
+        def slow_with_writes(inbox, *times):
+            if inboxes or inbox.submissions:
+                inboxes.append(inbox)
+                go_on.wait(20)
+            return tick(inbox, *times)
+
+        monkeypatch.setattr(run.parts.ticking, "tick", slow_with_writes)
+        write = _write(run.member, "d")
+        frame = await asyncio.wait_for(sent.get(), 20)
+        run.member.received("m2", frame)
+        go_on.set()
+        await write
+        await run.member.barrier()
+        assert frame.busy.leads
+        assert inboxes[1].frames == [("m2", frame)]
+
+
 async def test_a_tick_that_fails_is_told_and_is_the_last_one(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

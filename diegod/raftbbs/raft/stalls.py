@@ -1,0 +1,32 @@
+"""Decides when a member tells its peers that it is alive, but busy. Pure.
+
+A step sends nothing while it flushes, and a flush takes over a second when containers write
+heavily. Without these reports, peers would start an election. The reports affect only timeouts:
+reads and leases still need a confirmed round of heartbeats.
+"""
+
+from diegod.internal.v1.raft_pb2 import Busy, RaftFrame
+from diegod.raftbbs.core.formats import FORMAT_5
+from diegod.raftbbs.raft.api import Leadership
+
+CHECK_INTERVAL_S = 0.1
+#: A step that takes longer is a stall. The first report arrives before the shortest timeout.
+STALL_S = 0.2
+#: A leader whose disk hangs, or is slow for more than a fifth of the time, is still replaced.
+CREDIT_MAX_S = 3.0
+_REFILL_RATE = 0.25
+
+
+class StallReports:
+    def __init__(self) -> None:
+        self._credit_s = CREDIT_MAX_S
+
+    def check(self, leadership: Leadership, step_s: float) -> RaftFrame | None:
+        """Return a frame for all peers, if one is due. `step_s` is the age of the current step."""
+        if step_s < STALL_S:
+            self._credit_s = min(CREDIT_MAX_S, self._credit_s + _REFILL_RATE * CHECK_INTERVAL_S)
+            return None
+        if self._credit_s < CHECK_INTERVAL_S or leadership.cluster_format < FORMAT_5:
+            return None
+        self._credit_s -= CHECK_INTERVAL_S
+        return RaftFrame(busy=Busy(term=leadership.term, leads=leadership.leads))
