@@ -88,10 +88,8 @@ class WireguardLink:
         return answered
 
     def _make(self) -> None:
-        if (
-            _result([_program("ip"), "link", "add", self._name, "type", "wireguard"]).returncode
-            == 0
-        ):
+        made = _result([_program("ip"), "link", "add", self._name, "type", "wireguard"])
+        if made.returncode == 0:
             return
         if os.geteuid() != 0:
             raise WireguardError("only root can create a network interface: start diegod as root")

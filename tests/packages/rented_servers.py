@@ -82,9 +82,8 @@ def _fill_mirror(release: str) -> None:
 
 def _download_debs(release: str, packages: list[str], target: Path) -> None:
     """The host's apt downloads what the bare image lacks. The index has the original entries."""
-    source = _output("apt-get", "indextargets", "--format", "$(REPO_URI)", "Label: Debian").split()[
-        0
-    ]
+    sources = _output("apt-get", "indextargets", "--format", "$(REPO_URI)", "Label: Debian")
+    source = sources.split()[0]
     (target / "partial").mkdir(parents=True)
     with TemporaryDirectory() as scratch:
         Path(scratch, "lists/partial").mkdir(parents=True)

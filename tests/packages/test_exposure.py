@@ -82,6 +82,8 @@ def test_outsiders_reach_only_published_ports_and_requested_names(site, backend)
         assert open_ports(site, address) == USUAL_PORTS | published
     names = {"named.apps.test", "named.default.apps.test"}
     until("doctor's list", lambda: doctor_list(m1) == (USUAL_PORTS | published, names), 20)
+    as_user = m1.run("setpriv --reuid=nobody env HOME=/nonexistent diegod doctor", check=False)
+    assert as_user.stdout.startswith("CHECK"), as_user.stderr
     assert http_status(site, m1.address, "named.apps.test") == 200
     assert http_status(site, m1.address, "plain.apps.test") == 404
 

@@ -5,6 +5,8 @@ import sys
 
 import pytest
 
+from diegod.wireguard import link
+
 _CHECK = """
 import subprocess
 from pathlib import Path
@@ -23,3 +25,13 @@ assert not link.is_up()
 def test_an_interface_is_found_where_sysfs_shows_another_namespace() -> None:
     done = subprocess.run(["unshare", "--net", sys.executable, "-c", _CHECK], capture_output=True)
     assert done.returncode == 0, done.stderr.decode()
+
+
+def test_a_command_that_hangs_is_ended_and_named(tmp_path, monkeypatch):
+    program = tmp_path / "wg"
+    program.write_text("#!/bin/sh\nexec sleep 600\n")
+    program.chmod(0o755)
+    monkeypatch.setattr(link, "_program", lambda _: str(program))
+    monkeypatch.setattr(link, "_TIMEOUT_S", 0.1)
+    with pytest.raises(link.WireguardError, match=r"wg did not finish within 0\.1 s"):
+        link.WireguardLink("dgwg-test", tmp_path, 1).public_key()
