@@ -135,6 +135,10 @@ class DockerNetwork:
     async def sweep(self) -> None:
         found = await self._engine.find(f"/networks/{self._names.network}")
         if found is not None and self._names.own(found["Labels"]):
+            # A busy dockerd can retain the endpoint of a container that it has removed.
+            for endpoint in (found.get("Containers") or {}).values():
+                if endpoint["Name"].startswith(self._names.container("")):
+                    await self.release(endpoint["Name"])
             await self._engine.delete(f"/networks/{found['Id']}")
 
     async def _make(self) -> None:
