@@ -28,7 +28,7 @@ _NO_ACCOUNT = "urn:ietf:params:acme:error:accountDoesNotExist"
 #: `lego dnshelp` also describes the providers that a build omits.
 _NO_PROVIDER = "unrecognized DNS provider"
 _PROVIDER_FIX = (
-    "This build of lego omits it, as Debian's does for many providers: "
+    "Debian's build of lego omits many providers. To get all of them, "
     "install the official release of lego in /usr/local/bin on each router"
 )
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -128,7 +128,7 @@ class Lego:
         except OrderError as error:
             raise OrderError(
                 f"lego rejects the DNS provider {dns.name} ({error}). To list the providers, run: "
-                "lego dnshelp"
+                f"lego dnshelp. {_PROVIDER_FIX}"
             ) from None
         return replace(lego, credentials=await asyncio.to_thread(dns.variables, provider_help))
 
