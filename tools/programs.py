@@ -26,8 +26,9 @@ _SUITES = {
 }
 _ON_CONDA_FORGE = ("runc", "conmon", "skopeo", "restic", "buildah")
 #: The init system and coreutils must match the host. A static busybox that was built with a glibc
-#: before 2.34, as in Debian 11, can't resolve host names.
-_FROM_HOST = {"newest": ("systemctl", "cp"), "oldest": ("systemctl", "cp", "busybox")}
+#: before 2.34, as in Debian 11, can't resolve host names. keepalived needs its package's /etc.
+_ALWAYS_FROM_HOST = ("systemctl", "cp", "keepalived")
+_FROM_HOST = {"newest": _ALWAYS_FROM_HOST, "oldest": (*_ALWAYS_FROM_HOST, "busybox")}
 #: Programs that must come from the same release as the one that starts them.
 _COMPANIONS = {
     "dockerd": ("containerd", "containerd-shim-runc-v2", "docker-proxy"),

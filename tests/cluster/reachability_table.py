@@ -73,8 +73,9 @@ def _workloads(cells: Sequence[str]) -> list[Workload]:
     far, near, third = cells[0], cells[1], cells[2 % len(cells)]
     both, tcp = {"container_port": BOTH_PORT, "udp": True}, {"container_port": TCP_PORT}
     ports, fixed = [both, tcp], [both | {"host_port": _FIXED_HOST_PORT}, tcp]
+    public = [each | {"public": True} for each in ports]
     return [
-        Workload("shop", "web", near, spec={"ports": ports, "networks": ["default", "back"]}),
+        Workload("shop", "web", near, spec={"ports": public, "networks": ["default", "back"]}),
         Workload("shop", "db", near, spec={"ports": fixed, "networks": ["back"]}),
         Workload("shop", "worker", near),
         Workload("shop", "front", far, spec={"ports": ports}),
@@ -90,6 +91,11 @@ def _may_connect(row: Row, policy: Policy) -> bool:
     caller, callee = row.caller, row.callee
     is_declared = "ports" in callee.spec and (row.protocol, row.port) in _DECLARED
     is_public = is_declared and callee.domain not in policy.isolated
+    if row.by == HOST_PORT and not any(
+        each["container_port"] == row.port and each.keys() & {"public", "host_port"}
+        for each in callee.spec["ports"]
+    ):
+        return False
     if caller.domain == callee.domain:
         ours, theirs = (set(each.spec.get("networks", ["default"])) for each in (caller, callee))
         return bool(ours & theirs) or (row.by == HOST_PORT and is_public)  # as in Compose

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from diegod import __version__
+from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 from tests.cluster import steady_client
 from tests.cluster.waiting import until
 from tests.packages.installed import layers_with
@@ -79,7 +80,10 @@ def upgrade_under_load(site, section, router, package):
     result, outcomes = json.loads(requests.communicate()[0]), tasks.communicate()[0].splitlines()
     print(*printed, len(result["answered"]), "requests;", Counter(outcomes))
     assert set(versions(*machines)) == {__version__}
-    assert json.loads(m1.run("diegod status -o json").stdout)["bbs"]["cluster_format"] == 4
+    assert (
+        json.loads(m1.run("diegod status -o json").stdout)["bbs"]["cluster_format"]
+        == CLUSTER_FORMAT
+    )
     assert all(before)
     assert servers(*members) == before
     assert result["answered"]
