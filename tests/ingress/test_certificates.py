@@ -83,7 +83,8 @@ def test_certificates_of_a_site(tmp_path: Path) -> None:
         staging.resolve(BROKEN, "127.0.0.2")
         acme = [*staging.settings(), *staging.dns_settings(WILDCARD)]
         restart(site, "\n".join([base, 'domain = "apps.example.com"', *acme]))
-        site.start("shop", "express", "--route", SHOP, "--route", WILDCARD, "--route", BROKEN)
+        routes = ("--route", SHOP, "--route", WILDCARD, "--route", BROKEN)
+        site.start("shop", "express", *routes, "--automatic-hostname")
 
         trust = staging.client_context()
         for name in (SHOP, "a.tenants.example.com", "shop.apps.example.com"):

@@ -80,10 +80,8 @@ def upgrade_under_load(site, section, router, package):
     result, outcomes = json.loads(requests.communicate()[0]), tasks.communicate()[0].splitlines()
     print(*printed, len(result["answered"]), "requests;", Counter(outcomes))
     assert set(versions(*machines)) == {__version__}
-    assert (
-        json.loads(m1.run("diegod status -o json").stdout)["bbs"]["cluster_format"]
-        == CLUSTER_FORMAT
-    )
+    status = json.loads(m1.run("diegod status -o json").stdout)
+    assert status["bbs"]["cluster_format"] == CLUSTER_FORMAT
     assert all(before)
     assert servers(*members) == before
     assert result["answered"]
