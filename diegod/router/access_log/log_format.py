@@ -33,7 +33,7 @@ _FIELDS = (
     "%ci",
     "%[var(txn.client)]",
     "%[var(txn.reason)]",
-    "%[var(txn.method),bytes(0,32),json]",
+    "%[var(txn.method),json]",
     "%[var(txn.host),bytes(0,255),json]",
     "%[var(txn.path),bytes(0,1024),json]",
 )
@@ -42,7 +42,8 @@ FRONTEND_LINES = (
     f"log fd@{LOG_DESCRIPTOR} len {_LINE_BYTES_MAX} format raw local0 info",
     f"log-format {_FORMAT}",
     "option dontlognull",
-    "http-request set-var(txn.method) method",
+    # It is stored as text: HAProxy 3.4 often logs nothing if it must convert a method variable.
+    "http-request set-var(txn.method) method,bytes(0,32)",
 )
 #: They follow the lookup in the map of routes, and leave only the backend in `txn.to`.
 SPLIT_MAP_VALUE = (

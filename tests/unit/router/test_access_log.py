@@ -85,6 +85,15 @@ def table_of(*routes: HttpRoute) -> RouteTable:
     return RouteTable(ports=tuple(route.to for route in routes), http=routes)
 
 
+async def test_every_line_has_the_method_the_host_and_the_path(folder: Path) -> None:
+    async with program("web") as web, proxy_in(folder) as proxy:
+        await proxy.emitter.emit(table_of(HttpRoute("web.test", "/", web)))
+        for _ in range(50):
+            await asked(proxy.port, "web.test", "/cart")
+        logged = {(line.method, line.host, line.path) for line in await proxy.lines(50)}
+    assert logged == {("GET", "web.test", "/cart")}
+
+
 async def test_a_line_has_the_request_but_no_credentials(folder: Path) -> None:
     async with program("web") as web, proxy_in(folder) as proxy:
         with structlog.testing.capture_logs() as events:
