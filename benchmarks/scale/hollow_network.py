@@ -57,7 +57,7 @@ class HollowServices:
     async def keep(self, report, containers):
         await asyncio.gather(self.membership.keep_joined(report), self.feed.follow())
 
-    async def admit(self, handle, backend, address, definition):
+    async def admit(self, handle, backend, address, definition, ports=()):
         while not (self.feed.whole.is_set() and self.feed.directory.serves(definition.domain)):
             await self._received.wait()
 
@@ -69,7 +69,7 @@ class HollowServices:
 
     async def await_backend(self, backend): ...
 
-    def admit_routers(self, ips): ...
+    def follow_port_policy(self, policy): ...
 
     def note_containers_changed(self): ...
 

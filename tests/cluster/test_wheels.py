@@ -101,9 +101,9 @@ def test_there_is_one_wheel_a_distribution(wheels: list[Path]) -> None:
 def test_the_wheel_holds_all_of_the_package_and_nothing_else(wheels: list[Path]) -> None:
     [wheel] = [wheel for wheel in wheels if metadata(wheel)["Name"] == "diegod"]
     names = zipfile.ZipFile(wheel).namelist()
-    units = [name.rpartition("/")[2] for name in names if name.endswith(".service")]
+    units = [name.rpartition("/")[2] for name in names if name.endswith((".service", ".slice"))]
     expected = [f"diegod-{name}.service" for name in ("cell", "control", "router")]
-    assert sorted(units) == expected
+    assert sorted(set(units)) == [*expected, "diegod.slice"]
     held = {name for name in names if name.startswith("diegod/")}
     package = {name for name in map(tree.name_of, tree.all_files()) if name.startswith("diegod/")}
     assert held == {name for name in package if not name.endswith(".pyc")}

@@ -460,6 +460,8 @@ class World:
         if self.run_for(AGREEMENT_LIMIT_S, self._agree):
             states = {member.id: member.applied() for member in self.living()}
             self.promises.check_states(states)
+            # A member that has just installed a snapshot may not have made a step since.
+            self.cut_logs |= {each.id for each in self.living() if each.leadership().log_first > 1}
         else:
             self.promises.violate(f"no agreement: {self.describe()}")
 
