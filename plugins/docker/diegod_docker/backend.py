@@ -504,8 +504,7 @@ class DockerBackend:
 
     async def destroy(self, handle: str) -> None:
         record = self._records.load(handle)
-        if await self._remove(handle) and record is not None and record.start_called:
-            await self._network.release(self.names.container(handle))
+        await self._remove(handle, was_started=record is not None and record.start_called)
         secret_files.remove(self._private(handle))
         pinned_mounts.release(self._pins(handle))
         if record is None:
@@ -520,19 +519,24 @@ class DockerBackend:
         self._network.mark_unused(record.address)
         await self._cluster.disconnect(handle)
 
-    async def _remove(self, handle: str) -> bool:
-        """End and remove a container of ours, with the volumes that only it had. False: its name is
-        somebody else's container's, which stays."""
-        path = f"/containers/{self.names.container(handle)}"
+    async def _remove(self, handle: str, *, was_started: bool = False) -> bool:
+        """Kill and remove a container of ours, with its anonymous volumes.
+
+        Return False if another owner's container has its name. That one stays.
+        """
+        path, was_running = f"/containers/{self.names.container(handle)}", False
         while (found := await self._engine.find(f"{path}/json")) is not None:
             if not self.names.own(found["Config"]["Labels"]):
                 return False
+            was_running |= found["State"]["Running"]
             try:
                 await self._engine.delete(f"/containers/{found['Id']}", {"force": "1", "v": "1"})
             except Refusal as refusal:
                 if refusal.status != 409:  # it is just being removed
                     raise
                 await asyncio.sleep(_PAUSE_S)
+        if was_started and not was_running:
+            await self._network.release(self.names.container(handle))
         return True
 
     def _keep_log(self, record: DockerRecord) -> LogKeeper:

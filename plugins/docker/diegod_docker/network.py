@@ -127,7 +127,10 @@ class DockerNetwork:
 
     async def release(self, container_name: str) -> None:
         """Of a container that was removed. Docker 28 keeps the address of one that ended while
-        dockerd was away: nobody else could have it, and the network could not be removed."""
+        dockerd was away: nobody else could have it, and the network could not be removed.
+
+        Avoid needless calls. If one overlaps the end of another container, Docker 28 can report
+        that container's endpoint as active until dockerd restarts."""
         asked = {"Container": container_name, "Force": True}
         with suppress(Refusal):  # it keeps none, which each version says by another status
             await self._engine.post(f"/networks/{self._names.network}/disconnect", body=asked)
@@ -135,10 +138,6 @@ class DockerNetwork:
     async def sweep(self) -> None:
         found = await self._engine.find(f"/networks/{self._names.network}")
         if found is not None and self._names.own(found["Labels"]):
-            # A busy dockerd can retain the endpoint of a container that it has removed.
-            for endpoint in (found.get("Containers") or {}).values():
-                if endpoint["Name"].startswith(self._names.container("")):
-                    await self.release(endpoint["Name"])
             await self._engine.delete(f"/networks/{found['Id']}")
 
     async def _make(self) -> None:
