@@ -109,7 +109,7 @@ class Rules:
               }}
               set dns_clients {{ type ipv4_addr; flags dynamic, timeout; timeout 10s; }}
               chain refuse {{
-                ct status dnat drop comment "redirected just before a change: the client retries"
+                ct status dnat drop comment "translated just before a change: the client retries"
                 meta l4proto tcp reject with tcp reset
                 reject
               }}
