@@ -2,19 +2,21 @@
 
 Checking that a port is free is not enough: a container's port is mapped without a listener, and a
 part that was killed or has not started yet will need its port. A cluster therefore reserves its
-ports for as long as it runs.
+ports for as long as it runs. The containers of a killed cluster retain their mapped ports without a
+reservation, so a new range is also tested.
 """
 
 import hashlib
 import os
 import socket
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
+from typing import Protocol
 
 from diegod.dev.layout import HOST, Layout, Part
-from diegod.process.ports import hold_name, is_free, quiet_ports
+from diegod.process.ports import hold_name, is_free, is_mapped, quiet_ports
 
 #: For containers: above the ports of outgoing connections; each cluster of a host has a range.
 _HOST_PORTS_A_CLUSTER = 500
@@ -25,11 +27,13 @@ _LAST_HOST_RANGES = range(61_000, 63_000, _HOST_PORTS_A_CLUSTER)
 _BLOCK_PORTS = 100
 _SERVER_BLOCKS = range(20_000, 32_000, _BLOCK_PORTS)
 
-#: Reserves the block that a port is in. False: another cluster has it.
-Reserve = Callable[[int], bool]
+
+class Reserve(Protocol):
+    def __call__(self, port: int, unmapped: range = ..., /) -> bool:
+        """Reserve the port's block. False: it is reserved, or a port of `unmapped` is mapped."""
 
 
-def unreserved(port: int) -> bool:
+def unreserved(port: int, unmapped: range = range(0)) -> bool:
     """For a cluster that has the host to itself."""
     return True
 
@@ -39,11 +43,14 @@ def reserving() -> Iterator[Reserve]:
     """What is reserved is given back at the end. Only Linux has reservations."""
     held: dict[int, socket.socket] = {}
 
-    def reserve(port: int) -> bool:
+    def reserve(port: int, unmapped: range = range(0)) -> bool:
         block = port // _BLOCK_PORTS
         if sys.platform != "linux" or block in held:
             return True
         if (name := hold_name(f"diegod-dev-ports-{block}")) is None:
+            return False
+        if any(is_mapped(HOST, each) for each in unmapped):
+            name.close()
             return False
         held[block] = name
         return True
@@ -84,4 +91,7 @@ def _first_host_port(before: str, turn: int, reserve: Reserve) -> int:
     kept = [int(before.partition("-")[0])] if before else []
     at = turn % len(_HOST_RANGES)
     firsts: list[int] = [*kept, *_HOST_RANGES[at:], *_HOST_RANGES[:at], *_LAST_HOST_RANGES]
-    return next(filter(reserve, firsts), firsts[0])
+    for first in firsts:
+        if reserve(first, range(first, first + (0 if first in kept else _HOST_PORTS_A_CLUSTER))):
+            return first
+    return firsts[0]

@@ -4,9 +4,11 @@ import errno
 import itertools
 import os
 import socket
+import struct
 import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
+from select import select
 
 from diegod.models.network.host_port import join_host_port
 from diegod.process.listeners import listening_ports
@@ -19,6 +21,8 @@ _turns = itertools.count(os.getpid() * 613)
 #: A process claims ports by blocks, and keeps those that it gave from last.
 _BLOCK_PORTS, _CLAIMS_MAX = 100, 8
 _claims: dict[int, int] = {}  # block -> the descriptor that holds it
+_RESET_ON_CLOSE = struct.pack("ii", 1, 0)  # no socket stays in TIME_WAIT
+_LOOPBACK_S = 0.2
 _TABLES = (Path("/proc/net/tcp"), Path("/proc/net/tcp6"))
 
 
@@ -70,6 +74,20 @@ def is_free(host: str, port: int) -> bool:
     except OSError:
         return False
     return True
+
+
+def is_mapped(host: str, port: int) -> bool:
+    """Whether a NAT rule sends connections elsewhere, so that a listener would not receive them."""
+    with socket.socket(_family(host)) as listener, socket.socket(_family(host)) as client:
+        try:
+            listener.bind((host, port))
+            listener.listen()
+        except OSError:
+            return False  # a program has the port
+        client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET_ON_CLOSE)
+        client.setblocking(False)
+        client.connect_ex((host, port))
+        return not select([listener], [], [], _LOOPBACK_S)[0]
 
 
 def listened_to(ports: range) -> frozenset[int]:

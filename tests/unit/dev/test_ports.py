@@ -1,7 +1,11 @@
 """Dev clusters that run side by side share no port, though their folders ask for the same."""
 
+import subprocess
+import sys
 from dataclasses import replace
 from pathlib import Path
+
+import pytest
 
 from diegod.config.schema import CellSettings
 from diegod.dev.layout import Layout, Part
@@ -21,7 +25,7 @@ class Host:
     def start(self, layout):
         holder = object()
         parts = with_ports(
-            layout, lambda port: self.holders.setdefault(port // 100, holder) is holder
+            layout, lambda port, _=None: self.holders.setdefault(port // 100, holder) is holder
         )
         return replace(layout, parts=tuple(parts))
 
@@ -77,3 +81,25 @@ def test_a_reservation_holds_until_its_end():
         with reserving() as reserve:
             assert [reserve(port), reserve(port), other(port)] == [True, True, False]
         assert other(port)
+
+
+@pytest.mark.root
+def test_a_new_cluster_avoids_the_mapped_ports_of_a_killed_one():
+    script = f"""
+import subprocess
+from {__name__} import NEW, of_containers, replace, reserving, with_ports
+
+def start(layout):
+    with reserving() as reserve:
+        return replace(layout, parts=tuple(with_ports(layout, reserve)))
+
+subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+killed = start(NEW)
+assert of_containers(start(NEW)) == of_containers(killed)
+rule = f"tcp dport {{of_containers(killed)[260]}} dnat to 127.0.0.2:9"
+table = "table ip t {{ chain c {{ type nat hook output priority -100; %s; }}; }}" % rule
+subprocess.run(["nft", table], check=True)
+assert set(of_containers(start(NEW))).isdisjoint(of_containers(killed))
+assert of_containers(start(killed)) == of_containers(killed)
+"""
+    subprocess.run(["unshare", "--net", sys.executable, "-c", script], check=True)
