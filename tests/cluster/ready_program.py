@@ -53,17 +53,22 @@ def run(
             socket.send_fds(_server(), [b"!"], descriptors)
         finally:
             os.close(tell)
-        status = _ended(answer, command, timeout_s)
+        status = _ended(answer, timeout_s)
         stdout.seek(0)
         stderr.seek(0)
+        if status is None:
+            timeout = subprocess.TimeoutExpired(command, timeout_s, stdout.read(), stderr.read())
+            timeout.add_note(timeout.stderr.decode(errors="replace"))
+            raise timeout
         return subprocess.CompletedProcess(command, status, stdout.read(), stderr.read())
 
 
-def _ended(answer: io.BufferedReader, command: Sequence[str], timeout_s: float) -> int:
+def _ended(answer: io.BufferedReader, timeout_s: float) -> int | None:
+    """Return the exit status, or None after a timeout."""
     pid = int(answer.readline())
     if not select([answer], [], [], timeout_s)[0]:
         os.kill(pid, signal.SIGKILL)
-        raise subprocess.TimeoutExpired(command, timeout_s)
+        return None
     return int(answer.readline())
 
 
