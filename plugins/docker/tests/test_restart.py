@@ -1,5 +1,6 @@
 """dockerd goes away and comes back, under containers and agents that stay."""
 
+import os
 import signal
 import tempfile
 from collections.abc import AsyncIterator, Iterator
@@ -15,7 +16,9 @@ from plugins.docker.tests.dockerd import Dockerd
 pytestmark = [pytest.mark.docker, pytest.mark.root]
 
 _OBEDIENT = "trap 'echo bye; exit 0' TERM; echo up; while :; do sleep 0.05; done"
-_COUNTS = "n=0; while [ $n -lt 60 ]; do n=$((n+1)); echo $n; sleep 0.1; done; exit 7"
+#: It ends after SIGUSR1: Docker drops the output of a container that exits while dockerd is down.
+_COUNTS = """trap 'last=$((n+20))' USR1; n=0; last=9999
+while [ $n -lt $last ]; do n=$((n+1)); echo $n; sleep 0.1; done; echo $last; exit 7"""
 
 
 @pytest.fixture
@@ -69,12 +72,15 @@ async def test_with_live_restore_containers_go_on_and_no_word_is_lost(
         bench.spec("/bin/sh", "-c", _COUNTS),
         bench.spec("/bin/sh", "-c", "sleep 1; exit 4"),
     )
-    await bench.start(backend, long)
+    counting = await bench.start(backend, long)
     started = await bench.start(backend, short)
     await bench.wait_for_output(long, b"3\n")
     own_dockerd.stop()
     await bench.until(lambda: not Path(f"/proc/{started.pid}").exists(), "the short one has ended")
     own_dockerd.start("--live-restore")
     assert (await bench.in_time(backend.wait(short.handle))).exit == Exit(4)
+    os.kill(counting.pid, signal.SIGUSR1)
     assert (await bench.in_time(backend.wait(long.handle))).exit == Exit(7)
-    assert output(long).split() == [str(number).encode() for number in range(1, 61)]
+    *numbers, last = map(int, output(long).split())
+    assert numbers == [*range(1, last + 1)]
+    assert last > 20
