@@ -12,6 +12,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import astuple, replace
 from pathlib import Path
+from weakref import WeakValueDictionary
 
 from diegod.backends.parent_cgroup import limit_memory
 from diegod.contracts.backend import (
@@ -87,6 +88,8 @@ class RuncBackend:
         self._records = Records(state_dir)
         self._network = Network(self._names, self._settings, state_dir)
         self._tools_at_once = asyncio.Semaphore(_TOOLS_AT_ONCE)
+        #: By handle. Of two concurrent `crun delete` commands, one can fail.
+        self._deleting: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
         self._opened: opening.Ready | None = None
         self._asks_here = False  # containers ask this host for names
 
@@ -607,7 +610,7 @@ class RuncBackend:
             await end_known(record.process(ready.boot_id), record.conmon(ready.boot_id))
         elif folder is not None and Files(folder).begun:
             await end_makers(folder)
-        async with self._tools_at_once:
+        async with self._deleting.setdefault(handle, asyncio.Lock()), self._tools_at_once:
             runtime = ready.runtimes.of(handle)
             if runtime.knows(handle):
                 await runtime.delete(handle, self._names.run_dir / "runc.log")
