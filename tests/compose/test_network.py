@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -100,13 +101,16 @@ def service(*, http: Sequence[int] = (), text: str = "hello", **keys: object) ->
     return {"image": "box:1", "command": ["sh", "-c", script], "mem_limit": "32m", **keys}
 
 
-def network_of(instance: dict[str, str]) -> Namespace:
+def network_of(instance: dict[str, Any]) -> Namespace:
     """busybox has no UDP server, so the tests open one in the container's namespace."""
-    variable = f"INSTANCE_GUID={instance['instance_guid']}".encode()
+    wanted = {  # the cluster of another test can have the same guid
+        f"CF_INSTANCE_GUID={instance['instance_guid']}".encode(),
+        f"CF_INSTANCE_INTERNAL_IP={instance['net_info']['instance_address']}".encode(),
+    }
     for process in Path("/proc").glob("[0-9]*"):
         with suppress(OSError):
             is_main = (process / "cmdline").read_bytes().startswith(b"sleep")
-            if is_main and variable in (process / "environ").read_bytes():
+            if is_main and wanted <= {*(process / "environ").read_bytes().split(b"\0")}:
                 return Namespace(int(process.name))
     raise AssertionError(f"no process of {instance}")
 
