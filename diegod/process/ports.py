@@ -20,7 +20,7 @@ _FOR_ANYBODY = range(12_000, 20_000)
 _turns = itertools.count(os.getpid() * 613)
 #: A process claims ports by blocks, and keeps those that it gave from last.
 _BLOCK_PORTS, _CLAIMS_MAX = 100, 8
-_claims: dict[int, int] = {}  # block -> the descriptor that holds it
+_claims: dict[tuple[int, int], int] = {}  # (network namespace, block) -> its descriptor
 _RESET_ON_CLOSE = struct.pack("ii", 1, 0)  # no socket stays in TIME_WAIT
 _LOOPBACK_S = 0.2
 _TABLES = (Path("/proc/net/tcp"), Path("/proc/net/tcp6"))
@@ -148,11 +148,14 @@ def hold_name(name: str) -> socket.socket | None:
 
 
 def _claim(block: int) -> bool:
-    if sys.platform != "linux" or block in _claims:
+    if sys.platform != "linux":
+        return True
+    key = os.stat("/proc/thread-self/ns/net").st_ino, block
+    if key in _claims:
         return True
     if (held := hold_name(f"diegod-ports-{block}")) is None:
         return False
-    _claims[block] = held.detach()
+    _claims[key] = held.detach()
     if len(_claims) > _CLAIMS_MAX:
         os.close(_claims.pop(next(iter(_claims))))
     return True

@@ -1,5 +1,6 @@
 """Who has a port, told to a person who wanted it."""
 
+import itertools
 import os
 import socket
 import subprocess
@@ -10,6 +11,7 @@ import pytest
 
 from diegod.process import ports
 from diegod.process.ports import free_ports, unusable
+from tests.namespaces import new_namespace
 
 HOST = "127.0.0.1"
 
@@ -50,6 +52,16 @@ def test_another_process_does_not_get_a_port_that_nobody_listens_on_yet() -> Non
         "print(*ports.free_ports(1))"
     )
     assert int(subprocess.check_output([sys.executable, "-c", asks])) != port
+
+
+@pytest.mark.root
+def test_a_claim_in_another_network_namespace_does_not_count(monkeypatch) -> None:
+    monkeypatch.setattr(ports, "_turns", itertools.count())
+    with new_namespace() as first, new_namespace() as second:
+        with first.entered():
+            free_ports(1)
+        with second.entered():
+            test_another_process_does_not_get_a_port_that_nobody_listens_on_yet()
 
 
 def test_the_holder_is_named() -> None:
