@@ -92,6 +92,8 @@ def _first_host_port(before: str, turn: int, reserve: Reserve) -> int:
     at = turn % len(_HOST_RANGES)
     firsts: list[int] = [*kept, *_HOST_RANGES[at:], *_HOST_RANGES[:at], *_LAST_HOST_RANGES]
     for first in firsts:
-        if reserve(first, range(first, first + (0 if first in kept else _HOST_PORTS_A_CLUSTER))):
+        # In its previous range, the cluster's own containers can have mapped ports.
+        unmapped = range(0) if first in kept else range(first, first + _HOST_PORTS_A_CLUSTER)
+        if reserve(first, unmapped):
             return first
     return firsts[0]

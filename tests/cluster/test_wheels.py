@@ -103,7 +103,8 @@ def test_the_wheel_holds_all_of_the_package_and_nothing_else(wheels: list[Path])
     names = zipfile.ZipFile(wheel).namelist()
     units = [name.rpartition("/")[2] for name in names if name.endswith((".service", ".slice"))]
     expected = [f"diegod-{name}.service" for name in ("cell", "control", "router")]
-    assert sorted(set(units)) == [*expected, "diegod.slice"]
+    # One copy is installed, and the other is in the source that `machine init` uploads.
+    assert sorted(units) == sorted(2 * [*expected, "diegod.slice"])
     held = {name for name in names if name.startswith("diegod/")}
     package = {name for name in map(tree.name_of, tree.all_files()) if name.startswith("diegod/")}
     assert held == {name for name in package if not name.endswith(".pyc")}

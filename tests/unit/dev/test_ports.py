@@ -1,7 +1,6 @@
 """Dev clusters that run side by side share no port, though their folders ask for the same."""
 
 import subprocess
-import sys
 from dataclasses import replace
 from pathlib import Path
 
@@ -11,6 +10,7 @@ from diegod.config.schema import CellSettings
 from diegod.dev.layout import Layout, Part
 from diegod.dev.ports import reserving, with_ports
 from diegod.process.ports import free_ports
+from tests.namespaces import new_namespace
 
 PARTS = (Part("bbs-1", "bbs", 0), Part("cell-1", "cell", 0), Part("cell-2", "cell", 0))
 NEW = Layout("dev", Path("/somewhere/dev"), "runc", PARTS, "c0ffee")
@@ -85,21 +85,15 @@ def test_a_reservation_holds_until_its_end():
 
 @pytest.mark.root
 def test_a_new_cluster_avoids_the_mapped_ports_of_a_killed_one():
-    script = f"""
-import subprocess
-from {__name__} import NEW, of_containers, replace, reserving, with_ports
+    def start(layout):
+        with reserving() as reserve:
+            return replace(layout, parts=tuple(with_ports(layout, reserve)))
 
-def start(layout):
-    with reserving() as reserve:
-        return replace(layout, parts=tuple(with_ports(layout, reserve)))
-
-subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-killed = start(NEW)
-assert of_containers(start(NEW)) == of_containers(killed)
-rule = f"tcp dport {{of_containers(killed)[260]}} dnat to 127.0.0.2:9"
-table = "table ip t {{ chain c {{ type nat hook output priority -100; %s; }}; }}" % rule
-subprocess.run(["nft", table], check=True)
-assert set(of_containers(start(NEW))).isdisjoint(of_containers(killed))
-assert of_containers(start(killed)) == of_containers(killed)
-"""
-    subprocess.run(["unshare", "--net", sys.executable, "-c", script], check=True)
+    with new_namespace() as host, host.entered():
+        killed = start(NEW)
+        assert of_containers(start(NEW)) == of_containers(killed)
+        rule = f"tcp dport {of_containers(killed)[260]} dnat to 127.0.0.2:9"
+        chain = f"chain c {{ type nat hook output priority -100; {rule}; }}"
+        subprocess.run(["nft", f"table ip t {{ {chain}; }}"], check=True)
+        assert set(of_containers(start(NEW))).isdisjoint(of_containers(killed))
+        assert of_containers(start(killed)) == of_containers(killed)
