@@ -200,6 +200,8 @@ EXPANDED_ENVIRONMENT_BYTES_MAX = 16 * KIB * KIB
 DOCUMENT_DEPTH_MAX = 64  # nesting depth of lists and mappings in a spec file
 
 VOLUME_REPLICAS_MAX = 5  # the copies of a replicated volume, including the primary
+#: The set-aside copies of one directory on a cell. The cell then receives no more snapshots of it.
+SET_ASIDE_MAX = 3
 VOLUME_MAX_LOSS_MS = 30_000  # the default `max_loss` of a replicated volume
 #: The lowest `max_loss`: a write lease and a snapshot interval. No failover can prove a lower loss.
 VOLUME_MAX_LOSS_MS_MIN = 20_000

@@ -317,6 +317,11 @@ _ROWS: Iterable[Method] = (
         frozenset({"cell"}), 3.0, repeatable=True, served_by="cell",
     ),
     Method(
+        "diegod.internal.v1.VolumeReplicaService/ReadHistory",
+        volume_replication_pb2.ReadHistoryRequest, volume_replication_pb2.SnapshotHistory,
+        frozenset({"cell"}), 3.0, repeatable=True, served_by="cell",
+    ),
+    Method(
         "diegod.internal.v1.VolumeReplicaService/GetLag",
         volume_replication_pb2.GetReplicaLagRequest, volume_replication_pb2.GetReplicaLagReply,
         MEMBERS, 5.0, repeatable=True, served_by="cell",

@@ -26,7 +26,7 @@ from diegod.v1 import options_pb2 as diegod_dot_v1_dot_options__pb2
 from google.protobuf import timestamp_pb2 as google_dot_protobuf_dot_timestamp__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16\x64iegod/v1/backup.proto\x12\tdiegod.v1\x1a\x17\x64iegod/v1/options.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa5\x01\n\x11\x42\x61\x63kupDestination\x12\x15\n\x07\x61\x64\x64ress\x18\x01 \x01(\tB\x04\x88\xe7\x18\x01\x12\x19\n\x0b\x65nvironment\x18\x02 \x03(\tB\x04\x88\xe7\x18\x01\x12\x15\n\x07ssh_key\x18\x03 \x01(\tB\x04\x88\xe7\x18\x01\x12\x17\n\x0fssh_known_hosts\x18\x04 \x01(\t\x12\x16\n\x0e\x63\x61_certificate\x18\x05 \x01(\t\x12\x16\n\x08password\x18\x06 \x01(\tB\x04\x88\xe7\x18\x01\"+\n\x08StoreKey\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x11\n\x03key\x18\x02 \x01(\x0c\x42\x04\x88\xe7\x18\x01\"\x98\x02\n\x0b\x42\x61\x63kupState\x12\x36\n\x12verified_backup_at\x18\x01 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x11\n\tbackup_id\x18\x02 \x01(\t\x12\x30\n\x0c\x61ttempted_at\x18\x03 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x0f\n\x07\x66\x61ilure\x18\x04 \x01(\t\x12\x13\n\x0bnot_covered\x18\x05 \x03(\t\x12\x30\n\x0crehearsed_at\x18\x06 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x19\n\x11rehearsal_failure\x18\x07 \x01(\t\x12\x19\n\x11is_on_member_disk\x18\x08 \x01(\x08\"\xaa\x01\n\x0e\x42\x61\x63kupOverview\x12\x12\n\nrepository\x18\x01 \x01(\t\x12\x14\n\x0cis_scheduled\x18\x02 \x01(\x08\x12\x0f\n\x07\x65very_h\x18\x03 \x01(\x01\x12\x0c\n\x04keep\x18\x04 \x01(\r\x12\x13\n\x0bkeep_weekly\x18\x05 \x01(\r\x12%\n\x05state\x18\x06 \x01(\x0b\x32\x16.diegod.v1.BackupState\x12\x13\n\x0bnot_covered\x18\x07 \x03(\t\"\xa8\x01\n\rClusterBackup\x12\x11\n\tbackup_id\x18\x01 \x01(\t\x12,\n\x08taken_at\x18\x02 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x12\n\ncluster_id\x18\x03 \x01(\t\x12\r\n\x05\x65poch\x18\x04 \x01(\x04\x12\x10\n\x08revision\x18\x05 \x01(\x04\x12\x0e\n\x06images\x18\x06 \x01(\r\x12\x11\n\tkey_names\x18\x07 \x03(\t\"z\n\x0cRecoveryData\x12\x14\n\x0c\x63luster_name\x18\x01 \x01(\t\x12\x31\n\x0b\x64\x65stination\x18\x02 \x01(\x0b\x32\x1c.diegod.v1.BackupDestination\x12!\n\x04keys\x18\x03 \x03(\x0b\x32\x13.diegod.v1.StoreKey\"\x83\x01\n\x0e\x42\x61\x63kupProgress\x12\x0c\n\x04text\x18\x01 \x01(\t\x12\x34\n\x08severity\x18\x02 \x01(\x0e\x32\".diegod.v1.BackupProgress.Severity\"-\n\x08Severity\x12\x08\n\x04\x44ONE\x10\x00\x12\x0b\n\x07WARNING\x10\x01\x12\n\n\x06\x46\x41ILED\x10\x02\"k\n\x13SetUpBackupsRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x31\n\x0b\x64\x65stination\x18\x02 \x01(\x0b\x32\x1c.diegod.v1.BackupDestination\x12\r\n\x05\x63\x61use\x18\x03 \x01(\t\":\n\x15TurnOffBackupsRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\r\n\x05\x63\x61use\x18\x02 \x01(\t\"\x15\n\x13TurnOffBackupsReply\"\x12\n\x10RunBackupRequest\"(\n\x13VerifyBackupRequest\x12\x11\n\tbackup_id\x18\x01 \x01(\t\"\x14\n\x12ListBackupsRequest\"M\n\x14RemoveBackupsRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x12\n\nbackup_ids\x18\x02 \x03(\t\x12\r\n\x05\x63\x61use\x18\x03 \x01(\t\":\n\x15\x45xportRecoveryRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\r\n\x05\x63\x61use\x18\x02 \x01(\t\"Q\n\x16\x43onfirmRecoveryRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x0c\x66ingerprints\x18\x02 \x03(\t\x12\r\n\x05\x63\x61use\x18\x03 \x01(\t\"V\n\x13\x45xportRecoveryReply\x12)\n\x08recovery\x18\x01 \x01(\x0b\x32\x17.diegod.v1.RecoveryData\x12\x14\n\x0c\x66ingerprints\x18\x02 \x03(\t\"\x16\n\x14\x43onfirmRecoveryReply2\xe0\x04\n\rBackupService\x12\x44\n\x05SetUp\x12\x1e.diegod.v1.SetUpBackupsRequest\x1a\x19.diegod.v1.BackupProgress0\x01\x12K\n\x07TurnOff\x12 .diegod.v1.TurnOffBackupsRequest\x1a\x1e.diegod.v1.TurnOffBackupsReply\x12?\n\x03Run\x12\x1b.diegod.v1.RunBackupRequest\x1a\x19.diegod.v1.BackupProgress0\x01\x12\x45\n\x06Verify\x12\x1e.diegod.v1.VerifyBackupRequest\x1a\x19.diegod.v1.BackupProgress0\x01\x12\x41\n\x04List\x12\x1d.diegod.v1.ListBackupsRequest\x1a\x18.diegod.v1.ClusterBackup0\x01\x12\x46\n\x06Remove\x12\x1f.diegod.v1.RemoveBackupsRequest\x1a\x19.diegod.v1.BackupProgress0\x01\x12R\n\x0e\x45xportRecovery\x12 .diegod.v1.ExportRecoveryRequest\x1a\x1e.diegod.v1.ExportRecoveryReply\x12U\n\x0f\x43onfirmRecovery\x12!.diegod.v1.ConfirmRecoveryRequest\x1a\x1f.diegod.v1.ConfirmRecoveryReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16\x64iegod/v1/backup.proto\x12\tdiegod.v1\x1a\x17\x64iegod/v1/options.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa5\x01\n\x11\x42\x61\x63kupDestination\x12\x15\n\x07\x61\x64\x64ress\x18\x01 \x01(\tB\x04\x88\xe7\x18\x01\x12\x19\n\x0b\x65nvironment\x18\x02 \x03(\tB\x04\x88\xe7\x18\x01\x12\x15\n\x07ssh_key\x18\x03 \x01(\tB\x04\x88\xe7\x18\x01\x12\x17\n\x0fssh_known_hosts\x18\x04 \x01(\t\x12\x16\n\x0e\x63\x61_certificate\x18\x05 \x01(\t\x12\x16\n\x08password\x18\x06 \x01(\tB\x04\x88\xe7\x18\x01\"+\n\x08StoreKey\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x11\n\x03key\x18\x02 \x01(\x0c\x42\x04\x88\xe7\x18\x01\"\xc8\x02\n\x0b\x42\x61\x63kupState\x12\x36\n\x12verified_backup_at\x18\x01 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x11\n\tbackup_id\x18\x02 \x01(\t\x12\x30\n\x0c\x61ttempted_at\x18\x03 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x0f\n\x07\x66\x61ilure\x18\x04 \x01(\t\x12\x13\n\x0bnot_covered\x18\x05 \x03(\t\x12\x30\n\x0crehearsed_at\x18\x06 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x19\n\x11rehearsal_failure\x18\x07 \x01(\t\x12\x19\n\x11is_on_member_disk\x18\x08 \x01(\x08\x12.\n\nrepository\x18\t \x01(\x0b\x32\x1a.diegod.v1.RepositoryState\"\xd6\x01\n\x0fRepositoryState\x12\x0e\n\x06\x64omain\x18\x01 \x01(\t\x12.\n\nchecked_at\x18\x02 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x0e\n\x06\x63hecks\x18\x03 \x01(\r\x12.\n\ndamaged_at\x18\x04 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x13\n\x0b\x64\x61maged_ids\x18\x05 \x03(\t\x12\x15\n\rcorrupt_packs\x18\x06 \x03(\t\x12\x17\n\x0fneeds_full_read\x18\x07 \x01(\x08\"\xdc\x01\n\x0e\x42\x61\x63kupOverview\x12\x12\n\nrepository\x18\x01 \x01(\t\x12\x14\n\x0cis_scheduled\x18\x02 \x01(\x08\x12\x0f\n\x07\x65very_h\x18\x03 \x01(\x01\x12\x0c\n\x04keep\x18\x04 \x01(\r\x12\x13\n\x0bkeep_weekly\x18\x05 \x01(\r\x12%\n\x05state\x18\x06 \x01(\x0b\x32\x16.diegod.v1.BackupState\x12\x13\n\x0bnot_covered\x18\x07 \x03(\t\x12\x30\n\x0crepositories\x18\x08 \x03(\x0b\x32\x1a.diegod.v1.RepositoryState\"\xa8\x01\n\rClusterBackup\x12\x11\n\tbackup_id\x18\x01 \x01(\t\x12,\n\x08taken_at\x18\x02 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x12\n\ncluster_id\x18\x03 \x01(\t\x12\r\n\x05\x65poch\x18\x04 \x01(\x04\x12\x10\n\x08revision\x18\x05 \x01(\x04\x12\x0e\n\x06images\x18\x06 \x01(\r\x12\x11\n\tkey_names\x18\x07 \x03(\t\"z\n\x0cRecoveryData\x12\x14\n\x0c\x63luster_name\x18\x01 \x01(\t\x12\x31\n\x0b\x64\x65stination\x18\x02 \x01(\x0b\x32\x1c.diegod.v1.BackupDestination\x12!\n\x04keys\x18\x03 \x03(\x0b\x32\x13.diegod.v1.StoreKey\"\x83\x01\n\x0e\x42\x61\x63kupProgress\x12\x0c\n\x04text\x18\x01 \x01(\t\x12\x34\n\x08severity\x18\x02 \x01(\x0e\x32\".diegod.v1.BackupProgress.Severity\"-\n\x08Severity\x12\x08\n\x04\x44ONE\x10\x00\x12\x0b\n\x07WARNING\x10\x01\x12\n\n\x06\x46\x41ILED\x10\x02\"k\n\x13SetUpBackupsRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x31\n\x0b\x64\x65stination\x18\x02 \x01(\x0b\x32\x1c.diegod.v1.BackupDestination\x12\r\n\x05\x63\x61use\x18\x03 \x01(\t\":\n\x15TurnOffBackupsRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\r\n\x05\x63\x61use\x18\x02 \x01(\t\"\x15\n\x13TurnOffBackupsReply\"\x12\n\x10RunBackupRequest\"(\n\x13VerifyBackupRequest\x12\x11\n\tbackup_id\x18\x01 \x01(\t\"\x14\n\x12ListBackupsRequest\"M\n\x14RemoveBackupsRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x12\n\nbackup_ids\x18\x02 \x03(\t\x12\r\n\x05\x63\x61use\x18\x03 \x01(\t\":\n\x15\x45xportRecoveryRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\r\n\x05\x63\x61use\x18\x02 \x01(\t\"Q\n\x16\x43onfirmRecoveryRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x0c\x66ingerprints\x18\x02 \x03(\t\x12\r\n\x05\x63\x61use\x18\x03 \x01(\t\"V\n\x13\x45xportRecoveryReply\x12)\n\x08recovery\x18\x01 \x01(\x0b\x32\x17.diegod.v1.RecoveryData\x12\x14\n\x0c\x66ingerprints\x18\x02 \x03(\t\"\x16\n\x14\x43onfirmRecoveryReply2\xe0\x04\n\rBackupService\x12\x44\n\x05SetUp\x12\x1e.diegod.v1.SetUpBackupsRequest\x1a\x19.diegod.v1.BackupProgress0\x01\x12K\n\x07TurnOff\x12 .diegod.v1.TurnOffBackupsRequest\x1a\x1e.diegod.v1.TurnOffBackupsReply\x12?\n\x03Run\x12\x1b.diegod.v1.RunBackupRequest\x1a\x19.diegod.v1.BackupProgress0\x01\x12\x45\n\x06Verify\x12\x1e.diegod.v1.VerifyBackupRequest\x1a\x19.diegod.v1.BackupProgress0\x01\x12\x41\n\x04List\x12\x1d.diegod.v1.ListBackupsRequest\x1a\x18.diegod.v1.ClusterBackup0\x01\x12\x46\n\x06Remove\x12\x1f.diegod.v1.RemoveBackupsRequest\x1a\x19.diegod.v1.BackupProgress0\x01\x12R\n\x0e\x45xportRecovery\x12 .diegod.v1.ExportRecoveryRequest\x1a\x1e.diegod.v1.ExportRecoveryReply\x12U\n\x0f\x43onfirmRecovery\x12!.diegod.v1.ConfirmRecoveryRequest\x1a\x1f.diegod.v1.ConfirmRecoveryReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -49,39 +49,41 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_STOREKEY']._serialized_start=263
   _globals['_STOREKEY']._serialized_end=306
   _globals['_BACKUPSTATE']._serialized_start=309
-  _globals['_BACKUPSTATE']._serialized_end=589
-  _globals['_BACKUPOVERVIEW']._serialized_start=592
-  _globals['_BACKUPOVERVIEW']._serialized_end=762
-  _globals['_CLUSTERBACKUP']._serialized_start=765
-  _globals['_CLUSTERBACKUP']._serialized_end=933
-  _globals['_RECOVERYDATA']._serialized_start=935
-  _globals['_RECOVERYDATA']._serialized_end=1057
-  _globals['_BACKUPPROGRESS']._serialized_start=1060
-  _globals['_BACKUPPROGRESS']._serialized_end=1191
-  _globals['_BACKUPPROGRESS_SEVERITY']._serialized_start=1146
-  _globals['_BACKUPPROGRESS_SEVERITY']._serialized_end=1191
-  _globals['_SETUPBACKUPSREQUEST']._serialized_start=1193
-  _globals['_SETUPBACKUPSREQUEST']._serialized_end=1300
-  _globals['_TURNOFFBACKUPSREQUEST']._serialized_start=1302
-  _globals['_TURNOFFBACKUPSREQUEST']._serialized_end=1360
-  _globals['_TURNOFFBACKUPSREPLY']._serialized_start=1362
-  _globals['_TURNOFFBACKUPSREPLY']._serialized_end=1383
-  _globals['_RUNBACKUPREQUEST']._serialized_start=1385
-  _globals['_RUNBACKUPREQUEST']._serialized_end=1403
-  _globals['_VERIFYBACKUPREQUEST']._serialized_start=1405
-  _globals['_VERIFYBACKUPREQUEST']._serialized_end=1445
-  _globals['_LISTBACKUPSREQUEST']._serialized_start=1447
-  _globals['_LISTBACKUPSREQUEST']._serialized_end=1467
-  _globals['_REMOVEBACKUPSREQUEST']._serialized_start=1469
-  _globals['_REMOVEBACKUPSREQUEST']._serialized_end=1546
-  _globals['_EXPORTRECOVERYREQUEST']._serialized_start=1548
-  _globals['_EXPORTRECOVERYREQUEST']._serialized_end=1606
-  _globals['_CONFIRMRECOVERYREQUEST']._serialized_start=1608
-  _globals['_CONFIRMRECOVERYREQUEST']._serialized_end=1689
-  _globals['_EXPORTRECOVERYREPLY']._serialized_start=1691
-  _globals['_EXPORTRECOVERYREPLY']._serialized_end=1777
-  _globals['_CONFIRMRECOVERYREPLY']._serialized_start=1779
-  _globals['_CONFIRMRECOVERYREPLY']._serialized_end=1801
-  _globals['_BACKUPSERVICE']._serialized_start=1804
-  _globals['_BACKUPSERVICE']._serialized_end=2412
+  _globals['_BACKUPSTATE']._serialized_end=637
+  _globals['_REPOSITORYSTATE']._serialized_start=640
+  _globals['_REPOSITORYSTATE']._serialized_end=854
+  _globals['_BACKUPOVERVIEW']._serialized_start=857
+  _globals['_BACKUPOVERVIEW']._serialized_end=1077
+  _globals['_CLUSTERBACKUP']._serialized_start=1080
+  _globals['_CLUSTERBACKUP']._serialized_end=1248
+  _globals['_RECOVERYDATA']._serialized_start=1250
+  _globals['_RECOVERYDATA']._serialized_end=1372
+  _globals['_BACKUPPROGRESS']._serialized_start=1375
+  _globals['_BACKUPPROGRESS']._serialized_end=1506
+  _globals['_BACKUPPROGRESS_SEVERITY']._serialized_start=1461
+  _globals['_BACKUPPROGRESS_SEVERITY']._serialized_end=1506
+  _globals['_SETUPBACKUPSREQUEST']._serialized_start=1508
+  _globals['_SETUPBACKUPSREQUEST']._serialized_end=1615
+  _globals['_TURNOFFBACKUPSREQUEST']._serialized_start=1617
+  _globals['_TURNOFFBACKUPSREQUEST']._serialized_end=1675
+  _globals['_TURNOFFBACKUPSREPLY']._serialized_start=1677
+  _globals['_TURNOFFBACKUPSREPLY']._serialized_end=1698
+  _globals['_RUNBACKUPREQUEST']._serialized_start=1700
+  _globals['_RUNBACKUPREQUEST']._serialized_end=1718
+  _globals['_VERIFYBACKUPREQUEST']._serialized_start=1720
+  _globals['_VERIFYBACKUPREQUEST']._serialized_end=1760
+  _globals['_LISTBACKUPSREQUEST']._serialized_start=1762
+  _globals['_LISTBACKUPSREQUEST']._serialized_end=1782
+  _globals['_REMOVEBACKUPSREQUEST']._serialized_start=1784
+  _globals['_REMOVEBACKUPSREQUEST']._serialized_end=1861
+  _globals['_EXPORTRECOVERYREQUEST']._serialized_start=1863
+  _globals['_EXPORTRECOVERYREQUEST']._serialized_end=1921
+  _globals['_CONFIRMRECOVERYREQUEST']._serialized_start=1923
+  _globals['_CONFIRMRECOVERYREQUEST']._serialized_end=2004
+  _globals['_EXPORTRECOVERYREPLY']._serialized_start=2006
+  _globals['_EXPORTRECOVERYREPLY']._serialized_end=2092
+  _globals['_CONFIRMRECOVERYREPLY']._serialized_start=2094
+  _globals['_CONFIRMRECOVERYREPLY']._serialized_end=2116
+  _globals['_BACKUPSERVICE']._serialized_start=2119
+  _globals['_BACKUPSERVICE']._serialized_end=2727
 # @@protoc_insertion_point(module_scope)

@@ -102,6 +102,7 @@ class BackupState(_message.Message):
     REHEARSED_AT_FIELD_NUMBER: _builtins.int
     REHEARSAL_FAILURE_FIELD_NUMBER: _builtins.int
     IS_ON_MEMBER_DISK_FIELD_NUMBER: _builtins.int
+    REPOSITORY_FIELD_NUMBER: _builtins.int
     backup_id: _builtins.str
     """The id of that backup"""
     failure: _builtins.str
@@ -124,6 +125,10 @@ class BackupState(_message.Message):
     def rehearsed_at(self) -> _timestamp_pb2.Timestamp:
         """When `diegod backup verify` last succeeded"""
 
+    @_builtins.property
+    def repository(self) -> Global___RepositoryState:
+        """Of the repository of the store and the images"""
+
     def __init__(
         self,
         *,
@@ -135,14 +140,67 @@ class BackupState(_message.Message):
         rehearsed_at: _timestamp_pb2.Timestamp | None = ...,
         rehearsal_failure: _builtins.str = ...,
         is_on_member_disk: _builtins.bool = ...,
+        repository: Global___RepositoryState | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["attempted_at", b"attempted_at", "rehearsed_at", b"rehearsed_at", "verified_backup_at", b"verified_backup_at"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["attempted_at", b"attempted_at", "rehearsed_at", b"rehearsed_at", "repository", b"repository", "verified_backup_at", b"verified_backup_at"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempted_at", b"attempted_at", "backup_id", b"backup_id", "failure", b"failure", "is_on_member_disk", b"is_on_member_disk", "not_covered", b"not_covered", "rehearsal_failure", b"rehearsal_failure", "rehearsed_at", b"rehearsed_at", "verified_backup_at", b"verified_backup_at"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempted_at", b"attempted_at", "backup_id", b"backup_id", "failure", b"failure", "is_on_member_disk", b"is_on_member_disk", "not_covered", b"not_covered", "rehearsal_failure", b"rehearsal_failure", "rehearsed_at", b"rehearsed_at", "repository", b"repository", "verified_backup_at", b"verified_backup_at"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___BackupState: _TypeAlias = BackupState  # noqa: Y015
+
+@_typing.final
+class RepositoryState(_message.Message):
+    """The result of the checks of one restic repository."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DOMAIN_FIELD_NUMBER: _builtins.int
+    CHECKED_AT_FIELD_NUMBER: _builtins.int
+    CHECKS_FIELD_NUMBER: _builtins.int
+    DAMAGED_AT_FIELD_NUMBER: _builtins.int
+    DAMAGED_IDS_FIELD_NUMBER: _builtins.int
+    CORRUPT_PACKS_FIELD_NUMBER: _builtins.int
+    NEEDS_FULL_READ_FIELD_NUMBER: _builtins.int
+    domain: _builtins.str
+    """The domain whose volumes it stores. Empty: it stores the cluster's state"""
+    checks: _builtins.int
+    """Their number, which selects the part of the data that the next one reads"""
+    needs_full_read: _builtins.bool
+    """A restore has failed, so the next check reads all data"""
+    @_builtins.property
+    def checked_at(self) -> _timestamp_pb2.Timestamp: ...
+    @_builtins.property
+    def damaged_at(self) -> _timestamp_pb2.Timestamp:
+        """When damage was last found"""
+
+    @_builtins.property
+    def damaged_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The backups that cannot be restored, at most 1000"""
+
+    @_builtins.property
+    def corrupt_packs(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The corrupt data files that could not be removed, at most 20"""
+
+    def __init__(
+        self,
+        *,
+        domain: _builtins.str = ...,
+        checked_at: _timestamp_pb2.Timestamp | None = ...,
+        checks: _builtins.int = ...,
+        damaged_at: _timestamp_pb2.Timestamp | None = ...,
+        damaged_ids: _abc.Iterable[_builtins.str] | None = ...,
+        corrupt_packs: _abc.Iterable[_builtins.str] | None = ...,
+        needs_full_read: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["checked_at", b"checked_at", "damaged_at", b"damaged_at"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["checked_at", b"checked_at", "checks", b"checks", "corrupt_packs", b"corrupt_packs", "damaged_at", b"damaged_at", "damaged_ids", b"damaged_ids", "domain", b"domain", "needs_full_read", b"needs_full_read"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RepositoryState: _TypeAlias = RepositoryState  # noqa: Y015
 
 @_typing.final
 class BackupOverview(_message.Message):
@@ -157,6 +215,7 @@ class BackupOverview(_message.Message):
     KEEP_WEEKLY_FIELD_NUMBER: _builtins.int
     STATE_FIELD_NUMBER: _builtins.int
     NOT_COVERED_FIELD_NUMBER: _builtins.int
+    REPOSITORIES_FIELD_NUMBER: _builtins.int
     repository: _builtins.str
     """Its address, without a password. Empty: backups were never set up"""
     is_scheduled: _builtins.bool
@@ -169,6 +228,10 @@ class BackupOverview(_message.Message):
     def not_covered(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """What a rebuild would not restore, each with the reason, at most 100"""
 
+    @_builtins.property
+    def repositories(self) -> _containers.RepeatedCompositeFieldContainer[Global___RepositoryState]:
+        """The repositories of volumes that have been checked"""
+
     def __init__(
         self,
         *,
@@ -179,10 +242,11 @@ class BackupOverview(_message.Message):
         keep_weekly: _builtins.int = ...,
         state: Global___BackupState | None = ...,
         not_covered: _abc.Iterable[_builtins.str] | None = ...,
+        repositories: _abc.Iterable[Global___RepositoryState] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["state", b"state"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["every_h", b"every_h", "is_scheduled", b"is_scheduled", "keep", b"keep", "keep_weekly", b"keep_weekly", "not_covered", b"not_covered", "repository", b"repository", "state", b"state"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["every_h", b"every_h", "is_scheduled", b"is_scheduled", "keep", b"keep", "keep_weekly", b"keep_weekly", "not_covered", b"not_covered", "repositories", b"repositories", "repository", b"repository", "state", b"state"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

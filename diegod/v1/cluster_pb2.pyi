@@ -765,6 +765,7 @@ class GetStatusReply(_message.Message):
     LOOPBACK_LRPS_FIELD_NUMBER: _builtins.int
     BACKUPS_FIELD_NUMBER: _builtins.int
     OPEN_LRPS_FIELD_NUMBER: _builtins.int
+    ROUTED_LRPS_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
     lrps: _builtins.int
     short_lrps_total: _builtins.int
@@ -772,6 +773,8 @@ class GetStatusReply(_message.Message):
     """Completed tasks that were deleted after their retention, since the cluster was created"""
     brain_id: _builtins.str
     """The holder of the brain lock. Empty: no active brain"""
+    routed_lrps: _builtins.int
+    """The number of LRPs that have routes"""
     @_builtins.property
     def tasks(self) -> _containers.ScalarMap[_builtins.str, _builtins.int]:
         """By state"""
@@ -864,10 +867,11 @@ class GetStatusReply(_message.Message):
         loopback_lrps: _abc.Iterable[_builtins.str] | None = ...,
         backups: _backup_pb2.BackupOverview | None = ...,
         open_lrps: _abc.Iterable[_builtins.str] | None = ...,
+        routed_lrps: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["backups", b"backups", "bbs", b"bbs", "mass_loss", b"mass_loss", "oldest_ended_task", b"oldest_ended_task"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["backups", b"backups", "bbs", b"bbs", "brain_id", b"brain_id", "cells", b"cells", "collected_tasks", b"collected_tasks", "collisions", b"collisions", "failing_schedules", b"failing_schedules", "full_domains", b"full_domains", "instances", b"instances", "loopback_lrps", b"loopback_lrps", "lrps", b"lrps", "maintenance", b"maintenance", "mass_loss", b"mass_loss", "notices", b"notices", "oldest_ended_task", b"oldest_ended_task", "open_lrps", b"open_lrps", "revision", b"revision", "rollouts", b"rollouts", "short_lrps", b"short_lrps", "short_lrps_total", b"short_lrps_total", "stale_domains", b"stale_domains", "standstills", b"standstills", "tasks", b"tasks"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["backups", b"backups", "bbs", b"bbs", "brain_id", b"brain_id", "cells", b"cells", "collected_tasks", b"collected_tasks", "collisions", b"collisions", "failing_schedules", b"failing_schedules", "full_domains", b"full_domains", "instances", b"instances", "loopback_lrps", b"loopback_lrps", "lrps", b"lrps", "maintenance", b"maintenance", "mass_loss", b"mass_loss", "notices", b"notices", "oldest_ended_task", b"oldest_ended_task", "open_lrps", b"open_lrps", "revision", b"revision", "rollouts", b"rollouts", "routed_lrps", b"routed_lrps", "short_lrps", b"short_lrps", "short_lrps_total", b"short_lrps_total", "stale_domains", b"stale_domains", "standstills", b"standstills", "tasks", b"tasks"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

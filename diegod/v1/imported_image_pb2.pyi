@@ -177,6 +177,9 @@ class ListImportedImagesReply(_message.Message):
 
     IMAGES_FIELD_NUMBER: _builtins.int
     CELLS_FIELD_NUMBER: _builtins.int
+    EPOCH_FIELD_NUMBER: _builtins.int
+    epoch: _builtins.int
+    """For a cell: the cluster's epoch, which increases with each restore"""
     @_builtins.property
     def images(self) -> _containers.RepeatedCompositeFieldContainer[Global___ImportedImage]: ...
     @_builtins.property
@@ -188,10 +191,11 @@ class ListImportedImagesReply(_message.Message):
         *,
         images: _abc.Iterable[Global___ImportedImage] | None = ...,
         cells: _abc.Iterable[Global___ImageHolder] | None = ...,
+        epoch: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cells", b"cells", "images", b"images"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cells", b"cells", "epoch", b"epoch", "images", b"images"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

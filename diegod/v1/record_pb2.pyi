@@ -531,10 +531,13 @@ class VolumeReplica(_message.Message):
     STATE_FIELD_NUMBER: _builtins.int
     PROBLEM_FIELD_NUMBER: _builtins.int
     OFFER_FIELD_NUMBER: _builtins.int
+    OBSTACLE_FIELD_NUMBER: _builtins.int
     cell_id: _builtins.str
     state: Global___VolumeReplica.State.ValueType
     problem: _builtins.str
     """Why it cannot receive snapshots"""
+    obstacle: _builtins.str
+    """Set by the brain: why the volume's LRPs could not run on its cell now"""
     @_builtins.property
     def offer(self) -> Global___PromotionOffer:
         """Set during a failover, once the primary's leases have expired"""
@@ -546,10 +549,11 @@ class VolumeReplica(_message.Message):
         state: Global___VolumeReplica.State.ValueType = ...,
         problem: _builtins.str = ...,
         offer: Global___PromotionOffer | None = ...,
+        obstacle: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["offer", b"offer"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "offer", b"offer", "problem", b"problem", "state", b"state"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "obstacle", b"obstacle", "offer", b"offer", "problem", b"problem", "state", b"state"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -696,6 +700,7 @@ class SetAsideData(_message.Message):
     PATH_FIELD_NUMBER: _builtins.int
     SINCE_FIELD_NUMBER: _builtins.int
     DISCARDING_FIELD_NUMBER: _builtins.int
+    IS_ROLLBACK_FIELD_NUMBER: _builtins.int
     id: _builtins.str
     """Unique within the volume"""
     cell_id: _builtins.str
@@ -706,6 +711,8 @@ class SetAsideData(_message.Message):
     """The location of its files on the cell"""
     discarding: _builtins.bool
     """Its cell is deleting it"""
+    is_rollback: _builtins.bool
+    """A replica had received it, but the primary then returned with an older disk"""
     @_builtins.property
     def since(self) -> _timestamp_pb2.Timestamp: ...
     def __init__(
@@ -719,10 +726,11 @@ class SetAsideData(_message.Message):
         path: _builtins.str = ...,
         since: _timestamp_pb2.Timestamp | None = ...,
         discarding: _builtins.bool = ...,
+        is_rollback: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["since", b"since"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "discarding", b"discarding", "folder_id", b"folder_id", "generation", b"generation", "id", b"id", "index", b"index", "path", b"path", "since", b"since"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "discarding", b"discarding", "folder_id", b"folder_id", "generation", b"generation", "id", b"id", "index", b"index", "is_rollback", b"is_rollback", "path", b"path", "since", b"since"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -782,6 +790,7 @@ class VolumeBackupState(_message.Message):
     PROBLEM_FIELD_NUMBER: _builtins.int
     DESTINATION_ID_FIELD_NUMBER: _builtins.int
     CLUSTER_ID_FIELD_NUMBER: _builtins.int
+    REHEARSED_AT_FIELD_NUMBER: _builtins.int
     snapshot_id: _builtins.str
     inconsistency: _builtins.str
     """Why its files may be from different moments. Empty: it is crash-consistent"""
@@ -801,6 +810,10 @@ class VolumeBackupState(_message.Message):
     def attempted_at(self) -> _timestamp_pb2.Timestamp:
         """The start of the last finished attempt"""
 
+    @_builtins.property
+    def rehearsed_at(self) -> _timestamp_pb2.Timestamp:
+        """When one of its backups was last restored as a test"""
+
     def __init__(
         self,
         *,
@@ -812,10 +825,11 @@ class VolumeBackupState(_message.Message):
         problem: _builtins.str = ...,
         destination_id: _builtins.str = ...,
         cluster_id: _builtins.str = ...,
+        rehearsed_at: _timestamp_pb2.Timestamp | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["attempted_at", b"attempted_at", "taken_at", b"taken_at"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["attempted_at", b"attempted_at", "rehearsed_at", b"rehearsed_at", "taken_at", b"taken_at"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempted_at", b"attempted_at", "cluster_id", b"cluster_id", "destination_id", b"destination_id", "inconsistency", b"inconsistency", "pause_ms", b"pause_ms", "problem", b"problem", "snapshot_id", b"snapshot_id", "taken_at", b"taken_at"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempted_at", b"attempted_at", "cluster_id", b"cluster_id", "destination_id", b"destination_id", "inconsistency", b"inconsistency", "pause_ms", b"pause_ms", "problem", b"problem", "rehearsed_at", b"rehearsed_at", "snapshot_id", b"snapshot_id", "taken_at", b"taken_at"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -227,12 +227,15 @@ class MoveVolumeRequest(_message.Message):
     INDEX_FIELD_NUMBER: _builtins.int
     CELL_ID_FIELD_NUMBER: _builtins.int
     CAUSE_FIELD_NUMBER: _builtins.int
+    STOP_INSTANCES_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     name: _builtins.str
     index: _builtins.int
     """For a per-instance volume: the index of the directory to move"""
     cell_id: _builtins.str
     cause: _builtins.str
+    stop_instances: _builtins.bool
+    """The brain stops its instances until the move ends. If the cluster supports that, the reply has `replication.quiescing`"""
     def __init__(
         self,
         *,
@@ -241,10 +244,11 @@ class MoveVolumeRequest(_message.Message):
         index: _builtins.int = ...,
         cell_id: _builtins.str = ...,
         cause: _builtins.str = ...,
+        stop_instances: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "cell_id", b"cell_id", "index", b"index", "name", b"name", "request_id", b"request_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "cell_id", b"cell_id", "index", b"index", "name", b"name", "request_id", b"request_id", "stop_instances", b"stop_instances"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -581,6 +585,7 @@ class VolumeBackup(_message.Message):
     CONSISTENT_FIELD_NUMBER: _builtins.int
     ENTRIES_FIELD_NUMBER: _builtins.int
     FILE_BYTES_FIELD_NUMBER: _builtins.int
+    HOLE_BYTES_FIELD_NUMBER: _builtins.int
     id: _builtins.str
     """The id of its restic snapshot"""
     cluster_id: _builtins.str
@@ -590,6 +595,8 @@ class VolumeBackup(_message.Message):
     entries: _builtins.int
     """The number of files, directories and links"""
     file_bytes: _builtins.int
+    hole_bytes: _builtins.int
+    """The part of `file_bytes` that takes no disk space"""
     @_builtins.property
     def taken_at(self) -> _timestamp_pb2.Timestamp: ...
     def __init__(
@@ -602,10 +609,11 @@ class VolumeBackup(_message.Message):
         consistent: _builtins.bool = ...,
         entries: _builtins.int = ...,
         file_bytes: _builtins.int = ...,
+        hole_bytes: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["taken_at", b"taken_at"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cluster_id", b"cluster_id", "consistent", b"consistent", "entries", b"entries", "file_bytes", b"file_bytes", "generation", b"generation", "id", b"id", "taken_at", b"taken_at"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cluster_id", b"cluster_id", "consistent", b"consistent", "entries", b"entries", "file_bytes", b"file_bytes", "generation", b"generation", "hole_bytes", b"hole_bytes", "id", b"id", "taken_at", b"taken_at"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -69,17 +69,27 @@ class OpenVolumeRepositoryReply(_message.Message):
     KEEP_FIELD_NUMBER: _builtins.int
     KEEP_WEEKLY_FIELD_NUMBER: _builtins.int
     IS_GRANTED_FIELD_NUMBER: _builtins.int
+    STATE_FIELD_NUMBER: _builtins.int
+    IS_CHECK_DUE_FIELD_NUMBER: _builtins.int
+    MUST_EXIST_FIELD_NUMBER: _builtins.int
     destination_id: _builtins.str
     cluster_id: _builtins.str
     keep: _builtins.int
     keep_weekly: _builtins.int
     is_granted: _builtins.bool
+    is_check_due: _builtins.bool
+    must_exist: _builtins.bool
+    """It has had backups since the last `backup setup`, so it is not created again"""
     @_builtins.property
     def repository(self) -> _backup_pb2.BackupDestination:
         """Unset: off-site backups are not set up"""
 
     @_builtins.property
     def now(self) -> _timestamp_pb2.Timestamp: ...
+    @_builtins.property
+    def state(self) -> _backup_pb2.RepositoryState:
+        """Unset before cluster format 5"""
+
     def __init__(
         self,
         *,
@@ -90,10 +100,13 @@ class OpenVolumeRepositoryReply(_message.Message):
         keep: _builtins.int = ...,
         keep_weekly: _builtins.int = ...,
         is_granted: _builtins.bool = ...,
+        state: _backup_pb2.RepositoryState | None = ...,
+        is_check_due: _builtins.bool = ...,
+        must_exist: _builtins.bool = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["now", b"now", "repository", b"repository"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["now", b"now", "repository", b"repository", "state", b"state"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cluster_id", b"cluster_id", "destination_id", b"destination_id", "is_granted", b"is_granted", "keep", b"keep", "keep_weekly", b"keep_weekly", "now", b"now", "repository", b"repository"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cluster_id", b"cluster_id", "destination_id", b"destination_id", "is_check_due", b"is_check_due", "is_granted", b"is_granted", "keep", b"keep", "keep_weekly", b"keep_weekly", "must_exist", b"must_exist", "now", b"now", "repository", b"repository", "state", b"state"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -127,14 +127,22 @@ class PullSnapshotReply(_message.Message):
     AGE_MS_FIELD_NUMBER: _builtins.int
     DATA_FIELD_NUMBER: _builtins.int
     IS_COMPLETE_FIELD_NUMBER: _builtins.int
+    HISTORY_FIELD_NUMBER: _builtins.int
+    USED_MB_FIELD_NUMBER: _builtins.int
     age_ms: _builtins.int
     """It has all writes that were older than this when the request arrived"""
     data: _builtins.bytes
     """A part of the output of `btrfs send`"""
     is_complete: _builtins.bool
+    used_mb: _builtins.int
+    """In the first reply: the part of the volume's size that `snapshot` uses"""
     @_builtins.property
     def snapshot(self) -> _record_pb2.VolumeSnapshot:
         """If it equals `base`, no data follows"""
+
+    @_builtins.property
+    def history(self) -> Global___SnapshotHistory:
+        """In the first reply, up to `snapshot`. Release 0.3 sends none"""
 
     def __init__(
         self,
@@ -143,14 +151,83 @@ class PullSnapshotReply(_message.Message):
         age_ms: _builtins.int = ...,
         data: _builtins.bytes = ...,
         is_complete: _builtins.bool = ...,
+        history: Global___SnapshotHistory | None = ...,
+        used_mb: _builtins.int | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["snapshot", b"snapshot"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_used_mb", b"_used_mb", "history", b"history", "snapshot", b"snapshot", "used_mb", b"used_mb"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["age_ms", b"age_ms", "data", b"data", "is_complete", b"is_complete", "snapshot", b"snapshot"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_used_mb", b"_used_mb", "age_ms", b"age_ms", "data", b"data", "history", b"history", "is_complete", b"is_complete", "snapshot", b"snapshot", "used_mb", b"used_mb"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__used_mb: _TypeAlias = _typing.Literal["used_mb"]  # noqa: Y015
+    _WhichOneofArgType__used_mb: _TypeAlias = _typing.Literal["_used_mb", b"_used_mb"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__used_mb) -> _WhichOneofReturnType__used_mb | None: ...
+
+Global___PullSnapshotReply: _TypeAlias = PullSnapshotReply  # noqa: Y015
+
+@_typing.final
+class SnapshotHistory(_message.Message):
+    """The snapshots that a copy's data descends from."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    RANGES_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def ranges(self) -> _containers.RepeatedCompositeFieldContainer[Global___SnapshotRange]: ...
+    def __init__(
+        self,
+        *,
+        ranges: _abc.Iterable[Global___SnapshotRange] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["ranges", b"ranges"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-Global___PullSnapshotReply: _TypeAlias = PullSnapshotReply  # noqa: Y015
+Global___SnapshotHistory: _TypeAlias = SnapshotHistory  # noqa: Y015
+
+@_typing.final
+class SnapshotRange(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    FIRST_FIELD_NUMBER: _builtins.int
+    LAST_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def first(self) -> _record_pb2.VolumeSnapshot: ...
+    @_builtins.property
+    def last(self) -> _record_pb2.VolumeSnapshot: ...
+    def __init__(
+        self,
+        *,
+        first: _record_pb2.VolumeSnapshot | None = ...,
+        last: _record_pb2.VolumeSnapshot | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["first", b"first", "last", b"last"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["first", b"first", "last", b"last"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___SnapshotRange: _TypeAlias = SnapshotRange  # noqa: Y015
+
+@_typing.final
+class ReadHistoryRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    FOLDER_ID_FIELD_NUMBER: _builtins.int
+    folder_id: _builtins.str
+    def __init__(
+        self,
+        *,
+        folder_id: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["folder_id", b"folder_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ReadHistoryRequest: _TypeAlias = ReadHistoryRequest  # noqa: Y015
 
 @_typing.final
 class RenewWriteLeaseRequest(_message.Message):
@@ -261,17 +338,25 @@ class GetReplicaLagReply(_message.Message):
         def WhichOneof(self, oneof_group: _Never) -> None: ...
 
     DIRECTORIES_FIELD_NUMBER: _builtins.int
+    GROWTH_MAX_MB_FIELD_NUMBER: _builtins.int
+    growth_max_mb: _builtins.int
+    """By how much the sizes of the cell's copies can grow in total"""
     @_builtins.property
-    def directories(self) -> _containers.MessageMap[_builtins.str, _volume_pb2.ReplicationStatus]: ...
+    def directories(self) -> _containers.MessageMap[_builtins.str, _volume_pb2.ReplicationStatus]:
+        """By folder_id"""
+
     def __init__(
         self,
         *,
         directories: _abc.Mapping[_builtins.str, _volume_pb2.ReplicationStatus] | None = ...,
+        growth_max_mb: _builtins.int | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_growth_max_mb", b"_growth_max_mb", "growth_max_mb", b"growth_max_mb"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["directories", b"directories"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_growth_max_mb", b"_growth_max_mb", "directories", b"directories", "growth_max_mb", b"growth_max_mb"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    def WhichOneof(self, oneof_group: _Never) -> None: ...
+    _WhichOneofReturnType__growth_max_mb: _TypeAlias = _typing.Literal["growth_max_mb"]  # noqa: Y015
+    _WhichOneofArgType__growth_max_mb: _TypeAlias = _typing.Literal["_growth_max_mb", b"_growth_max_mb"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__growth_max_mb) -> _WhichOneofReturnType__growth_max_mb | None: ...
 
 Global___GetReplicaLagReply: _TypeAlias = GetReplicaLagReply  # noqa: Y015

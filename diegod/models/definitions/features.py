@@ -69,6 +69,8 @@ HTTP_CHECK_OPTIONS = "http-check-options"
 
 #: The cell rejects outsiders at private host ports.
 PORT_FILTER = "port-filter"
+#: Of a brain: it stops the instances of a plain volume for a move.
+VOLUME_MOVES = "volume-moves"
 
 #: Field of a task or LRP definition -> the feature that it needs whenever it is set.
 _OF_FIELD: Mapping[str, str] = {
