@@ -7,7 +7,7 @@ from typing import Annotated
 import typer
 
 from diegod.cli.cell.group import app, find
-from diegod.cli.record.network_findings import read_network, subnet_text
+from diegod.cli.record.cluster_health import read_network
 from diegod.cli.record.views import (
     cell_note,
     cell_view,
@@ -22,6 +22,7 @@ from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
 from diegod.specs.json_form import json_form
 from diegod.status.images import progress
+from diegod.status.network_findings import subnet_text
 from diegod.v1.cell_pb2 import CellStatus
 from diegod.v1.record_pb2 import Cell, NetworkNode, Task
 

@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from diegod.cli.documents.volume_documents import replication_obstacles, stored_volumes
-from diegod.cli.record.replica_cells import too_few_cells_warning
+from diegod.cli.record.replica_cells import replication_warning
 from diegod.cli.terminal.session import Session
 from diegod.models.validation.volume_options import DEFAULT_VOLUME_MB
 from diegod.specs.compose.conversion_report import Conversion
@@ -78,7 +78,7 @@ async def create_volumes(
             max_loss_ms=options.max_loss_ms,
             cause=cause,
         )
-        if warning := await too_few_cells_warning(client, volume):
+        if warning := await replication_warning(client, volume):
             session.say(warning)
 
 

@@ -4,7 +4,7 @@ Problems that `diegod status` also reports belong in `observe.attention`.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from diegod.cli.dashboard.commands import in_context
 from diegod.cli.observe.attention import (
@@ -14,17 +14,16 @@ from diegod.cli.observe.attention import (
     network_concerns,
     told,
 )
-from diegod.cli.record.peer_findings import NetworkFinding
-from diegod.cli.record.views import since
+from diegod.status.health import ClusterHealth, HealthProblem
 from diegod.v1.cluster_pb2 import GetStatusReply
 from diegod.v1.domain_pb2 import DomainStatus
-from diegod.v1.ingress_pb2 import GetIngressReply, IngressCertificate
-from diegod.v1.record_pb2 import Cell, DesiredLrp, Rollout
+from diegod.v1.ingress_pb2 import IngressCertificate
+from diegod.v1.record_pb2 import DesiredLrp, Rollout
 
 #: An LRP that has just been started or scaled is short of instances, and nobody needs to know.
 SETTLED_S = 5.0
-#: What the page says in its own words, for each LRP by itself.
-_SAID_ELSEWHERE = "rollouts"
+#: The page reports a rollout with its LRP.
+_REPORTED_ELSEWHERE = "rollouts"
 _SERIOUS = ("mass loss", "alarm")
 
 
@@ -63,49 +62,37 @@ class Shortfalls:
 
 
 def alarms(
-    reply: GetStatusReply,
+    health: ClusterHealth,
     short: Iterable[Concern],
-    missing: Sequence[Cell],
     domains: Sequence[DomainStatus],
     lrps: Iterable[DesiredLrp],
     now: float,
-    network: Sequence[NetworkFinding] = (),
-    ingress: GetIngressReply | None = None,
 ) -> list[DashboardAlarm]:
-    """The serious ones first. Of an LRP that waits for a person, that is what is said."""
+    """The serious ones come first: the problems of the health verdict, and failing workloads."""
+    reply, problems = health.status, health.problems
     waiting = {each.about: each for each in _for_a_person(lrps)}
-    lacking = [waiting.pop(each.about, each) for each in short]
-    serious = [*_of_control(reply), *_missing(missing, now), *lacking]
+    serious = [*map(_concern_of, problems), *(waiting.pop(each.about, each) for each in short)]
+    reported = {text for each in problems for text in (each.what, each.line)}
     others = [*held_back(reply, domains, now), *told(reply, now), *waiting.values()]
-    serious += network_concerns([each for each in network if each.is_failure])
-    others += network_concerns([each for each in network if not each.is_failure])
-    if ingress is not None:
-        is_expired = any(each.state == IngressCertificate.EXPIRED for each in ingress.certificates)
-        (serious if is_expired else others).extend(ingress_concerns(ingress, now))
+    others += network_concerns([each for each in health.findings if each.text not in reported])
+    is_expired = any(c.state == IngressCertificate.EXPIRED for c in health.ingress.certificates)
+    (serious if is_expired else others).extend(ingress_concerns(health.ingress, now))
     found = [DashboardAlarm(each, True) for each in serious]
     found += [
         DashboardAlarm(each, each.about in _SERIOUS)
         for each in others
-        if each.about != _SAID_ELSEWHERE
+        if each.about != _REPORTED_ELSEWHERE and each.text not in reported
     ]
     return sorted(found, key=lambda alarm: not alarm.is_serious)
 
 
-def _of_control(reply: GetStatusReply) -> Iterator[Concern]:
-    if not reply.bbs.leader_id:
-        yield Concern("bbs", "no leader: nothing can be changed", "diegod bbs status")
-    for member in reply.bbs.members:
-        if reply.bbs.leader_id and not member.connected:
-            yield Concern("bbs", f"member {member.member_id} is not connected", "diegod status")
-    if not reply.brain_id:
-        text = "none is active: nothing is placed, moved or repaired"
-        yield Concern("brain", text, "diegod status")
-
-
-def _missing(cells: Sequence[Cell], now: float) -> Iterator[Concern]:
-    for cell in cells:
-        text = f"missing for {since(cell.since, now)}"
-        yield Concern(cell.cell_id, text, f"diegod explain cell:{cell.cell_id}")
+def _concern_of(problem: HealthProblem) -> Concern:
+    """The page offers only commands that run on any client."""
+    if problem.source == "cell":
+        return Concern(problem.about, problem.line, f"diegod explain cell:{problem.about}")
+    if problem.command and not problem.node_id:
+        return Concern(problem.source, replace(problem, command="").line, problem.command)
+    return Concern(problem.source, problem.line, "" if problem.fix else "diegod status")
 
 
 def _for_a_person(lrps: Iterable[DesiredLrp]) -> Iterator[Concern]:

@@ -1,19 +1,17 @@
 """Keeps the board up to date: watches the cluster's rows, and polls for everything else."""
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Sequence
+from collections.abc import AsyncIterator, Awaitable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from diegod.cli.dashboard.alarms import Shortfalls, alarms
 from diegod.cli.dashboard.board import Board
-from diegod.cli.record.network_findings import network_findings, read_network
-from diegod.cli.record.peer_findings import NetworkFinding
+from diegod.cli.record.cluster_health import read_health
 from diegod.models.errors import DomainError
 from diegod.v1.cluster_pb2 import GetStatusReply
 from diegod.v1.event_pb2 import WatchRequest
-from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.record_pb2 import Cell, Change
 from diegod.world import Clock
 
@@ -90,34 +88,15 @@ class ClusterFollower:
 
     async def _ask(self) -> None:
         client, board = self.client, self.board
-        reply, schedules = await asyncio.gather(client.status(), client.schedules.list())
-        missing = await self._missing() if reply.cells.get("MISSING") else []
+        reading = read_health(client, list(self._cells.values()))
+        health, schedules = await asyncio.gather(reading, client.schedules.list())
+        reply = health.status
         domains = await client.domains.list() if reply.stale_domains else []
-        network, ingress = await asyncio.gather(self._network(), self._ingress())
         now = self.clock.wall()
         short = self._short.settled(reply, board.why_short, now)
-        found = alarms(reply, short, missing, domains, board.lrps.values(), now, network, ingress)
+        found = alarms(health, short, domains, board.lrps.values(), now)
         board.set_schedules(schedules, now)
         board.set_cluster(_summary(reply) | {"alarms": [each.form(self.context) for each in found]})
-
-    async def _network(self) -> Sequence[NetworkFinding]:
-        """Only the leader has the cells' reports, and a missing leader has its own alarm."""
-        try:
-            network = await read_network(self.client)
-        except DomainError:
-            return ()
-        return network_findings(network, list(self._cells.values()))
-
-    async def _ingress(self) -> GetIngressReply | None:
-        """Only the leader has the routers' reports, too."""
-        try:
-            return await self.client.ingress.get()
-        except DomainError:
-            return None
-
-    async def _missing(self) -> Sequence[Cell]:
-        cells = [each.cell for each in await self.client.cells.list()]
-        return [cell for cell in cells if cell.state == Cell.MISSING]
 
 
 def _summary(reply: GetStatusReply) -> dict[str, object]:

@@ -8,7 +8,7 @@ from diegod.models.replication.text import seconds_text
 from diegod.models.timestamps import seconds
 from diegod.status import replicas
 from diegod.status.replicas import IsPresent
-from diegod.status.replication_alarms import directory_alarms, lacks_primary
+from diegod.status.volume_alarms import directory_alarms, lacks_primary
 from diegod.v1.record_pb2 import VolumeFolder, VolumeReplica
 from diegod.v1.volume_pb2 import VolumeStatus
 

@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from diegod.cli.record.replica_cells import too_few_cells_warning
+from diegod.cli.record.replica_cells import replication_warning
 from diegod.cli.record.volume_conversion import wait_for_conversion
 from diegod.cli.terminal.session import Session
 from diegod.models.definitions.features import REPLICATED_VOLUMES
@@ -103,5 +103,5 @@ async def store_volume(
     if volume.replicas > 1:
         result += f", with {volume.replicas} copies and a size limit of {volume.size_mb} MB"
     session.say(f"volume {new.name}: {result}")
-    if warning := await too_few_cells_warning(client, volume):
+    if warning := await replication_warning(client, volume):
         session.say(warning)

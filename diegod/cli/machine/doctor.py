@@ -109,7 +109,8 @@ def _network(session: Session) -> list[Row]:
 
 
 async def _network_rows(session: Session) -> list[Row]:
-    from diegod.cli.record.network_findings import network_findings, read_network
+    from diegod.cli.record.cluster_health import read_network
+    from diegod.status.network_findings import network_findings
 
     async with session.client() as client:
         network = await read_network(client)

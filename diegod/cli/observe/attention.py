@@ -7,13 +7,12 @@
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from diegod.cli.record.cluster_health import HealthProblem
 from diegod.cli.record.ingress_findings import certificate_findings, router_findings
-from diegod.cli.record.peer_findings import NetworkFinding
 from diegod.cli.record.views import since
 from diegod.models.cluster.alarms import alarm_text
 from diegod.models.timestamps import seconds
-from diegod.status.replication_alarms import WARNING_KINDS
+from diegod.status.health import HealthProblem, is_problem
+from diegod.status.peer_findings import NetworkFinding
 from diegod.v1.cluster_pb2 import GetStatusReply, MassLoss, NameCollision
 from diegod.v1.domain_pb2 import DomainStatus
 from diegod.v1.ingress_pb2 import GetIngressReply
@@ -77,7 +76,7 @@ def told(reply: GetStatusReply, now: float) -> Iterator[Concern]:
     """Report the cells' notices, the BBS's alarms, unreachable apps, and name collisions."""
     for each in reply.notices:
         yield Concern(each.cell_id, f"{each.what} ({since(each.at, now)} ago)")
-    warnings = {alarm_text(each) for each in reply.bbs.known_alarms if each.kind in WARNING_KINDS}
+    warnings = {alarm_text(each) for each in reply.bbs.known_alarms if not is_problem(each)}
     for alarm in reply.bbs.alarms:
         yield Concern("warning" if alarm in warnings else "alarm", alarm)
     if reply.loopback_lrps:

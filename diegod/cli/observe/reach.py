@@ -17,7 +17,7 @@ from diegod.cli.observe.reach_checks import (
     result_of,
 )
 from diegod.cli.observe.reach_network_modes import NetworkInUse, network_mode_check
-from diegod.cli.record.network_findings import read_network
+from diegod.cli.record.cluster_health import read_network
 from diegod.cli.record.refs import not_found
 from diegod.cli.record.subject import Subject
 from diegod.cli.terminal.errors import DONE, FAILED, NOT_FOUND, USAGE, CliError, one_line

@@ -5,8 +5,6 @@ from dataclasses import dataclass
 from enum import StrEnum
 from ipaddress import IPv4Address
 
-from diegod.cli.record.network_findings import SUBNET_NOT_ROUTED, host_port_findings
-from diegod.cli.record.peer_findings import NetworkFinding, named, peer_findings
 from diegod.models.network.allow_rules import rule_text
 from diegod.models.network.enforcement import can_isolate, isolation_obstacle
 from diegod.models.network.reachability import (
@@ -19,6 +17,8 @@ from diegod.models.network.reachability import (
     Scope,
 )
 from diegod.models.validation.egress_rules import addresses, ports
+from diegod.status.network_findings import SUBNET_NOT_ROUTED, host_port_findings
+from diegod.status.peer_findings import NetworkFinding, named, peer_findings
 from diegod.v1.cluster_pb2 import GetNetworkReply
 from diegod.v1.definition_pb2 import EgressRule
 from diegod.v1.record_pb2 import AllowRule, Cell, PeerProblem

@@ -22,7 +22,6 @@ from diegod.cli.observe.explain_text import together
 from diegod.cli.record.backup_texts import backup_fields
 from diegod.cli.record.cluster_health import read_health
 from diegod.cli.record.ingress_texts import certificate_text
-from diegod.cli.record.peer_findings import NetworkFinding
 from diegod.cli.record.replication_fields import summary_fields
 from diegod.cli.record.views import since
 from diegod.cli.terminal.asking import YesOption, is_agreed
@@ -33,6 +32,7 @@ from diegod.cli.terminal.verbs import single, verb
 from diegod.models.definitions.features import REPLICATED_VOLUMES
 from diegod.models.errors import DomainError
 from diegod.specs.json_form import json_form
+from diegod.status.peer_findings import NetworkFinding
 from diegod.status.replicas import highest_lag_ms
 from diegod.v1.brain_pb2 import Crowding
 from diegod.v1.cell_pb2 import ControlCellRequest
@@ -114,7 +114,7 @@ async def status(
         concerns += told(reply, now)
         concerns += network_concerns(findings)
         concerns += ingress_concerns(ingress, now)
-        fields = [*_fields(reply, now), *summary_fields(volumes)]
+        fields = [*_fields(reply, now), *summary_fields(volumes, health)]
         fields += _ingress_fields(ingress, now, session.output)
         print_fields([*fields, *((each.about, each.line) for each in concerns)])
         if reply.short_lrps:

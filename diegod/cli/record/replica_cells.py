@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 
 from diegod.models.definitions.features import REPLICATED_VOLUMES
 from diegod.models.replication.directories import is_replicated
+from diegod.status.quorum import QUORUM_FIX, cells_needed_for_quorum, quorum_risk
 from diegod.status.replicas import IsPresent
 from diegod.v1.record_pb2 import Cell, Volume
 from diegod.v1.volume_pb2 import VolumeStatus
@@ -30,10 +31,21 @@ async def cells_for_copies(client: "Client") -> list[str]:
     ]
 
 
-async def too_few_cells_warning(client: "Client", volume: Volume) -> str:
-    if volume.replicas < 2 or (count := len(await cells_for_copies(client))) >= volume.replicas:
+async def replication_warning(client: "Client", volume: Volume) -> str:
+    """Return why this cluster cannot give the volume a working failover, or ""."""
+    if volume.replicas < 2:
         return ""
-    return (
-        f"warning: volume {volume.name} needs {volume.replicas} cells for its copies, but only "
-        f"{count} can store one. Add a cell, or run diegod doctor on the machines of the others"
-    )
+    names = await cells_for_copies(client)
+    if len(names) < volume.replicas:
+        return (
+            f"warning: volume {volume.name} needs {volume.replicas} cells for its copies, but only "
+            f"{len(names)} can store one. Add a cell, or run diegod doctor on the machines of the "
+            "others"
+        )
+    cells = [each.cell for each in await client.cells.list() if each.cell.cell_id in names]
+    if needed := cells_needed_for_quorum((await client.bbs_status()).members, cells):
+        return (
+            f"warning: {quorum_risk(sorted(needed))}. To fix: {QUORUM_FIX}, or use a volume "
+            "without replicas and take backups"
+        )
+    return ""

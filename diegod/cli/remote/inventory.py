@@ -2,8 +2,8 @@
 
 from dataclasses import dataclass, field
 
-from diegod.cli.record.cluster_health import ClusterHealth
 from diegod.security.hosts import split_address
+from diegod.status.health import ClusterHealth
 
 
 @dataclass

@@ -6,7 +6,7 @@ import typer
 
 from diegod.cli.definition.duration_flags import duration_ms
 from diegod.cli.definition.flags import memory_of
-from diegod.cli.record.replica_cells import too_few_cells_warning
+from diegod.cli.record.replica_cells import replication_warning
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.quantities import amount_mb
 from diegod.cli.terminal.session import Session
@@ -60,13 +60,15 @@ def parse_size_mb(text: str) -> int:
 
 
 async def report_replication(session: Session, client: "Client", volume: Volume) -> None:
-    session.say(
-        f"it is set to {volume.replicas} copies, and fails over automatically if at most "
-        f"{seconds_text(volume.max_loss_ms)} of writes would be lost"
+    warning = await replication_warning(client, volume)
+    failover = (
+        f", and fails over automatically if at most {seconds_text(volume.max_loss_ms)} of writes "
+        "would be lost"
     )
+    session.say(f"it is set to {volume.replicas} copies{'' if warning else failover}")
     session.say(
         f"its size is limited to {amount_mb(volume.size_mb)}, and each copy reserves about twice "
         f"that on disk. To change it: diegod volume update {volume.name} --size-mb SIZE"
     )
-    if warning := await too_few_cells_warning(client, volume):
+    if warning:
         session.say(warning)

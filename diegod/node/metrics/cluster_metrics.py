@@ -11,6 +11,7 @@ from typing import TypeVar
 
 from diegod.node.metrics.volume_metrics import volume_metrics
 from diegod.scheduler.core.alerts.problems import LastWork, is_looping, last_work, missing_instances
+from diegod.scheduler.core.alerts.volumes import VOLUME_AT_RISK, volume_alerts
 from diegod.scheduler.core.snapshot import ClusterSnapshot
 from diegod.telemetry.health import Figure, Measured
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, Task
@@ -51,7 +52,9 @@ class ClusterFigures:
             figures += _of_lrp(lrp, short, looping[guid])
         for name in sorted(snapshot.replicated):
             figures += volume_metrics(snapshot.volumes[name], snapshot.is_present)
-        return figures
+        at_risk = {a.about for name, a in volume_alerts(snapshot, now) if name == VOLUME_AT_RISK}
+        about = "volumes that are unavailable, were rolled back, or could not fail over"
+        return [*figures, Figure("volumes_at_risk", len(at_risk), about)]
 
     def _schedules(self, snapshot: ClusterSnapshot) -> Iterator[Figure]:
         known, self._succeeded_at = self._succeeded_at, {}

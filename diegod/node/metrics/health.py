@@ -69,6 +69,11 @@ def of_member(
             ),
             Figure("bbs_free_disk_bytes", member.free_disk_bytes, "free space on the store's disk"),
             *_of_host_alarms(member),
+            Figure(
+                "backup_damage_alarms",
+                sum(each.kind == "backup_damaged" for each in member.own_alarms),
+                "alarms about damaged backups and failed rehearsals",
+            ),
             Figure("bbs_alarms", len(member.alarms), "alarms of this member in `diegod status`"),
             Figure(
                 "bbs_unapplied_entries",

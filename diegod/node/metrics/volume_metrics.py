@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 
 from diegod.models.timestamps import seconds
 from diegod.status.replicas import IsPresent, current_copies
-from diegod.status.replication_alarms import lacks_primary
+from diegod.status.volume_alarms import lacks_primary
 from diegod.telemetry.health import Figure
 from diegod.v1.record_pb2 import Volume, VolumeFolder
 from diegod.v1.volume_pb2 import ReplicaLag, ReplicationStatus

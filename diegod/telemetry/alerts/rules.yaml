@@ -136,6 +136,22 @@ groups:
           summary: "volume {{ $labels.volume }} lacks {{ $value }} of its copies"
           runbook: diegod alerts show DiegodVolumeTooFewCopies
 
+      - alert: DiegodVolumeAtRisk
+        expr: max by (job) (diegod_volumes_at_risk) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} volumes are unavailable, were rolled back, or could not fail over"
+          runbook: diegod alerts show DiegodVolumeAtRisk
+
+      - alert: DiegodBackupDamaged
+        expr: max by (job) (diegod_backup_damage_alarms) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "backups are damaged; run diegod backup status to see which"
+          runbook: diegod alerts show DiegodBackupDamaged
+
       - alert: DiegodVolumeFailoverWaiting
         expr: max by (job, volume) (diegod_volume_primary_missing) > 0
         for: 1m

@@ -19,6 +19,7 @@ from diegod.raftbbs.api.workloads.schedules import tell_outcome
 from diegod.raftbbs.core.formats import FORMAT_5, is_private_by_default
 from diegod.raftbbs.offsite.reporting import backup_overview
 from diegod.raftbbs.store.state import StateView
+from diegod.status.health import needs_router
 from diegod.v1.cluster_pb2 import CellNotice, GetStatusReply, LrpShortfall
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import (
@@ -145,6 +146,7 @@ async def _count_lrps(
         if is_listed and depends_on_publish_all(desired, has_router_domain=has_domain):
             reply.open_lrps.append(desired.process_guid)
         reply.lrps += 1
+        reply.routed_lrps += needs_router(desired)
         collisions.note(desired)
         if desired.rollout.state != Rollout.DONE and len(reply.rollouts) < ROLLOUTS_MAX:
             reply.rollouts.append(desired.process_guid)

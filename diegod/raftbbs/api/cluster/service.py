@@ -110,10 +110,11 @@ class ClusterService:
         self, request: api.GetStatusRequest, caller: Principal
     ) -> api.GetStatusReply:
         await self._handle.read(request.stale)
+        bbs = await self.get_bbs_status(api.GetBbsStatusRequest(), caller)
         async with self._handle.snapshot() as state:
-            reply = await overview(state, self._index)
-            of_volumes = volume_alarms(state, caller, state.counters().at_ns / NS_PER_S)
-        reply.bbs.CopyFrom(await self.get_bbs_status(api.GetBbsStatusRequest(), caller))
+            reply, now = await overview(state, self._index), state.counters().at_ns / NS_PER_S
+            of_volumes = volume_alarms(state, caller, now, bbs.members)
+        reply.bbs.CopyFrom(bbs)
         if not request.stale:
             for other in await asyncio.gather(*map(self._status_of, self._other_addresses())):
                 _add_alarms(reply.bbs, other)

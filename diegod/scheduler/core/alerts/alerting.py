@@ -13,8 +13,9 @@ from diegod.models.cluster.alarms import alarm_text
 from diegod.models.network.certificate_states import ALARMING
 from diegod.models.timestamps import NS_PER_S, seconds, stamp
 from diegod.scheduler.core.alerts.problems import LastWork, is_looping, last_work, why_failed
-from diegod.scheduler.core.alerts.replicated_volumes import volume_alerts
+from diegod.scheduler.core.alerts.volumes import volume_alerts
 from diegod.scheduler.core.snapshot import ClusterSnapshot
+from diegod.status.health import cell_problems, needs_router, router_problems
 from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.ingress_pb2 import GetIngressReply, IngressCertificate
 from diegod.v1.record_pb2 import Alert, Cell
@@ -29,6 +30,7 @@ WHAT_MAX = 300
 #: Kind of an alarm of a BBS member -> the alert that has a page about it.
 _OF_ALARM = {
     "backup": "DiegodBackupOld",
+    "backup_damaged": "DiegodBackupDamaged",
     "certificate": "DiegodCertificateEnds",
     "disk": "DiegodBbsDiskFull",
 }
@@ -61,7 +63,7 @@ def signs(
     ingress: GetIngressReply | None = None,
 ) -> Mapping[AlertKey, str]:
     """All that people should know of at this moment, with a sentence each."""
-    found = {**_of_cells(snapshot, now), **_of_lrps(snapshot, now)}
+    found = dict(_of_cells(snapshot, members, now)) | _of_lrps(snapshot, now)
     for name, schedule in snapshot.schedules.items():
         if last_work(snapshot, schedule)[0] is LastWork.FAILED:
             why = why_failed(snapshot, schedule)
@@ -70,22 +72,26 @@ def signs(
         found[AlertKey(name, alarm.about)] = _short_text(alarm)
     for member in members:
         found.update(_of_member(member))
-    found.update(_of_routers(ingress or GetIngressReply()))
+    if ingress is not None and not ingress.is_partial:
+        found.update(_of_routers(snapshot, ingress))
     found.update(_of_https(ingress.certificates if ingress is not None else ()))
     return {sign: found[sign][:WHAT_MAX] for sign in sorted(found)[:ALERTS_MAX]}
 
 
-def _of_cells(snapshot: ClusterSnapshot, now: float) -> dict[AlertKey, str]:
-    found = {}
-    for cell in snapshot.cells.values():
-        is_missing = cell.state == Cell.MISSING and not cell.loss_accepted
-        if is_missing and now - seconds(cell.since) >= MISSING_AFTER_S:
-            what = f"cell {cell.cell_id} is missing: it has stopped sending heartbeats"
-            found[AlertKey("DiegodCellMissing", cell.cell_id)] = what
-        if cell.state == Cell.PRESENT and cell.short_of_disk:
-            what = f"cell {cell.cell_id} accepts no new workloads: {cell.unhealthy_reason}"
-            found[AlertKey("DiegodCellDiskFull", cell.cell_id)] = what
-    return found
+def _of_cells(
+    snapshot: ClusterSnapshot, members: Sequence[MemberReport], now: float
+) -> Iterator[tuple[AlertKey, str]]:
+    alarms = [alarm for member in members for alarm in member.alarms or ()]
+    for problem in cell_problems(snapshot.cells.values(), alarms):
+        cell = snapshot.cells[problem.about]
+        if cell.state == Cell.MISSING:
+            if now - seconds(cell.since) >= MISSING_AFTER_S:
+                what = f"{problem.what}: it has stopped sending heartbeats"
+                yield AlertKey("DiegodCellMissing", cell.cell_id), what
+        elif cell.short_of_disk:
+            yield AlertKey("DiegodCellDiskFull", cell.cell_id), problem.what
+        else:
+            yield AlertKey(_HOST_FAULT, f"cell/{cell.cell_id} {problem.kind}"), problem.what
 
 
 def _of_lrps(snapshot: ClusterSnapshot, now: float) -> dict[AlertKey, str]:
@@ -126,11 +132,14 @@ def _key_of(alarm: Alarm, member_id: str) -> AlertKey:
     return AlertKey(_OF_ALARM.get(alarm.kind, _OTHER_ALARM), member_id if is_own else alarm.about)
 
 
-def _of_routers(ingress: GetIngressReply) -> Iterator[tuple[AlertKey, str]]:
-    for router in ingress.routers:
-        if not router.is_reporting and not ingress.is_partial:
-            what = f"router {router.node_id} is not reporting"
-            yield AlertKey(_HOST_FAULT, f"router/{router.node_id} router_silent"), what
+def _of_routers(
+    snapshot: ClusterSnapshot, ingress: GetIngressReply
+) -> Iterator[tuple[AlertKey, str]]:
+    """A router that is running reports its own problems, as alarms."""
+    has_routes = not ingress.routers and any(map(needs_router, snapshot.desired.values()))
+    for each in router_problems(ingress, has_routes=has_routes):
+        if each.source == "router":
+            yield AlertKey(_HOST_FAULT, f"router/{each.about} {each.kind}"), each.what
 
 
 def _of_https(certificates: Sequence[IngressCertificate]) -> Iterator[tuple[AlertKey, str]]:

@@ -2,6 +2,7 @@
 
 from diegod.cli.dashboard.alarms import SETTLED_S, DashboardAlarm, Shortfalls, alarms
 from diegod.cli.observe.attention import Concern
+from diegod.status.health import ClusterHealth
 from diegod.v1.cluster_pb2 import GetStatusReply
 from diegod.v1.record_pb2 import Cell, DesiredLrp, Rollout
 from tests.unit.cli import records
@@ -14,7 +15,7 @@ def found(
     missing: tuple[Cell, ...] = (),
     lrps: tuple[DesiredLrp, ...] = (),
 ) -> list[DashboardAlarm]:
-    return alarms(reply, short, missing, [], lrps, NOW)
+    return alarms(ClusterHealth(reply, missing), short, [], lrps, NOW)
 
 
 def a_quiet_cluster() -> GetStatusReply:
@@ -43,9 +44,23 @@ def test_the_serious_ones_come_first() -> None:
     assert told[2].form()["command"] == "diegod status --accept-loss"
 
 
+def test_the_page_has_the_same_problems_as_status() -> None:
+    reply = a_quiet_cluster()
+    reply.routed_lrps = 1
+    reply.bbs.alarms.extend(["a backup is late", "a backup is damaged"])
+    reply.bbs.known_alarms.add(kind="backup", what="a backup is late")
+    reply.bbs.known_alarms.add(kind="backup_damaged", what="a backup is damaged")
+    cells = (Cell(cell_id="c1", state=Cell.PRESENT, unhealthy_reason="its disk is full"),)
+    problems = ClusterHealth(reply, cells).problems
+    assert [each.kind for each in problems] == ["cell_unhealthy", "backup_damaged", "no_router"]
+    shown = found(reply, missing=cells)
+    assert [each.is_serious for each in shown] == [True, True, True, False]
+    assert all(p.what in each.concern.text for p, each in zip(problems, shown, strict=False))
+
+
 def test_nobody_leads_and_nobody_places() -> None:
     told = found(GetStatusReply(bbs=records.a_status(leader="")))
-    assert [alarm.concern.about for alarm in told] == ["bbs", "brain"]
+    assert [alarm.concern.about for alarm in told] == ["bbs", "bbs", "brain"]
 
 
 def test_a_paused_rollout_says_what_it_waits_for_once() -> None:

@@ -82,6 +82,7 @@ maintenance: []
 loopback_lrps: []
 backups:
 open_lrps: []
+routed_lrps: 0
 healthy: false
 problems:
 - source: bbs

@@ -5,9 +5,9 @@ from itertools import permutations
 
 import pytest
 
-from diegod.cli.record.network_findings import isolation_advice, network_findings
-from diegod.cli.record.peer_findings import NetworkFinding, peer_findings
 from diegod.models.errors import DomainError, Reason
+from diegod.status.network_findings import isolation_advice, network_findings
+from diegod.status.peer_findings import NetworkFinding, peer_findings
 from diegod.v1.cell_pb2 import GetCellReply, ListCellsReply
 from diegod.v1.cluster_pb2 import GetStatusReply
 from diegod.v1.ingress_pb2 import GetIngressReply

@@ -55,6 +55,12 @@ CASES = {
         20,
     ),
     "DiegodHostFault": Case({"diegod_host_alarms": "1x9"}, {"diegod_host_alarms": "0x9"}, 2),
+    "DiegodVolumeAtRisk": Case(
+        {"diegod_volumes_at_risk": "1x9"}, {"diegod_volumes_at_risk": "0 0 1 0"}, 2
+    ),
+    "DiegodBackupDamaged": Case(
+        {"diegod_backup_damage_alarms": "1x9"}, {"diegod_backup_damage_alarms": "0x9"}, 2
+    ),
     "DiegodBbsAlarm": Case({"diegod_bbs_alarms": "1x9"}, {"diegod_bbs_alarms": "0x9"}, 6),
     "DiegodBbsDiskFull": Case(
         {"diegod_bbs_free_disk_bytes": "1e9x9"}, {"diegod_bbs_free_disk_bytes": "9e9x9"}, 6

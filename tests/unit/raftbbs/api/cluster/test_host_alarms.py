@@ -5,7 +5,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from diegod.cli.record.cluster_health import ClusterHealth
 from diegod.internal.v1.command_pb2 import RegisterCell, RegisterRouter
 from diegod.internal.v1.ring_pb2 import PingCellReply, ReportAlarmsRequest
 from diegod.models.cluster.probe_failures import FAILURES_TO_CONFIRM
@@ -17,6 +16,7 @@ from diegod.raftbbs.api.internal.routers import RouterService
 from diegod.raftbbs.cell_checks import CellChecks
 from diegod.scheduler.core.alerts.alerting import MemberReport, signs
 from diegod.scheduler.core.snapshot import ClusterSnapshot
+from diegod.status.health import ClusterHealth
 from diegod.v1.cluster_pb2 import Alarm, GetStatusRequest
 from diegod.v1.record_pb2 import Cell
 from diegod.world import SystemClock

@@ -2,34 +2,19 @@
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from copy import copy
-from typing import TYPE_CHECKING
 
-from diegod.cli.record.peer_findings import NetworkFinding, named, peer_findings
 from diegod.models.definitions.features import PORT_FILTER
-from diegod.models.errors import DomainError, Reason
 from diegod.models.network.enforcement import can_isolate, has_joined, isolation_obstacle
 from diegod.models.network.exposure import EXPOSURE_FORMAT, has_public_address
 from diegod.models.network.reachability import AccessPolicy
+from diegod.status.peer_findings import NetworkFinding, named, peer_findings
 from diegod.v1.cluster_pb2 import GetNetworkReply
 from diegod.v1.record_pb2 import Cell, ContainerSubnet, NetworkNode, PeerProblem
-
-if TYPE_CHECKING:
-    from diegod.client import Client
 
 HOST_PORTS, ISOLATION = "host ports", "isolation"
 SUBNET_NOT_ROUTED = "subnet_not_routed"
 #: The first cluster format that has a cluster network.
 _NETWORK_FORMAT = 4
-
-
-async def read_network(client: "Client") -> GetNetworkReply:
-    """Return an empty reply if the BBS runs a release without the cluster network."""
-    try:
-        return await client.network()
-    except DomainError as error:
-        if error.reason is not Reason.UNIMPLEMENTED:
-            raise
-        return GetNetworkReply()
 
 
 def network_findings(network: GetNetworkReply, cells: Sequence[Cell]) -> list[NetworkFinding]:

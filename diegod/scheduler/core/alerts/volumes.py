@@ -1,10 +1,11 @@
-"""Selects the alarms of replicated volumes that the brain sends notifications for."""
+"""Selects the alarms of volumes that the brain sends notifications for."""
 
 from collections.abc import Iterable, Iterator
 
 from diegod.models.timestamps import seconds
 from diegod.scheduler.core.snapshot import ClusterSnapshot
-from diegod.status.replication_alarms import ReplicationAlarm, directory_alarms
+from diegod.status.health import is_problem
+from diegod.status.volume_alarms import ReplicationAlarm, alarms_of
 from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.record_pb2 import Cell, VolumeFolder
 
@@ -12,6 +13,8 @@ from diegod.v1.record_pb2 import Cell, VolumeFolder
 _GRACE_S = 60.0
 #: How long the alert for a completed failover fires.
 _FAILED_OVER_S = 3600.0
+#: For each problem of the health verdict that has no alert of its own.
+VOLUME_AT_RISK = "DiegodVolumeAtRisk"
 _IMMEDIATE: dict[str, str] = {
     ReplicationAlarm.FAILOVER_WAITING: "DiegodVolumeFailoverWaiting",
     ReplicationAlarm.LAG: "DiegodVolumeReplicaLag",
@@ -21,19 +24,17 @@ _IMMEDIATE: dict[str, str] = {
 
 def volume_alerts(snapshot: ClusterSnapshot, now: float) -> Iterator[tuple[str, Alarm]]:
     """Yield the name of each alert, and its alarm."""
-    for volume in (snapshot.volumes[name] for name in sorted(snapshot.replicated)):
-        for folder in volume.folders:
-            for alarm in directory_alarms(volume, folder, snapshot.is_present, now):
-                if alarm.kind == ReplicationAlarm.FAILED_OVER:  # each one is notified
-                    at = folder.replication.last_failover.at.ToDatetime()
-                    alarm.about += f" at {at:%H:%M:%S}"
-                if name := _alert_name(snapshot, folder, alarm.kind, now):
-                    yield name, alarm
+    for _, volume in sorted(snapshot.volumes.items()):
+        for folder, alarm in alarms_of(volume, snapshot.cells.get, now):
+            if alarm.kind == ReplicationAlarm.FAILED_OVER:  # each one is notified
+                alarm.about += f" at {folder.replication.last_failover.at.ToDatetime():%H:%M:%S}"
+            if name := _alert_name(snapshot, folder, alarm, now):
+                yield name, alarm
 
 
-def _alert_name(snapshot: ClusterSnapshot, folder: VolumeFolder, kind: str, now: float) -> str:
+def _alert_name(snapshot: ClusterSnapshot, folder: VolumeFolder, alarm: Alarm, now: float) -> str:
     state = folder.replication
-    match kind:
+    match alarm.kind:
         case ReplicationAlarm.FAILING_OVER:
             is_new = now - seconds(state.failover.since) < _GRACE_S
             is_new |= _has_just_left(snapshot, [folder.cell_id], now)
@@ -43,7 +44,9 @@ def _alert_name(snapshot: ClusterSnapshot, folder: VolumeFolder, kind: str, now:
         case ReplicationAlarm.COPIES | ReplicationAlarm.CONVERSION:
             is_new = _has_just_left(snapshot, (each.cell_id for each in state.replicas), now)
             return "" if is_new else "DiegodVolumeTooFewCopies"
-    return _IMMEDIATE.get(kind, "")
+        case ReplicationAlarm.UNAVAILABLE if _has_just_left(snapshot, [folder.cell_id], now):
+            return ""
+    return _IMMEDIATE.get(alarm.kind, VOLUME_AT_RISK if is_problem(alarm) else "")
 
 
 def _has_just_left(snapshot: ClusterSnapshot, cell_ids: Iterable[str], now: float) -> bool:

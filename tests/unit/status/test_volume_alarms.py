@@ -5,7 +5,10 @@ import pytest
 from diegod.node.metrics.cluster_metrics import ClusterFigures
 from diegod.node.metrics.volume_metrics import primary_metrics
 from diegod.scheduler.core.alerts.alerting import signs
-from diegod.status.replication_alarms import directory_alarms, set_aside_alarms
+from diegod.status.health import is_problem
+from diegod.status.quorum import cells_needed_for_quorum
+from diegod.status.volume_alarms import alarms_of, can_fail_over, directory_alarms, set_aside_alarms
+from diegod.v1.cluster_pb2 import BbsMember
 from diegod.v1.record_pb2 import Cell, Change, Volume, VolumeReplica
 from diegod.v1.volume_pb2 import ReplicationStatus
 from tests.unit.replicated_volumes import (
@@ -110,3 +113,54 @@ def test_an_unknown_lag_is_not_exported_as_zero() -> None:
     status = ReplicationStatus(replicas=[{"cell_id": "c2", "lag_ms": 1500}, {"cell_id": "c3"}])
     metrics = primary_metrics([("data", 30_000, status)])
     assert {m.labels["replica"]: m.value for m in metrics if "replica" in m.labels} == {"c2": 1.5}
+
+
+@pytest.mark.parametrize(
+    ("change", "text"),
+    [
+        ({"obstacle": "is cordoned"}, "could not fail over now: cell c2 is cordoned"),
+        ({"problem": "its pool is full"}, "the replica on c2 fails: its pool is full"),
+    ],
+)
+def test_a_current_replica_that_could_not_take_over_is_a_problem(change, text):
+    volume = replicated()
+    volume.folders[0].replication.replicas[0].MergeFrom(VolumeReplica(**change))
+    snapshot = cluster(volume)
+    [(folder, alarm)] = alarms_of(volume, snapshot.cells.get, NOW)
+    assert (text in alarm.what, is_problem(alarm)) == (True, True)
+    assert not can_fail_over(folder, snapshot.is_present, ())
+    assert list(alerts(snapshot)) == ["AtRisk"]
+
+
+def test_a_rollback_and_a_lost_plain_volume_are_notified():
+    volume = replicated()
+    volume.set_aside.add(id="7-rollback-a", cell_id="c2", is_rollback=True)
+    assert "rolled back" in alerts(cluster(volume))["AtRisk"]
+    assert "which is missing" in alerts(cluster(plain(), "c1"))["AtRisk"]
+    assert alerts(cluster(plain(), "c1", for_s=5)) == {}
+
+
+@pytest.mark.parametrize(
+    ("members", "needed"),
+    [
+        ("c1", {"c1"}),
+        ("c1 c2", {"c1", "c2"}),
+        ("c1 c2 m3", set()),
+        ("c1 c2 -m3", {"c1", "c2"}),
+        ("m3", set()),
+        ("beside-c2", {"c2"}),
+    ],
+)
+def test_the_machines_that_the_majority_needs(members, needed):
+    hosts = {"c1": "10.0.0.1", "c2": "10.0.0.2", "beside-c2": "10.0.0.2", "m3": "10.0.0.3"}
+    cells = [Cell(cell_id=name, address=f"{hosts[name]}:1801") for name in ("c1", "c2")]
+    voters = [
+        BbsMember(member_id=name, address=f"{hosts[name]}:8889", connected=each == name)
+        for each in members.split()
+        if (name := each.removeprefix("-"))
+    ]
+    assert cells_needed_for_quorum(voters, cells) == needed
+    found = alarms_of(replicated(), cluster(replicated()).cells.get, NOW, needed)
+    assert [(a.kind, a.is_warning) for _, a in found] == [("volume_needs_member", True)][
+        : len(needed)
+    ]

@@ -1,13 +1,14 @@
-"""Finds the problems of a replicated volume, for `diegod status`, notifications and metrics."""
+"""Finds the problems of a volume, for `diegod status`, notifications and metrics."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Collection, Iterator, Sequence
 from enum import StrEnum
 
-from diegod.models.definitions.volume_places import recover_command
+from diegod.models.definitions.volume_places import recover_command, refill_state
 from diegod.models.replication.directories import is_failing_over
 from diegod.models.replication.promotion import FailoverStage, judge_promotion
 from diegod.models.replication.text import seconds_text
 from diegod.models.timestamps import seconds
+from diegod.status.quorum import QUORUM_FIX, quorum_risk
 from diegod.status.replicas import (
     IsPresent,
     complete_replicas,
@@ -17,7 +18,7 @@ from diegod.status.replicas import (
     promotion_text,
 )
 from diegod.v1.cluster_pb2 import Alarm
-from diegod.v1.record_pb2 import Volume, VolumeFolder, VolumeReplica
+from diegod.v1.record_pb2 import Cell, Volume, VolumeFolder, VolumeReplica
 
 #: How long `status` reports a completed failover.
 RECENT_FAILOVER_S = 24 * 3600.0
@@ -36,14 +37,60 @@ class ReplicationAlarm(StrEnum):
     FAILED_OVER = "volume_failed_over"
     NEARLY_FULL = "volume_nearly_full"
     SET_ASIDE = "volume_set_aside"
+    ROLLED_BACK = "volume_rolled_back"
+    NO_FAILOVER = "volume_no_failover"
+    NO_QUORUM = "volume_needs_member"
+    MOVE = "volume_move"
+    UNAVAILABLE = "volume"
 
 
-WARNING_KINDS = (
+_WARNING_KINDS = (
     ReplicationAlarm.COPYING,
     ReplicationAlarm.NEARLY_FULL,
     ReplicationAlarm.FAILED_OVER,
     ReplicationAlarm.SET_ASIDE,
+    ReplicationAlarm.NO_QUORUM,
 )
+
+
+def alarms_of(
+    volume: Volume,
+    cell_of: Callable[[str], Cell | None],
+    now: float,
+    needed_cells: Collection[str] = (),
+) -> Iterator[tuple[VolumeFolder, Alarm]]:
+    """Yield each alarm with its directory. `needed_cells`: see `status.quorum`."""
+
+    def is_present(cell_id: str) -> bool:
+        return (cell := cell_of(cell_id)) is not None and cell.state == Cell.PRESENT
+
+    for folder in () if volume.shared or volume.removing else volume.folders:
+        found = [*directory_alarms(volume, folder, is_present, now)]
+        if folder.HasField("refill") or not folder.replication.active:
+            found[:0] = _of_plain(volume, folder, cell_of(folder.cell_id))
+        elif needed := [each for each in _cells_of(folder) if each in needed_cells]:
+            about = _subject(volume, folder)
+            what = f"{about} is at risk: {quorum_risk(needed)}"
+            kind = ReplicationAlarm.NO_QUORUM
+            found.append(Alarm(kind=kind, about=about, what=what, fix=QUORUM_FIX, is_warning=True))
+        yield from ((folder, each) for each in found)
+    yield from ((VolumeFolder(), each) for each in set_aside_alarms(volume))
+
+
+def can_fail_over(folder: VolumeFolder, is_present: IsPresent, needed: Collection[str]) -> bool:
+    """Whether the directory's workloads would run again if its primary's machine were lost now."""
+    has_target = bool(ready_replicas(folder, is_present))
+    return has_target and not lacks_primary(folder, is_present) and folder.cell_id not in needed
+
+
+def ready_replicas(folder: VolumeFolder, is_present: IsPresent) -> list[str]:
+    """Return the cells that have a current copy, and on which the workloads could start."""
+    return [
+        each.cell_id
+        for each in folder.replication.replicas
+        if each.state == VolumeReplica.CURRENT and is_present(each.cell_id)
+        if not (each.problem or each.obstacle)
+    ]
 
 
 def directory_alarms(
@@ -51,10 +98,10 @@ def directory_alarms(
 ) -> Iterator[Alarm]:
     if volume.removing or folder.HasField("refill"):
         return
-    about = f"volume {volume.name}/{folder.index}" if folder.index else f"volume {volume.name}"
+    about = _subject(volume, folder)
     for alarm in _without_subject(volume, folder, is_present, now):
         alarm.about, alarm.what = about, f"{about} {alarm.what}"
-        alarm.is_warning = alarm.kind in WARNING_KINDS
+        alarm.is_warning = alarm.kind in _WARNING_KINDS
         yield alarm
 
 
@@ -62,18 +109,57 @@ def set_aside_alarms(volume: Volume) -> Iterator[Alarm]:
     about = f"volume {volume.name}"
     for each in volume.set_aside:
         if not (each.discarding or volume.removing):
+            kind, what = ReplicationAlarm.SET_ASIDE, "has set-aside data with unreplicated writes"
+            if each.is_rollback:
+                kind = ReplicationAlarm.ROLLED_BACK
+                what = "has lost writes: its primary's disk was rolled back. They are set aside"
             yield Alarm(
-                kind=ReplicationAlarm.SET_ASIDE,
+                kind=kind,
                 about=about,
-                what=f"{about} has set-aside data with unreplicated writes on {each.cell_id}",
+                what=f"{about} {what} on {each.cell_id}",
                 fix=f"copy what you need from {each.path}, then delete it",
                 command=f"diegod volume discard {volume.name} {each.id}",
-                is_warning=True,
+                is_warning=kind in _WARNING_KINDS,
             )
 
 
 def lacks_primary(folder: VolumeFolder, is_present: IsPresent) -> bool:
     return is_failing_over(folder) or folder.lost or not is_present(folder.cell_id)
+
+
+def _subject(volume: Volume, folder: VolumeFolder) -> str:
+    return f"volume {volume.name}/{folder.index}" if folder.index else f"volume {volume.name}"
+
+
+def _cells_of(folder: VolumeFolder) -> list[str]:
+    """Without a replica, the write lease does not depend on the BBS."""
+    replicas = [each.cell_id for each in folder.replication.replicas]
+    return [folder.cell_id, *replicas] if replicas else []
+
+
+def _of_plain(volume: Volume, folder: VolumeFolder, cell: Cell | None) -> Iterator[Alarm]:
+    about, command = _subject(volume, folder), recover_command(volume, folder.index)
+    alarm = Alarm(kind=ReplicationAlarm.UNAVAILABLE, about=about, command=command)
+    if folder.HasField("refill"):
+        alarm.what, alarm.command = f"{about} {refill_state(folder)}", ""
+        alarm.is_warning = folder.refill.replace
+    elif cell is None:
+        alarm.what = f"{about} is on cell {folder.cell_id}, which was removed"
+    elif cell.state != Cell.PRESENT:
+        alarm.what = f"{about} is on cell {folder.cell_id}, which is missing"
+        alarm.fix = "start that machine, or restore a backup if it is permanently lost"
+    elif folder.lost:
+        alarm.what = f"cell {folder.cell_id} cannot find the data of {about}"
+        alarm.fix = "mount the disk that holds it, or restore a backup"
+    elif folder.moving_to and folder.move_problem:
+        alarm.kind, alarm.is_warning = ReplicationAlarm.MOVE, True
+        alarm.what = f"{about} is waiting to move to {folder.moving_to}: {folder.move_problem}"
+        index = f" --index {folder.index}" if folder.index else ""
+        alarm.fix = "remove the cause, or cancel the move"
+        alarm.command = f"diegod volume move {volume.name} {folder.cell_id}{index}"
+    else:
+        return
+    yield alarm
 
 
 def _without_subject(
@@ -134,6 +220,8 @@ def _of_replicas(volume: Volume, folder: VolumeFolder, is_present: IsPresent) ->
             what=f"has a replica on {each.cell_id} whose lag exceeds {limit}{why}",
             fix=f"check the disk of {each.cell_id} and its connection to {folder.cell_id}",
         )
+    if not ready_replicas(folder, is_present):
+        yield from _of_unready([r for r in present if r.state == VolumeReplica.CURRENT])
     current = current_copies(folder, is_present)
     lacking = volume.replicas - current - len(lagging)
     if lacking <= 0:
@@ -152,3 +240,19 @@ def _of_replicas(volume: Volume, folder: VolumeFolder, is_present: IsPresent) ->
         what=f"{count}: {'; '.join(reasons) or 'no other cell can store a replica'}",
         fix=f"repair that cell, or {add}" if reasons else add,
     )
+
+
+def _of_unready(current: Sequence[VolumeReplica]) -> Iterator[Alarm]:
+    """The other alarms report replicas that are missing, lagging or incomplete."""
+    reasons = [
+        f"the replica on {each.cell_id} fails: {each.problem}"
+        if each.problem
+        else f"cell {each.cell_id} {each.obstacle}"
+        for each in current
+    ]
+    if reasons:
+        yield Alarm(
+            kind=ReplicationAlarm.NO_FAILOVER,
+            what=f"could not fail over now: {'; '.join(reasons)}",
+            fix="remove the cause, or add a cell that can run the volume's workloads",
+        )
