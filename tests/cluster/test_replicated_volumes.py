@@ -1,11 +1,14 @@
 """Replicated volumes with real containers and btrfs. The stress tests add databases."""
 
 import shutil
+import subprocess
+import time
 from pathlib import Path
 
 import pytest
 
 from diegod.cellruntime.volumes.btrfs.support import host_problem
+from diegod.models.replication.timing import SNAPSHOT_EVERY_S
 from tests.backups.restic_files import create_repository
 from tests.cluster.dev import dev_cluster
 from tests.cluster.waiting import until
@@ -153,3 +156,58 @@ def test_a_store_from_before_a_move_does_not_bring_back_the_old_data(terminal):
         assert shell(dev, "cat /d/rows").out == "after the backup\n"
         assert wait_for_instance(dev, not_on="cell-1") == "cell-2"
         assert not volume(dev)["set_aside"]
+
+
+def test_a_promoted_volume_is_as_writable_as_its_primary_was(terminal):
+    """The replica has one large extent where the primary has many, so a hole frees less there."""
+    with dev_cluster(terminal, "runc") as dev:
+        dev.run("cell", "cordon", "cell-2").succeeded()
+        start(dev, "--replicas", "2", "--cell", "cell-1")
+        shell(dev, "for i in $(seq 12); do head -c 1m /dev/urandom >>/d/a; sync; done").succeeded()
+        dev.run("cell", "uncordon", "cell-2").succeeded()
+        wait_for_replica(dev)
+        assert "would work now" in dev.run("status").out
+        [live] = dev.directory.glob("parts/cell-1/data/volumes/.pool/*/*/live/data")
+        subprocess.run(["fallocate", "-p", "-o", "0", "-l", "11M", live / "a"], check=True)
+        subprocess.run(["sync", "-f", live], check=True)
+        shell(dev, "head -c 8m /dev/urandom >/d/b; sync").succeeded()
+        dev.run("volume", "move", "data", "cell-2", "-y", timeout_s=120).succeeded()
+        shell(dev, "head -c 2m /dev/urandom >/d/c && sync").succeeded()
+        assert "quota exceeded" in shell(dev, "exec 2>&1; cat /d/b >/d/x; rm /d/x").out
+
+        rejected = dev.run("volume", "update", "data", "--size-mb", "900g")
+        assert (rejected.status, "can grow to at most" in rejected.err) == (4, True)
+        dev.run("volume", "update", "data", "--size-mb", "20").succeeded()
+        wait_for_replica(dev)
+        dev.run("cell", "cordon", "cell-1").succeeded()
+        until("a problem", lambda: "cell cell-1 is cordoned" in dev.run("status", "--check").out)
+        assert "would NOT work now" in dev.run("status").out
+
+
+def test_a_primary_that_was_rolled_back_does_not_overwrite_its_replica(terminal, tmp_path):
+    with dev_cluster(terminal, "runc") as dev:
+        start(dev, "--replicas", "2", "--cell", "cell-1")
+        wait_for_replica(dev)
+        image = dev.directory / "parts/cell-1/data/volumes/.pool.img"
+        pool = image.with_suffix("")
+        script = 'fsfreeze -f "$1"; cp --sparse=always "$1.img" "$2"; fsfreeze -u "$1"'
+        subprocess.run(["sh", "-c", script, "sh", pool, tmp_path / "disk"], check=True)
+        shell(dev, "echo new row >/d/rows").succeeded()
+        received = "parts/cell-2/data/volumes/.pool/*/*/snapshots/*/data/rows"
+        until("the replica has the row", lambda: any(dev.directory.glob(received)))
+        time.sleep(2 * SNAPSHOT_EVERY_S)
+
+        dev.run("dev", "kill", "bbs-1").succeeded()  # no failover is possible meanwhile
+        dev.run("dev", "kill", "cell-1", "--machine").succeeded()
+        subprocess.run(["umount", "--lazy", pool], check=False)
+        shutil.move(tmp_path / "disk", image.with_suffix(".old"))
+        image.with_suffix(".old").replace(image)
+        for part in ("bbs-1", "cell-1"):
+            dev.run("dev", "start", part).succeeded()
+
+        [aside] = until("the newer data is listed", lambda: volume(dev)["set_aside"], 90)
+        assert (aside["cell_id"], aside["is_rollback"]) == ("cell-2", True)
+        assert Path(aside["path"], "rows").read_text() == "new row\n"
+        checked = dev.run("status", "--check")
+        assert (checked.status, "was rolled back" in checked.out) == (1, True)
+        wait_for_replica(dev)

@@ -8,9 +8,10 @@ those that are no longer listed or used.
 import asyncio
 import itertools
 import os
-from collections.abc import AsyncIterator, Callable, Collection, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Protocol
 
@@ -34,6 +35,7 @@ from diegod.internal.v1.blob_pb2 import FetchBlobRequest
 from diegod.models.errors import DomainError, Reason
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.methods import method
+from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.imported_image_pb2 import ImageHolder, ImportedImage, ListImportedImagesReply
 from diegod.world import Clock
 
@@ -101,6 +103,8 @@ class ImageCopies:
         self._clock = clock
         self._run_blocking = run_blocking
         self._lacking_since: dict[str, float] = {}
+        self._marked: set[tuple[str, int]] = set()
+        self._set_aside: dict[str, float] = {}
         self._clean_at = 0.0
         self._turns = itertools.count()
 
@@ -168,7 +172,8 @@ class ImageCopies:
     async def check(self) -> None:
         now, listed = self._clock.wall(), await self._bbs.poll()
         here = await self._run_blocking(self._kept.digests)
-        protected = self._protected(here, listed)
+        await self._run_blocking(lambda: self._follow_epoch(here, listed, now))
+        protected = self._protected(here, listed) | self._set_aside.keys()
         await self._run_blocking(lambda: self._kept.seen(protected, now))
         for image in listed.images:
             is_here = image.digest in here
@@ -190,6 +195,32 @@ class ImageCopies:
                 failures.append(error)  # the other images need their copies all the same
         if failures:
             raise failures[0]
+
+    def _follow_epoch(
+        self, here: Collection[str], listed: ListImportedImagesReply, now: float
+    ) -> None:
+        """An image that is missing in a new epoch may be newer than the restored BBS. Blocking."""
+        if not listed.epoch:  # the member runs release 0.3
+            return
+        known = {(each.digest, listed.epoch) for each in listed.images if each.digest in here}
+        self._kept.set_epoch([digest for digest, _ in known - self._marked], listed.epoch)
+        self._marked, before = known, self._set_aside
+        unlisted = set(here).difference(each.digest for each in listed.images)
+        self._set_aside = self._kept.set_aside(unlisted, listed.epoch, now)
+        for digest in sorted(self._set_aside.keys() - before):
+            _log.warning("image.set_aside", digest=digest)
+
+    def alarms(self) -> Iterator[Alarm]:
+        """Every user can read an alarm, and a digest is enough to run an image."""
+        if self._set_aside:
+            until = datetime.fromtimestamp(min(self._set_aside.values()), UTC)
+            yield Alarm(
+                kind="image_set_aside",
+                what=f"the restored cluster does not list {len(self._set_aside)} of its imported "
+                f"images. It retains them until {until:%Y-%m-%d}, and logs them as image.set_aside",
+                fix="import or push the images that you still need again",
+                is_warning=True,
+            )
 
     async def _remove_unpacked(self, wanted: Collection[str]) -> None:
         """No new container can use a built image that the cluster has removed."""

@@ -1,7 +1,7 @@
 """Stores this cell's copies of the cluster's imported images. Cache eviction never removes them.
 
     blobs/sha256/HEX    manifests, configs and layers, each verified before it is renamed to this
-    images/HEX          one marker file per complete image
+    images/HEX          one marker file per complete image, with the last epoch that listed it
     work/               blobs being received; emptied when the agent starts
 
 Does not belong here: which cell should store which image (`image_copies.py`), and unpacked images
@@ -23,6 +23,7 @@ from diegod.world.fsync import sync_folder
 
 #: Each is read into memory at once, by whoever sends and whoever takes it.
 PIECE_BYTES = 1 << 20
+SET_ASIDE_FOR_S = 14 * 86_400
 
 
 class ImportedImageStore:
@@ -53,7 +54,7 @@ class ImportedImageStore:
         return {f"sha256:{path.name}" for path in (self._folder / "images").iterdir()}
 
     def has(self, digest: str) -> bool:
-        return (self._folder / "images" / _hex(digest)).exists()
+        return self._marker(digest).exists()
 
     @contextmanager
     def arriving(self, found: ImageManifest) -> Iterator[None]:
@@ -86,7 +87,7 @@ class ImportedImageStore:
         arriving.add(document)
         arriving.finish()
         with self._lock:
-            (self._folder / "images" / _hex(found.digest)).touch()
+            self._marker(found.digest).touch()
         sync_folder(self._folder / "images")
         return found.digest
 
@@ -135,7 +136,29 @@ class ImportedImageStore:
         """The cluster wants these. What it has not wanted for a while may go."""
         for digest in digests:
             with suppress(FileNotFoundError):
-                os.utime(self._folder / "images" / _hex(digest), (now, now))
+                os.utime(self._marker(digest), (now, now))
+
+    def set_epoch(self, digests: Collection[str], epoch: int) -> None:
+        for digest in digests:
+            with suppress(FileNotFoundError), self._marker(digest).open("r+") as marker:
+                marker.write(f"{epoch} 0")
+                marker.truncate()
+
+    def set_aside(self, unlisted: Collection[str], epoch: int, now: float) -> dict[str, float]:
+        """Return the images that a restore of the BBS has forgotten, and until when they stay."""
+        found = {}
+        for digest in unlisted:
+            with suppress(FileNotFoundError, ValueError):
+                listed_in, until = map(int, self._marker(digest).read_text().split())
+                if listed_in != epoch and not until:
+                    until = int(now + SET_ASIDE_FOR_S)
+                    self._marker(digest).write_text(f"{listed_in} {until}")
+                if now < until:
+                    found[digest] = float(until)
+        return found
+
+    def _marker(self, digest: str) -> Path:
+        return self._folder / "images" / _hex(digest)
 
     def clean(self, unwanted_since: float) -> None:
         """Remove images that nobody has wanted since then, and what belongs to none."""
@@ -164,7 +187,7 @@ class ImportedImageStore:
             with suppress(FileNotFoundError, InvalidImageError):
                 parts = read_manifest(self.document(digest)).blobs
                 if any(self.path(blob.digest) in spoiled for blob in parts):
-                    (self._folder / "images" / _hex(digest)).unlink()
+                    self._marker(digest).unlink()
         for path in spoiled:
             path.unlink(missing_ok=True)
         return bool(spoiled)

@@ -24,6 +24,7 @@ from diegod.cellruntime.interfaces import RunBlocking
 from diegod.cellruntime.volumes.archive import CopyError, Extraction, pack, packed_bytes
 from diegod.cellruntime.volumes.manager import CellVolumes, VolumeRecords, take_of
 from diegod.cellruntime.volumes.markers import Marker
+from diegod.cellruntime.volumes.users import DirectoryKey
 from diegod.contracts.backend import BackendError
 from diegod.internal.v1.volume_copy_pb2 import (
     GetCopyProgressReply,
@@ -69,10 +70,10 @@ class VolumeCopies:
         volumes: CellVolumes,
         records: VolumeRecords,
         dialer: Dialer,
-        in_use: Callable[[], Mapping[str, Collection[str]] | None],
+        in_use: Callable[[], Mapping[DirectoryKey, Collection[str]] | None],
         run_blocking: RunBlocking,
     ) -> None:
-        """`in_use`: by the name of a volume the containers that have it; None: not known yet."""
+        """`in_use`: returns the containers that mount each directory. None: not known yet."""
         self._cell_id = cell_id
         self._volumes = volumes
         self._records = records
@@ -90,6 +91,7 @@ class VolumeCopies:
         self, request: ReadVolumeRequest, caller: Principal
     ) -> AsyncIterator[ReadVolumeReply]:
         data = await self._given_to(caller.id, request)
+        await self._volumes.set_sent(request.folder_id, is_sent=True)
         try:
             async with aclosing(_replies(data, request)) as replies:
                 async for reply in replies:
@@ -100,8 +102,8 @@ class VolumeCopies:
     async def _given_to(self, cell_id: str, request: ReadVolumeRequest) -> Path:
         volumes = {volume.name: volume for volume in await self._records.list()}
         volume = volumes.get(request.name, Volume())
-        moving = {each.folder_id: each.moving_to for each in volume.folders}
-        if not cell_id or moving.get(request.folder_id) != cell_id:
+        folder = next((f for f in volume.folders if f.folder_id == request.folder_id), None)
+        if not cell_id or folder is None or folder.moving_to != cell_id:
             raise DomainError(
                 Reason.PERMISSION_DENIED,
                 f"volume {request.name} is not being moved to cell {cell_id}",
@@ -109,7 +111,7 @@ class VolumeCopies:
         used = self._in_use()
         if used is None:
             raise DomainError(Reason.UNAVAILABLE, f"cell {self._cell_id} is still starting")
-        if users := sorted(used.get(request.name, ())):
+        if users := sorted(used.get((request.name, folder.index), ())):
             raise DomainError(
                 Reason.RESOURCE_CONFLICT, f"container {users[0]} is still using the volume"
             )

@@ -15,10 +15,12 @@ backend), and a directory after its conversion to a replicated one (`replication
 """
 
 import os
+import shlex
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
+from itertools import islice
 from pathlib import Path
 from typing import Protocol
 
@@ -37,11 +39,13 @@ from diegod.internal.v1.command_pb2 import TakeVolumeFolder
 from diegod.models.definitions.volume_places import directory_of, generation_of, recover_command
 from diegod.models.errors import DomainError
 from diegod.specs.volume_backups import RESTORE_DIRECTORY, SWAP_STEPS, VOLUME_PATH
+from diegod.v1.cluster_pb2 import Alarm
 from diegod.v1.record_pb2 import Volume, VolumeFolder
 from diegod.v1.volume_pb2 import VolumeStatus
 from diegod.world import Ids
 
 _DATA = "data"
+_ALARMS_MAX = 3
 #: By how much the size of a volume may differ from the one that was told.
 _SAME_SHARE = 0.05
 
@@ -104,6 +108,8 @@ class CellVolumes:
         #: Folders that no container had when it was looked last.
         self._idle: set[str] = set()
         self._unmounted: set[str] = set()
+        #: The directories with data that the cluster does not use.
+        self._unused: dict[str, Marker] = {}
 
     async def shared(self) -> Collection[str]:
         """Names of the volumes that this cell has had, and whose data other cells reach."""
@@ -181,6 +187,7 @@ class CellVolumes:
         """
         markers = await self._run_blocking(lambda: dict(self._markers.all()))
         if not markers and not self.drivers.any_shared:
+            self._unused = {}
             return
         volumes = {volume.name: volume for volume in await self._records.list()}
         mounted = {*in_use, *(name for name, volume in volumes.items() if _moves(volume))}
@@ -193,10 +200,37 @@ class CellVolumes:
                 continue  # whose it is nobody knows: it stays
             with _log_failure(volume):
                 await self._settle(folder_id, marker, volume, in_use)
+        self._unused = {
+            folder_id: marker
+            for folder_id, marker in markers.items()
+            if await self._is_unused(folder_id, marker, volumes.get(marker.volume, Volume()))
+        }
         for volume in volumes.values():
             if volume.removing and volume.shared and volume.name not in in_use:
                 with _log_failure(volume):
                     await self._remove_shared(volume)
+
+    async def _is_unused(self, folder_id: str, marker: Marker, volume: Volume) -> bool:
+        if marker.driver or not marker.begun or (marker.move and not marker.taken):
+            return False
+        if volume.volume_id != marker.volume_id:
+            return True
+        known = directory_of(volume, marker.index)
+        if known is None:
+            return _is_abandoned(folder_id, marker, volume)
+        return known.folder_id != folder_id and not await self._is_superseded(folder_id, known)
+
+    def alarms(self) -> Iterator[Alarm]:
+        """The disk or the BBS was restored, or a backup has replaced the data of a missing cell."""
+        for folder_id, marker in islice(self._unused.items(), _ALARMS_MAX):
+            place = self._markers.place(folder_id)
+            yield Alarm(
+                kind="volume_unused",
+                what=f"{place} has data of volume {marker.volume} that the cluster does not use",
+                fix="copy the files that you need, and then delete the data",
+                command=f"rm -r {shlex.quote(str(place))}",
+                is_warning=True,
+            )
 
     async def measure(self, in_use: Collection[str]) -> None:
         """Reports the size of each volume to the BBS if it has changed significantly."""
@@ -269,7 +303,8 @@ class CellVolumes:
     async def _leave(self, folder_id: str, marker: Marker, known: VolumeFolder) -> None:
         """The volume's data is another folder: where it has moved to, where it is copied from, or
         where another cell was the first. Only what can't be the last copy is deleted."""
-        has_moved_away = known.copied_from == folder_id and await self._is_reachable(marker, known)
+        has_moved_away = await self._is_superseded(folder_id, known)
+        has_moved_away = has_moved_away and await self._is_reachable(marker, known)
         is_given_up = bool(marker.move) and not marker.taken and known.move != marker.move
         was_second = not marker.begun and not marker.move
         if has_moved_away or is_given_up or was_second:
@@ -277,6 +312,13 @@ class CellVolumes:
             _log.info("volume.copy_removed", volume=marker.volume, folder=folder_id)
         elif known.lost and marker.taken and marker.copied_from == known.folder_id:
             await self._records.take(take_of(folder_id, marker))
+
+    async def _is_superseded(self, folder_id: str, known: VolumeFolder) -> bool:
+        """Whether `known` has all writes of this directory, or a user has replaced it."""
+        if known.copied_from != folder_id:
+            return False
+        is_restored = known.cell_id == self._cell_id
+        return is_restored or await self._run_blocking(partial(self._markers.is_sent, folder_id))
 
     async def _is_reachable(self, marker: Marker, folder: VolumeFolder) -> bool:
         """Whether the folder's cell is present and has it. This cell may have been down since the
@@ -298,6 +340,9 @@ class CellVolumes:
         """None: there is no such data here."""
         in_pool = self.pooled.data_of(folder_id) if self.pooled is not None else None
         return in_pool or await self.plain_data(folder_id)
+
+    async def set_sent(self, folder_id: str, *, is_sent: bool) -> None:
+        await self._run_blocking(partial(self._markers.set_sent, folder_id, is_sent))
 
     async def plain_used_mb(self, folder_id: str) -> int:
         marker = await self._run_blocking(partial(self._markers.read, folder_id))
@@ -366,6 +411,7 @@ class CellVolumes:
                 f"the data of volume {name} is missing ({where}). Mount the disk that holds it, or "
                 f"restore a backup: {recover_command(volume, index)}"
             )
+        await self.set_sent(known.folder_id, is_sent=False)
         if self.pooled is not None and given.is_new and volume.replicas > 1:
             return await self.pooled.provide(name, known, given.path.parent)
         return replace(given, generation=generation_of(known))

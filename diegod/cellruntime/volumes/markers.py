@@ -21,6 +21,7 @@ from diegod.world import Ids
 from diegod.world.fsync import sync_folder
 
 MARKER_FILE = "volume.json"
+_SENT_FILE = "sent"
 
 
 @dataclass(frozen=True)
@@ -96,6 +97,19 @@ class Markers:
         aside.replace(place / MARKER_FILE)
         for folder in (place, self._folder, self._folder.parent):
             sync_folder(folder)
+
+    def set_sent(self, folder_id: str, is_sent: bool) -> None:
+        """Record whether no container has had the data since it was sent to another cell.
+
+        It is a separate file, because earlier releases reject a marker with an unknown key.
+        """
+        if is_sent != self.is_sent(folder_id):
+            file = self._folder / folder_id / _SENT_FILE
+            (file.touch if is_sent else file.unlink)()
+            sync_folder(file.parent)
+
+    def is_sent(self, folder_id: str) -> bool:
+        return (self._folder / folder_id / _SENT_FILE).exists()
 
     def place(self, folder_id: str) -> Path:
         """For people."""

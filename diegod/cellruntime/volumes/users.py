@@ -46,6 +46,14 @@ class DirectoryUsers:
         containers = self._machine.containers.values()
         return not self.are_known or any(key in _directories(each, False) for each in containers)
 
+    def by_directory(self) -> dict[DirectoryKey, list[str]] | None:
+        """Return the handles, also of containers that have not started. None: not known yet."""
+        found: dict[DirectoryKey, list[str]] = {}
+        for handle, container in self._machine.containers.items():
+            for key in _directories(container, False):
+                found.setdefault(key, []).append(handle)
+        return found if self.are_known else None
+
     def task_using(self, key: DirectoryKey) -> str:
         """Return the guid of a running task that mounts the directory, or ""."""
         users = (each.key for each in self._running() if key in _directories(each, False))

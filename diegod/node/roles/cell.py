@@ -168,7 +168,12 @@ async def _serve(
     drivers = make_volume_drivers(settings.cell.volumes.drivers, data)
     volumes = CellVolumes(data / "volumes", volumes_of_bbs, ids, _in_thread, drivers, cell_id)
     volume_copies = VolumeCopies(
-        cell_id, volumes, volumes_of_bbs, dialer, lambda: agent.volumes_in_use(), _in_thread
+        cell_id,
+        volumes,
+        volumes_of_bbs,
+        dialer,
+        lambda: agent.directory_users.by_directory(),
+        _in_thread,
     )
     actions = make_actions(settings, data, clock, _in_thread, bbs)
     mesh = make_mesh(settings, bbs)
@@ -259,7 +264,8 @@ async def _serve(
         if sys.platform == "linux" and os.geteuid() == 0:  # others cannot configure the network
             alarms.add_source(services_here.alarms)
         alarms.add_source(_program_watch(settings).alarms)
-        alarms.add_source(replication.alarms)
+        for source in (replication, volumes, copies):
+            alarms.add_source(source.alarms)
         uploads = make_uploads(settings, data, agent, bbs)
         kept_on = (copies.keep, volume_copies.keep, uploads.keep, room.keep_watching, traffic.keep)
         keeping = asyncio.create_task(

@@ -1,6 +1,7 @@
 """A simulated cell with a pool and a fence. Each container with a mount is a writer."""
 
 import shutil
+from copy import deepcopy
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -65,6 +66,21 @@ class PoolCell(SimCell):
         self.ring.checks.excuse_loss(self.pool)
         self.pool.copies.clear()
         shutil.rmtree(self.volumes_directory, ignore_errors=True)
+
+    def copy_disk(self) -> dict[str, tuple[str, dict]]:
+        """Return what a snapshot of the virtual machine's disk would contain."""
+        copies = self.pool.copies.items()
+        return {key: (c.record, deepcopy(c.subvolumes)) for key, c in copies if c.exists}
+
+    def restore_disk(self, disk: dict[str, tuple[str, dict]]) -> None:
+        """The machine stays off until `power_on`."""
+        self.cut_power()
+        self.ring.note(f"the disk of {self.name} is replaced by a copy")
+        self.ring.checks.excuse_rollback(self)
+        self.pool.copies.clear()
+        for key, (record, subvolumes) in disk.items():
+            copy = self.pool.storage(key)
+            copy.exists, copy.record, copy.subvolumes = True, record, deepcopy(subvolumes)
 
     def writers(self) -> dict[str, Subvolume]:
         """Return the data of each running container. One without writable data exits."""

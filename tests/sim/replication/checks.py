@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from google.protobuf.text_format import MessageToString
 
-from diegod.cellruntime.volumes.replication.record import SnapshotId
+from diegod.cellruntime.volumes.replication.history import SnapshotId
 from diegod.internal.v1.command_pb2 import Command
 from diegod.models.replication.timing import OFFERS_WAIT_S
 from diegod.models.timestamps import seconds
@@ -34,12 +34,15 @@ class VolumeChecks:
         self.quiescing_until = -math.inf
         self._accepted_ms = 0
         self._excused: set[int] = set()
+        self._may_go_back = False
 
     @property
     def folder(self) -> VolumeFolder:
         return self.volume.folders[0] if self.volume.folders else VolumeFolder()
 
     def check_writer(self, cell: "PoolCell", data: Subvolume) -> None:
+        if self._may_go_back:
+            self.content, self._may_go_back = data.writes, False
         if cell.name != self.folder.cell_id:
             self._ring.complain(f"two writers: {cell.name} can write, but is not the primary")
         elif data.writes != self.content:
@@ -61,6 +64,18 @@ class VolumeChecks:
         """This disk is destroyed, so its writes cannot be set aside."""
         for copy in pool.copies.values():
             self._excused.update(*(each.writes for each in copy.subvolumes.values()))
+
+    def excuse_rollback(self, cell: "PoolCell") -> None:
+        """Only the writes that no other disk has may be lost. The volume may go back in time."""
+        stored = {
+            each: {w for c in each.pool.copies.values() for w in c.recorded_writes()}
+            for each in self._ring.cells
+        }
+        own = {
+            w for c in cell.pool.copies.values() for s in c.subvolumes.values() for w in s.writes
+        }
+        self._excused |= own.difference(*(stored[each] for each in stored if each is not cell))
+        self._may_go_back |= cell.name == self.folder.cell_id
 
     def judge(self, command: Command, volume: Volume) -> None:
         old, self.volume = self.folder, volume

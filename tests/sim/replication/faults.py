@@ -5,6 +5,7 @@ from collections.abc import Callable
 from functools import partial
 
 from diegod.internal.v1.ring_pb2 import SubmitRequest
+from diegod.models.limits import SET_ASIDE_MAX
 from tests.sim.nemesis import Nemesis, Weather
 from tests.sim.replication.cell import PoolCell
 from tests.sim.replication.cluster import VolumeCluster, run_story
@@ -18,7 +19,7 @@ NEEDED = (
     *("cell isolated", "cell cut from the BBS", "cell cut from cells", "one-way partition"),
     *("command delayed", "commands delivered twice", "answers late", "quorum lost", "brain crash"),
     *("pool full", "pool slow", "pool failing", "pool hanging", "pool read-only"),
-    *("wall clock jump", "tasks started"),
+    *("wall clock jump", "tasks started", "disk rolled back", "disk cloned"),
     *("failovers", "primaries resumed", "losses accepted", "writers fenced", "copies set aside"),
     *("moves", "drain moves", "moves cancelled", "conversions"),
 )
@@ -34,6 +35,7 @@ _WEIGHTS = {
     "strike at a command": 6,
     "break pool": 7,
     "lose quorum": 1,
+    "replace disk with a copy": 4,
     "jump clock": 2,
     "toggle writes": 1,
     **dict.fromkeys(("delay", "double", "late answers", "reset", "split"), 1),
@@ -52,7 +54,7 @@ class VolumeNemesis(RingNemesis):
         super().__init__(ring)
         outvoted = ring.members if len(ring.members) > 1 else []
         self._odd_clock = self._chance.choice([*outvoted, *ring.cells])
-        self._commands_to_strike = 0
+        self._commands_to_strike, self._is_striking = 0, True
         ring.network.ambush, ring.on_starting = self._on_command, lambda cell, handle: None
         self._strikes |= {
             "lose primary": self._lose_primary,
@@ -63,13 +65,14 @@ class VolumeNemesis(RingNemesis):
             "strike at a command": self._strike_at_command,
             "break pool": self._break_pool,
             "lose quorum": self._lose_quorum,
+            "replace disk with a copy": self._replace_disk_with_copy,
             "toggle writes": lambda: setattr(ring, "is_idle", not ring.is_idle),
         }
 
     async def run(self, until_s: float) -> None:
         pause_s = (0.3, self._chance.choice((6.0, 12.0, 24.0)))
         await Nemesis.strike_until(self, until_s, Weather(_WEIGHTS, pause_s))
-        self._commands_to_strike = 0
+        self._commands_to_strike, self._is_striking = 0, False
 
     def _busy_cell(self) -> PoolCell:
         ring = self._ring
@@ -168,6 +171,21 @@ class VolumeNemesis(RingNemesis):
         setattr(cell.pool, attribute, broken)
         self._for_a_while(kind, partial(setattr, cell.pool, attribute, working))
 
+    def _replace_disk_with_copy(self) -> None:
+        """The stories roll back a primary, after which the bound on the loss does not apply."""
+        ring, cell = self._ring, self._busy_cell()
+        source = self._chance.choice((cell, cell, ring.primary))
+        disk = source.copy_disk()
+
+        def restore() -> None:
+            is_settled = not (ring.state.HasField("failover") or ring.checks.folder.moving_to)
+            if cell is not ring.primary and is_settled and self._is_striking:
+                cell.restore_disk(disk)
+                kind = "disk rolled back" if source is cell else "disk cloned"
+                self._for_a_while(kind, cell.power_on)
+
+        self._later(self._duration_s() / 2, restore)
+
     def _lose_quorum(self) -> None:
         names = [each.name for each in self._ring.members]
         pairs = [(one, other) for one in names for other in names if one != other]
@@ -228,6 +246,9 @@ async def random_faults(ring: VolumeCluster) -> None:
     await asyncio.sleep(5)
     for cell in ring.cells:
         await ring.control(cell, "UNCORDON")
+    while len(ring.checks.volume.set_aside) >= SET_ASIDE_MAX:
+        await ring.discard()
+        await asyncio.sleep(3)
     await ring.set_copies(max(2, ring.checks.volume.replicas))  # this retries a failed conversion
 
 

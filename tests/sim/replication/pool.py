@@ -8,8 +8,9 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+from diegod.cellruntime.volumes.replication.history import SnapshotId
 from diegod.cellruntime.volumes.replication.interfaces import CopyContents, PoolError, PoolFullError
-from diegod.cellruntime.volumes.replication.record import CopyRecord, SnapshotId
+from diegod.cellruntime.volumes.replication.record import CopyRecord
 
 Writes = tuple[int, ...]
 _LIVE = ""
@@ -83,6 +84,9 @@ class SimPool:
     def used_mb(self, folder_id: str) -> int:
         return 1
 
+    async def growth_max_mb(self) -> int:
+        return 1000
+
     async def maintain(self) -> None:
         """Memory needs no maintenance."""
 
@@ -110,6 +114,12 @@ class SimCopy:
     def set_aside_ids(self) -> list[str]:
         return sorted(each for each in self.subvolumes if each and isinstance(each, str))
 
+    def recorded_writes(self) -> set[int]:
+        """Return the writes that the cell knows it has: a transfer counts once it is recorded."""
+        record = CopyRecord.decode(self.record)
+        names = [_LIVE, *self.set_aside_ids, record and record.snapshot]
+        return {w for name in names if name in self.subvolumes for w in self._get(name).writes}
+
     def data_path(self, set_aside_id: str = "") -> Path:
         return Path("/pool", self._folder_id, set_aside_id or "live", "data")
 
@@ -135,6 +145,9 @@ class SimCopy:
     async def limit_size(self, size_mb: int) -> None:
         async with self._change("limit_size", syncs=False):
             self._get(_LIVE)
+
+    async def used_mb(self, snapshot: SnapshotId) -> int:
+        return 1
 
     async def is_changed_since(self, snapshot: SnapshotId) -> bool:
         await self._pool.delay()

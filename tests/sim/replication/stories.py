@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from diegod.internal.v1.ring_pb2 import SubmitRequest
+from diegod.models.limits import SET_ASIDE_MAX
 from diegod.models.replication.timing import BBS_LEASE_EXTRA_S
 from diegod.v1.record_pb2 import VolumeReplica
 from tests.sim.replication.cell import PoolCell
@@ -351,3 +352,72 @@ async def target_cannot_record_the_last_snapshot(ring: VolumeCluster) -> None:
     ring.end_faults()
     await ring.expect_healthy()
     ring.require("no failover", not ring.counts["failovers"])
+
+
+# Disks that are rolled back or cloned.
+
+
+async def _roll_back_primary(ring: VolumeCluster, *, slow_clock: bool = False) -> None:
+    """The machine returns before a failover."""
+    primary, disk = ring.primary, ring.primary.copy_disk()
+    await asyncio.sleep(ring.chance("story").uniform(7.0, 20.0))
+    primary.restore_disk(disk)
+    if slow_clock:
+        ring.set_clock(primary.machine, -3600.0)
+    primary.power_on()
+
+
+async def _expect_rollback_alarms(ring: VolumeCluster, count: int) -> None:
+    def listed() -> int:
+        return sum(each.is_rollback for each in ring.checks.volume.set_aside)
+
+    await ring.expect("the newer data is set aside", lambda: listed() == count)
+
+
+@_story
+async def primary_is_rolled_back(ring: VolumeCluster) -> None:
+    await ring.deploy(copies=3)
+    await _roll_back_primary(ring)
+    await _expect_rollback_alarms(ring, 2)
+
+
+@_story
+async def primary_is_rolled_back_with_its_clock(ring: VolumeCluster) -> None:
+    await ring.deploy()
+    await _roll_back_primary(ring, slow_clock=True)
+    await _expect_rollback_alarms(ring, 1)
+
+
+@_story
+async def replaced_replica_has_the_writes_that_a_rollback_lost(ring: VolumeCluster) -> None:
+    await ring.deploy(cells=4)
+    [newer] = ring.replicas
+    await _roll_back_primary(ring)
+    newer.cut_power()
+    await ring.expect("the replica is replaced", lambda: newer not in ring.replicas)
+    if ring.chance("story").random() < 0.5:
+        await ring.move(ring.replicas[0])
+        await asyncio.sleep(20)
+    newer.power_on()
+    await _expect_rollback_alarms(ring, 1)
+
+
+@_story
+async def replica_gets_a_clone_of_the_primarys_disk(ring: VolumeCluster) -> None:
+    await ring.deploy()
+    with _uninterrupted(ring):
+        [replica] = ring.replicas
+        replica.restore_disk(ring.primary.copy_disk())
+        replica.power_on()
+        await ring.expect_healthy()
+
+
+@_story
+async def set_aside_copies_are_limited(ring: VolumeCluster) -> None:
+    await ring.deploy(cells=2)
+    for count in range(1, SET_ASIDE_MAX + 1):
+        await ring.expect_healthy()
+        await _roll_back_primary(ring)
+        await _expect_rollback_alarms(ring, count)
+    await ring.expect("the replica stops", lambda: "limit" in ring.state.replicas[0].problem)
+    await ring.discard()

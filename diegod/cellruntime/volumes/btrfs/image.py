@@ -55,6 +55,11 @@ class PoolImage:
         await run("losetup", "--set-capacity", await self._device())
         await run("btrfs", "filesystem", "resize", "max", self.mount_point)
 
+    def growth_max_bytes(self) -> int:
+        """Blocking."""
+        existing = next(each for each in self.file.parents if each.exists())
+        return shutil.disk_usage(existing).free - self._min_free_bytes - _STEP_BYTES
+
     def fill_holes(self) -> None:
         """`fstrim` returns the unused blocks of the file to the host. Blocking."""
         found = self.file.stat()

@@ -95,6 +95,15 @@ class BtrfsPool:
     def used_mb(self, folder_id: str) -> int:
         return math.ceil(self._used.get(folder_id, 0) / _MB)
 
+    async def growth_max_mb(self) -> int:
+        def measure() -> int:
+            free_bytes = self._image.growth_max_bytes() if self._image else 0
+            if self._quotas is not None or self._setting:
+                free_bytes += shutil.disk_usage(self.directory.parent).free
+            return free_bytes - self._unused(self._sizes, 2) - _METADATA_BYTES
+
+        return max(0, await asyncio.to_thread(measure)) // (2 * _MB)
+
     async def maintain(self) -> None:
         """The image grows if data that was set aside has used the reserved space."""
         async with self._lock:

@@ -8,6 +8,7 @@ exports/NAME    the files of a snapshot, for a backup
 """
 
 import asyncio
+import math
 import os
 import re
 import shutil
@@ -18,17 +19,21 @@ from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection
 from contextlib import suppress
 from pathlib import Path
 
+from diegod.cellruntime.volumes.btrfs.holes import HoleRestorer
 from diegod.cellruntime.volumes.btrfs.ioctls import is_subvolume, subvolume_info
 from diegod.cellruntime.volumes.btrfs.programs import PART_BYTES, run, running
+from diegod.cellruntime.volumes.btrfs.quotas import PoolQuotas
 from diegod.cellruntime.volumes.markers import MARKER_FILE
 from diegod.cellruntime.volumes.offsite.repository import TOP
+from diegod.cellruntime.volumes.replication.history import SnapshotId
 from diegod.cellruntime.volumes.replication.interfaces import CopyContents, PoolError
-from diegod.cellruntime.volumes.replication.record import CopyRecord, SnapshotId
+from diegod.cellruntime.volumes.replication.record import CopyRecord
 from diegod.world.fsync import sync_folder
 
 _SNAPSHOT = re.compile(r"([0-9]+)-([0-9]+)")
 _SET_ASIDE = re.compile(r"aside-([0-9]+-[\w-]+)")
 _KEEPALIVE_S = 5.0
+_HOLES_VERSION = (5, 19)
 
 
 class BtrfsCopy:
@@ -42,6 +47,7 @@ class BtrfsCopy:
         self._record = directory / "copy.json"
         self._require_space = require_space
         self._wanted = self._saved = ""
+        self._version: tuple[int, ...] | None = None  # of btrfs-progs
         self._saving = threading.Lock()  # a thread continues when its caller is cancelled
 
     def data_path(self, set_aside_id: str = "") -> Path:
@@ -70,6 +76,12 @@ class BtrfsCopy:
 
     async def limit_size(self, size_mb: int) -> None:
         await self._limit(self.live, f"{size_mb}M")
+
+    async def used_mb(self, snapshot: SnapshotId) -> int:
+        def measure() -> int:
+            return PoolQuotas(self._directory).used_bytes(self._path(snapshot))
+
+        return math.ceil(await asyncio.to_thread(measure) / (1 << 20))
 
     async def is_changed_since(self, snapshot: SnapshotId) -> bool:
         def differs() -> bool:
@@ -109,18 +121,26 @@ class BtrfsCopy:
     async def receive(self, snapshot: SnapshotId, parts: AsyncIterator[bytes]) -> None:
         self._require_space()
         arguments = "receive", "--chroot", "-e", self._snapshots
+        holes = HoleRestorer() if await self._can_receive_holes() else None
         async with running("btrfs", *arguments, stdin=PIPE, stdout=DEVNULL) as process:
             assert process.stdin is not None
             with suppress(ConnectionError):  # its exit status has the reason
                 async for part in parts:
                     self._require_space()
                     if part:
-                        process.stdin.write(part)
+                        process.stdin.write(holes.convert(part) if holes else part)
                         await process.stdin.drain()
+                process.stdin.write(holes.finish() if holes else b"")
             process.stdin.close()
         if not await asyncio.to_thread(is_subvolume, self._path(snapshot)):
             raise PoolError("the transfer did not contain the snapshot")
         await self._sync()  # `btrfs receive` marks a snapshot as complete before it is on disk
+
+    async def _can_receive_holes(self) -> bool:
+        if self._version is None:
+            numbers = re.findall(r"\d+", await run("btrfs", "--version"))
+            self._version = tuple(map(int, numbers[:2]))
+        return self._version >= _HOLES_VERSION
 
     async def is_intact(self, snapshot: SnapshotId) -> bool:
         try:

@@ -5,7 +5,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
-from diegod.cellruntime.volumes.replication.record import CopyRecord, SnapshotId
+from diegod.cellruntime.volumes.replication.history import SnapshotId
+from diegod.cellruntime.volumes.replication.record import CopyRecord
 from diegod.cellruntime.volumes.users import DirectoryUsers
 from diegod.contracts.backend import BackendError
 from diegod.internal.v1.command_pb2 import Command, Outcome, ReportPrimary
@@ -50,6 +51,8 @@ class CopyStorage(Protocol):
         """Create the live copy from a snapshot, or from the location of a plain directory."""
 
     async def limit_size(self, size_mb: int) -> None: ...
+
+    async def used_mb(self, snapshot: SnapshotId) -> int: ...
 
     async def is_changed_since(self, snapshot: SnapshotId) -> bool: ...
 
@@ -102,6 +105,9 @@ class StoragePool(Protocol):
     async def remove(self, folder_id: str) -> None: ...
 
     def used_mb(self, folder_id: str) -> int: ...
+
+    async def growth_max_mb(self) -> int:
+        """Return by how much the reserved sizes can grow in total."""
 
     async def maintain(self) -> None:
         """Measure the copies and free unused space. The cell calls this every few seconds."""

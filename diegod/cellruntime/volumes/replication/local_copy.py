@@ -6,6 +6,7 @@ from pathlib import Path
 
 import structlog
 
+from diegod.cellruntime.volumes.replication.history import SnapshotId
 from diegod.cellruntime.volumes.replication.interfaces import (
     STORAGE_ERRORS,
     DirectoryView,
@@ -14,9 +15,14 @@ from diegod.cellruntime.volumes.replication.interfaces import (
     problem_of,
 )
 from diegod.cellruntime.volumes.replication.primary import PrimaryRole
-from diegod.cellruntime.volumes.replication.record import CopyRecord, SnapshotId
+from diegod.cellruntime.volumes.replication.record import CopyRecord
 from diegod.cellruntime.volumes.replication.replica import ReplicaRole
-from diegod.cellruntime.volumes.replication.role_changes import become_primary, leave_generation
+from diegod.cellruntime.volumes.replication.role_changes import (
+    become_primary,
+    leave_generation,
+    read_history,
+    set_aside_unless_inherited,
+)
 from diegod.internal.v1.command_pb2 import ReportPrimary
 from diegod.models.errors import DomainError
 from diegod.models.replication.directories import (
@@ -68,7 +74,7 @@ class LocalCopy:
         if record.primary == self._parts.cell_id:
             if contents.has_live:
                 self._start(PrimaryRole(self._parts, record, contents.snapshots))
-        elif record.primary:
+        elif record.primary and not contents.has_live:  # otherwise the next view decides
             self._start(ReplicaRole(self._parts, record))
 
     def observe(self, view: DirectoryView) -> None:
@@ -225,6 +231,7 @@ class LocalCopy:
             self.record.withholds_leases = is_failing_over(view.folder)
             self._start(role := ReplicaRole(self._parts, self.record))
         await role.follow(view, listed)
+        self.set_aside = list((await self.storage.contents()).set_aside)
         await self._reserve(view)
 
     async def _as_unlisted(self, view: DirectoryView) -> None:
@@ -232,6 +239,10 @@ class LocalCopy:
             await self._leave(view)
             if self.record.snapshot and _is_primary_in_doubt(view.folder):
                 return  # this may be the last copy
+            if self.record.snapshot:
+                history = await read_history(self._parts, view)
+                await set_aside_unless_inherited(self._parts, self.record, history)
+                self.set_aside = list((await self.storage.contents()).set_aside)
             if not self.set_aside:
                 await self._remove_from_pool()
                 return

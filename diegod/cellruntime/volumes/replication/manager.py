@@ -16,7 +16,10 @@ from diegod.cellruntime.volumes.replication.interfaces import (
 from diegod.cellruntime.volumes.replication.local_copy import LocalCopy
 from diegod.cellruntime.volumes.replication.primary import PrimaryRole
 from diegod.cellruntime.volumes.replication.record import CopyRecord
-from diegod.cellruntime.volumes.replication.role_changes import generation_of_set_aside
+from diegod.cellruntime.volumes.replication.role_changes import (
+    generation_of_set_aside,
+    is_from_rollback,
+)
 from diegod.internal.v1.command_pb2 import Command, DropVolumeFolder, ReportPrimary, ReportSetAside
 from diegod.models.errors import DomainError
 from diegod.models.replication.directories import (
@@ -238,6 +241,7 @@ def _entry(copy: LocalCopy, set_aside_id: str) -> SetAsideData:
         folder_id=copy.record.folder_id,
         generation=generation_of_set_aside(set_aside_id),
         path=str(copy.storage.data_path(set_aside_id)),
+        is_rollback=is_from_rollback(set_aside_id),
     )
 
 

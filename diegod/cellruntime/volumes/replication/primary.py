@@ -4,8 +4,9 @@ import asyncio
 from collections.abc import Sequence
 
 from diegod.cellruntime.volumes.replication.handover import Handover
+from diegod.cellruntime.volumes.replication.history import SnapshotId
 from diegod.cellruntime.volumes.replication.interfaces import DirectoryView, ReplicationParts
-from diegod.cellruntime.volumes.replication.record import CopyRecord, SnapshotId
+from diegod.cellruntime.volumes.replication.record import CopyRecord
 from diegod.cellruntime.volumes.replication.replica_links import ReplicaLinks
 from diegod.cellruntime.volumes.replication.snapshots import SnapshotSource
 from diegod.internal.v1.command_pb2 import Command, ReportPrimary, UseVolume
@@ -44,8 +45,11 @@ class PrimaryRole:
             index=self._record.index,
             path=str(self._storage.data_path()),
             replicas=self.links.lags(),
-            used_mb=self._parts.pool.used_mb(self._record.folder_id),
+            used_mb=self._used_mb(),
         )
+
+    def _used_mb(self) -> int:
+        return max(0, self._parts.pool.used_mb(self._record.folder_id) - self._record.overhead_mb)
 
     async def keep(self) -> None:
         await self.links.keep()
@@ -83,7 +87,7 @@ class PrimaryRole:
         record, folder = self._record, view.folder
         self.max_loss_ms = view.volume.max_loss_ms or VOLUME_MAX_LOSS_MS
         if self._limit_mb != record.size_mb:
-            await self._storage.limit_size(record.size_mb)
+            await self._storage.limit_size(record.size_mb + record.overhead_mb)
             self._limit_mb = record.size_mb
         if not self._is_recorded:
             self._is_recorded = True
@@ -103,7 +107,7 @@ class PrimaryRole:
 
     async def _report_size(self, view: DirectoryView) -> None:
         record, now, known_mb = self._record, self._parts.clock.boottime(), view.folder.used_mb
-        used_mb = self._parts.pool.used_mb(record.folder_id)
+        used_mb = self._used_mb()
         is_different = used_mb and abs(used_mb - known_mb) > known_mb * _SAME_SIZE_SHARE
         if is_different and now >= self._report_size_at:
             self._report_size_at = now + _REPORT_SIZE_EVERY_S

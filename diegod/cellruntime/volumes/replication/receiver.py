@@ -8,17 +8,21 @@ from typing import cast
 import structlog
 
 from diegod.cellruntime.volumes.offsite.refills import PROBLEM_CHARACTERS_MAX
+from diegod.cellruntime.volumes.replication.history import SnapshotId, history_of
 from diegod.cellruntime.volumes.replication.interfaces import (
     SERVICE,
     STORAGE_ERRORS,
+    PoolError,
     PoolFullError,
     ReplicationParts,
     problem_of,
 )
-from diegod.cellruntime.volumes.replication.record import CopyRecord, SnapshotId
+from diegod.cellruntime.volumes.replication.record import CopyRecord
+from diegod.cellruntime.volumes.replication.role_changes import set_aside_unless_inherited
 from diegod.internal.v1.volume_replication_pb2 import PullSnapshotReply, PullSnapshotRequest
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.invisible_characters import in_one_line
+from diegod.models.limits import SET_ASIDE_MAX
 from diegod.models.replication.timing import SNAPSHOT_EVERY_S, WRITE_LEASE_S
 from diegod.rpc.methods import method
 
@@ -87,6 +91,8 @@ class SnapshotReceiver:
         if self._damaged is not None:  # later snapshots share its blocks
             record.snapshot = self._damaged = None
         await self._remove_others()
+        if (count := len((await self._storage.contents()).set_aside)) >= SET_ASIDE_MAX:
+            raise PoolFullError(f"it has {count} set-aside copies, which is the limit: discard one")
         request = PullSnapshotRequest(folder_id=record.folder_id, generation=record.generation)
         if record.snapshot and not self._needs_full_copy:
             request.base.CopyFrom(record.snapshot.message())
@@ -98,12 +104,26 @@ class SnapshotReceiver:
             if snapshot is None or snapshot.generation != record.generation:
                 raise DomainError(Reason.RESOURCE_CONFLICT, "it sent another writer generation")
             complete_until = sent_at - first.age_ms / 1000
+            history = history_of(first.history)
+            await set_aside_unless_inherited(self._parts, record, history)
             if snapshot != record.snapshot:
+                if record.snapshot is None:
+                    await self._save()
                 await self._storage.receive(snapshot, self._data(replies))
-                record.snapshot, self._needs_full_copy = snapshot, False
+                record.overhead_mb = await self._overhead_mb(snapshot, first)
+                record.snapshot, record.history, self._needs_full_copy = snapshot, history, False
                 record.snapshot_at = self._parts.clock.wall() - (self._now() - complete_until)
             self.complete_until, self.is_estimate = complete_until, False
         await self._save()
+
+    async def _overhead_mb(self, snapshot: SnapshotId, first: PullSnapshotReply) -> int:
+        """Raises PoolError if the reserved space is too small. A complete copy is then compact."""
+        if not first.HasField("used_mb"):
+            return 0
+        overhead_mb = max(0, await self._storage.used_mb(snapshot) - first.used_mb)
+        if overhead_mb > self._record.size_mb:
+            raise PoolError(f"its copy takes {overhead_mb} MB more than the primary's")
+        return overhead_mb
 
     async def _save(self) -> None:
         await self._storage.save(self._record)

@@ -2,24 +2,9 @@
 
 import json
 from dataclasses import asdict, dataclass, field, fields
-from typing import NamedTuple, Self
+from typing import Self
 
-from diegod.v1.record_pb2 import VolumeSnapshot
-
-
-class SnapshotId(NamedTuple):
-    generation: int
-    sequence: int
-
-    @classmethod
-    def of(cls, message: VolumeSnapshot) -> Self | None:
-        return cls(message.generation, message.sequence) if message.generation else None
-
-    def message(self) -> VolumeSnapshot:
-        return VolumeSnapshot(generation=self.generation, sequence=self.sequence)
-
-    def __str__(self) -> str:
-        return f"{self.generation}-{self.sequence}"
+from diegod.cellruntime.volumes.replication.history import History, SnapshotId
 
 
 @dataclass
@@ -31,6 +16,10 @@ class CopyRecord:
     size_mb: int = 0  # the size for which the pool has reserved space
     generation: int = 0
     primary: str = ""  # the primary's cell. Empty: this cell is neither the primary nor a replica
+    history: History = field(default_factory=list)
+    #: How much more space the data takes here than on the previous primary. btrfs frees an extent
+    #: only as a whole, and a copy has other extents. This space does not count towards the size.
+    overhead_mb: int = 0
     #: Of the primary: the addresses of the replicas that may be promoted, by cell.
     promotable: dict[str, str] = field(default_factory=dict)
     # The other fields are those of a replica.
@@ -46,9 +35,10 @@ class CopyRecord:
     def decode(cls, text: str) -> Self | None:
         """Return None if the record is damaged. Fields of later releases are ignored."""
         try:
-            values = json.loads(text)
+            values = {"history": (), "overhead_mb": 0} | json.loads(text)  # release 0.3 lacks them
             record = cls(**{each.name: values[each.name] for each in fields(cls)})
             record.snapshot = record.snapshot and SnapshotId(*record.snapshot)
+            record.history = [(SnapshotId(*a), SnapshotId(*b)) for a, b in record.history]
         except (ValueError, TypeError, KeyError):
             return None
         return record

@@ -4,9 +4,10 @@ import asyncio
 import math
 
 from diegod.cellruntime.core.write_leases import ReplicaPromise
+from diegod.cellruntime.volumes.replication.history import SnapshotId
 from diegod.cellruntime.volumes.replication.interfaces import DirectoryView, ReplicationParts
 from diegod.cellruntime.volumes.replication.receiver import SnapshotReceiver
-from diegod.cellruntime.volumes.replication.record import CopyRecord, SnapshotId
+from diegod.cellruntime.volumes.replication.record import CopyRecord
 from diegod.internal.v1.command_pb2 import Command, OfferPromotion
 from diegod.internal.v1.volume_replication_pb2 import RenewWriteLeaseReply
 from diegod.models.replication.directories import is_failing_over

@@ -7,12 +7,13 @@ from dataclasses import dataclass, field
 import structlog
 
 from diegod.cellruntime.core.write_leases import PrimaryLease
+from diegod.cellruntime.volumes.replication.history import SnapshotId
 from diegod.cellruntime.volumes.replication.interfaces import (
     SERVICE,
     DirectoryView,
     ReplicationParts,
 )
-from diegod.cellruntime.volumes.replication.record import CopyRecord, SnapshotId
+from diegod.cellruntime.volumes.replication.record import CopyRecord
 from diegod.internal.v1.volume_replication_pb2 import RenewWriteLeaseReply, RenewWriteLeaseRequest
 from diegod.models.errors import DomainError
 from diegod.models.replication.timing import WRITE_LEASE_S
@@ -108,12 +109,15 @@ class ReplicaLinks:
             found.problem = f"cell {self._parts.cell_id} cannot reach it"
         if listed.cell_id not in self._saved:
             return found
-        if link.complete_until is not None:
-            is_current = now - link.complete_until <= max_loss_s
-            found.state = VolumeReplica.CURRENT if is_current else VolumeReplica.LAGGING
-        elif link.reply.granted:
+        if link.complete_until is not None and now - link.complete_until <= max_loss_s:
+            found.state = VolumeReplica.CURRENT
+        elif link.complete_until is None and link.reply.granted:
             found.state = VolumeReplica.COPYING
-        elif listed.state == VolumeReplica.CURRENT and now - link.since > max_loss_s:
+        elif listed.state == VolumeReplica.CURRENT:
+            # After the machines were off, the replica's snapshot is old until its first transfer.
+            if now - link.since > max_loss_s:
+                found.state = VolumeReplica.LAGGING
+        elif link.complete_until is not None:
             found.state = VolumeReplica.LAGGING
         return found
 

@@ -1,12 +1,12 @@
 """VolumeReplicaService: the calls between a primary and its replicas, and the query for the lag."""
 
 from collections.abc import AsyncIterator
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 
+from diegod.cellruntime.volumes.replication.history import SnapshotId, history_message
 from diegod.cellruntime.volumes.replication.interfaces import SERVICE, STORAGE_ERRORS, problem_of
 from diegod.cellruntime.volumes.replication.manager import VolumeReplication
 from diegod.cellruntime.volumes.replication.primary import PrimaryRole
-from diegod.cellruntime.volumes.replication.record import SnapshotId
 from diegod.cellruntime.volumes.replication.replica import ReplicaRole
 from diegod.internal.v1 import volume_replication_pb2 as api
 from diegod.models.errors import DomainError, Reason
@@ -24,6 +24,7 @@ class VolumeReplicaService:
         return {
             f"{SERVICE}/Pull": self.pull,
             f"{SERVICE}/RenewLease": self.renew_lease,
+            f"{SERVICE}/ReadHistory": self.read_history,
             f"{SERVICE}/GetLag": self.get_lag,
         }
 
@@ -56,10 +57,21 @@ class VolumeReplicaService:
         reply.problem = (copy or self._replication).problem or reply.problem
         return reply
 
+    async def read_history(
+        self, request: api.ReadHistoryRequest, caller: Principal
+    ) -> api.SnapshotHistory:
+        copy = self._replication.copies.get(request.folder_id)
+        if copy is None or not isinstance(copy.role, PrimaryRole):
+            raise DomainError(Reason.RESOURCE_CONFLICT, "it does not have the primary")
+        return history_message(copy.record.history)
+
     async def get_lag(
         self, request: api.GetReplicaLagRequest, caller: Principal
     ) -> api.GetReplicaLagReply:
         primaries = self._replication.primaries()
-        return api.GetReplicaLagReply(
+        reply = api.GetReplicaLagReply(
             directories={record.folder_id: primary.status() for record, primary in primaries}
         )
+        with suppress(*STORAGE_ERRORS):
+            reply.growth_max_mb = await self._replication.parts.pool.growth_max_mb()
+        return reply

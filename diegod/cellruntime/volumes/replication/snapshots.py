@@ -11,29 +11,41 @@ from collections import Counter
 from collections.abc import AsyncGenerator, Collection, Sequence
 from contextlib import aclosing
 
+from diegod.cellruntime.volumes.replication.history import (
+    SnapshotId,
+    extended,
+    history_message,
+    history_until,
+)
 from diegod.cellruntime.volumes.replication.interfaces import (
     PoolError,
     PoolFullError,
     ReplicationParts,
 )
-from diegod.cellruntime.volumes.replication.record import CopyRecord, SnapshotId
+from diegod.cellruntime.volumes.replication.record import CopyRecord
 from diegod.internal.v1.volume_replication_pb2 import PullSnapshotReply
 
 #: Replicas whose requests are this close share a snapshot.
 _SHARED_FOR_S = 1.0
+#: After a longer pause, this may be a virtual machine that was restored with its memory.
+_PAUSE_MAX_S = 30.0
 
 
 class SnapshotSource:
     def __init__(
         self, parts: ReplicationParts, record: CopyRecord, existing: Sequence[SnapshotId]
     ) -> None:
-        self._clock, self._pool = parts.clock, parts.pool
+        self._clock, self._pool, self._ids = parts.clock, parts.pool, parts.ids
+        self._record = record
         self._storage = parts.pool.storage(record.folder_id)
         self._generation = record.generation
         self._existing = list(existing)
         self._inherited = list(existing)
-        self._sequence = max((each.sequence for each in existing), default=0)
         self._newest = existing[-1] if existing else None
+        now = SnapshotId(record.generation, int(self._clock.wall() * 1000))
+        record.history = record.history or history_until(self._newest or now)
+        self._sequence = max(each.sequence for each in (*existing, record.history[-1][1]))
+        self._is_new_range, self._awake_at = True, self._clock.wall()
         self._complete_until = -math.inf
         self._needed: dict[str, tuple[SnapshotId | None, SnapshotId]] = {}
         self._sending: Counter[SnapshotId | None] = Counter()
@@ -54,14 +66,30 @@ class SnapshotSource:
             if (
                 newest is None
                 or newest.generation != self._generation
+                or newest != self._record.history[-1][1]
                 or await self._storage.is_changed_since(newest)
             ):
-                self._sequence = max(self._sequence + 1, int(self._clock.wall() * 1000))
-                newest = SnapshotId(self._generation, self._sequence)
-                await self._storage.take_snapshot(newest)
-                self._existing.append(newest)
+                self._newest = None
+                newest = await self._take()
             self._newest, self._complete_until = newest, now
             return newest
+
+    async def _take(self) -> SnapshotId:
+        """The step is random, so that a rolled-back disk with a slow clock repeats no id."""
+        record, step = self._record, int(self._ids.uniform(1, 500))
+        self._sequence = max(self._sequence + step, int(self._clock.wall() * 1000))
+        snapshot = SnapshotId(self._generation, self._sequence)
+        self._notice_pause()
+        await self._storage.take_snapshot(snapshot)
+        self._existing.append(snapshot)
+        record.history = extended(record.history, snapshot, is_new_range=self._is_new_range)
+        self._is_new_range = False
+        await self._storage.save(record)
+        return snapshot
+
+    def _notice_pause(self) -> None:
+        before, self._awake_at = self._awake_at, self._clock.wall()
+        self._is_new_range |= abs(self._awake_at - before) > _PAUSE_MAX_S
 
     async def stream(
         self, cell_id: str, base: SnapshotId | None
@@ -72,8 +100,14 @@ class SnapshotSource:
         base = base if base in self._existing else None
         self._needed[cell_id] = base, snapshot
         self._sending += Counter((base, snapshot))
+        first = PullSnapshotReply(
+            snapshot=snapshot.message(),
+            age_ms=age_ms,
+            history=history_message(self._record.history),
+        )
         try:
-            yield PullSnapshotReply(snapshot=snapshot.message(), age_ms=age_ms)
+            first.used_mb = max(0, await self._storage.used_mb(snapshot) - self._record.overhead_mb)
+            yield first
             if snapshot != base:
                 async with aclosing(self._storage.send(snapshot, base)) as parts:
                     async for part in parts:
@@ -86,6 +120,7 @@ class SnapshotSource:
     async def prune(self, replicas: Collection[str]) -> None:
         """A full pool costs the replicas a complete copy, and does not stop the writer."""
         async with self._lock:
+            self._notice_pause()
             self._needed = {each: self._needed[each] for each in replicas if each in self._needed}
             del self._inherited[2 * (len(replicas) - len(self._needed)) :]
             retained = set(self._sending)

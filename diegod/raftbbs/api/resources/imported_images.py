@@ -100,6 +100,8 @@ class ImportedImageService:
             images = [each for each in images if not each.layer_domain]
         reply = api.ListImportedImagesReply(images=images)
         reply.MergeFrom(self._holders)
+        if caller.role is Role.CELL:
+            reply.epoch = self._handle.member.identity.epoch
         return reply
 
     async def remove(

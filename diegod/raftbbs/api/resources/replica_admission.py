@@ -1,13 +1,16 @@
 """Checks that a volume can get replicas, given its data and the workloads that already mount it."""
 
+from collections import Counter
 from collections.abc import AsyncIterator
 
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.replication.mounts import combination_problem
 from diegod.models.validation.volume_options import conversion_size_problem
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid, unhurried
+from diegod.raftbbs.api.resources.volume_lag import measure
 from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.store.state import StateView
+from diegod.rpc.dialer import Dialer
 from diegod.v1.record_pb2 import PlacementNeeds, Task, Volume
 
 
@@ -37,6 +40,33 @@ async def admit_update(handle: MemberHandle, name: str, replicas: int, size_mb: 
         if problem := conversion_size_problem(volume):
             raise DomainError(Reason.RESOURCE_CONFLICT, f"{problem}: set a larger --size-mb")
         await _check_mounts(state, volume)
+
+
+async def admit_growth(handle: MemberHandle, dialer: Dialer, name: str, size_mb: int) -> None:
+    """Raises DomainError. A cell that does not respond reports an alarm if it lacks the space."""
+    await handle.read(stale=False)
+    with handle.state() as state:
+        volume = state.volume(name)
+    if volume is None or size_mb <= volume.size_mb:
+        return
+    copies = Counter(
+        cell_id
+        for folder in volume.folders
+        if folder.replication.active
+        for cell_id in (folder.cell_id, *(each.cell_id for each in folder.replication.replicas))
+    )
+    sizes_max = [
+        (volume.size_mb + reply.growth_max_mb // copies[cell_id], cell_id)
+        for cell_id, reply in (await measure(handle, dialer, copies)).items()
+        if reply.HasField("growth_max_mb")
+    ]
+    if sizes_max and min(sizes_max)[0] < size_mb:
+        size_max_mb, cell_id = min(sizes_max)
+        raise DomainError(
+            Reason.RESOURCE_CONFLICT,
+            f"volume {name} can grow to at most {size_max_mb} MB: cell {cell_id} lacks the disk "
+            "space for more, because each copy reserves twice its size",
+        )
 
 
 async def _check_mounts(state: StateView, volume: Volume) -> None:

@@ -57,6 +57,7 @@ class Ring:
     def __init__(self, folder, count=4):
         self.image = ImportedImage(digest=digest(MANIFEST), names=["app"])
         self.others = []
+        self.epoch = 1
         self.cells = {f"c{number}": None for number in range(count)}
         for cell_id in self.cells:
             self.cells[cell_id] = OneCell(self, cell_id, folder / cell_id)
@@ -96,7 +97,8 @@ class OneCell:
 
     async def list(self):
         cells = [ImageHolder(cell_id=each, address=each) for each in self.ring.cells]
-        return ListImportedImagesReply(images=[*self.ring.others, self.ring.image], cells=cells)
+        images = [*self.ring.others, self.ring.image]
+        return ListImportedImagesReply(images=images, cells=cells, epoch=self.ring.epoch)
 
     async def report(self, digest, held):
         others = {each for each in self.ring.image.cell_ids if each != self.cell_id}
@@ -237,6 +239,19 @@ async def test_an_unlisted_image_stays_for_an_hour_whatever_the_wall_clock_says(
         cell.clock.advance(passed_s)
         await cell.copies.check()
         assert cell.kept.has(digest(MANIFEST)) is is_kept
+
+
+@pytest.mark.parametrize(("epoch", "is_set_aside"), [(1, False), (2, True)])
+async def test_an_image_that_a_restore_has_forgotten_stays_for_two_weeks(ring, epoch, is_set_aside):
+    cell = ring.cells["c0"]
+    await cell.take(MANIFEST, CONFIG, LAYER)
+    await cell.copies.check()
+    ring.image, ring.epoch = ImportedImage(digest="sha256:" + "0" * 64), epoch
+    for days, is_kept in ((0, True), (13, is_set_aside), (2, False)):
+        cell.clock.advance(days * 86_400)
+        await cell.copies.check()
+        assert cell.kept.has(digest(MANIFEST)) is is_kept
+        assert bool([*cell.copies.alarms()]) is (is_kept and is_set_aside)
 
 
 async def test_an_unlisted_image_stays_while_a_container_uses_it(ring):

@@ -37,7 +37,7 @@ class Cells:
 
     def __init__(self, folder: Path) -> None:
         self.volume = Volume(name="data", domain="default", volume_id=7, folders=[FROM])
-        self.used: dict[str, list[str]] | None = {}
+        self.used: dict[tuple[str, int], list[str]] | None = {}
         self.breaks_after = 0
         self.sent_bytes = 0
         self.is_earlier_release = False
@@ -213,7 +213,7 @@ async def test_an_extraction_that_fails_for_every_file_does_not_hang(tmp_path: P
 
 
 async def test_nothing_is_read_that_somebody_writes_to(cells: Cells) -> None:
-    for used, why in ((None, "still starting"), ({"data": ["l-db"]}, "l-db is still using")):
+    for used, why in ((None, "still starting"), ({("data", 0): ["l-db"]}, "l-db is still using")):
         cells.used = used
         await cells.copies("c2").check()
         assert why in cells.taken[-1].problem

@@ -1,6 +1,8 @@
 """The folders of volumes on a cell: whatever an agent dies after, and whatever is lost."""
 
+import shlex
 import shutil
+import subprocess
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TypeVar
@@ -175,6 +177,7 @@ async def test_the_source_of_a_move_stays_while_the_target_is_missing_or_lost(wo
     """The source cell was down when the move finished."""
     data = await world.start()
     [folder] = world.records.volume.folders
+    await world.agent.set_sent(folder.folder_id, is_sent=True)
     folder.CopyFrom(VolumeFolder(cell_id="c2", folder_id="copy", copied_from=folder.folder_id))
     world.records.absent_cells = ["c2"]
     await world.agent.clean_up([])
@@ -182,6 +185,22 @@ async def test_the_source_of_a_move_stays_while_the_target_is_missing_or_lost(wo
     world.records.absent_cells = []
     await world.agent.clean_up([])
     assert not data.exists()
+
+
+async def test_the_source_of_a_move_stays_if_a_container_has_used_it_since(world: World) -> None:
+    """The BBS was restored twice, or the target's disk has an old copy."""
+    data = await world.start()
+    [folder] = world.records.volume.folders
+    await world.agent.set_sent(folder.folder_id, is_sent=True)
+    await world.start()
+    folder.CopyFrom(VolumeFolder(cell_id="c2", folder_id="copy", copied_from=folder.folder_id))
+    agent = world.agent
+    await agent.clean_up([])
+    assert data.exists()
+    [alarm] = agent.alarms()
+    subprocess.run(shlex.split(alarm.command), check=True)
+    await agent.clean_up([])
+    assert (data.exists(), [*agent.alarms()]) == (False, [])
 
 
 async def test_a_cell_that_returns_during_a_removal_keeps_what_was_given_up(world: World) -> None:

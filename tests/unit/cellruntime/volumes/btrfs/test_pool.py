@@ -10,8 +10,9 @@ import pytest
 
 from diegod.cellruntime.volumes.btrfs.image import PoolImage
 from diegod.cellruntime.volumes.btrfs.programs import run
+from diegod.cellruntime.volumes.replication.history import SnapshotId
 from diegod.cellruntime.volumes.replication.interfaces import PoolError, PoolFullError
-from diegod.cellruntime.volumes.replication.record import CopyRecord, SnapshotId
+from diegod.cellruntime.volumes.replication.record import CopyRecord
 
 pytestmark = pytest.mark.root
 
