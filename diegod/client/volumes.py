@@ -131,17 +131,27 @@ class Volumes:
         return list(reply.volumes)
 
     async def move(
-        self, name: str, cell_id: str, *, index: int = 0, cause: str = ""
+        self,
+        name: str,
+        cell_id: str,
+        *,
+        index: int = 0,
+        stop_instances: bool = False,
+        cause: str = "",
     ) -> record_pb2.Volume:
         """Request a move to another cell, and return the volume.
 
         The target cell copies the data once no container uses it. Until then the volume stays where
         it is. A replicated volume is copied while it is in use, and its instances then restart on
         the target. `index` selects one directory of a per-instance volume.
+
+        With `stop_instances`, the brain stops the instances of a plain volume until the move ends.
+        The directory then has `replication.quiescing`, unless the cluster runs an earlier release.
         """
         request = volume_pb2.MoveVolumeRequest(
             request_id=self._ids.new_id(), name=name, index=index, cell_id=cell_id, cause=cause
         )
+        request.stop_instances = stop_instances
         reply: volume_pb2.MoveVolumeReply = await self._call("Move", request)
         return reply.volume
 

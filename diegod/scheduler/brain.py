@@ -13,6 +13,7 @@ import structlog
 
 from diegod.contracts.strategy import PlacementFilter, PlacementStrategy
 from diegod.models.arrays.elements import TASK_ARRAYS
+from diegod.models.definitions.features import VOLUME_MOVES
 from diegod.models.lifecycle.apps import APP_EXPIRY
 from diegod.models.lifecycle.autoscaling import AUTOSCALING
 from diegod.models.lifecycle.dependencies import WAITING_VERSIONS
@@ -204,7 +205,7 @@ def settings_of(
 ) -> BrainSettings:
     """What a brain goes by, as it is written beside its lock."""
     return BrainSettings(
-        features=[WAITING_VERSIONS, STANDBYS, AUTOSCALING, APP_EXPIRY, TASK_ARRAYS],
+        features=[WAITING_VERSIONS, STANDBYS, AUTOSCALING, APP_EXPIRY, TASK_ARRAYS, VOLUME_MOVES],
         strategy=default_strategy,
         mass_loss_percent=limits.mass_loss_percent,
         mass_loss_cells_min=limits.mass_loss_cells_min,

@@ -58,10 +58,16 @@ def test_what_was_written_stays(dev: Dev) -> None:
     assert instances(dev)[0]["cell_id"] == cell_id
     assert starts(dev) == 4
     [other] = {"cell-1", "cell-2"} - {cell_id}
-    moved = dev.run("volume", "move", "-y", "rows", other).succeeded()
-    assert "started LRP db again" in moved.err
-    until("it runs there", lambda: [each["state"] for each in instances(dev)] == ["RUNNING"])
-    assert instances(dev)[0]["cell_id"] == other
+    with dev.terminal.start("volume", "move", "-y", "rows", other) as moving:
+        assert b"continues if you press Ctrl-C" in moving.stderr.readline()
+        moving.send_signal(signal.SIGINT)
+        moving.communicate()
+    until(
+        "it runs there",
+        lambda: (
+            [(each["state"], each["cell_id"]) for each in instances(dev)] == [("RUNNING", other)]
+        ),
+    )
     assert starts(dev) == 5
     stayed = dev.run("volume", "move", "rows", other).succeeded()  # no question: nothing stops
     assert "stopped" not in stayed.err

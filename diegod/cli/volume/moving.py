@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 _LOOK_EVERY_S = 0.5
 _MB = 1_000_000
 _CAUSE = "diegod volume move"
+_CONTINUES = "The move continues if you press Ctrl-C"
 
 
 @verb(app, "move")
@@ -56,12 +57,18 @@ async def move(
         if running and not is_agreed(question, yes=yes):
             session.say("nothing was moved")
             return FAILED
-        await client.volumes.move(name, cell, index=index, cause=_CAUSE)
+        volume = await client.volumes.move(
+            name, cell, index=index, stop_instances=True, cause=_CAUSE
+        )
         if is_live:
             await _follow_replicated(session, client, name, cell, index)
             return 0
+        if (moving := _folder(volume.folders, index)) and moving.replication.quiescing:
+            stops = f"stopping {', '.join(running)}, and " if running else ""
+            session.say(f"volume {name}: {stops}copying to {cell}. {_CONTINUES}")
+            running = []
         try:
-            for guid in running:
+            for guid in running:  # the cluster runs an earlier release, which cannot stop them
                 await client.lrps.control(guid, Verb.STOP, cause=_CAUSE)
                 session.say(f"stopped LRP {guid} for the move")
             await _until_moved(session, client, name, cell, index)
@@ -138,7 +145,7 @@ def _replicated_step(status: VolumeStatus, folder: VolumeFolder) -> str:
         return f"copying to {folder.moving_to}, and waiting for task {status.tasks[0]} to finish"
     if folder.replication.quiescing:
         return "stopping its instances, and sending the last changes"
-    return f"copying to {folder.moving_to}. The move continues if you press Ctrl-C"
+    return f"copying to {folder.moving_to}. {_CONTINUES}"
 
 
 def _report_result(session: Session, status: VolumeStatus, cell: str, index: int) -> None:

@@ -129,7 +129,7 @@ class ClusterSnapshot:
         self.volumes: dict[str, Volume] = {}
         #: The names of the volumes with a directory that awaits a refill.
         self.refilling: set[str] = set()
-        #: The names of the replicated volumes.
+        #: The names of the replicated volumes, and of plain ones whose instances stop for a move.
         self.replicated: dict[str, None] = {}
         self.volume_users = VolumeUsers()
         self.array_index = ArrayIndex()
@@ -514,7 +514,8 @@ class ClusterSnapshot:
 
     def _set_volume(self, volume: Volume, removed: bool) -> None:
         self.replicated.pop(volume.name, None)
-        if not removed and is_replicated(volume):
+        is_quiescing = any(each.replication.quiescing for each in volume.folders)
+        if not removed and (is_replicated(volume) or is_quiescing):
             self.replicated[volume.name] = None
         self.refilling.discard(volume.name)
         if not removed and any(each.HasField("refill") for each in volume.folders):

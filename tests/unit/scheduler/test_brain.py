@@ -240,6 +240,7 @@ class TestWork:
                     "autoscaling",
                     "app-expiry",
                     "task-arrays",
+                    "volume-moves",
                 ],
             )
 

@@ -4,6 +4,8 @@ import asyncio
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from diegod.internal.v1 import command_pb2 as c
+from diegod.models.cluster.brain_lock import BRAIN_LOCK
+from diegod.models.definitions.features import VOLUME_MOVES
 from diegod.models.definitions.volume_places import intact_folders
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.limits import DISK_MB_MAX
@@ -11,13 +13,18 @@ from diegod.models.validation import field_rules as rules
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.models.validation.volume_options import option_problems
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid, unhurried
-from diegod.raftbbs.api.resources.replica_admission import admit_creation, admit_update
+from diegod.raftbbs.api.resources.replica_admission import (
+    admit_creation,
+    admit_growth,
+    admit_update,
+)
 from diegod.raftbbs.api.resources.volume_backups import stop_backups
 from diegod.raftbbs.api.resources.volume_drivers import remover, settle_driver
 from diegod.raftbbs.api.resources.volume_lag import add_lag
 from diegod.raftbbs.api.resources.volume_moves import add_progress
 from diegod.raftbbs.api.resources.volume_refills import add_refill_tasks, refill_problems
 from diegod.raftbbs.api.resources.volume_repositories import add_backup_plan
+from diegod.raftbbs.core.formats import FORMAT_5
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
@@ -124,6 +131,10 @@ class VolumeService:
 
     async def move(self, request: api.MoveVolumeRequest, caller: Principal) -> api.MoveVolumeReply:
         move = c.MoveVolume(name=request.name, index=request.index, cell_id=request.cell_id)
+        if request.stop_instances and self._handle.has_format(FORMAT_5):
+            with self._handle.state() as state:
+                lock = state.lock(BRAIN_LOCK)
+            move.stop_instances = lock is not None and VOLUME_MOVES in lock.brain.features
         outcome = await self._handle.write(caller, request, c.Command(move_volume=move))
         return api.MoveVolumeReply(volume=outcome.volume)
 
@@ -153,6 +164,8 @@ class VolumeService:
         if problems:
             raise invalid(problems)
         await admit_update(self._handle, request.name, request.replicas, request.size_mb)
+        if self._dialer is not None and request.size_mb:
+            await admit_growth(self._handle, self._dialer, request.name, request.size_mb)
         update = c.UpdateVolume(
             name=request.name,
             size_mb=request.size_mb,

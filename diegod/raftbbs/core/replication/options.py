@@ -25,7 +25,7 @@ def update(view: View, command: c.UpdateVolume, context: CommandContext) -> Deci
     for folder in volume.folders:
         if folder.HasField("replication") and not folder.replication.active:
             folder.replication.problem = ""
-            folder.replication.quiescing &= volume.replicas > 1
+            folder.replication.quiescing &= volume.replicas > 1 or bool(folder.moving_to)
     return Unchanged(volume) if volume == view.volume(command.name) else changed(volume)
 
 

@@ -4,8 +4,9 @@ from diegod.internal.v1.command_pb2 import PlanReplication
 from diegod.models.errors import Reason
 from diegod.models.replication.directories import is_failing_over, replica_on
 from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed
+from diegod.raftbbs.core.formats import FORMAT_5
 from diegod.raftbbs.core.replication import failover
-from diegod.raftbbs.core.replication.transitions import reject_cell, set_move
+from diegod.raftbbs.core.replication.transitions import reject_cell, set_move, set_plain_move
 from diegod.raftbbs.core.resources.volume_lookup import conflict, find_directory, present_cell
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.record_pb2 import Volume, VolumeFolder
@@ -19,6 +20,11 @@ def plan(view: View, command: PlanReplication, context: CommandContext) -> Decis
     state, cell_id = folder.replication, command.target_cell_id
     if command.step == PlanReplication.CONFIRM:
         state.unconfirmed = False
+        return changed(volume)
+    is_format_5 = view.cluster_format() >= FORMAT_5
+    is_cancellation = command.step == PlanReplication.MOVE and cell_id == folder.cell_id
+    if is_format_5 and is_cancellation and folder.moving_to and not state.active:
+        set_plain_move(folder, "", context.revision, stops=False)
         return changed(volume)
     if not state.active or state.unconfirmed or folder.HasField("refill"):
         return conflict(f"directory {folder.index} of volume {volume.name} is not being replicated")
@@ -35,6 +41,8 @@ def plan(view: View, command: PlanReplication, context: CommandContext) -> Decis
             return _remove_replica(volume, folder, cell_id)
         case PlanReplication.MOVE:
             return _move(view, volume, folder, cell_id, context)
+        case PlanReplication.SET_OBSTACLE if is_format_5:
+            return _set_obstacle(volume, folder, cell_id, command.obstacle)
     return Refused(Reason.INVALID_REQUEST, "the step is missing or is not supported")
 
 
@@ -54,6 +62,14 @@ def _remove_replica(volume: Volume, folder: VolumeFolder, cell_id: str) -> Decis
     if cell_id == folder.moving_to:
         return conflict(f"volume {volume.name} is being moved to cell {cell_id}")
     folder.replication.replicas.remove(replica)
+    return changed(volume)
+
+
+def _set_obstacle(volume: Volume, folder: VolumeFolder, cell_id: str, obstacle: str) -> Decision:
+    replica = replica_on(folder, cell_id)
+    if replica is None or replica.obstacle == obstacle:
+        return Unchanged(volume)
+    replica.obstacle = obstacle
     return changed(volume)
 
 

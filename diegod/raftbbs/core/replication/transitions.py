@@ -34,6 +34,14 @@ def set_move(folder: VolumeFolder, cell_id: str, revision: int) -> None:
         state.replicas.add(cell_id=cell_id)
 
 
+def set_plain_move(folder: VolumeFolder, cell_id: str, revision: int, *, stops: bool) -> None:
+    """Start the move of a directory outside the pool, or cancel it if `cell_id` is empty."""
+    if folder.moving_to != cell_id:
+        folder.moving_to, folder.move, folder.move_problem = cell_id, revision, ""
+    if folder.replication.quiescing != stops:  # an assignment would create the empty message
+        folder.replication.quiescing = stops
+
+
 def end_failover(folder: VolumeFolder) -> None:
     """The offers are void, because their replicas will grant leases again."""
     folder.replication.ClearField("failover")
@@ -66,4 +74,5 @@ def start_generation(
     state.ancestors.extend([*older, snapshot][-_ANCESTORS_MAX:])
     state.generation += 1
     cell_id, replica.cell_id, replica.problem = replica.cell_id, folder.cell_id, ""
+    replica.obstacle = ""
     set_primary(volume, folder, cell_id, context)

@@ -16,12 +16,12 @@ from diegod.models.definitions.volume_places import has_driver
 from diegod.models.errors import Reason
 from diegod.models.timestamps import stamp
 from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed, created, removed
-from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4
+from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4, FORMAT_5
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.record_kind import BRAIN, CELL, USER, CommandRule, RecordKind
 from diegod.raftbbs.core.replication import failover, options, planning, primary, set_aside
 from diegod.raftbbs.core.replication.lifecycle import copies_to_delete
-from diegod.raftbbs.core.replication.transitions import reject_cell, set_move
+from diegod.raftbbs.core.replication.transitions import reject_cell, set_move, set_plain_move
 from diegod.raftbbs.core.resources import volume_refills
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.record_pb2 import Cell, Volume, VolumeFolder
@@ -275,12 +275,13 @@ def move(view: View, command: c.MoveVolume, context: CommandContext) -> Decision
             f"the data of volume {volume.name} is on cell {folder.cell_id}, which {why}",
         )
     wanted = "" if folder.cell_id == to else to
-    if folder.moving_to == wanted:
+    stops = bool(wanted) and command.stop_instances and view.cluster_format() >= FORMAT_5
+    if folder.moving_to == wanted and (is_in_pool or folder.replication.quiescing or not stops):
         return Unchanged(volume)
     if is_in_pool:
         set_move(folder, to, context.revision)
     else:
-        folder.moving_to, folder.move, folder.move_problem = wanted, context.revision, ""
+        set_plain_move(folder, wanted, context.revision, stops=stops)
     return changed(volume)
 
 

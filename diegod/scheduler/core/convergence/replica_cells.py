@@ -48,6 +48,28 @@ class ReplicaCells:
         replicas = sorted(self.working, key=lambda each: states[each] != VolumeReplica.CURRENT)
         return next(filter(self._fits, filter(None, (*replicas, self.new_replica()))), "")
 
+    def obstacle(self, cell_id: str) -> str:
+        """Return why the directory's LRPs could not start on a present cell now, or ""."""
+        if not takes_more(self._snapshot, cell_id):
+            cordoned = self._snapshot.cells[cell_id].cordoned
+            return "is cordoned" if cordoned else "accepts no new workloads"
+        for lrp, cells in zip(self._lrps, self._eligible, strict=True):
+            if cell_id not in cells:
+                return f"does not meet the requirements of LRP {lrp.process_guid}"
+        return "" if self._fits(cell_id) else "has no room for the volume's workloads"
+
+    @property
+    def is_unused(self) -> bool:
+        """Whether the directory has instances, and the auction has found no cell for any."""
+        rows = [
+            row
+            for lrp in self._lrps
+            for row in self._snapshot.rows_of(lrp.process_guid)
+            if self._need in volume_needs(row.needs, row.index)
+            and self._snapshot.is_present(row.cell_id) == bool(row.cell_id)
+        ]
+        return bool(rows) and all(not row.cell_id and row.placement_error for row in rows)
+
     def can_stop_now(self) -> bool:
         """The instances of a per-instance volume move one at a time, while all others serve."""
         if any(each.moving_to for each in self._volume.folders):
@@ -67,7 +89,8 @@ class ReplicaCells:
         return is_eligible and REPLICATED_VOLUMES in self._snapshot.cells[cell_id].features
 
     def _fits(self, cell_id: str) -> bool:
-        siblings = sum(each.cell_id == cell_id for each in self._volume.folders)
+        others = (each for each in self._volume.folders if each.index != self._folder.index)
+        siblings = sum(each.cell_id == cell_id for each in others)
         if any(0 < lrp.needs.max_per_cell <= siblings for lrp in self._lrps):
             return False
         used_mb = self._snapshot.load_at(cell_id, self._now).memory_mb

@@ -10,6 +10,7 @@ from diegod.models.definitions.volume_places import is_quiescing
 from diegod.models.replication.directories import has_complete_replica, is_failing_over
 from diegod.models.replication.promotion import FailoverStage, judge_promotion, offers_deadline
 from diegod.models.replication.text import survival_text
+from diegod.models.timestamps import seconds
 from diegod.scheduler.core.convergence.repairs import RepairPlanner
 from diegod.scheduler.core.convergence.replica_cells import ReplicaCells
 from diegod.scheduler.core.decision import process_key
@@ -20,12 +21,15 @@ from diegod.v1.record_pb2 import Volume, VolumeFolder, VolumeReplica
 
 #: Replicas that do not work stay listed until others have replaced them.
 _SPARE_REPLICAS_MAX = 3
+#: The instances of a plain volume wait this long for a missing target. The copy can then resume.
+_TARGET_WAIT_S = 120.0
 
 
 class _ReplicationStep(NamedTuple):
     step: "PlanReplication.Step.ValueType"
     cell_id: str
     reason: str
+    obstacle: str = ""
 
 
 def repair_volume(planner: RepairPlanner, key: Key) -> None:
@@ -35,7 +39,7 @@ def repair_volume(planner: RepairPlanner, key: Key) -> None:
     if any(each.replication.quiescing for each in volume.folders):
         _stop_instances(planner, volume)
     for folder in volume.folders:
-        found = _next_step(planner, volume, folder) if folder.replication.active else None
+        found = (_next_step if folder.replication.active else _plain_step)(planner, volume, folder)
         if found is None:
             continue
         action = PlanReplication(
@@ -44,6 +48,7 @@ def repair_volume(planner: RepairPlanner, key: Key) -> None:
             index=folder.index,
             step=found.step,
             target_cell_id=found.cell_id,
+            obstacle=found.obstacle,
         )
         if found.step != PlanReplication.START_FAILOVER:
             planner.decide(key, action, found.reason)
@@ -61,6 +66,20 @@ def _stop_instances(planner: RepairPlanner, volume: Volume) -> None:
                 planner.decide(process_key(guid), *retirement(row, reason))
 
 
+def _plain_step(
+    planner: RepairPlanner, volume: Volume, folder: VolumeFolder
+) -> _ReplicationStep | None:
+    """Cancel a move whose target is lost, so that the instances start again."""
+    target = folder.moving_to
+    if not (target and folder.replication.quiescing) or planner.snapshot.is_present(target):
+        return None
+    cell, key = planner.snapshot.cells.get(target), Key(VOLUME, volume.name)
+    if cell is not None and not planner.is_due(key, seconds(cell.since) + _TARGET_WAIT_S):
+        return None
+    reason = f"the move was cancelled: cell {target} is missing"
+    return _ReplicationStep(PlanReplication.MOVE, folder.cell_id, reason)
+
+
 def _next_step(
     planner: RepairPlanner, volume: Volume, folder: VolumeFolder
 ) -> _ReplicationStep | None:
@@ -76,7 +95,23 @@ def _next_step(
         why = "has lost the data" if folder.lost else "is missing"
         return _ReplicationStep(PlanReplication.START_FAILOVER, "", f"cell {folder.cell_id} {why}")
     cells = ReplicaCells(planner.snapshot, volume, folder, planner.now)
-    return _move(planner, folder, cells) or _replica_change(planner, volume, folder, cells)
+    return (
+        _move(planner, folder, cells)
+        or _replica_change(planner, volume, folder, cells)
+        or _obstacle_change(planner, folder, cells)
+    )
+
+
+def _obstacle_change(
+    planner: RepairPlanner, folder: VolumeFolder, cells: ReplicaCells
+) -> _ReplicationStep | None:
+    """Record whether a failover would work, for `status`."""
+    for each in folder.replication.replicas:
+        name = each.cell_id
+        if planner.snapshot.is_present(name) and (found := cells.obstacle(name)) != each.obstacle:
+            reason = f"cell {name} {found or 'can run the workloads of the volume again'}"
+            return _ReplicationStep(PlanReplication.SET_OBSTACLE, name, reason, found)
+    return None
 
 
 def _promotion(
@@ -99,6 +134,8 @@ def _move(
     if not target:
         if is_drained and cells.can_stop_now() and (target := cells.move_target()):
             return _ReplicationStep(PlanReplication.MOVE, target, f"cell {source} is being drained")
+        if cells.is_unused and (why := cells.obstacle(source)) and (target := cells.move_target()):
+            return _ReplicationStep(PlanReplication.MOVE, target, f"cell {source} {why}")
         return None
     if not snapshot.is_present(target):
         reason = f"the move was cancelled: cell {target} is missing"

@@ -94,6 +94,60 @@ def test_a_cell_that_returns_after_the_promotion_does_not_get_its_instance_back(
     assert world.states("data") == ["0 RUNNING b"]
 
 
+def test_the_brain_records_why_a_replica_could_not_run_the_instance(world):
+    def obstacle():
+        world.settle()
+        return world.board.volume("data").folders[0].replication.replicas[0].obstacle
+
+    join(world, "b", memory_mb=1)
+    assert "no room" in obstacle()
+    join(world, "b")
+    assert obstacle() == ""
+    world.board.do("user/alice", control_cell=c.ControlCell(cell_id="b", verb="CORDON"))
+    assert obstacle() == "is cordoned"
+
+
+def test_a_promoted_volume_moves_on_if_its_instance_cannot_run_there(world):
+    join(world, "b")
+    assert replicas(world) == ["b"]
+    report(world, "REPLICAS", replicas=[{"cell_id": "b", "state": "CURRENT"}])
+    world.board.do("user/alice", control_cell=c.ControlCell(cell_id="b", verb="CORDON"))
+    world.people.lose("a")
+    world.settle()
+    attempt = world.board.volume("data").folders[0].replication.failover.attempt
+    offer = c.OfferPromotion(name="data", attempt=attempt, offer={"snapshot": {"generation": 1}})
+    world.board.do("cell/b", offer_promotion=offer)
+    world.settle_in_time()
+    assert targets(world) == [""]
+    join(world, "c")
+    assert targets(world) == ["c"]
+
+
+def test_a_cordon_moves_no_volume_whose_instance_runs(world):
+    join(world, "b")
+    control(world, "CORDON")
+    assert targets(world) == [""]
+
+
+def test_the_brain_stops_the_instance_of_a_plain_volume_and_undoes_a_stuck_move(world):
+    join(world, "b")
+    volume = Volume(name="plain", domain="default", size_mb=9, cell_id="a")
+    world.board.do("user/alice", create_volume=c.CreateVolume(volume=volume))
+    use = c.UseVolume(name="plain", work_domain="default", folder_id="f")
+    world.board.do("cell/a", use_volume=use)
+    world.people.lrp("plain", 1, volumes=[VolumeUse(volume="plain", domain="default")])
+    world.settle_in_time()
+    move = c.MoveVolume(name="plain", cell_id="b", stop_instances=True)
+    world.board.do("user/alice", move_volume=move)
+    world.settle_in_time()
+    assert world.instance("plain", 0).cell_id == ""
+    world.people.lose("b")
+    assert targets(world, "plain") == ["b"]
+    world.wait(121)
+    world.settle_in_time()
+    assert (targets(world, "plain"), world.states("plain")) == ([""], ["0 RUNNING a"])
+
+
 def test_the_first_use_needs_a_cell_with_btrfs(world):
     join(world, "plain", has_btrfs=False)
     control(world, "CORDON")
