@@ -31,7 +31,7 @@ from diegod.raftbbs.cell_checks import CellChecks
 from diegod.raftbbs.driver import ThreadDriver
 from diegod.raftbbs.loops import until_one_fails
 from diegod.raftbbs.monitor.probes import ClonedStoreError
-from diegod.raftbbs.raft.api import Fatal, Quarantined, Replaced
+from diegod.raftbbs.raft.api import Diverged, Fatal, Quarantined, Replaced
 from diegod.raftbbs.store import opening, quarantine
 from diegod.raftbbs.store.environment import STORE_FOLDER, Environment, StoreFailed
 from diegod.raftbbs.store.identity import StoreIdentity, StoreRefused
@@ -208,7 +208,7 @@ async def _listen(server: Server, host: str, port: int) -> None:
 
 def _end_process(error: BaseException, environment: Environment, clock: Clock) -> None:
     """From the tick's thread: nothing of the failed tick was released, and nothing is retried."""
-    if isinstance(error, Quarantined):
+    if isinstance(error, Quarantined | Diverged):
         _quarantine(error, environment.path, clock.wall())
         os._exit(NOT_CURABLE)
     if isinstance(error, Replaced):
@@ -220,11 +220,12 @@ def _end_process(error: BaseException, environment: Environment, clock: Clock) -
     os._exit(FATAL)
 
 
-def _quarantine(error: Quarantined, store: Path, wall_s: float) -> None:
+def _quarantine(error: Quarantined | Diverged, store: Path, wall_s: float) -> None:
     """Say so, and mark the store: without the mark, it would be found again by the others."""
     what_to_do = f"its store {store} is quarantined; replace this member"
+    hashes = (error.own, error.agreed) if isinstance(error, Quarantined) else (b"", b"")
     try:
-        quarantine.put(store, Mark.of(error.index, error.own, error.agreed, wall_s))
+        quarantine.put(store, Mark.of(error.index, *hashes, wall_s))
     except OSError as failure:
         what_to_do = (
             f"cannot mark its store {store} as quarantined ({failure.strerror}), "

@@ -38,6 +38,14 @@ class Fatal(Exception):  # noqa: N818 - it names an event: after it the process 
     """This member must stop at once: going on could break a promise. Says what was found."""
 
 
+class Diverged(Fatal):
+    """The leader's log lacks an entry that this member has committed. Its store must stay."""
+
+    def __init__(self, index: int) -> None:
+        super().__init__(f"the leader's log conflicts with the committed entry {index}")
+        self.index = index
+
+
 class Replaced(Exception):  # noqa: N818 - it names an event: after it the process ends
     """This member's store was replaced by a later state: its process must begin again, at once."""
 

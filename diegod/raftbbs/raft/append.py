@@ -5,7 +5,8 @@ and reports its own last index as matching (F3). So it is given a message that c
 real conflict, and its reply is corrected to the index that the message proved.
 
 The start of a log may have been compacted. Compacted entries were applied, so they were committed
-and are in every later leader's log. They are treated as matching without a check.
+and are in every later leader's log. They are treated as matching, unless their term
+is known to differ (`Journal.require_compacted`).
 """
 
 from collections.abc import Sequence
@@ -13,7 +14,7 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from diegod.internal.v1.raft_pb2 import AppendEntries, LogEntry
-from diegod.raftbbs.raft.api import Fatal
+from diegod.raftbbs.raft.api import Diverged
 
 
 class LogView(Protocol):
@@ -52,7 +53,7 @@ def reconcile(log: LogView, commit_index: int, message: AppendEntries) -> Take |
     is_cut = previous < log.first_index
     if not is_cut and log.term_at(previous) != message.previous_term:
         if previous <= commit_index:
-            raise Fatal(f"a leader's log conflicts with the committed entry {previous}")
+            raise Diverged(previous)
         return Retry(_start_of_term(log, previous, commit_index))
     return _take(log, commit_index, message)
 
@@ -61,7 +62,7 @@ def _take(log: LogView, commit_index: int, message: AppendEntries) -> Take:
     entries = message.entries
     known = _known(log, entries)
     if known < len(entries) and entries[known].index <= commit_index:
-        raise Fatal(f"a leader would replace the committed entry {entries[known].index}")
+        raise Diverged(entries[known].index)
     match = max(entries[-1].index if entries else message.previous_index, log.first_index)
     behind = entries[known - 1] if known else None
     previous, term = (

@@ -13,8 +13,16 @@ import struct
 import zlib
 from dataclasses import dataclass, replace
 
-from diegod.raftbbs.raft.api import Fatal, LogLimits
+from diegod.raftbbs.raft.api import Diverged, Fatal, LogLimits
 from diegod.raftbbs.raft.step_transaction import StepTransaction
+from diegod.raftbbs.raft.term_history import (
+    TERMS_KEY,
+    TermHistory,
+    TermStart,
+    decode_history,
+    encode_history,
+    start_at,
+)
 from diegod.raftbbs.store.environment import Environment, ReadTransaction, Table, WriteTransaction
 from diegod.raftbbs.store.identity import META_TABLE
 
@@ -102,6 +110,10 @@ class Journal:
             self._be_born()
         else:
             self._check()
+        stored = transaction.reader.get(self._meta, TERMS_KEY)
+        self.terms = decode_history(stored, self.last_index, self.last_term)
+        if stored and not self.terms:
+            self._set_terms(())
 
     # The log, as the library reads it.
 
@@ -145,6 +157,13 @@ class Journal:
         """Whether this entry of this term is in the log; then all before it agree, too."""
         return self.first_index <= index <= self.last_index and self.term_at(index) == term
 
+    def require_compacted(self, index: int, term: int) -> None:
+        """Raise Diverged if this entry precedes the log, but cannot have been compacted from it."""
+        if FIRST_INDEX < index < self.first_index:
+            known = start_at(self.terms, index)
+            if term > self._first[2] or (known is not None and known.term != term):
+                raise Diverged(index)
+
     def entry(self, index: int) -> Entry:
         """One entry; checked against its checksum when it comes from disk."""
         if index == self._last[1]:
@@ -161,6 +180,8 @@ class Journal:
         self._transaction.writer.put(
             self._log, _KEY.pack(index), _encode_entry(command, index, term), append=True
         )
+        if term > self.last_term:
+            self._set_terms((*self.terms, TermStart(index, term)))
         self._remember((command, index, term))
 
     def cut_from(self, index: int) -> None:
@@ -173,6 +194,11 @@ class Journal:
             self._transaction.writer.delete(self._log, _KEY.pack(gone))
             self._forget(gone)
         self._last = self._recent.get(index - 1) or self._fetch(index - 1)
+        self._set_terms(tuple(each for each in self.terms if each.entry < index))
+
+    def _set_terms(self, terms: TermHistory) -> None:
+        self.terms = terms
+        self._transaction.writer.put(self._meta, TERMS_KEY, encode_history(terms))
 
     def cut_to(self, index: int) -> None:
         """Remove all entries before this one, which is applied: the log begins with it."""

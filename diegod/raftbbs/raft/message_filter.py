@@ -224,6 +224,7 @@ class MessageFilter:
             return
         if message.term == library.term and library.leader_id not in ("", peer):
             raise FrameRefused(f"{library.leader_id} is already the leader of term {message.term}")
+        self._journal.require_compacted(message.previous_index, message.previous_term)
         verdict = reconcile(self._journal, library.commit_index, message)
         self.elections.heard_leader(now)
         self._handling = message, verdict

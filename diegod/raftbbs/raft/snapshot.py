@@ -4,11 +4,11 @@ A member needs a snapshot when the other members' logs start after its last entr
 snapshots are not used: it moves commit indexes (F1), acknowledges snapshots that did not load (F6),
 clears the log after a crash (F13), floods the peer (F14), has no digest (F16), and forks.
 
-A snapshot is a copy of the sender's LMDB environment. The state tables and the last applied log
-entry belong to the cluster, and the receiver adopts them. The `meta` table (store identity, term,
-vote, peers' stores) belongs to one member, so the receiver replaces it with its own. The receiver
-opens an encrypted snapshot with its own keys. After it restarts, it re-encrypts the values that are
-not under its active key.
+A snapshot is a copy of the sender's LMDB environment. The state tables, the term history and the
+last applied entry belong to the cluster, and the receiver adopts them. The `meta` table (store
+identity, term, vote, peers' stores) belongs to one member, so the receiver replaces it with its
+own. The receiver opens an encrypted snapshot with its own keys. After it restarts, it re-encrypts
+the values that are not under its active key.
 
     make      on the sender: a consistent copy, its digest, and its last entry
     prepare   on the receiver, in the background: verifies the copy and removes the sender's data
@@ -28,8 +28,9 @@ from pathlib import Path
 from typing import Protocol, TypeVar
 
 from diegod.raftbbs import failpoints
-from diegod.raftbbs.raft.api import Fatal
+from diegod.raftbbs.raft.api import Diverged, Fatal
 from diegod.raftbbs.raft.journal import (
+    FIRST_INDEX,
     LOG_TABLE,
     HardState,
     keep_only,
@@ -37,6 +38,7 @@ from diegod.raftbbs.raft.journal import (
     read_term,
     write_hard_state,
 )
+from diegod.raftbbs.raft.term_history import TERMS_KEY, decode_history, encode_history, may_contain
 from diegod.raftbbs.store import identity
 from diegod.raftbbs.store.copies import opened_like
 from diegod.raftbbs.store.durable import flush_file, flush_names
@@ -107,7 +109,9 @@ def prepare(environment: Environment, offered: StoreSnapshot, folder: Path) -> N
         meta, log = staged.table(META_TABLE), staged.table(LOG_TABLE)
         with staged.begin_write() as transaction:
             keep_only(transaction, log, offered.index)
+            terms = decode_history(transaction.get(meta, TERMS_KEY), offered.index, offered.term)
             transaction.clear(meta)
+            transaction.put(meta, TERMS_KEY, encode_history(terms))
 
 
 def install(
@@ -116,16 +120,23 @@ def install(
     """Make a prepared copy this member's store, with what the member promised.
 
     When it returns, the open environment is the past: nothing may be written to it any more.
+    Raises Diverged if the copy lacks an entry that this member has committed.
     """
-    meta = environment.table(META_TABLE)
+    meta, index = environment.table(META_TABLE), state.commit_index
     with environment.begin_read() as own:
-        rows = list(own.scan(meta))
+        rows = dict(own.scan(meta))
+        term = read_term(own, environment.table(LOG_TABLE), index)
+    own_terms = decode_history(rows.pop(TERMS_KEY, None), index, term)
     state = replace(state, commit_index=offered.index, applied_index=offered.index)
     with opened_like(folder, environment) as staged:
         staged.before_commit = environment.before_commit
         staged_meta = staged.table(META_TABLE)
         with staged.begin_write() as transaction:
-            for key, value in rows:
+            stored = transaction.get(staged_meta, TERMS_KEY)
+            terms = decode_history(stored, offered.index, offered.term)
+            if index > FIRST_INDEX and not may_contain(terms, own_terms, index, term):
+                raise Diverged(index)
+            for key, value in rows.items():
                 transaction.put(staged_meta, key, value)
             write_hard_state(transaction, staged_meta, state)
     failpoints.passes("mid_install")

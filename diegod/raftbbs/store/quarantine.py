@@ -23,7 +23,7 @@ class Mark:
 
     index: int
     own_hash: str
-    agreed_hash: str
+    agreed_hash: str  # empty: the leader's log conflicts with the committed entry `index`
     at: str
 
     @staticmethod
@@ -63,6 +63,12 @@ def _found(content: bytes) -> str:
         mark = Mark(**json.loads(content))
     except (ValueError, TypeError):
         return f"its file {MARK_FILE} does not contain a readable reason"
+    if not mark.agreed_hash:
+        return (
+            f"at {mark.at}, the leader lacked entry {mark.index}, which this member has committed. "
+            "The disk of a member was rolled back or cloned, so this store may have the only copy "
+            "of some writes. To continue with it instead, see docs/howto/damaged-store.md"
+        )
     return (
         f"at {mark.at}, its state hash at log entry {mark.index} was "
         f"{mark.own_hash[:12] or 'unknown'}, but a majority of the members had "
