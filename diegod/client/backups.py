@@ -4,9 +4,12 @@ from collections.abc import AsyncIterator, Sequence
 from typing import Any
 
 from diegod.client.interfaces import Cluster
+from diegod.models.errors import DomainError, Reason
 from diegod.v1 import backup_pb2 as api
 
 _SERVICE = "diegod.v1.BackupService"
+_ATTEMPTS = 3
+_LEADER_CHANGED = (Reason.NOT_LEADER, Reason.UNKNOWN_OUTCOME)
 
 
 class OffsiteBackups:
@@ -21,7 +24,7 @@ class OffsiteBackups:
     ) -> AsyncIterator[api.BackupProgress]:
         """Create the repository and schedule backups. Yield warnings."""
         request = api.SetUpBackupsRequest(destination=destination, cause=cause)
-        return self._cluster.stream(f"{_SERVICE}/SetUp", request)
+        return self._progress("SetUp", request)
 
     async def turn_off(self, cause: str = "") -> None:
         """Stop the scheduled backups. The existing backups remain."""
@@ -29,12 +32,12 @@ class OffsiteBackups:
 
     def run(self) -> AsyncIterator[api.BackupProgress]:
         """Back up the volumes, the images and the store now. Yield the result of each step."""
-        return self._cluster.stream(f"{_SERVICE}/Run", api.RunBackupRequest())
+        return self._progress("Run", api.RunBackupRequest())
 
     def verify(self, backup_id: str = "") -> AsyncIterator[api.BackupProgress]:
         """Rehearse a restore of a backup, by default the newest. Yield the result of each step."""
         request = api.VerifyBackupRequest(backup_id=backup_id)
-        return self._cluster.stream(f"{_SERVICE}/Verify", request)
+        return self._progress("Verify", request)
 
     async def list(self) -> list[api.ClusterBackup]:
         """Return the backups of the store, oldest first."""
@@ -58,6 +61,21 @@ class OffsiteBackups:
         """Record that a recovery file was saved, which clears its alarm."""
         request = api.ConfirmRecoveryRequest(fingerprints=fingerprints, cause=cause)
         await self._call("ConfirmRecovery", request)
+
+    async def _progress(self, verb: str, request: Any) -> AsyncIterator[api.BackupProgress]:
+        """Start the operation again if the leader changes during it."""
+        for retries_left in reversed(range(_ATTEMPTS)):
+            has_started = False
+            try:
+                async for progress in self._cluster.stream(f"{_SERVICE}/{verb}", request):
+                    has_started = True
+                    yield progress
+            except DomainError as error:
+                is_cut = has_started and error.reason is Reason.UNAVAILABLE
+                if not (retries_left and (is_cut or error.reason in _LEADER_CHANGED)):
+                    raise
+            else:
+                return
 
     async def _call(self, verb: str, request: Any) -> Any:
         return await self._cluster.call(f"{_SERVICE}/{verb}", request, self._timeout_s)

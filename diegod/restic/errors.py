@@ -1,18 +1,25 @@
 """Classifies restic's failures. Before 0.17, restic exits with status 1 for all of them."""
 
 import json
+import re
 from contextlib import suppress
 from enum import Enum, auto
 
 from diegod.models.backups.destinations import without_password
 
 _MESSAGE_CHARS_MAX = 500
+#: restic prints this whenever it cannot read the repository's config file, whatever the cause is.
 _NO_REPOSITORY = "Is there a repository at the following location?"
+#: The causes from a directory, an SFTP server, S3 and a REST server that mean "it does not exist".
+_NOT_FOUND = re.compile(
+    r"unable to open config file: .*"
+    r"(config: no such file or directory|(file|specified key|specified bucket|>) does not exist)"
+)
 
 
 class ResticFault(Enum):
     NOT_INSTALLED = auto()
-    NO_REPOSITORY = auto()  # before restic 0.17, also a repository that cannot be reached
+    NO_REPOSITORY = auto()  # the storage works, and has none
     WRONG_PASSWORD = auto()
     LOCKED = auto()
     INCOMPLETE = auto()  # a snapshot was created, but some files could not be read
@@ -28,7 +35,6 @@ _OF_STATUS = {
 _OF_TEXT = {
     "repository is already locked": ResticFault.LOCKED,
     "wrong password": ResticFault.WRONG_PASSWORD,
-    _NO_REPOSITORY: ResticFault.NO_REPOSITORY,
 }
 
 
@@ -46,8 +52,11 @@ class ResticError(Exception):
 def failure_of(command: str, status: int, output: bytes, errors: bytes) -> ResticError:
     text = errors.decode(errors="replace")
     by_text = next((fault for part, fault in _OF_TEXT.items() if part in text), ResticFault.OTHER)
+    fault = _OF_STATUS.get(
+        status, ResticFault.NO_REPOSITORY if _NOT_FOUND.search(text) else by_text
+    )
     why = summary_of(errors) or f"exit status {status}"
-    return ResticError(f"restic {command} failed: {why}", _OF_STATUS.get(status, by_text), output)
+    return ResticError(f"restic {command} failed: {why}", fault, output + errors)
 
 
 def summary_of(errors: bytes) -> str:

@@ -3,6 +3,7 @@
 import asyncio
 import json
 import os
+import re
 import signal
 import tempfile
 from collections.abc import Sequence
@@ -59,6 +60,10 @@ class Restic:
             pause_s = min(_LOCK_RETRY_S_MAX, waited_s + 0.5)
             await asyncio.sleep(pause_s)
             waited_s += pause_s
+
+    async def version(self) -> tuple[int, ...]:
+        numbers = re.findall(rb"\d+", await self.run("version", timeout_s=OPEN_TIMEOUT_S))
+        return tuple(map(int, numbers[:2]))
 
     async def open(self) -> None:
         """Check that the repository exists and accepts the password."""

@@ -28,6 +28,14 @@ create_repository() {
     return 1
 }
 
+# Since 0.17, status 10 means that the storage works and has no repository. Earlier versions print
+# only the cause.
+is_missing() {
+    case $RESTIC_REPOSITORY in /repository/*) return 0 ;; esac
+    causes='config: no such file or directory|(file|specified key|specified bucket|>) does not exist'
+    [ "$status" -eq 10 ] || grep -Eq "unable to open config file: .*($causes)" /tmp/err
+}
+
 # restic exits with status 3 if it could not read a file; before 0.18 also if one was deleted
 # between listing and reading, which is normal in a volume that is in use.
 only_deleted_files_were_missed() {
@@ -50,6 +58,7 @@ fi
 state_before=$(restore_state)
 
 if ! open_repository; then
+    is_missing || fail_with_output "the repository can't be opened"
     if create_repository; then
         echo "created a new repository: nobody can read it without its RESTIC_PASSWORD"
     elif ! opens; then
@@ -63,15 +72,26 @@ run snapshots --json --no-lock --host "$owner" --tag unverified --path "$what" |
     fail_with_output "the repository can't be read"
 leftovers=$(snapshot_ids)
 
-run_when_unlocked backup --host "$owner" --tag unverified --exclude "$restoring" "$what" ||
-    only_deleted_files_were_missed || fail_with_output "the backup failed or is incomplete"
-snapshot=$(sed -n 's/^snapshot \([0-9a-f]*\) saved$/\1/p' /tmp/out)
-[ -n "$snapshot" ] || fail_with_output "restic did not report a snapshot"
-[ "$(restore_state)" = "$state_before" ] ||
-    fail "the backup is not valid: a restore changed the volume while it was read"
+# Fails if the new snapshot cannot be restored.
+back_up() {
+    run_when_unlocked backup --host "$owner" --tag unverified --exclude "$restoring" "$@" "$what" ||
+        only_deleted_files_were_missed || fail_with_output "the backup failed or is incomplete"
+    snapshot=$(sed -n 's/^snapshot \([0-9a-f]*\) saved$/\1/p' /tmp/out)
+    [ -n "$snapshot" ] || fail_with_output "restic did not report a snapshot"
+    [ "$(restore_state)" = "$state_before" ] ||
+        fail "the backup is not valid: a restore changed the volume while it was read"
+    rm -rf /tmp/restored
+    # shellcheck disable=SC2046
+    run_when_unlocked restore "$snapshot" --target /tmp/restored --verify $(sparse_flag)
+}
 
-run_when_unlocked restore "$snapshot" --target /tmp/restored --verify ||
-    fail_with_output "the backup is not valid: it can't be restored"
+# restic does not upload data that its index lists, even if the storage has lost that data.
+damage=""
+if ! back_up; then
+    damage="the repository had lost data. Check its storage: earlier backups may be unusable"
+    { run_when_unlocked repair index || run_when_unlocked rebuild-index; } && back_up --force ||
+        fail_with_output "the backup is not valid: it can't be restored"
+fi
 [ -e "/tmp/restored$what" ] || fail "the backup is not valid: $what was deleted while it was read"
 find /tmp/restored -type f -exec stat -c %s {} + >/tmp/sizes
 files=$(wc -l </tmp/sizes)
@@ -88,6 +108,12 @@ if ! run_when_unlocked tag --set "verified,$this,files=$files,bytes=$bytes" "$sn
 fi
 printf '{"files": %s, "bytes": %s}\n' "$files" "$bytes" >/tmp/result.json
 echo "volume $VOLUME: $files files are backed up, restored and compared"
+[ -z "$damage" ] || fail "backed up, but $damage"
+# The other backups are checked too. Without a lock, because other volumes would have to wait.
+check="check --quiet --read-data-subset=$((RANDOM % 28 + 1))/28"
+# shellcheck disable=SC2086
+run $check --no-lock || run_when_unlocked $check ||
+    fail_with_output "backed up, but the repository is damaged: earlier backups may be unusable"
 
 if [ "$generation" = unknown ]; then
     [ $# -eq 0 ] || echo "volume $VOLUME: older backups are kept until this cell is upgraded" >&2

@@ -74,6 +74,11 @@ run_when_unlocked() {
     done
 }
 
+# restic restores holes from version 0.15 on.
+sparse_flag() {
+    restic restore --help | grep -o -m 1 -e --sparse || true
+}
+
 opens() {
     run cat config --no-lock
 }

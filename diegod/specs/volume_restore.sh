@@ -76,7 +76,8 @@ find_target() {
 # A lock that a killed prune has left must not delay a restore. Reading without a lock is safe: if
 # a live prune removes data meanwhile, the restore fails or its verification does.
 stage() {
-    set -- restore "$SNAPSHOT" --target "$restoring/staging" --verify
+    # shellcheck disable=SC2046
+    set -- restore "$SNAPSHOT" --target "$restoring/staging" --verify $(sparse_flag)
     run "$@" && return
     is_locked || return 1
     echo "volume $VOLUME: the repository is locked; reading it without a lock" >&2

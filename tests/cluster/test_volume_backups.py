@@ -1,5 +1,8 @@
 """A volume's cell is lost, the volume is created again, and its data comes back from a backup."""
 
+import shutil
+from pathlib import Path
+
 import pytest
 
 from tests.backups.restic_files import create_repository
@@ -99,3 +102,38 @@ def test_one_lost_folder_of_a_per_instance_volume_is_restored(terminal: Terminal
         dev.run("lrp", "start", "db").succeeded()
         found = [dev.run("exec", f"db/{index}", "--", "cat", "/d/rows").out for index in "01"]
         assert found == ["zero\n", "one\n"]
+
+
+@pytest.mark.ci
+@pytest.mark.timeout(400)
+def test_a_backup_counts_only_while_it_can_be_restored(terminal: Terminal, tmp_path: Path) -> None:
+    def backup(*words):
+        return dev.run("backup", *words, timeout_s=120)
+
+    def problems():
+        return [each["kind"] for each in dev.run("status", "-o", "json").records[0]["problems"]]
+
+    with dev_cluster(terminal, "runc", "--cells", "1") as dev:
+        (vault := tmp_path / "vault").mkdir()
+        dev.run("volume", "create", "data", "--size-mb", "10").succeeded()
+        fill = "head -c 2m /dev/urandom >/d/table; echo precious >/d/rows"
+        dev.run("task", "run", "--rm", "-v", "data:/d", "--", "sh", "-c", fill).succeeded()
+        backup("setup", str(vault), "--recovery-file", "recovery").succeeded()
+        assert "never" not in dev.run("volume", "show", "data").out  # a restore was rehearsed
+
+        for name in ("domain-default", "cluster"):
+            max(vault.glob(f"{name}/data/*/*"), key=lambda each: each.stat().st_size).unlink()
+        assert backup("verify").status == 1
+        assert problems() == ["backup_damaged"] * 2
+        assert "cannot be restored" in backup("status").out
+        backup("now")
+        assert problems() == []
+        assert "domain-default had damaged backups" in dev.run("status").out
+        dev.run("volume", "restore", "data", timeout_s=120).succeeded()
+        assert rows(dev) == "precious\n"
+
+        shutil.rmtree(vault / "domain-default")
+        assert "no longer exists" in backup("now").err
+        assert (problems(), (vault / "domain-default").exists()) == (["backup_damaged"], False)
+        backup("setup", str(vault), "--recovery-file", "recovery-2")
+        assert problems() == []

@@ -14,6 +14,7 @@ from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.render import Column, RecordView, print_fields, print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
+from diegod.models.backups.destinations import CLUSTER_REPOSITORY
 from diegod.models.cluster.alarms import alarm_text
 from diegod.specs.json_form import json_form
 from diegod.v1.backup_pb2 import BackupOverview, ClusterBackup
@@ -56,7 +57,13 @@ async def status(session: Session) -> None:
         fields.append(("schedule", f"every {backups.every_h:g} h"))
         fields.append(("retention", f"the newest {backups.keep}, and {backups.keep_weekly} weekly"))
     fields += backup_fields(backups, session.clock.wall())
-    alarms = (each for each in reply.bbs.known_alarms if each.kind == "backup")
+    for each in (backups.state.repository, *backups.repositories):
+        if each.HasField("checked_at"):
+            name = f"domain-{each.domain}" if each.domain else CLUSTER_REPOSITORY
+            damaged = f"; damaged: {', '.join(each.damaged_ids)}" if each.damaged_ids else ""
+            ago = since(each.checked_at, session.clock.wall())
+            fields.append(("checked", f"{name}, {ago} ago{damaged}"))
+    alarms = (a for a in reply.bbs.known_alarms if a.kind in ("backup", "backup_damaged"))
     print_fields([*fields, *(("alarm", alarm_text(each)) for each in alarms)])
 
 

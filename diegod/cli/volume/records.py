@@ -78,6 +78,8 @@ def _offsite_fields(folder: VolumeFolder, now: float) -> Iterator[tuple[str, str
         if backup.inconsistency:
             quality = f"not crash-consistent: {backup.inconsistency}"
         yield "off-site", f"{backup.snapshot_id}, {since(backup.taken_at, now)} ago, {quality}"
+        rehearsed = since(backup.rehearsed_at, now)
+        yield "rehearsed", f"{rehearsed} ago" if rehearsed else "never (diegod backup verify)"
     if backup.problem:
         yield "off-site", f"failed {since(backup.attempted_at, now)} ago: {backup.problem}"
 

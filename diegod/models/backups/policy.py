@@ -1,6 +1,6 @@
 """The schedule and the retention of off-site backups. Pure."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 
 EVERY_H, KEEP, KEEP_WEEKLY = "backup.every_h", "backup.keep", "backup.keep_weekly"
@@ -17,11 +17,18 @@ class BackupPolicy:
     def every_s(self) -> float:
         return self.every_h * 3600
 
-    def expired(self, taken_at_s: Mapping[str, float], just_verified: str) -> list[str]:
+    def expired(
+        self, taken_at_s: Mapping[str, float], just_verified: str, damaged: Collection[str] = ()
+    ) -> list[str]:
         """Return the ids of the backups to delete, after the backup `just_verified` succeeded.
 
         That one is never deleted, even if a wrong clock makes it look old. Age alone deletes none.
+        A damaged backup expires like any other, but displaces no intact one.
         """
+        if any(each in taken_at_s for each in damaged):
+            intact = {name: at for name, at in taken_at_s.items() if name not in damaged}
+            old = [each for each in self.expired(taken_at_s, just_verified) if each in damaged]
+            return [*old, *self.expired(intact, just_verified)]
         newest_first = sorted(taken_at_s, key=lambda each: (-taken_at_s[each], each))
         weekly: dict[float, str] = {}
         for each in newest_first:

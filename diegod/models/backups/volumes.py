@@ -1,6 +1,6 @@
 """Decides when a volume's directory is backed up, and which of its backups to use. Pure."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from hashlib import sha256
 
 from diegod.models.backups.destinations import without_password
@@ -25,22 +25,29 @@ def destination_id(destination: BackupDestination) -> str:
     return sha256(without_password(destination.address).encode()).hexdigest()[:12]
 
 
-def due_at(folder: VolumeFolder, destination: str, policy: BackupPolicy) -> float:
+def due_at(
+    folder: VolumeFolder, destination: str, policy: BackupPolicy, damaged: Collection[str] = ()
+) -> float:
     backup = folder.backup
-    if backup.problem:
+    if backup.problem or backup.snapshot_id in damaged:
         return seconds(backup.attempted_at) + min(_RETRY_S, policy.every_s)
     if backup.destination_id != destination:
         return seconds(folder.since) + min(FIRST_BACKUP_S, policy.every_s)
     return seconds(backup.taken_at) + policy.every_s
 
 
-def expired(backups: Sequence[VolumeBackup], new_id: str, policy: BackupPolicy) -> list[str]:
+def expired(
+    backups: Sequence[VolumeBackup],
+    new_id: str,
+    policy: BackupPolicy,
+    damaged: Collection[str] = (),
+) -> list[str]:
     """A backup displaces only its own kind, so empty or inconsistent ones displace no good one."""
     new = next((each for each in backups if each.id.startswith(new_id)), None)
     if new is None:
         return []
     alike = {each.id: seconds(each.taken_at) for each in backups if _kind(each) == _kind(new)}
-    return policy.expired(alike, new.id)
+    return policy.expired(alike, new.id, [i for i in alike if i[:SHORT_ID_DIGITS] in damaged])
 
 
 def _kind(backup: VolumeBackup) -> tuple[str, str, bool, bool]:

@@ -7,6 +7,7 @@ from diegod.internal.v1.command_pb2 import (
     DropVolumeFolder,
     Outcome,
     ReportRefill,
+    ReportRepository,
     ReportVolumeBackup,
     TakeVolumeFolder,
     UseVolume,
@@ -118,6 +119,9 @@ class VolumesOfBbs:
     async def report_backup(self, report: ReportVolumeBackup) -> None:
         cause = "the backup failed" if report.backup.problem else "the volume was backed up"
         await self.submit(Command(cause=cause, report_volume_backup=report))
+
+    async def report_repository(self, report: ReportRepository) -> None:
+        await self.submit(Command(cause="the repository was checked", report_repository=report))
 
     async def take(self, take: TakeVolumeFolder) -> None:
         cause = take.problem or "the volume's data was copied to this cell"

@@ -12,6 +12,7 @@ from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.backup.directories import directory_problem
 from diegod.raftbbs.backup.file import BackupRefused
 from diegod.raftbbs.core.cluster.backups import stored_backups
+from diegod.raftbbs.offsite.errors import NoRepositoryError
 from diegod.raftbbs.offsite.scratch import ScratchSpace
 from diegod.restic.errors import ResticError, ResticFault
 from diegod.restic.runner import OPEN_TIMEOUT_S, Restic
@@ -87,7 +88,7 @@ def _problem_of(directory: Path, may_be_empty: bool) -> str:
         return directory_problem(directory / CLUSTER_REPOSITORY)
     if may_be_empty:
         return ""
-    return (
+    raise NoRepositoryError(
         f"{directory} does not contain the cluster's backups. Mount the same shared directory "
         "there on every machine"
     )

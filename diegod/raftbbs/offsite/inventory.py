@@ -44,12 +44,16 @@ def _epoch(backup: ResticSnapshot) -> int:
 
 
 class BackupInventory:
-    def __init__(self, snapshots: Sequence[ResticSnapshot]) -> None:
-        """`snapshots`: oldest first."""
+    def __init__(self, snapshots: Sequence[ResticSnapshot], damaged: Collection[str] = ()) -> None:
+        """`snapshots`: oldest first. `damaged`: the ids of those that cannot be restored."""
+        self._damaged = damaged
+        intact = [
+            each for each in snapshots if IMAGES in each.tags and short_id(each) not in damaged
+        ]
         self.backups = [each for each in snapshots if STORE in each.tags]
         self._images = [each for each in snapshots if IMAGES in each.tags]
         #: The digest of an image -> the newest snapshot that contains it.
-        self.images = {digest: each for each in self._images for digest in each.values("image")}
+        self.images = {digest: each for each in intact for digest in each.values("image")}
 
     @property
     def last_epoch(self) -> int:
@@ -75,7 +79,7 @@ class BackupInventory:
         own = {short_id(b): b.taken_at_s for b in self.backups if b.value("origin") == origin}
         if just_verified not in own:
             return []
-        backups = policy.expired(own, just_verified)
+        backups = policy.expired(own, just_verified, self._damaged)
         images = (short_id(each) for each in self._images if each.value("origin") == origin)
         return [*backups, *self._unneeded(images, backups)]
 

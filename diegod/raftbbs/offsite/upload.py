@@ -2,7 +2,7 @@
 
 import asyncio
 import threading
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -28,23 +28,21 @@ class UploadedBackup:
 
 
 async def upload_backup(
-    access: RepositoryAccess, restic: Restic, dialer: Dialer, now_s: float
+    access: RepositoryAccess, restic: Restic, dialer: Dialer, now_s: float, damaged: Collection[str]
 ) -> UploadedBackup:
     """The store is uploaded last, so a listed backup always has its images."""
-    # First, because new snapshots would reuse the data that a damaged repository has lost.
-    await restic.run("check", "--quiet")
     async with access.scratch.directory(2 * access.member.environment.needed_bytes()) as directory:
         images = _images(access)
         manifest = await _copy_store(access, directory, now_s)
         images |= _images(access)
         with access.handle.state() as state:
             cells = [each for each in state.scan(Cell) if each.state == Cell.PRESENT]
-        stored = BackupInventory(await restic.snapshots()).images
+        stored = BackupInventory(await restic.snapshots(), damaged).images
         not_covered: list[str] = []
         if new := [image for digest, image in images.items() if digest not in stored]:
             backups = ImageBackups(restic, dialer, access.scratch)
             not_covered = await backups.back_up(new, cells, access.origin)
-            stored = BackupInventory(await restic.snapshots()).images
+            stored = BackupInventory(await restic.snapshots(), damaged).images
         needs = [f"needs={short_id(stored[each])}" for each in images if each in stored]
         tags = [*_tags(access, manifest), f"image_count={len(needs)}", *sorted(set(needs))]
         backup_id = await restic.back_up(directory, tags)

@@ -7,10 +7,11 @@ replicated directory is read from a snapshot, without a pause.
 
 import asyncio
 import errno
+import math
 import shutil
 import tempfile
 from collections.abc import AsyncIterator, Callable, Collection, Iterable, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple, Protocol
@@ -21,15 +22,30 @@ from diegod.cellruntime.volumes.manager import CellVolumes, reject_half_restored
 from diegod.cellruntime.volumes.offsite.capture import CaptureResult, VolumeCapture
 from diegod.cellruntime.volumes.offsite.mirror import DirectoryMirror
 from diegod.cellruntime.volumes.offsite.refills import PROBLEM_CHARACTERS_MAX, RefillRecords
-from diegod.cellruntime.volumes.offsite.repository import TOP, DomainRepositories, DomainRepository
+from diegod.cellruntime.volumes.offsite.repository import (
+    TOP,
+    DomainRepositories,
+    DomainRepository,
+    IncompleteBackupError,
+    MissingRepositoryError,
+    NoSpaceError,
+)
 from diegod.cellruntime.volumes.users import DirectoryKey, DirectoryUsers
 from diegod.contracts.backend import BackendError
 from diegod.internal.v1 import volume_backup_pb2 as api
-from diegod.internal.v1.command_pb2 import ReportVolumeBackup
+from diegod.internal.v1.command_pb2 import ReportRepository, ReportVolumeBackup
+from diegod.models.backups.repositories import (
+    REHEARSAL_BYTES_MAX,
+    REHEARSE_EVERY_S,
+    damage_text,
+    mark_unrestorable,
+    note_failed_restore,
+)
 from diegod.models.backups.volumes import OffsiteVolumeError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.invisible_characters import in_one_line
 from diegod.models.replication.text import unavailable_state
+from diegod.models.timestamps import nanoseconds
 from diegod.restic.errors import ResticError
 from diegod.security.identity import Principal
 from diegod.v1.record_pb2 import Volume, VolumeBackupState, VolumeFolder
@@ -47,6 +63,8 @@ _log = structlog.get_logger("volumes")
 
 class BackupRecords(RefillRecords, Protocol):
     async def report_backup(self, report: ReportVolumeBackup) -> None: ...
+
+    async def report_repository(self, report: ReportRepository) -> None: ...
 
 
 class _LocalDirectory(NamedTuple):
@@ -107,11 +125,14 @@ class VolumeBackups:
         self, request: api.RunVolumeBackupsRequest, caller: Principal
     ) -> AsyncIterator[api.VolumeBackupResult]:
         done: set[DirectoryKey] = set()
+        checked: set[str] = set()
         for key, directory in self._local(await self._records.statuses()).items():
             if request.verify:
                 yield directory.result(await self._verify(directory))
             elif key not in done:
-                for result in await self._back_up_with(key, only_if_due=False):
+                check_now = directory.volume.domain not in checked
+                checked.add(directory.volume.domain)
+                for result in await self._back_up_with(key, only_if_due=False, check_now=check_now):
                     done.add((result.name, result.index))
                     yield result
 
@@ -138,7 +159,7 @@ class VolumeBackups:
         }
 
     async def _back_up_with(
-        self, key: DirectoryKey, *, only_if_due: bool
+        self, key: DirectoryKey, *, only_if_due: bool, check_now: bool = False
     ) -> list[api.VolumeBackupResult]:
         """Back up a directory and those that are written together with it."""
         async with self._busy:
@@ -148,17 +169,43 @@ class VolumeBackups:
             keys = written_together(key, self._users.mounts(written=True).values()) & local.keys()
             group = [local[each] for each in sorted(keys)]
             repository = await self._repositories.open(local[key].volume.domain)
+            damage = ""
             try:
+                damage = await self._prepare(repository, group, check_now=check_now)
                 states = await self._store(repository, group)
             except _FAILURES as error:
                 states = [VolumeBackupState(problem=_problem_of(error))] * len(group)
             pairs = zip(group, states, strict=True)
-            return [await self._finish(repository, each, state) for each, state in pairs]
+            return [await self._finish(repository, each, state, damage) for each, state in pairs]
+
+    async def _prepare(
+        self, repository: DomainRepository, group: Sequence[_LocalDirectory], *, check_now: bool
+    ) -> str:
+        """Create the repository, or check and repair it. Return a description of new damage."""
+        access = repository.access
+        try:
+            await repository.create_if_missing()
+        except MissingRepositoryError:
+            for each in group:
+                mark_unrestorable(access.state, each.folder.backup.snapshot_id)
+            await self._report_state(repository)
+            raise
+        if not access.HasField("state"):  # the cluster cannot store the result before format 5
+            return ""
+        checks, directories = access.state.checks, [(d.volume.name, d.folder) for d in group]
+        is_damaged = await repository.check(directories, now=check_now)
+        if access.state.checks != checks:
+            await self._report_state(repository)
+        return damage_text(access.state) if is_damaged else ""
+
+    async def _report_state(self, repository: DomainRepository) -> None:
+        access = repository.access
+        report = ReportRepository(destination_id=access.destination_id, state=access.state)
+        await self._records.report_repository(report)
 
     async def _store(
         self, repository: DomainRepository, group: Sequence[_LocalDirectory]
     ) -> list[VolumeBackupState]:
-        await repository.create_if_missing()
         async with self._captured(group) as (copies, captured):
             await self._require_unchanged(group)
             states = []
@@ -210,37 +257,84 @@ class VolumeBackups:
         return DirectoryMirror(data, copy / TOP, self._repositories.reserve_bytes)
 
     async def _finish(
-        self, repository: DomainRepository, directory: _LocalDirectory, state: VolumeBackupState
+        self,
+        repository: DomainRepository,
+        directory: _LocalDirectory,
+        state: VolumeBackupState,
+        damage: str,
     ) -> api.VolumeBackupResult:
-        name, folder = directory.volume.name, directory.folder
-        report = ReportVolumeBackup(name=name, folder_id=folder.folder_id, backup=state)
-        report.generation = folder.replication.generation
-        report.backup.attempted_at.CopyFrom(repository.access.now)
-        await self._records.report_backup(report)
+        name, folder, access = directory.volume.name, directory.folder, repository.access
+        state.attempted_at.CopyFrom(access.now)
+        if folder.backup.HasField("rehearsed_at") and not state.problem:
+            state.rehearsed_at.CopyFrom(folder.backup.rehearsed_at)
+        await self._report(directory, state)
         if state.problem:
             _log.warning("volume.backup_failed", volume=name, why=state.problem)
             return directory.result(state.problem)
         _log.info("volume.backed_up", volume=name, index=folder.index, pause_ms=state.pause_ms)
+        is_due = abs(access.now.seconds - state.rehearsed_at.seconds) >= REHEARSE_EVERY_S
+        was_damaged = access.state.damaged_at.seconds >= state.rehearsed_at.seconds
+        try:
+            if access.HasField("state") and (is_due or was_damaged):
+                with suppress(NoSpaceError):
+                    await self._rehearse(repository, directory, state, REHEARSAL_BYTES_MAX)
+        except _FAILURES as error:  # the older backups stay
+            return directory.result(f"its new backup cannot be restored: {_problem_of(error)}")
         try:
             await repository.remove_expired(name, folder.index, state.snapshot_id)
         except ResticError as error:
             _log.warning("volume.retention_failed", volume=name, why=str(error))
         why = state.inconsistency
-        return directory.result(why and f"its backup is not crash-consistent: {why}")
+        return directory.result(damage or (why and f"its backup is not crash-consistent: {why}"))
+
+    async def _report(self, directory: _LocalDirectory, state: VolumeBackupState) -> None:
+        volume, folder, _ = directory
+        report = ReportVolumeBackup(name=volume.name, folder_id=folder.folder_id, backup=state)
+        report.generation = folder.replication.generation
+        await self._records.report_backup(report)
 
     async def _verify(self, directory: _LocalDirectory) -> str:
-        """Restore the backup that a refill would choose, and return the problem or ""."""
+        """Restore the newest backup, and return the problem or ""."""
         volume, folder, _ = directory
         if not folder.backup.snapshot_id:
             return "it has no backup yet"
         if folder.backup.inconsistency:
             return f"its backup is not crash-consistent: {folder.backup.inconsistency}"
         try:
-            async with self._busy, self._scratch() as scratch:
-                await self._repositories.restore(volume, folder, scratch)
+            async with self._busy:
+                repository = await self._repositories.open(volume.domain)
+                await self._rehearse(repository, directory, folder.backup)
         except _FAILURES as error:
             return _problem_of(error)
         return ""
+
+    async def _rehearse(
+        self,
+        repository: DomainRepository,
+        directory: _LocalDirectory,
+        state: VolumeBackupState,
+        bytes_max: float = math.inf,
+    ) -> None:
+        """Restore a backup to a scratch directory, and record the result."""
+        access, backup_id = repository.access, state.snapshot_id
+        try:
+            backups = await repository.backups(directory.volume.name, directory.folder.index)
+            backup = next((each for each in backups if each.id.startswith(backup_id)), None)
+            if backup is None:
+                raise IncompleteBackupError(f"the repository lacks its backup {backup_id}")
+            if backup.file_bytes > bytes_max:
+                return
+            async with self._scratch() as scratch:
+                await repository.restore(backup, scratch)
+        except (ResticError, IncompleteBackupError) as error:
+            _log.warning("volume.rehearsal_failed", volume=directory.volume.name, why=str(error))
+            if access.HasField("state"):
+                note_failed_restore(access.state, backup_id, nanoseconds(access.now))
+                await self._report_state(repository)
+            raise
+        if access.HasField("state"):
+            state.rehearsed_at.CopyFrom(access.now)
+            await self._report(directory, state)
 
     @asynccontextmanager
     async def _scratch(self) -> AsyncIterator[Path]:

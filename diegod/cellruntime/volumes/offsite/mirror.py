@@ -120,7 +120,8 @@ class DirectoryMirror:
         offset = 0
         while (offset := min(_next_data(each, offset, size) for each in (source, target))) < size:
             self._check()
-            block = os.pread(source, min(_BLOCK_BYTES, size - offset), offset)
+            end = min(offset + _BLOCK_BYTES, size, _end_of_data(source, offset, size))
+            block = os.pread(source, end - offset, offset)
             if not block:  # it was truncated, which the next pass detects
                 return
             if block == os.pread(target, len(block), offset):
@@ -180,6 +181,14 @@ def _next_data(file: int, offset: int, size: int) -> int:
         return os.lseek(file, offset, os.SEEK_DATA)
     except OSError as error:
         return size if error.errno == errno.ENXIO else offset
+
+
+def _end_of_data(file: int, offset: int, size: int) -> int:
+    """Return `size` if the offset is in a hole."""
+    with suppress(OSError):
+        if (end := os.lseek(file, offset, os.SEEK_HOLE)) > offset:
+            return end
+    return size
 
 
 def _version(found: os.stat_result) -> _FileVersion:

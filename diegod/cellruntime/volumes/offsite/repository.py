@@ -8,17 +8,19 @@ import os
 import stat
 import sys
 import tempfile
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import replace
 from pathlib import Path
 
 from diegod.cellruntime.layers.seeding import sync_file_system
+from diegod.cellruntime.volumes.offsite.sparse_files import dig_holes
 from diegod.internal.v1.volume_backup_pb2 import OpenVolumeRepositoryReply as Access
 from diegod.internal.v1.volume_backup_pb2 import OpenVolumeRepositoryRequest as Request
 from diegod.models.backups.policy import BackupPolicy
 from diegod.models.backups.volumes import SHORT_ID_DIGITS, OffsiteVolumeError, choose, expired
 from diegod.models.definitions.volume_places import generation_of
-from diegod.models.timestamps import NS_PER_S, stamp
+from diegod.models.timestamps import NS_PER_S, nanoseconds, stamp
+from diegod.restic.checks import check_and_repair
 from diegod.restic.errors import ResticError, ResticFault
 from diegod.restic.runner import Restic, ResticSnapshot
 from diegod.v1.record_pb2 import Volume, VolumeFolder
@@ -35,6 +37,14 @@ OpenRepository = Callable[[Request], Awaitable[Access]]
 
 class IncompleteBackupError(OffsiteVolumeError):
     """restic stores a snapshot even if its files are deleted while it reads them."""
+
+
+class NoSpaceError(OffsiteVolumeError):
+    """The cell lacks the disk space for a restore."""
+
+
+class MissingRepositoryError(OffsiteVolumeError):
+    """The repository has had backups, so a new one would hide their loss."""
 
 
 class DomainRepositories:
@@ -74,20 +84,52 @@ class DomainRepository:
             except ResticError as error:
                 if error.fault is not ResticFault.NO_REPOSITORY:
                     raise
+            if self.access.must_exist:
+                raise MissingRepositoryError(
+                    f"the repository domain-{self._domain} no longer exists. Mount its storage. If "
+                    "it is permanently lost, run diegod backup setup to start a new one"
+                )
             if await self._claim(Request.CREATE):
                 return await self._restic.create_if_missing()
             await asyncio.sleep(_CREATE_POLL_S)
         return await self._restic.open()
 
+    async def check(self, directories: Iterable[tuple[str, VolumeFolder]], *, now: bool) -> bool:
+        """Update `access.state` if a check is due. Return whether it has found new damage."""
+        before = self.access.state
+        recorded = [
+            (name, folder)
+            for name, folder in directories
+            if folder.backup.destination_id == self.access.destination_id
+        ]
+        missing = [f.backup.snapshot_id for name, f in recorded if await self._lacks(name, f)]
+        is_marked = any(folder.backup.snapshot_id in before.damaged_ids for _, folder in recorded)
+        if not (now or self.access.is_check_due or missing or is_marked):
+            return False
+        after = await check_and_repair(self._restic, before, nanoseconds(self.access.now), missing)
+        is_damaged = after.damaged_at != before.damaged_at
+        self.access.state.CopyFrom(after)
+        return is_damaged
+
+    async def _lacks(self, name: str, folder: VolumeFolder) -> bool:
+        """After a restore of the BBS, the recorded backup may have expired in favour of others."""
+        backup = folder.backup
+        return not any(
+            each.id.startswith(backup.snapshot_id)
+            or each.taken_at.seconds > backup.taken_at.seconds
+            for each in await self.backups(name, folder.index)
+        )
+
     async def store(self, name: str, folder: VolumeFolder, copy: Path, *, consistent: bool) -> str:
         """Back up `copy`/TOP, and return the snapshot's id."""
-        entries, file_bytes = await asyncio.to_thread(_measure, copy / TOP)
+        entries, file_bytes, hole_bytes = await asyncio.to_thread(_measure, copy / TOP)
         tags = {
             "cluster": self.access.cluster_id,
             "generation": generation_of(folder),
             "consistent": "yes" if consistent else "no",
             "entries": entries,
             "bytes": file_bytes,
+            "holes": hole_bytes,
         }
         host = f"--host={name}/{folder.index}"
         return await self._restic.back_up(copy, [f"{k}={v}" for k, v in tags.items()], host)
@@ -101,10 +143,11 @@ class DomainRepository:
 
     async def remove_expired(self, name: str, index: int, new_id: str) -> None:
         policy = BackupPolicy(keep=self.access.keep, keep_weekly=self.access.keep_weekly)
-        if ids := expired(await self.backups(name, index), new_id, policy):
+        damaged = self.access.state.damaged_ids
+        if ids := expired(await self.backups(name, index), new_id, policy, damaged):
             restic = replace(self._restic, lock_wait_s=_RETENTION_LOCK_WAIT_S)
             await restic.run("forget", *ids)
-            if await self._claim(Request.PRUNE):
+            if not damaged and await self._claim(Request.PRUNE):  # damage would fail it
                 await restic.run("prune")
 
     async def restore_for(self, volume: Volume, folder: VolumeFolder, scratch: Path) -> Path:
@@ -119,20 +162,25 @@ class DomainRepository:
         while True:
             backup = choose(backups, volume, folder, self.access.cluster_id)
             try:
-                return await self._restore(backup, scratch)
+                return await self.restore(backup, scratch)
             except IncompleteBackupError:
                 was_reported = backup.id[:SHORT_ID_DIGITS] == folder.backup.snapshot_id
                 if was_reported or folder.refill.snapshot_id:
                     raise
                 backups.remove(backup)
 
-    async def _restore(self, backup: VolumeBackup, scratch: Path) -> Path:
-        target = await asyncio.to_thread(self._create_target, scratch, backup.file_bytes)
+    async def restore(self, backup: VolumeBackup, scratch: Path) -> Path:
+        is_sparse = bool(backup.hole_bytes) and await self._restic.version() >= (0, 15)
+        needed_bytes = backup.file_bytes - (backup.hole_bytes if is_sparse else 0)
+        target = await asyncio.to_thread(self._create_target, scratch, needed_bytes)
         # Without a lock, so that a lost machine's lock causes no delay. --verify detects damage.
-        await self._restic.run("restore", backup.id, "--no-lock", "--verify", f"--target={target}")
+        options = ["--no-lock", "--verify", f"--target={target}", *["--sparse"] * is_sparse]
+        await replace(self._restic, cache=None).run("restore", backup.id, *options)
         files = target / TOP
-        if await asyncio.to_thread(_measure, files) != (backup.entries, backup.file_bytes):
+        if (await asyncio.to_thread(_measure, files))[:2] != (backup.entries, backup.file_bytes):
             raise IncompleteBackupError(f"backup {backup.id[:SHORT_ID_DIGITS]} is incomplete")
+        if backup.hole_bytes:
+            await asyncio.to_thread(dig_holes, files)
         await asyncio.to_thread(sync_file_system, files)
         return files
 
@@ -142,7 +190,7 @@ class DomainRepository:
         space = os.statvfs(scratch)
         if space.f_bavail * space.f_frsize - self._owner.reserve_bytes < needed_bytes:
             needed_mb = (needed_bytes + self._owner.reserve_bytes) >> 20
-            raise OffsiteVolumeError(f"the cell needs {needed_mb} MB of free disk space for it")
+            raise NoSpaceError(f"the cell needs {needed_mb} MB of free disk space for it")
         return Path(tempfile.mkdtemp(dir=scratch))
 
     async def _claim(self, claim: "Request.Claim.ValueType") -> bool:
@@ -167,16 +215,19 @@ def _backup_of(snapshot: ResticSnapshot) -> VolumeBackup:
         consistent=snapshot.value("consistent") == "yes",
         entries=number("entries"),
         file_bytes=number("bytes"),
+        hole_bytes=min(number("holes"), number("bytes")),
     )
 
 
-def _measure(directory: Path) -> tuple[int, int]:
-    """Return the number of entries and the size of the files. A missing directory has -1."""
+def _measure(directory: Path) -> tuple[int, int, int]:
+    """Return the number of entries (-1 without a directory), and the size of files and holes."""
     if directory.is_symlink() or not directory.is_dir():
-        return -1, 0
-    entries = file_bytes = 0
+        return -1, 0, 0
+    entries = file_bytes = hole_bytes = 0
     for parent, directories, files in os.walk(directory):
         entries += len(directories) + len(files)
-        found = (os.lstat(f"{parent}/{name}") for name in files)
-        file_bytes += sum(each.st_size for each in found if stat.S_ISREG(each.st_mode))
-    return entries, file_bytes
+        for found in (os.lstat(f"{parent}/{name}") for name in files):
+            if stat.S_ISREG(found.st_mode):
+                file_bytes += found.st_size
+                hole_bytes += max(0, found.st_size - found.st_blocks * 512)
+    return entries, file_bytes, hole_bytes

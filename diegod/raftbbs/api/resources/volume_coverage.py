@@ -28,7 +28,15 @@ VolumeResult = tuple[str, str]
 
 def coverage(state: StateView, now: float) -> list[str]:
     """Return a line for each volume and host directory that a rebuild would not bring back."""
-    return [*backup_problems(state, now), *excluded_data(state)]
+    return [*unrestorable(state), *backup_problems(state, now), *excluded_data(state)]
+
+
+def unrestorable(state: StateView) -> Iterator[str]:
+    """Yield a line for each volume whose newest backup is damaged or missing."""
+    damaged = {name for each in stored_backups(state).repositories for name in each.damaged_ids}
+    for name, folder in _directories(state) if damaged else ():
+        if folder.backup.snapshot_id in damaged:
+            yield f"volume {name}: its newest backup cannot be restored"
 
 
 def backup_problems(state: StateView, now: float) -> Iterator[str]:

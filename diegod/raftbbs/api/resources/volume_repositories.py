@@ -3,15 +3,18 @@
 from collections.abc import AsyncIterator, Callable, Iterable
 
 from diegod.internal.v1 import volume_backup_pb2 as internal
+from diegod.internal.v1.command_pb2 import StoredBackups
 from diegod.internal.v1.volume_backup_pb2 import OpenVolumeRepositoryRequest as OpenRequest
 from diegod.models.backups.destinations import domain_repository
+from diegod.models.backups.repositories import is_check_due
 from diegod.models.backups.volumes import destination_id, due_at
 from diegod.models.definitions.volume_places import recover_command
 from diegod.models.errors import DomainError, Reason
 from diegod.models.timestamps import NS_PER_S, stamp
 from diegod.raftbbs.api.member_handle import MemberHandle
 from diegod.raftbbs.api.resources.volume_coverage import cell_problem
-from diegod.raftbbs.core.cluster.backups import backup_policy, stored_backups
+from diegod.raftbbs.core.cluster.backups import backup_policy, repository_state, stored_backups
+from diegod.raftbbs.core.formats import FORMAT_5
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
@@ -53,7 +56,10 @@ class VolumeRepositoryService:
             if caller.id not in _cells_of(state, request.domain):
                 message = f"cell {caller.id} has no volume of domain {request.domain}"
                 raise DomainError(Reason.PERMISSION_DENIED, message)
-            destination, policy = stored_backups(state).destination, backup_policy(state)
+            stored, policy = stored_backups(state), backup_policy(state)
+            has_checks = state.cluster_format() >= FORMAT_5
+            must_exist = has_checks and _has_had_backups(state, stored, request.domain)
+        destination, checked = stored.destination, repository_state(stored, request.domain)
         if not destination.address:
             return internal.OpenVolumeRepositoryReply()
         repository = domain_repository(destination, request.domain)
@@ -64,7 +70,11 @@ class VolumeRepositoryService:
             now=stamp(int(self._wall() * NS_PER_S)),
             keep=policy.keep,
             keep_weekly=policy.keep_weekly,
-            is_granted=self._grant(repository.address, request.claim, caller.id),
+            is_granted=not (must_exist and request.claim == OpenRequest.CREATE)
+            and self._grant(repository.address, request.claim, caller.id),
+            state=checked if has_checks else None,
+            is_check_due=is_check_due(checked, policy.every_s, self._wall()),
+            must_exist=must_exist,
         )
 
     def _grant(self, address: str, claim: "OpenRequest.Claim.ValueType", cell_id: str) -> bool:
@@ -104,8 +114,21 @@ def add_backup_plan(state: StateView, statuses: Iterable[api.VolumeStatus], now:
     for status in statuses if stored.destination.address else ():
         status.has_offsite_repository = not status.volume.driver
         if stored.is_scheduled and status.has_offsite_repository:
-            due = (f for f in status.volume.folders if due_at(f, destination, policy) <= now)
-            status.due_indexes.extend(each.index for each in due)
+            damaged = repository_state(stored, status.volume.domain).damaged_ids
+            for folder in status.volume.folders:
+                if due_at(folder, destination, policy, damaged) <= now:
+                    status.due_indexes.append(folder.index)
+
+
+def _has_had_backups(state: StateView, stored: StoredBackups, domain: str) -> bool:
+    destination = destination_id(stored.destination)
+    return any(
+        folder.backup.destination_id == destination
+        and folder.backup.taken_at.ToNanoseconds() > stored.set_up_at_ns
+        for volume in state.scan(Volume)
+        if volume.domain == domain
+        for folder in volume.folders
+    )
 
 
 def _cells_of(state: StateView, domain: str) -> set[str]:

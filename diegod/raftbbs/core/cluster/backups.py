@@ -7,14 +7,16 @@ from collections.abc import Iterable
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.backups.policy import BackupPolicy, policy_from
+from diegod.models.backups.repositories import CORRUPT_PACKS_MAX, DAMAGED_IDS_MAX
+from diegod.models.backups.volumes import destination_id
 from diegod.models.errors import Reason
 from diegod.models.settings.table import setting_key
 from diegod.raftbbs.core.decision import Decision, RecordsKept, Refused
-from diegod.raftbbs.core.formats import FORMAT_4
-from diegod.raftbbs.core.record_kind import BBS, USER, CommandRule, RecordKind
+from diegod.raftbbs.core.formats import FORMAT_4, FORMAT_5
+from diegod.raftbbs.core.record_kind import BBS, CELL, USER, CommandRule, RecordKind
 from diegod.raftbbs.core.view import CommandContext, View
-from diegod.v1.backup_pb2 import StoreKey
-from diegod.v1.record_pb2 import Setting
+from diegod.v1.backup_pb2 import RepositoryState, StoreKey
+from diegod.v1.record_pb2 import Setting, Volume
 
 _KEY = "backups"
 
@@ -39,6 +41,9 @@ def set_up(view: View, command: c.SetUpBackups, context: CommandContext) -> Deci
     if command.destination.address:
         if command.destination.address != stored.destination.address:
             stored.ClearField("state")
+            del stored.repositories[:]
+        if view.cluster_format() >= FORMAT_5:
+            stored.set_up_at_ns = context.at_ns
         stored.destination.CopyFrom(command.destination)
         stored.is_scheduled = True
     stored.destination.password = password
@@ -77,6 +82,29 @@ def report(view: View, command: c.ReportBackup, context: CommandContext) -> Deci
     return RecordsKept((stored,), context.revision)
 
 
+def repository_state(stored: c.StoredBackups, domain: str) -> RepositoryState:
+    found = (each for each in stored.repositories if each.domain == domain)
+    return next(found, RepositoryState(domain=domain))
+
+
+def report_repository(view: View, command: c.ReportRepository, context: CommandContext) -> Decision:
+    """The states of domains without volumes are dropped, so the record does not grow."""
+    stored, state = stored_backups(view), command.state
+    if command.destination_id != destination_id(stored.destination):
+        return Refused(Reason.RESOURCE_CONFLICT, "the backup destination has changed")
+    users = {(v.domain, folder.cell_id) for v in view.scan(Volume) for folder in v.folders}
+    if (state.domain, context.caller_id) not in users:
+        message = f"cell {context.caller_id} has no volume of domain {state.domain}"
+        return Refused(Reason.PERMISSION_DENIED, message)
+    if len(state.damaged_ids) > DAMAGED_IDS_MAX or len(state.corrupt_packs) > CORRUPT_PACKS_MAX:
+        return Refused(Reason.INVALID_REQUEST, "the report lists too many damaged files")
+    others = {domain for domain, _ in users} - {state.domain}
+    states = [*(each for each in stored.repositories if each.domain in others), state]
+    del stored.repositories[:]
+    stored.repositories.extend(sorted(states, key=lambda each: each.domain))
+    return RecordsKept((stored,), context.revision)
+
+
 def _add_keys(stored: c.StoredBackups, keys: Iterable[StoreKey]) -> None:
     for key in keys:
         if key not in stored.keys:
@@ -96,5 +124,6 @@ KIND = RecordKind(
         "export_recovery_file": CommandRule(USER, export_file, deduplicated=False),
         "confirm_recovery_file": CommandRule(USER, confirm_file),
         "report_backup": CommandRule(BBS, report),
+        "report_repository": CommandRule(CELL, report_repository, from_format=FORMAT_5),
     },
 )

@@ -14,6 +14,7 @@ from diegod.models.errors import Reason
 from diegod.models.replication.text import unavailable_state
 from diegod.models.timestamps import stamp
 from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed
+from diegod.raftbbs.core.formats import FORMAT_5
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.record_kind import Carried
 from diegod.raftbbs.core.replication.lifecycle import distrust_restored
@@ -99,6 +100,13 @@ def report_backup(view: View, command: c.ReportVolumeBackup, context: CommandCon
     if folder.replication.active and command.generation != folder.replication.generation:
         return conflict(f"the backup of volume {volume.name} is of an earlier writer generation")
     backup = command.backup
+    is_rehearsal = view.cluster_format() >= FORMAT_5 and (
+        backup.snapshot_id == folder.backup.snapshot_id
+        and backup.rehearsed_at != folder.backup.rehearsed_at
+    )
+    if is_rehearsal and backup.HasField("rehearsed_at"):
+        folder.backup.rehearsed_at.CopyFrom(backup.rehearsed_at)
+        return changed(volume)
     if backup.attempted_at == folder.backup.attempted_at:
         return Unchanged(volume)
     if backup.problem:

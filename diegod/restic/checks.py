@@ -1,0 +1,104 @@
+"""Checks a repository, and repairs it so that later backups are complete.
+
+restic does not upload data that its index lists, even if the storage has lost or corrupted it. The
+repair removes such data from the index. It deletes no backup.
+"""
+
+import asyncio
+import math
+from collections.abc import Collection, Sequence
+from contextlib import suppress
+from hashlib import sha256
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from diegod.models.backups.destinations import is_directory
+from diegod.models.backups.repositories import CORRUPT_PACKS_MAX, DAMAGED_IDS_MAX
+from diegod.models.backups.volumes import SHORT_ID_DIGITS
+from diegod.models.timestamps import set_stamp
+from diegod.restic.errors import ResticError, ResticFault
+from diegod.restic.runner import Restic
+from diegod.v1.backup_pb2 import RepositoryState
+
+#: A check reads one part. A data file (pack) has about 16 MB.
+_PARTS_MAX, _PART_PACKS_MIN = 28, 16
+
+
+async def check_and_repair(
+    restic: Restic, before: RepositoryState, now_ns: int, missing_ids: Collection[str] = ()
+) -> RepositoryState:
+    """`missing_ids`: backups that the repository should have, but lacks. Raises ResticError."""
+    restic = Restic(restic.repository, None, restic.lock_wait_s)  # a cache would hide damage
+    packs = await _packs(restic)
+    parts = min(_PARTS_MAX, math.ceil(len(packs) / _PART_PACKS_MIN) or 1)
+    part = "1/1" if before.needs_full_read else f"{before.checks % parts + 1}/{parts}"
+    suspects, damaged, has_failed = list(before.corrupt_packs), list(missing_ids), False
+    try:
+        await restic.run("check", "--quiet", f"--read-data-subset={part}")
+    except ResticError as error:
+        if error.fault is not ResticFault.OTHER:
+            raise
+        has_failed = True
+        suspects += [each for each in packs if each[:SHORT_ID_DIGITS].encode() in error.output]
+    corrupt = []
+    if has_failed or suspects:
+        corrupt = await _repair(restic, sorted(set(suspects) & set(packs)))
+        ids = [each.id[:SHORT_ID_DIGITS] for each in await restic.snapshots()]
+        damaged += await _incomplete(restic, ids)
+    state = RepositoryState(
+        domain=before.domain,
+        checks=before.checks + 1,
+        damaged_ids=damaged[:DAMAGED_IDS_MAX],
+        corrupt_packs=corrupt[:CORRUPT_PACKS_MAX],
+        damaged_at=before.damaged_at if before.HasField("damaged_at") else None,
+    )
+    set_stamp(state.checked_at, now_ns)
+    if {*state.damaged_ids, *state.corrupt_packs} - {*before.damaged_ids, *before.corrupt_packs}:
+        set_stamp(state.damaged_at, now_ns)
+    return state
+
+
+async def _packs(restic: Restic) -> list[str]:
+    return (await restic.run("list", "packs", "--no-lock", "--quiet")).decode().split()
+
+
+async def _repair(restic: Restic, suspects: Sequence[str]) -> list[str]:
+    """Return the corrupt packs that remain."""
+    corrupt = [each for each in suspects if await _is_corrupt(restic, each)]
+    version = await restic.version()
+    if corrupt and version >= (0, 17):
+        with TemporaryDirectory() as directory:  # restic leaves a copy of each pack there
+            await restic.run("repair", "packs", *corrupt, cwd=Path(directory))
+        corrupt = []
+    elif corrupt and is_directory(restic.repository):
+        await asyncio.to_thread(_set_aside, Path(restic.repository.address), corrupt)
+        corrupt = []
+    await restic.run(*(("repair", "index") if version >= (0, 16) else ("rebuild-index",)))
+    return corrupt
+
+
+async def _is_corrupt(restic: Restic, pack: str) -> bool:
+    """A pack's name is its digest. A pack that cannot be downloaded may be intact."""
+    with suppress(ResticError):
+        return sha256(await restic.run("cat", "pack", pack, "--no-lock")).hexdigest() != pack
+    return False
+
+
+def _set_aside(repository: Path, packs: Sequence[str]) -> None:
+    (repository / "corrupt").mkdir(mode=0o700, exist_ok=True)
+    for pack in packs:
+        (repository / "data" / pack[:2] / pack).rename(repository / "corrupt" / pack)
+
+
+async def _incomplete(restic: Restic, ids: Sequence[str]) -> list[str]:
+    """Return the snapshots that need data which the index lacks. `stats` fails for those."""
+    try:
+        if ids:
+            await restic.run("stats", "--mode=raw-data", "--no-lock", *ids)
+    except ResticError:
+        await restic.open()  # a lost connection is not damage
+        if len(ids) == 1:
+            return [*ids]
+        half = len(ids) // 2
+        return await _incomplete(restic, ids[:half]) + await _incomplete(restic, ids[half:])
+    return []
