@@ -1,23 +1,37 @@
 """A rolling upgrade: checks all machines first, and then installs one at a time."""
 
+import asyncio
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from diegod import __version__
-from diegod.cli.record.cluster_health import ClusterHealth, read_health
+from diegod.cli.record.cluster_health import read_health
 from diegod.cli.remote.installer import MachineInstaller
 from diegod.cli.remote.inventory import ClusterMachine, machines_of
 from diegod.cli.remote.ssh_flags import SshFlags
 from diegod.cli.terminal.errors import FAILED, CliError, one_line
 from diegod.cli.terminal.session import Session
-from diegod.cli.upgrade.rules import UpgradeObstacle, in_order, needs_for_quorum, obstacles
+from diegod.cli.upgrade.primaries import PRIMARY_KIND, PrimaryMoves
+from diegod.cli.upgrade.rules import (
+    UpgradeObstacle,
+    in_order,
+    needs_for_quorum,
+    obstacles,
+    unexpected_stops,
+)
 from diegod.cli.upgrade.waiting import wait_until_stable
+from diegod.models.errors import DomainError
+from diegod.models.replication.directories import is_replicated
+from diegod.status.health import ClusterHealth
 from diegod.v1.cluster_pb2 import BbsMember, GetBbsStatusRequest, GetStatusReply
+from diegod.v1.record_pb2 import ActualLrp
 
 if TYPE_CHECKING:
     from diegod.client import Client
+
+_TRANSFER_ATTEMPTS, _TRANSFER_PAUSE_S = 5, 2.0
 
 
 @dataclass(kw_only=True)
@@ -32,6 +46,8 @@ class RollingUpgrade:
     wait_s: float
     installers: dict[str, MachineInstaller] = field(default_factory=dict)
     upgraded: list[str] = field(default_factory=list)
+    #: A line for each instance that has stopped unexpectedly.
+    interrupted: list[str] = field(default_factory=list)
     _pending: dict[str, ClusterMachine] = field(default_factory=dict)
 
     async def prepare(self, health: ClusterHealth) -> list[ClusterMachine]:
@@ -72,8 +88,12 @@ class RollingUpgrade:
         units = await installer.running_units()
         if not units:
             self.session.say(f"warning: {name} has no active diegod unit. Restart diegod manually")
-        if bbs.leader_id == name and sum(not each.learner for each in bbs.members) > 1:
-            self.session.say(f"{name}: moved leadership to {await self.client.members.transfer()}")
+        if PRIMARY_KIND not in self.ignored:
+            current = self.installers.keys() - self._pending.keys()
+            await PrimaryMoves(self.session, self.client, self.wait_s).move_off(name, current)
+        if sum(not each.learner for each in bbs.members) > 1:
+            await self._move_leadership(name)
+        exposed = await self._exposed_instances(name)
         self.session.say(f"{name}: installing {__version__}")
         await installer.install_upgrade()
         del self._pending[name]
@@ -86,7 +106,40 @@ class RollingUpgrade:
             if unit not in running or running[unit] != started.get(unit):
                 message = f"{name}: {unit} exited after the upgrade"
                 raise CliError(f"{message}. Read `journalctl -u {unit}` there", FAILED)
-        self.session.say(f"{name}: upgraded and healthy")
+        stops = unexpected_stops(exposed, await self._instances_of(exposed))
+        self.interrupted += stops
+        for each in stops:
+            self.session.say(f"warning: {each}")
+        result = ", but workloads stopped unexpectedly" if stops else " and healthy"
+        self.session.say(f"{name}: upgraded{result}")
+
+    async def _move_leadership(self, name: str) -> None:
+        """An election can interrupt the transfer, or make it unnecessary."""
+        for retries_left in reversed(range(_TRANSFER_ATTEMPTS)):
+            try:
+                if (await self.client.status()).bbs.leader_id == name:
+                    leader = await self.client.members.transfer()
+                    self.session.say(f"{name}: moved leadership to {leader}")
+            except DomainError:
+                if not retries_left:
+                    raise
+                await asyncio.sleep(_TRANSFER_PAUSE_S)
+            else:
+                return
+
+    async def _exposed_instances(self, name: str) -> list[ActualLrp]:
+        """Return those on the machine, and those whose write lease can depend on it."""
+        rows = await self.client.lrps.instances(cell_id=name)
+        for status in await self.client.volumes.list():
+            for guid in status.lrps if is_replicated(status.volume) else ():
+                rows += await self.client.lrps.instances(process_guid=guid)
+        return [*{row.instance_guid: row for row in rows}.values()]
+
+    async def _instances_of(self, rows: Sequence[ActualLrp]) -> list[ActualLrp]:
+        guids = sorted({row.process_guid for row in rows})
+        return [
+            row for guid in guids for row in await self.client.lrps.instances(process_guid=guid)
+        ]
 
     async def _wait(
         self, when: str, before: GetStatusReply, stable_s: float, member: BbsMember | None = None

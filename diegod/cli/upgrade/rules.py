@@ -3,9 +3,10 @@
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 
-from diegod.cli.record.cluster_health import ClusterHealth
 from diegod.cli.remote.inventory import ClusterMachine
+from diegod.status.health import ClusterHealth
 from diegod.v1.cluster_pb2 import GetBbsStatusReply, GetStatusReply
+from diegod.v1.record_pb2 import ActualLrp
 
 _REDUNDANT_VOTERS = 3
 
@@ -44,6 +45,21 @@ def obstacles(
     found = [UpgradeObstacle(each.kind, each.line) for each in health.problems]
     found += _lost_instances(health.status, before)
     return [each for each in found if each.kind not in ignored]
+
+
+def unexpected_stops(before: Iterable[ActualLrp], after: Iterable[ActualLrp]) -> list[str]:
+    """Describe each running instance that has restarted, unless its LRP was updated or removed."""
+    now = {(row.process_guid, row.index): row for row in after}
+    stops = []
+    for old in before:
+        new = now.get((old.process_guid, old.index))
+        if new is None or old.state != ActualLrp.RUNNING or old.stopping:
+            continue
+        has_restarted = new.instance_guid != old.instance_guid or new.crash_count > old.crash_count
+        if has_restarted and new.definition_revision == old.definition_revision:
+            why = f": {new.crash_reason}" if new.crash_count and new.crash_reason else ""
+            stops.append(f"{old.process_guid}/{old.index} stopped unexpectedly{why}")
+    return stops
 
 
 def _lost_instances(now: GetStatusReply, before: GetStatusReply) -> Iterator[UpgradeObstacle]:

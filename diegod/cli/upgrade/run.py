@@ -7,7 +7,7 @@ from typing import Annotated
 import typer
 
 from diegod import __version__
-from diegod.cli.record.cluster_health import ClusterHealth, read_health
+from diegod.cli.record.cluster_health import read_health
 from diegod.cli.remote.inventory import ClusterMachine, machines_of
 from diegod.cli.remote.package_files import require_package
 from diegod.cli.remote.ssh_flags import SshFlags
@@ -22,6 +22,7 @@ from diegod.cli.upgrade.group import app
 from diegod.cli.upgrade.packages import replacement_of_this_program, run_unpacked
 from diegod.cli.upgrade.rolling import RollingUpgrade
 from diegod.cli.upgrade.rules import obstacles
+from diegod.status.health import ClusterHealth
 
 
 @verb(app, "run")
@@ -70,7 +71,8 @@ async def run(
 
     Checks every machine first. Then upgrades the BBS followers, the leader, the cells and the
     routers, and waits for health after each. Stops at the first problem; run it again to continue.
-    Containers keep running.
+    Containers keep running, except that each replicated volume first moves off the machine, which
+    restarts its instances.
 
     Examples:
         # Upgrade the cluster to the version of this client
@@ -158,3 +160,5 @@ async def _confirm_and_run(upgrade: RollingUpgrade, *, yes: bool) -> None:
         raise
     skipped = f"; skipped: {', '.join(upgrade.skipped)}" if upgrade.skipped else ""
     upgrade.session.say(f"upgraded to {__version__}: {', '.join(upgrade.upgraded)}{skipped}")
+    if count := len(upgrade.interrupted):
+        upgrade.session.say(f"warning: instances that stopped unexpectedly: {count} (see above)")

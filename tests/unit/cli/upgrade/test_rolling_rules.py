@@ -5,16 +5,22 @@ from pathlib import Path
 
 import pytest
 
-from diegod.cli.record.cluster_health import ClusterHealth
 from diegod.cli.remote.inventory import ClusterMachine, machines_of
 from diegod.cli.remote.package_files import package_for
 from diegod.cli.remote.ssh_flags import SshFlags
-from diegod.cli.upgrade.rules import UpgradeObstacle, in_order, needs_for_quorum, obstacles
+from diegod.cli.upgrade.rules import (
+    UpgradeObstacle,
+    in_order,
+    needs_for_quorum,
+    obstacles,
+    unexpected_stops,
+)
 from diegod.cli.upgrade.waiting import wait_until_stable
 from diegod.models.errors import DomainError, Reason
+from diegod.status.health import ClusterHealth
 from diegod.v1.cluster_pb2 import GetStatusReply
 from diegod.v1.ingress_pb2 import GetIngressReply
-from diegod.v1.record_pb2 import Cell
+from diegod.v1.record_pb2 import ActualLrp, Cell
 from tests.unit.scheduler.virtual_time import VirtualLoop
 
 
@@ -104,3 +110,15 @@ def test_bad_arguments_are_rejected_before_the_cluster_is_called(run, cluster, h
     result = run("upgrade", "run", *arguments.split())
     assert result.status == 2
     assert arguments.split()[-1] in result.err
+
+
+def test_only_restarts_that_nobody_requested_are_reported():
+    def row(name, guid="a", **fields):
+        return ActualLrp(process_guid=name, instance_guid=guid, state="RUNNING", **fields)
+
+    before = [row(name) for name in ("same", "killed", "updated", "removed")]
+    killed = row("killed", "b", crash_count=1, crash_reason="the write lease has expired")
+    after = [row("same"), killed, row("updated", "b", definition_revision=9)]
+    assert unexpected_stops(before, after) == [
+        "killed/0 stopped unexpectedly: the write lease has expired"
+    ]
