@@ -8,6 +8,7 @@ from tests.cluster import pushed_app
 from tests.cluster.pebble import pebble
 from tests.cluster.waiting import until
 from tests.packages import postgres
+from tests.packages.members import join, wait_for_output, wait_until_healthy
 from tests.packages.pages import follow
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster]
@@ -104,6 +105,28 @@ def test_total_loss_and_a_rebuild_on_new_addresses(site):
     until("the new release serves", lambda: https_response(n1) == "two and a secret", 60)
     n1.run("diegod backup now; diegod backup verify")
     assert status(n1)["backups"]["not_covered"] == []
+
+
+def test_a_rebuild_brings_back_a_router_and_its_domain(site):
+    m1, r1 = site.boot("m1", 1), site.boot("r1", 2)
+    m1.run("diegod init prod --host 10.0.0.1")
+    m1.run("diegod lrp run web --port 8080 --route shop.example.com -- httpd -f -p 8080 -h /www")
+    assert "has no router" in m1.run("diegod status --check", check=False).stdout
+    join(m1, r1, "router")
+    r1.run("printf '[router]\\ndomain = \"apps.example.com\"\\n' >>/etc/diegod/diegod.toml")
+    r1.run("systemctl restart diegod-router")
+    wait_until_healthy(m1, voters=1)
+    m1.run("diegod bbs snapshot save /mnt/shared/prod.backup; cp /etc/diegod/keys/* /mnt/shared")
+    site.wipe("m1")
+    site.wipe("r1")
+
+    n1 = site.boot("n1", 11)
+    n1.run("cp /mnt/shared/prod.backup /mnt/shared/first.key .")
+    [printed] = follow(site, PAGE, "### Rebuild from a snapshot file")
+    assert "to replace r1: diegod token create --role router" in printed
+    wait_for_output(n1, "curl -sm 3 -H 'Host: shop.example.com' 10.0.0.11", "<h1>web")
+    assert "apps.example.com" in n1.run("diegod config get router.domain").stdout
+    wait_until_healthy(n1, voters=1)
 
 
 def test_directories_in_the_sandbox_and_a_rebuild_from_a_snapshot(site):

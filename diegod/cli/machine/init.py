@@ -71,7 +71,7 @@ async def init(
         typer.Option(
             "--role",
             help="Role of this machine: cell, router or bbs, which includes a brain (repeatable; "
-            "default: bbs and cell).",
+            "default: bbs and cell, and router if the restored cluster had one).",
         ),
     ] = None,
     id_: join.IdOption = "",
@@ -126,7 +126,8 @@ async def init(
 
             keys = flags.key_file or []
             choice = RestoreChoice(flags.restore, name, flags.backup, keys, flags.ca_dir)
-            await restore(session, machine, choice, wait_s)
+            await restore(session, machine, choice, wait_s, may_route=not role)
+            return
     except StartError as error:
         raise CliError(error.message, error.status) from None
     session.say(

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -19,6 +20,7 @@ from diegod.world import RandomIds
 if TYPE_CHECKING:
     from diegod.node.setup.machine_files import Machine
     from diegod.node.setup.restore_cluster import RestoredCluster, SourceLoader
+    from diegod.raftbbs.offline.lost_machines import LostMachine
 
 _NAMED_MAX = 10
 
@@ -33,7 +35,7 @@ class RestoreChoice:
 
 
 async def restore(
-    session: Session, machine: "Machine", choice: RestoreChoice, wait_s: float
+    session: Session, machine: "Machine", choice: RestoreChoice, wait_s: float, *, may_route: bool
 ) -> None:
     from diegod.node.setup.restore_cluster import ClusterRestore
     from diegod.raftbbs.backup.file import is_backup
@@ -43,7 +45,7 @@ async def restore(
         session.say("the backup is already restored; starting this machine")
     else:
         load = _of_snapshot(choice) if is_backup(choice.file) else _of_repository(session, choice)
-        restored = await rebuild.install(load, choice.ca_directory)
+        restored = await rebuild.install(load, choice.ca_directory, may_route=may_route)
         for line in _report(restored, session.clock.wall()):
             session.say(line)
     await join.start(session, machine.config, rebuild.settings(), wait_s)
@@ -121,10 +123,24 @@ def _report(restored: "RestoredCluster", now: float) -> Iterator[str]:
             yield "a snapshot has no image data: repeat diegod image import, push and compose up"
         if store.contents.counts["volume"]:
             yield "a snapshot has no volume data: see diegod volume recover --help"
-    lost = store.lost_machines
+    lost = [each.name for each in store.lost_machines]
     more = f" and {len(lost) - _NAMED_MAX} more" if len(lost) > _NAMED_MAX else ""
     yield f"removed the old machines and their join tokens: {', '.join(lost[:_NAMED_MAX])}{more}"
+    yield from _replacements(store.lost_machines)
     if count := store.epoch.failed_tasks:
         yield f"unfinished tasks that failed with an unknown outcome: {count}"
     yield "all CI credentials are invalid. Create new ones: diegod user credentials NAME"
     yield f'context "{restored.context}" is current, as user {restored.user}'
+
+
+def _replacements(machines: "Sequence[LostMachine]") -> Iterator[str]:
+    """Yield the command that creates a token for each kind of machine that the cluster had."""
+    kinds: dict[tuple[str, str], list[str]] = {}
+    for each in machines:
+        flags = " ".join(f"--role {role}" for role in each.roles)
+        kinds.setdefault((flags, ", ".join(each.tags)), []).append(each.name)
+    for (flags, tags), names in islice(kinds.items(), _NAMED_MAX):
+        more = f" and {len(names) - _NAMED_MAX} more" if names[_NAMED_MAX:] else ""
+        tagged = f" (and set the placement tags {tags} in diegod.toml)" if tags else ""
+        listed = ", ".join(names[:_NAMED_MAX])
+        yield f"to replace {listed}{more}{tagged}: diegod token create {flags}"

@@ -10,7 +10,7 @@ import json
 import os
 import shutil
 from collections.abc import Awaitable, Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from diegod.config.load import load_settings
@@ -64,8 +64,10 @@ class ClusterRestore:
     def finish(self) -> None:
         self._journal.unlink(missing_ok=True)
 
-    async def install(self, load: SourceLoader, ca_directory: Path | None) -> RestoredCluster:
-        """Raises StartError."""
+    async def install(
+        self, load: SourceLoader, ca_directory: Path | None, *, may_route: bool = False
+    ) -> RestoredCluster:
+        """With `may_route`, this machine becomes a router if a lost one was. Raises StartError."""
         if self._machine.config.exists() or not self._journal.exists():
             self._machine.require_new()
         held = folder.hold(self._machine.data_dir)
@@ -75,7 +77,8 @@ class ClusterRestore:
             self._require_no_store()
             shutil.rmtree(scratch, ignore_errors=True)
             scratch.mkdir(mode=0o700)
-            return await self._install(await load(scratch), scratch / STORE_FOLDER, ca_directory)
+            source = await load(scratch)
+            return await self._install(source, scratch / STORE_FOLDER, ca_directory, may_route)
         except BACKUP_ERRORS as error:
             raise StartError(reason_of(error), FAILED) from None
         finally:
@@ -83,10 +86,12 @@ class ClusterRestore:
             held.release()
 
     async def _install(
-        self, source: RebuildSource, store: Path, ca_directory: Path | None
+        self, source: RebuildSource, store: Path, ca_directory: Path | None, may_route: bool
     ) -> RestoredCluster:
         machine, member, now = self._machine, self._voter(), self._clock.wall()
         rebuilt = await asyncio.to_thread(rebuild_store, source, store, member, self._ids, now)
+        if may_route and any("router" in each.roles for each in rebuilt.lost_machines):
+            machine = replace(machine, roles=(*machine.roles, "router"))
         issuer = issuer_for(rebuilt, ca_directory, self._clock.wall())
         keys = {name: machine.key_file(name) for name in source.key_files}
         files = machine_certificates(machine, issuer, with_router=rebuilt.contents.uses_acme)

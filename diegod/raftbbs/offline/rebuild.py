@@ -18,7 +18,7 @@ from diegod.raftbbs.backup.file import BackupRefused, Manifest
 from diegod.raftbbs.backup.new_epoch import NewEpoch, begin_epoch, sole_voter
 from diegod.raftbbs.core.cluster.backups import stored_backups
 from diegod.raftbbs.core.stored_text import RESTORED
-from diegod.raftbbs.offline.lost_machines import remove_machines
+from diegod.raftbbs.offline.lost_machines import LostMachine, remove_machines
 from diegod.raftbbs.replica import HISTORY_CHANGES
 from diegod.raftbbs.store import identity
 from diegod.raftbbs.store.copies import opened_copy
@@ -69,7 +69,7 @@ class StoreContents:
 class RebuiltStore:
     manifest: Manifest
     epoch: NewEpoch
-    lost_machines: Sequence[str]
+    lost_machines: Sequence[LostMachine]
     contents: StoreContents
 
 
