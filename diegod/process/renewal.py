@@ -36,7 +36,8 @@ _log = structlog.get_logger("tls")
 _RENEW = "diegod.v1.MachineService/RenewCertificate"
 _EARLIEST, _LATEST = 0.5, 0.8
 #: The longest time between two looks: files may be replaced by hand, and clocks be set.
-_LOOK_S = 3600.0
+_LOOK_S = 5.0
+_AGAIN_S_MAX = 3600.0
 #: Of the life that is left, what is waited after a failure.
 _AGAIN = 0.1
 _AGAIN_S_MIN = 1.0
@@ -104,7 +105,7 @@ async def keep_certificate(
             continue
         if not await _renew(source, cluster):
             left_s = max(latest.not_after_s - clock.wall(), 0.0)
-            due_s = clock.wall() + min(max(_AGAIN * left_s, _AGAIN_S_MIN), _LOOK_S)
+            due_s = clock.wall() + min(max(_AGAIN * left_s, _AGAIN_S_MIN), _AGAIN_S_MAX)
 
 
 async def _renew(source: IdentitySource, cluster: ClusterClient) -> bool:

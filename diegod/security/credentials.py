@@ -64,7 +64,10 @@ class TlsFolder:
     def how_to_renew(self) -> str:
         if self.role is Role.USER:
             return "Request a new one: diegod ca issue user NAME"
-        return f"Request a new one: diegod ca csr --role {self.role} …, then diegod ca sign"
+        return (
+            "To renew it on a BBS member, run as root: diegod machine renew. On another machine, "
+            "run diegod join with a new token and --replace-certificates"
+        )
 
 
 @dataclass(frozen=True)

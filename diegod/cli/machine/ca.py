@@ -10,6 +10,7 @@ from typing import Annotated
 import typer
 
 from diegod.cli.machine.ca_steps import rotation_step
+from diegod.cli.machine.renew import local_issuer
 from diegod.cli.remote.ssh_flags import SshFlags
 from diegod.cli.terminal.asking import YesOption
 from diegod.cli.terminal.errors import USAGE, CliError
@@ -126,9 +127,11 @@ def sign(
 ) -> None:
     """Sign certificate requests with an offline CA.
 
-    Each certificate is written next to its request.
+    Each certificate is written next to its request. If the directory does not exist, root on a
+    stopped BBS member signs with the CA in its store.
     """
-    authority = load_authority(directory)
+    issuer = local_issuer(session, directory)
+    authority = issuer.authority if issuer else load_authority(directory)
     now = session.clock.wall()
     rows = [_row(sign_file(authority, file, now, days)) for file in files]
     session.say("copy each certificate, and ca.crt, to the directory that contains its key")

@@ -90,8 +90,8 @@ async def join(
         bool,
         typer.Option(
             "--replace-certificates",
-            help="Reconnect a machine that missed an emergency CA rotation. It retains its "
-            "settings and data.",
+            help="Reconnect a machine whose certificates have expired, or that missed an emergency "
+            "CA rotation. It retains its settings and data.",
         ),
     ] = False,
 ) -> None:

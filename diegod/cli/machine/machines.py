@@ -14,6 +14,7 @@ from diegod.cli.machine.init_remote import (
     init_machine,
 )
 from diegod.cli.machine.removal import put_out
+from diegod.cli.machine.renew import renew
 from diegod.cli.machine.set_address import set_address
 from diegod.cli.machine.token import RoleOption, roles_of
 from diegod.cli.remote.installer import MachineInstaller
@@ -121,3 +122,4 @@ async def rm(
 
 
 verb(app, "set-address")(set_address)
+verb(app, "renew")(renew)

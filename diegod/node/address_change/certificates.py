@@ -5,23 +5,14 @@ members can verify one another again. Other machines request them from the clust
 """
 
 from dataclasses import dataclass
-from pathlib import Path
 
-from diegod.config.schema import Settings
-from diegod.internal.v1.command_pb2 import StoredAuthority
 from diegod.models.errors import DomainError, Reason
 from diegod.node.address_change.plan import AddressChange
-from diegod.process import folder, identity
-from diegod.process.encryption_keys import keyring_of
+from diegod.node.setup.stored_ca import stored_issuer
+from diegod.process import identity
 from diegod.process.statuses import StartError
-from diegod.raftbbs.core.cluster.machines import authorities
-from diegod.raftbbs.store.environment import STORE_FOLDER, StoreFailed
-from diegod.raftbbs.store.identity import StoreRefused
-from diegod.raftbbs.store.opening import open_verified
-from diegod.raftbbs.store.state import StateView
-from diegod.raftbbs.store.tables import Tables
 from diegod.rpc.client import ClusterClient
-from diegod.security.authority import parse_authority, sign_request
+from diegod.security.authority import sign_request
 from diegod.security.certificate import (
     CLOCK_SKEW_S,
     alternative_names,
@@ -60,38 +51,16 @@ def needed_reissues(change: AddressChange, clock: Clock) -> list[Reissue]:
 
 def reissue_from_store(change: AddressChange, needed: list[Reissue], clock: Clock) -> None:
     """The certificates keep their dates, so those of a removed machine stay revoked."""
-    stored = _stored_authority(change.settings)
-    if stored is None:
+    issuer = stored_issuer(change.settings, clock.wall())
+    if issuer is None:
         raise _external_ca(change)
-    current = authorities(stored, int(clock.wall() * 1e9))
-    authority = parse_authority(current.certificate, current.key)
+    authority = issuer.authority
     for each in needed:
         old = each.who.source.current
         issued_s = old.not_before_s + CLOCK_SKEW_S
         request = parse_request(each.csr, authority.cluster)
         certificate = sign_request(authority, request, issued_s, old.not_after_s - issued_s)
-        each.who.source.replace(certificate, each.key, b"".join(current.trusted))
-
-
-def _stored_authority(settings: Settings) -> StoredAuthority | None:
-    held = folder.hold(Path(settings.node.data_dir))
-    try:
-        environment, _ = open_verified(
-            held.path / STORE_FOLDER,
-            member_id=settings.node.id,
-            keyring=keyring_of(settings),
-            map_size=settings.bbs.max_store_mb << 20,
-        )
-        try:
-            tables = Tables.open(environment)
-            with environment.begin_read() as transaction:
-                return StateView(tables, transaction).authority()
-        finally:
-            environment.close()
-    except (StoreRefused, StoreFailed) as error:
-        raise StartError(str(error)) from None
-    finally:
-        held.release()
+        each.who.source.replace(certificate, each.key, issuer.trusted)
 
 
 async def reissue_from_cluster(

@@ -1,0 +1,94 @@
+"""A long downtime and a year of operation, with an accelerated wall clock."""
+
+import json
+import time
+
+import pytest
+
+from tests.packages.clocks import install_clock, set_clock
+from tests.packages.members import join, run_task, wait_for_output, wait_until_healthy
+from tests.packages.pages import follow
+
+pytestmark = [pytest.mark.root, pytest.mark.cluster]
+PAGE = "docs/howto/expired-certificates.md"
+STEP_DAYS = 14
+#: These tables are limited by their number of entries, which this test does not reach.
+HISTORIES = ("log", "changes", "stories", "audit")
+SCHEDULE = """\
+kind: task_schedule
+name: daily
+cron: 0 3 * * *
+task: {rootfs: preloaded:busybox, action: {run: {path: /bin/true}}}
+"""
+
+
+def start(site, *roles):
+    """Return m1, and a machine for each of the other roles."""
+    m1, *others = hosts = [site.boot(f"m{n}", n) for n in range(1, len(roles) + 2)]
+    for host in hosts:
+        install_clock(site, host)
+    m1.run(f"diegod init prod --host {m1.address}")
+    for host, each in zip(others, roles, strict=True):
+        join(m1, host, *each.split())
+    m1.run("diegod context refresh; diegod volume create data --size-mb 10 --cell m1")
+    m1.run("diegod lrp run db -v data:/d -- sh -c 'echo row >>/d/rows; exec sleep 2000000000'")
+    return hosts
+
+
+def test_a_cluster_returns_after_its_certificates_have_expired(site):
+    hosts = m1, _, _, removed = start(site, "bbs cell", "cell router", "cell")
+    wait_until_healthy(m1, voters=2)
+    removed.run("systemctl stop diegod-cell")
+    wait_for_output(m1, "diegod machine rm m4 --yes && echo done", "done")
+    for host in hosts:
+        host.power_off()
+    set_clock(site, 400)
+    m1, m2, m3, removed = (site.boot(host.name, host.number) for host in hosts)
+    wait_for_output(m2, "journalctl -u diegod-control", "run as root: diegod machine renew")
+    assert "--replace-certificates" in m3.run("diegod machine renew", check=False).stderr
+
+    follow(site, PAGE, "## Renew the members")
+    wait_for_output(m1, "diegod cell ls", "m2")
+    assert "m3" not in m1.run("diegod cell ls | grep PRESENT || true").stdout
+    follow(site, PAGE, "## Reconnect the other machines")
+    wait_until_healthy(m1, voters=2)
+    run_task(m1, on="m3")
+    wait_for_output(m1, "diegod exec db/0 -- wc -l /d/rows", "2 /d/rows")
+    assert "m4" not in m1.run("diegod cell ls").stdout
+
+
+def table_sizes(host):
+    host.run("rm -f store.backup; diegod bbs snapshot save store.backup")
+    return json.loads(host.run("diegod bbs snapshot inspect store.backup -o json").stdout)["tables"]
+
+
+@pytest.mark.timeout(1800)
+def test_a_year_of_operation(site):
+    m1, m2 = start(site, "cell")
+    m1.run("cat > daily.yaml; diegod apply daily.yaml", input=SCHEDULE)
+    m1.run("diegod config set backup.keep 3; diegod config set backup.keep_weekly 0")
+    m1.run("install -d -o diegod /var/backups/diegod; diegod backup setup /var/backups/diegod")
+    m1.run("diegod user add ci --role operator")
+    credentials, sizes = [], {}
+    for day in range(STEP_DAYS, 400, STEP_DAYS):
+        set_clock(site, day)
+        time.sleep(6)  # a role compares its certificate with the clock every 5 s
+        if day == 25 * STEP_DAYS:
+            m1.run("diegod context renew")
+        run_task(m1, on="m2")
+        credentials.append(m1.run("diegod user credentials ci --ttl 20d").stdout.strip())
+        m1.run("diegod token create; diegod lrp restart db; diegod backup now")
+        sizes[day] = table_sizes(m1)
+        print(day, sizes[day])
+
+    wait_until_healthy(m1, voters=1)
+    assert "alarm" not in m1.run("diegod status").stdout
+    assert len(m1.run("diegod backup ls -o name").stdout.split()) == 3
+    assert len(m1.run("diegod volume backups data -o name").stdout.split()) == 3
+    m1.run("diegod backup verify")
+    use = "DIEGOD_CREDENTIALS=$(cat) diegod lrp ls"
+    assert "db" in m2.run(use, input=credentials[-1]).stdout
+    assert "expired" in m2.run(use, input=credentials[0], check=False).stderr
+    for table in sizes[day].keys() - HISTORIES:
+        rows = [int(each.get(table, 0)) for each in sizes.values()]
+        assert max(rows[-7:]) <= max(rows[:-7]) + 1, (table, rows)
