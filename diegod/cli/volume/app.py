@@ -7,6 +7,7 @@ from diegod.cli.volume import updating
 from diegod.cli.volume import removal
 from diegod.cli.volume import moving
 from diegod.cli.volume import failover
+from diegod.cli.volume import resuming
 from diegod.cli.volume import discarding
 from diegod.cli.volume import backups
 from diegod.cli.volume import restoring
@@ -23,5 +24,6 @@ __all__ = [
     "recovery",
     "removal",
     "restoring",
+    "resuming",
     "updating",
 ]
