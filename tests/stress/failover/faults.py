@@ -22,6 +22,7 @@ from tests.stress.failover.transfers import partial_transfer, received_bytes
 _PAST_LEASE_S = WRITE_LEASE_S + 5
 _SIGNAL_AGENT = "systemctl kill --kill-whom=main diegod-cell --signal"
 _AGENT_PID = "systemctl show --value -p MainPID diegod-cell"
+_POOL, _COPY = f"{DATA}/cell/volumes/.pool", f"{DATA}/copy"
 _OVERRIDES = "/run/systemd/system/diegod-cell.service.d"
 
 
@@ -217,6 +218,62 @@ def agent_restart_without_quorum(scene: Scene) -> None:
     agent_restart(scene)
 
 
+def rolled_back_primary(scene: Scene) -> None:
+    """The machine returns after the failover, with the pool and the store of an earlier time."""
+    _copy_disk(scene, scene.primary)
+    scene.repairs.callback(scene.cluster.boot, scene.primary)
+    scene.injected_at = time.time()
+    scene.primary.run("systemctl disable diegod-control diegod-cell")
+    scene.primary.shut_down()
+    scene.cluster.wait_for_writes(not_on=scene.primary.name)
+    _start_from_copy(scene, scene.primary)
+
+
+def rolled_back_replica(scene: Scene) -> None:
+    """The spare is cordoned, so the replica must continue from its old snapshot."""
+    _cordon(scene, scene.spare)
+    scene.elect(scene.spare)
+    _copy_disk(scene, scene.replica)
+    scene.replica.run("systemctl disable diegod-control diegod-cell; sync")
+    scene.cut_power(scene.replica)
+    _start_from_copy(scene, scene.replica)
+    scene.outlast_lease()
+    scene.cluster.wait_for_machines()
+    scene.cluster.wait_for_replicas()
+
+
+def _copy_disk(scene: Scene, host: SystemdHost) -> None:
+    """Freezing the pool and the member makes the copy that of one moment."""
+    member = "systemctl kill diegod-control --signal"
+    host.run(
+        f"{member} STOP; cp -a {DATA}/store {_COPY}.store; {member} CONT;"
+        f"fsfreeze -f {_POOL}; cp --sparse=always {_POOL}.img {_COPY}.img;"
+        f"fsfreeze -u {_POOL}; sync"
+    )
+    time.sleep(_PAST_LEASE_S)
+
+
+def _start_from_copy(scene: Scene, host: SystemdHost) -> None:
+    scene.cluster.boot(host)
+    scene.cluster.site.hosts[host.name].run(
+        f"rm -r {DATA}/store {_POOL}.img; mv {_COPY}.store {DATA}/store;"
+        f"mv {_COPY}.img {_POOL}.img; systemctl enable --now --no-block diegod-control diegod-cell"
+    )
+
+
+def cordoned_replica(scene: Scene) -> None:
+    """The promoted replica cannot run the databases, so the volumes must move on."""
+    operator = scene.cluster.operator
+    _cordon(scene, scene.spare)
+    _cordon(scene, scene.replica)
+    members.wait_for_alarm(operator, "could not fail over now")
+    power_cut(scene)
+    scene.cluster.volumes(
+        "the replica is promoted", lambda volume: volume.folders[0].cell_id == scene.replica.name
+    )
+    operator.run(f"diegod cell uncordon {scene.spare.name}")
+
+
 def drain(scene: Scene) -> None:
     operator, name = scene.cluster.operator, scene.primary.name
     scene.repairs.callback(operator.run, f"diegod cell uncordon {name}")
@@ -251,6 +308,9 @@ FAULTS = {
         Fault(frozen_agent, Outcome.FAILOVER, 2),
         Fault(killed_agent, Outcome.FAILOVER, 2),
         Fault(sender_cut, Outcome.FAILOVER, 2),
+        Fault(rolled_back_primary, Outcome.FAILOVER),
+        Fault(cordoned_replica, Outcome.FAILOVER),
+        Fault(rolled_back_replica, Outcome.UNINTERRUPTED),
         Fault(shutdown, Outcome.LOSSLESS_FAILOVER),
         Fault(short_power_cut, Outcome.RESTART),
         Fault(short_partition, Outcome.RESTART),
