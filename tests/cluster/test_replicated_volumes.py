@@ -175,6 +175,12 @@ def test_a_promoted_volume_is_as_writable_as_its_primary_was(terminal):
         shell(dev, "head -c 2m /dev/urandom >/d/c && sync").succeeded()
         assert "quota exceeded" in shell(dev, "exec 2>&1; cat /d/b >/d/x; rm /d/x").out
 
+        shell(dev, "rm /d/[abc]; sync; head -c 12m /dev/urandom >/d/a; sync").succeeded()
+        [live] = dev.directory.glob("parts/cell-2/data/volumes/.pool/*/*/live/data")
+        subprocess.run(["fallocate", "-p", "-o", "4096", "-l", "11M", live / "a"], check=True)
+        refill = "head -c 9m /dev/urandom >/d/b && sync || { rm /d/b; sync; false; }"
+        until("the primary can use the space of a hole", lambda: shell(dev, refill).status == 0, 60)
+
         rejected = dev.run("volume", "update", "data", "--size-mb", "900g")
         assert (rejected.status, "can grow to at most" in rejected.err) == (4, True)
         dev.run("volume", "update", "data", "--size-mb", "20").succeeded()

@@ -149,6 +149,9 @@ class SimCopy:
     async def used_mb(self, snapshot: SnapshotId) -> int:
         return 1
 
+    async def overhead_mb(self) -> int:
+        return 0
+
     async def is_changed_since(self, snapshot: SnapshotId) -> bool:
         await self._pool.delay()
         live, old = self._get(_LIVE), self._get(snapshot)

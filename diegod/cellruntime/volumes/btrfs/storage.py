@@ -19,6 +19,7 @@ from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection
 from contextlib import suppress
 from pathlib import Path
 
+from diegod.cellruntime.disk import directory_size
 from diegod.cellruntime.volumes.btrfs.holes import HoleRestorer
 from diegod.cellruntime.volumes.btrfs.ioctls import is_subvolume, subvolume_info
 from diegod.cellruntime.volumes.btrfs.programs import PART_BYTES, run, running
@@ -28,6 +29,7 @@ from diegod.cellruntime.volumes.offsite.repository import TOP
 from diegod.cellruntime.volumes.replication.history import SnapshotId
 from diegod.cellruntime.volumes.replication.interfaces import CopyContents, PoolError
 from diegod.cellruntime.volumes.replication.record import CopyRecord
+from diegod.contracts.volume import VolumeError
 from diegod.world.fsync import sync_folder
 
 _SNAPSHOT = re.compile(r"([0-9]+)-([0-9]+)")
@@ -78,8 +80,22 @@ class BtrfsCopy:
         await self._limit(self.live, f"{size_mb}M")
 
     async def used_mb(self, snapshot: SnapshotId) -> int:
+        return await self._referenced_mb(self._path(snapshot))
+
+    async def overhead_mb(self) -> int:
+        """The smaller of two readings counts, because files can be deleted or added in between."""
+        await self._sync()
+        before_mb = await self._referenced_mb(self.live)
+        try:
+            files_mb = await directory_size.used_mb(self.live)
+        except VolumeError as error:
+            raise PoolError(str(error)) from None
+        await self._sync()
+        return max(0, min(before_mb, await self._referenced_mb(self.live)) - files_mb - 1)
+
+    async def _referenced_mb(self, subvolume: Path) -> int:
         def measure() -> int:
-            return PoolQuotas(self._directory).used_bytes(self._path(snapshot))
+            return PoolQuotas(self._directory).used_bytes(subvolume)
 
         return math.ceil(await asyncio.to_thread(measure) / (1 << 20))
 

@@ -54,6 +54,9 @@ class CopyStorage(Protocol):
 
     async def used_mb(self, snapshot: SnapshotId) -> int: ...
 
+    async def overhead_mb(self) -> int:
+        """Return the space that the live copy takes beyond its files. It reads all directories."""
+
     async def is_changed_since(self, snapshot: SnapshotId) -> bool: ...
 
     async def take_snapshot(self, snapshot: SnapshotId) -> None: ...

@@ -2,10 +2,15 @@
 
 import asyncio
 from collections.abc import Sequence
+from contextlib import suppress
 
 from diegod.cellruntime.volumes.replication.handover import Handover
 from diegod.cellruntime.volumes.replication.history import SnapshotId
-from diegod.cellruntime.volumes.replication.interfaces import DirectoryView, ReplicationParts
+from diegod.cellruntime.volumes.replication.interfaces import (
+    STORAGE_ERRORS,
+    DirectoryView,
+    ReplicationParts,
+)
 from diegod.cellruntime.volumes.replication.record import CopyRecord
 from diegod.cellruntime.volumes.replication.replica_links import ReplicaLinks
 from diegod.cellruntime.volumes.replication.snapshots import SnapshotSource
@@ -19,6 +24,8 @@ from diegod.v1.volume_pb2 import ReplicationStatus
 _START_LEASE_S = 3.0
 _REPORT_SIZE_EVERY_S, _SAME_SIZE_SHARE = 60.0, 0.05
 _POLL_S = 0.1
+#: A measurement reads every directory, so it gets at most this share of the time.
+_MEASURE_EVERY_S, _MEASURE_SHARE = 3.0, 0.01
 
 
 class PrimaryRole:
@@ -52,7 +59,20 @@ class PrimaryRole:
         return max(0, self._parts.pool.used_mb(self._record.folder_id) - self._record.overhead_mb)
 
     async def keep(self) -> None:
-        await self.links.keep()
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self._keep_measuring())
+            await self.links.keep()
+
+    async def _keep_measuring(self) -> None:
+        """Space that a hole or an overwrite has not freed must not fill the volume."""
+        record, now, pause_s = self._record, self._parts.clock.boottime, _MEASURE_EVERY_S
+        while True:
+            await asyncio.sleep(pause_s)
+            started_at = now()
+            if record.overhead_mb or 2 * self._used_mb() > record.size_mb:
+                with suppress(*STORAGE_ERRORS):  # the other operations report a broken pool
+                    record.overhead_mb = min(record.size_mb, await self._storage.overhead_mb())
+            pause_s = max(_MEASURE_EVERY_S, (now() - started_at) / _MEASURE_SHARE)
 
     async def flush(self) -> None:
         """Wait until the replicas that respond have every write."""
@@ -86,9 +106,9 @@ class PrimaryRole:
     async def _maintain(self, view: DirectoryView) -> None:
         record, folder = self._record, view.folder
         self.max_loss_ms = view.volume.max_loss_ms or VOLUME_MAX_LOSS_MS
-        if self._limit_mb != record.size_mb:
-            await self._storage.limit_size(record.size_mb + record.overhead_mb)
-            self._limit_mb = record.size_mb
+        if self._limit_mb != (limit_mb := record.size_mb + record.overhead_mb):
+            await self._storage.limit_size(limit_mb)
+            self._limit_mb = limit_mb
         if not self._is_recorded:
             self._is_recorded = True
             await self._parts.plain.remove_plain(record.folder_id)

@@ -17,8 +17,8 @@ class CopyRecord:
     generation: int = 0
     primary: str = ""  # the primary's cell. Empty: this cell is neither the primary nor a replica
     history: History = field(default_factory=list)
-    #: How much more space the data takes here than on the previous primary. btrfs frees an extent
-    #: only as a whole, and a copy has other extents. This space does not count towards the size.
+    #: The space that the data takes beyond its files, at most `size_mb`. btrfs frees an extent only
+    #: as a whole, and each copy has other extents. This space does not count towards the size.
     overhead_mb: int = 0
     #: Of the primary: the addresses of the replicas that may be promoted, by cell.
     promotable: dict[str, str] = field(default_factory=dict)
