@@ -29,6 +29,8 @@ async def check_and_repair(
 ) -> RepositoryState:
     """`missing_ids`: backups that the repository should have, but lacks. Raises ResticError."""
     restic = Restic(restic.repository, None, restic.lock_wait_s)  # a cache would hide damage
+    if before.needs_full_read:  # otherwise restic retries the download of each lost pack
+        await _repair(restic, ())
     packs = await _packs(restic)
     parts = min(_PARTS_MAX, math.ceil(len(packs) / _PART_PACKS_MIN) or 1)
     part = "1/1" if before.needs_full_read else f"{before.checks % parts + 1}/{parts}"
