@@ -16,6 +16,9 @@ for unit in control cell router; do
 done
 printf '#!/bin/sh\\nexec env %s /usr/bin/diegod "$@"\\n' "{_VARIABLES}" >/usr/local/bin/diegod
 chmod +x /usr/local/bin/diegod
+# With libfaketime, Python's sleep fails with EINVAL.
+echo "import select, time; time.sleep = lambda s, wait=select.select: wait([], [], [], s)" \\
+    >"$(echo /opt/diegod/lib/python3*/site-packages)/sleep.pth"
 """
 
 

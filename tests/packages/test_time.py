@@ -13,7 +13,7 @@ pytestmark = [pytest.mark.root, pytest.mark.cluster]
 PAGE = "docs/howto/expired-certificates.md"
 STEP_DAYS = 14
 #: These tables are limited by their number of entries, which this test does not reach.
-HISTORIES = ("log", "changes", "stories", "audit")
+HISTORIES = ("log", "change", "story", "audit")
 SCHEDULE = """\
 kind: task_schedule
 name: daily
@@ -47,9 +47,11 @@ def test_a_cluster_returns_after_its_certificates_have_expired(site):
     wait_for_output(m2, "journalctl -u diegod-control", "run as root: diegod machine renew")
     assert "--replace-certificates" in m3.run("diegod machine renew", check=False).stderr
 
+    m2.run("systemctl stop diegod-control; diegod ca csr --role bbs --id m2 --host m2 --dir new")
+    m2.run("diegod ca sign new/bbs.csr; test -s new/bbs.crt")
+
     follow(site, PAGE, "## Renew the members")
-    wait_for_output(m1, "diegod cell ls", "m2")
-    assert "m3" not in m1.run("diegod cell ls | grep PRESENT || true").stdout
+    wait_for_output(m1, "diegod cell ls | grep m3", "MISSING")
     follow(site, PAGE, "## Reconnect the other machines")
     wait_until_healthy(m1, voters=2)
     run_task(m1, on="m3")
@@ -59,7 +61,7 @@ def test_a_cluster_returns_after_its_certificates_have_expired(site):
 
 def table_sizes(host):
     host.run("rm -f store.backup; diegod bbs snapshot save store.backup")
-    return json.loads(host.run("diegod bbs snapshot inspect store.backup -o json").stdout)["tables"]
+    return json.loads(host.run("diegod bbs snapshot inspect store.backup -o json").stdout)["counts"]
 
 
 @pytest.mark.timeout(1800)

@@ -10,7 +10,7 @@ from tests.packages import postgres
 from tests.packages.host import SystemdHost
 from tests.packages.pages import follow
 
-PAGE = "docs/howto/volumes.md"
+PAGE = "docs/howto/volume-backups.md"
 SET_UP = (
     "install -d -o diegod /mnt/shared/backups;"
     "diegod backup setup /mnt/shared/backups --recovery-file /mnt/shared/recovery"
