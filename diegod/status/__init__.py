@@ -1,4 +1,4 @@
-"""Computes a record's status: stable, or the event that it waits for and the deadline for that.
+"""Computes the health of the cluster, and the status of a record: stable, or what it waits for.
 
 `explain`, `status` and the lists show the result of `status_of(row, facts, now)`, and the
 simulation checks it for every row. The brain's actions on a row do not belong here.
