@@ -77,6 +77,7 @@ class SnapshotSource:
     async def _take(self) -> SnapshotId:
         """The step is random, so that a rolled-back disk with a slow clock repeats no id."""
         record, step = self._record, int(self._ids.uniform(1, 500))
+        await self._storage.save(record)  # while that fails, each retry would add a snapshot
         self._sequence = max(self._sequence + step, int(self._clock.wall() * 1000))
         snapshot = SnapshotId(self._generation, self._sequence)
         self._notice_pause()
