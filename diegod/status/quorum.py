@@ -35,4 +35,4 @@ def quorum_risk(cell_ids: Sequence[str]) -> str:
     )
 
 
-QUORUM_FIX = "run a BBS member on each of three machines"
+QUORUM_FIX = "keep three BBS members running, on separate machines"

@@ -40,12 +40,16 @@ def wait_for_alarm(client: SystemdHost, text: str) -> None:
     wait_for_output(client, "diegod status", text)
 
 
-def wait_until_healthy(client: SystemdHost, voters: int = 3) -> None:
+def wait_for_voters(client: SystemdHost, voters: int) -> None:
     def has_all_voters() -> bool:
         members = bbs_status(client).get("members", [])
         return sum(m.get("connected", False) and not m.get("learner") for m in members) == voters
 
     until(f"{voters} voters are connected", has_all_voters, WAIT_S)
+
+
+def wait_until_healthy(client: SystemdHost, voters: int = 3) -> None:
+    wait_for_voters(client, voters)
     wait_for_output(client, "diegod status --check && echo no problems", "no problems")
 
 

@@ -259,6 +259,17 @@ def _start_from_copy(scene: Scene, host: SystemdHost) -> None:
         f"rm -r {DATA}/store {_POOL}.img; mv {_COPY}.store {DATA}/store;"
         f"mv {_COPY}.img {_POOL}.img; systemctl enable --now --no-block diegod-control diegod-cell"
     )
+    scene.repairs.callback(_replace_member, scene, host.name)
+
+
+def _replace_member(scene: Scene, name: str) -> None:
+    """The other members reject the old store if they have seen a later start of it."""
+    scene.cluster.wait_for_machines()
+    scene.cluster.site.hosts[name].run(
+        f"systemctl stop diegod-control; rm -r {DATA}/store;"
+        f"diegod bbs join {scene.spare.address}:8889 --replace; systemctl start diegod-control"
+    )
+    members.wait_for_voters(scene.cluster.operator, 3)
 
 
 def cordoned_replica(scene: Scene) -> None:
