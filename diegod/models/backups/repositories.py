@@ -1,5 +1,7 @@
 """Decides when a repository is checked and a restore is rehearsed, and describes damage. Pure."""
 
+import re
+
 from diegod.models.timestamps import NS_PER_S, seconds, set_stamp
 from diegod.v1.backup_pb2 import RepositoryState
 
@@ -9,6 +11,14 @@ REHEARSAL_BYTES_MAX, REHEARSE_EVERY_S = 10 << 30, 7 * 86_400
 #: How long `status` reports damage that no longer affects any backup.
 DAMAGE_REPORTED_S = 7 * 86_400
 _FULL_READ_EVERY_S = 86_400
+_ID = re.compile(r"[0-9a-f]{8,64}")
+
+
+def is_well_formed(state: RepositoryState) -> bool:
+    """The ids come from a cell, and appear in alarms."""
+    ids, packs = state.damaged_ids, state.corrupt_packs
+    is_short = len(ids) <= DAMAGED_IDS_MAX and len(packs) <= CORRUPT_PACKS_MAX
+    return is_short and all(map(_ID.fullmatch, (*ids, *packs)))
 
 
 def is_check_due(state: RepositoryState, every_s: float, now: float) -> bool:

@@ -128,7 +128,9 @@ class VolumeBackups:
         checked: set[str] = set()
         for key, directory in self._local(await self._records.statuses()).items():
             if request.verify:
-                yield directory.result(await self._verify(directory))
+                async with self._busy:
+                    problem = await self._verify(key)
+                yield directory.result(problem)
             elif key not in done:
                 check_now = directory.volume.domain not in checked
                 checked.add(directory.volume.domain)
@@ -293,17 +295,19 @@ class VolumeBackups:
         report.generation = folder.replication.generation
         await self._records.report_backup(report)
 
-    async def _verify(self, directory: _LocalDirectory) -> str:
+    async def _verify(self, key: DirectoryKey) -> str:
         """Restore the newest backup, and return the problem or ""."""
+        directory = self._local(await self._records.statuses()).get(key)
+        if directory is None:
+            return "it was moved or removed meanwhile"
         volume, folder, _ = directory
         if not folder.backup.snapshot_id:
             return "it has no backup yet"
         if folder.backup.inconsistency:
             return f"its backup is not crash-consistent: {folder.backup.inconsistency}"
         try:
-            async with self._busy:
-                repository = await self._repositories.open(volume.domain)
-                await self._rehearse(repository, directory, folder.backup)
+            repository = await self._repositories.open(volume.domain)
+            await self._rehearse(repository, directory, folder.backup)
         except _FAILURES as error:
             return _problem_of(error)
         return ""

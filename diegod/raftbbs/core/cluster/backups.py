@@ -7,7 +7,7 @@ from collections.abc import Iterable
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.backups.policy import BackupPolicy, policy_from
-from diegod.models.backups.repositories import CORRUPT_PACKS_MAX, DAMAGED_IDS_MAX
+from diegod.models.backups.repositories import is_well_formed
 from diegod.models.backups.volumes import destination_id
 from diegod.models.errors import Reason
 from diegod.models.settings.table import setting_key
@@ -96,8 +96,8 @@ def report_repository(view: View, command: c.ReportRepository, context: CommandC
     if (state.domain, context.caller_id) not in users:
         message = f"cell {context.caller_id} has no volume of domain {state.domain}"
         return Refused(Reason.PERMISSION_DENIED, message)
-    if len(state.damaged_ids) > DAMAGED_IDS_MAX or len(state.corrupt_packs) > CORRUPT_PACKS_MAX:
-        return Refused(Reason.INVALID_REQUEST, "the report lists too many damaged files")
+    if not is_well_formed(state):
+        return Refused(Reason.INVALID_REQUEST, "the report has too many ids, or an invalid one")
     others = {domain for domain, _ in users} - {state.domain}
     states = [*(each for each in stored.repositories if each.domain in others), state]
     del stored.repositories[:]

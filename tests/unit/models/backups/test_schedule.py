@@ -37,3 +37,9 @@ def test_the_newest_and_the_weekly_backups_remain():
 def test_invalid_settings(key, value):
     with pytest.raises(ValueError, match="must be"):
         NORMALIZERS[key](value)
+
+
+def test_a_damaged_backup_displaces_no_intact_one():
+    policy, taken = BackupPolicy(keep=2, keep_weekly=0), {"a": 1, "b": 2, "c": 3, "d": 4}
+    assert sorted(policy.expired(taken, "d")) == ["a", "b"]
+    assert sorted(policy.expired(taken, "d", damaged=["a", "c"])) == ["a"]

@@ -6,7 +6,7 @@ from diegod.internal.v1 import command_pb2 as c
 from diegod.internal.v1.volume_backup_pb2 import OpenVolumeRepositoryRequest as Open
 from diegod.models.backups.volumes import destination_id
 from diegod.models.errors import Reason
-from diegod.raftbbs.api.resources.volume_coverage import coverage
+from diegod.raftbbs.api.resources.volume_coverage import coverage, unrestorable
 from diegod.raftbbs.api.resources.volume_repositories import VolumeRepositoryService
 from diegod.raftbbs.api.resources.volumes import VolumeService
 from diegod.security.identity import Principal, Role
@@ -71,3 +71,36 @@ async def test_volumes_without_a_current_backup_are_due_and_not_covered(bbs):
     assert await due() == ["c3"]
     await bbs.done(ANN, turn_off_backups=c.TurnOffBackups())
     assert await due() == []
+
+
+async def back_up(bbs, taken_at=LATER):
+    backup = {"snapshot_id": "0a" * 4, "destination_id": destination_id(DESTINATION)}
+    backup |= {"taken_at": {"seconds": taken_at}, "attempted_at": {"seconds": taken_at}}
+    report = c.ReportVolumeBackup(name="c1", folder_id="f", backup=backup)
+    await bbs.done(C1, report_volume_backup=report)
+
+
+async def test_a_repository_is_created_again_only_after_another_setup(bbs):
+    service = VolumeRepositoryService(bbs.handle, None, lambda: 1.0)
+    await back_up(bbs)
+    reply = await service.open(Open(domain="shop", claim=Open.CREATE), C2)
+    assert (reply.must_exist, reply.is_granted) == (True, False)
+    await back_up(bbs, taken_at=1)  # before the setup
+    assert (await service.open(Open(domain="shop", claim=Open.CREATE), C2)).is_granted
+
+
+async def test_a_volume_whose_newest_backup_is_damaged_is_not_covered(bbs):
+    def report(domain="shop", damaged="0a" * 4):
+        state = {"domain": domain, "damaged_ids": [damaged]}
+        return c.ReportRepository(destination_id=destination_id(DESTINATION), state=state)
+
+    def lines():
+        with bbs.handle.state() as state:
+            return list(unrestorable(state))
+
+    await back_up(bbs)
+    for rejected in (report(domain="blog"), report(damaged="\x1b[2J")):
+        assert (await bbs.say(C2, report_repository=rejected)).reason
+    assert lines() == []
+    await bbs.done(C2, report_repository=report())
+    assert lines() == ["volume c1: its newest backup cannot be restored"]
