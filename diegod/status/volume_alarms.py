@@ -254,5 +254,5 @@ def _of_unready(current: Sequence[VolumeReplica]) -> Iterator[Alarm]:
         yield Alarm(
             kind=ReplicationAlarm.NO_FAILOVER,
             what=f"could not fail over now: {'; '.join(reasons)}",
-            fix="remove the cause, or add a cell that can run the volume's workloads",
+            fix="remove the cause, or add a cell and cordon this one, so that the replica moves",
         )

@@ -1,6 +1,7 @@
 """`diegod machine renew`: replaces the expired certificates of a BBS member, without a cluster."""
 
 import os
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -11,10 +12,13 @@ from diegod.config.default_file import DEFAULT_FILE
 from diegod.config.errors import ContextError
 
 if TYPE_CHECKING:
-    from diegod.config.schema import Settings
     from diegod.raftbbs.api.auth.issuer import Issuer
 
 _JOIN = "diegod join MEMBER:8889 --token-file - --replace-certificates"
+_EXTERNAL_CA = (
+    "the cluster does not store its CA key. Run diegod ca csr here, and diegod ca sign on the "
+    "machine that has the CA's directory"
+)
 
 
 def renew(session: Session, config: LocalConfigOption = DEFAULT_FILE) -> None:
@@ -34,7 +38,8 @@ def renew(session: Session, config: LocalConfigOption = DEFAULT_FILE) -> None:
     settings = member_settings(session, config, hint)
     try:
         with units.stopped(settings.roles if units.are_possible(config) else ()) as restarted:
-            issuer = member_issuer(session, settings)
+            if (issuer := stored_ca.stored_issuer(settings, session.clock.wall())) is None:
+                raise CliError(_EXTERNAL_CA, FAILED)
             roles = stored_ca.extend_machine_certificates(settings, issuer)
     except StartError as error:
         raise CliError(error.message, error.status) from None
@@ -49,28 +54,15 @@ def renew(session: Session, config: LocalConfigOption = DEFAULT_FILE) -> None:
     session.say(f"run this on each other member. On the other machines, run: {_JOIN}")
 
 
-def member_issuer(session: Session, settings: "Settings") -> "Issuer":
+def local_issuer(session: Session, directory: Path) -> "Issuer | None":
+    """Return the CA of this machine's stopped member, if root has no CA in `directory`."""
+    from diegod.config.load import load_settings
     from diegod.node.setup.stored_ca import stored_issuer
     from diegod.process.statuses import StartError
-
-    try:
-        issuer = stored_issuer(settings, session.clock.wall())
-    except StartError as error:
-        raise CliError(error.message, error.status) from None
-    if issuer is None:
-        raise CliError(
-            "the cluster does not store its CA key. Run diegod ca csr here, and diegod ca sign on "
-            "the machine that has the CA's directory",
-            FAILED,
-        )
-    return issuer
-
-
-def local_issuer(session: Session, directory: Path) -> "Issuer | None":
-    """Return the CA of this machine's member, if root has no CA in `directory`."""
-    from diegod.config.load import load_settings
 
     if directory.exists() or not os.access(DEFAULT_FILE, os.W_OK):
         return None
     settings = load_settings(DEFAULT_FILE, session.environ).settings
-    return member_issuer(session, settings) if "bbs" in settings.roles else None
+    with suppress(StartError):
+        return stored_issuer(settings, session.clock.wall()) if "bbs" in settings.roles else None
+    return None
