@@ -322,6 +322,11 @@ _ROWS: Iterable[Method] = (
         frozenset({"cell"}), 3.0, repeatable=True, served_by="cell",
     ),
     Method(
+        "diegod.internal.v1.FailoverCheckService/ListObstacles",
+        volume_replication_pb2.ListObstaclesRequest, volume_replication_pb2.ListObstaclesReply,
+        MEMBERS, 5.0, repeatable=True, served_by="brain",
+    ),
+    Method(
         "diegod.internal.v1.VolumeReplicaService/GetLag",
         volume_replication_pb2.GetReplicaLagRequest, volume_replication_pb2.GetReplicaLagReply,
         MEMBERS, 5.0, repeatable=True, served_by="cell",

@@ -20,6 +20,7 @@ from diegod.models.lifecycle.dependencies import WAITING_VERSIONS
 from diegod.models.lifecycle.standbys import STANDBYS
 from diegod.scheduler.alert_watch import AlertWatch
 from diegod.scheduler.api.explaining import ExplainService
+from diegod.scheduler.api.failover_checks import FailoverCheckService
 from diegod.scheduler.autoscale_loop import AutoscaleLoop
 from diegod.scheduler.core.auction.run import PlacementRules
 from diegod.scheduler.core.autoscaling.autoscaler import Autoscaler
@@ -114,6 +115,7 @@ class Brain:
         self._placements = 0  # of the terms that are over
         self._stopping = asyncio.Event()
         self.explaining = ExplainService(self._snapshot_watch, self._rules, limits)
+        self.failover_checks = FailoverCheckService(self._snapshot_watch)
 
     async def run(self) -> None:
         """Until `stop`. Cancelling it instead is like killing it: the lock is not given back."""

@@ -89,8 +89,9 @@ back_up() {
 damage=""
 if ! back_up; then
     damage="the repository had lost data. Check its storage: earlier backups may be unusable"
-    { run_when_unlocked repair index || run_when_unlocked rebuild-index; } && back_up --force ||
-        fail_with_output "the backup is not valid: it can't be restored"
+    run_when_unlocked repair index || run_when_unlocked rebuild-index ||
+        fail_with_output "the backup is not valid: it can't be restored, nor the index repaired"
+    back_up --force || fail_with_output "the backup is not valid: it can't be restored"
 fi
 [ -e "/tmp/restored$what" ] || fail "the backup is not valid: $what was deleted while it was read"
 find /tmp/restored -type f -exec stat -c %s {} + >/tmp/sizes

@@ -84,8 +84,6 @@ def replica_text(replica: VolumeReplica, measured: ReplicationStatus, is_present
         parts.append(f"lag {lag_text(lag.lag_ms)}")
     if lag.received_bytes >= _MB:
         parts.append(f"{lag.received_bytes // _MB} MB received")
-    if replica.obstacle:
-        parts.append(f"but its cell {replica.obstacle}")
     problem = f" ({replica.problem})" if replica.problem else ""
     return f"on {replica.cell_id}: {', '.join(parts)}{problem}"
 

@@ -1,7 +1,8 @@
 """Finds the problems of a volume, for `diegod status`, notifications and metrics."""
 
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping
 from enum import StrEnum
+from types import MappingProxyType
 
 from diegod.models.definitions.volume_places import recover_command, refill_state
 from diegod.models.replication.directories import is_failing_over
@@ -23,6 +24,9 @@ from diegod.v1.record_pb2 import Cell, Volume, VolumeFolder, VolumeReplica
 #: How long `status` reports a completed failover.
 RECENT_FAILOVER_S = 24 * 3600.0
 _NEARLY_FULL_SHARE = 0.85
+#: From the brain, by directory id and cell: why the volume's LRPs could not start on that cell.
+Obstacles = Mapping[tuple[str, str], str]
+_NONE: Obstacles = MappingProxyType({})
 
 
 class ReplicationAlarm(StrEnum):
@@ -58,6 +62,7 @@ def alarms_of(
     cell_of: Callable[[str], Cell | None],
     now: float,
     needed_cells: Collection[str] = (),
+    obstacles: Obstacles = _NONE,
 ) -> Iterator[tuple[VolumeFolder, Alarm]]:
     """Yield each alarm with its directory. `needed_cells`: see `status.quorum`."""
 
@@ -65,7 +70,7 @@ def alarms_of(
         return (cell := cell_of(cell_id)) is not None and cell.state == Cell.PRESENT
 
     for folder in () if volume.shared or volume.removing else volume.folders:
-        found = [*directory_alarms(volume, folder, is_present, now)]
+        found = [*directory_alarms(volume, folder, is_present, now, obstacles)]
         if folder.HasField("refill") or not folder.replication.active:
             found[:0] = _of_plain(volume, folder, cell_of(folder.cell_id))
         elif needed := [each for each in _cells_of(folder) if each in needed_cells]:
@@ -77,29 +82,37 @@ def alarms_of(
     yield from ((VolumeFolder(), each) for each in set_aside_alarms(volume))
 
 
-def can_fail_over(folder: VolumeFolder, is_present: IsPresent, needed: Collection[str]) -> bool:
+def can_fail_over(
+    folder: VolumeFolder, is_present: IsPresent, needed: Collection[str], obstacles: Obstacles
+) -> bool:
     """Whether the directory's workloads would run again if its primary's machine were lost now."""
-    has_target = bool(ready_replicas(folder, is_present))
+    has_target = bool(ready_replicas(folder, is_present, obstacles))
     return has_target and not lacks_primary(folder, is_present) and folder.cell_id not in needed
 
 
-def ready_replicas(folder: VolumeFolder, is_present: IsPresent) -> list[str]:
+def ready_replicas(
+    folder: VolumeFolder, is_present: IsPresent, obstacles: Obstacles = _NONE
+) -> list[str]:
     """Return the cells that have a current copy, and on which the workloads could start."""
     return [
         each.cell_id
         for each in folder.replication.replicas
         if each.state == VolumeReplica.CURRENT and is_present(each.cell_id)
-        if not (each.problem or each.obstacle)
+        if not (each.problem or (folder.folder_id, each.cell_id) in obstacles)
     ]
 
 
 def directory_alarms(
-    volume: Volume, folder: VolumeFolder, is_present: IsPresent, now: float
+    volume: Volume,
+    folder: VolumeFolder,
+    is_present: IsPresent,
+    now: float,
+    obstacles: Obstacles = _NONE,
 ) -> Iterator[Alarm]:
     if volume.removing or folder.HasField("refill"):
         return
     about = _subject(volume, folder)
-    for alarm in _without_subject(volume, folder, is_present, now):
+    for alarm in _without_subject(volume, folder, is_present, now, obstacles):
         alarm.about, alarm.what = about, f"{about} {alarm.what}"
         alarm.is_warning = alarm.kind in _WARNING_KINDS
         yield alarm
@@ -163,7 +176,7 @@ def _of_plain(volume: Volume, folder: VolumeFolder, cell: Cell | None) -> Iterat
 
 
 def _without_subject(
-    volume: Volume, folder: VolumeFolder, is_present: IsPresent, now: float
+    volume: Volume, folder: VolumeFolder, is_present: IsPresent, now: float, obstacles: Obstacles
 ) -> Iterator[Alarm]:
     state = folder.replication
     if not state.active:
@@ -179,6 +192,8 @@ def _without_subject(
         yield _of_failover(volume, folder, is_present, now)
     elif volume.replicas > 1:
         yield from _of_replicas(volume, folder, is_present)
+        if not ready_replicas(folder, is_present, obstacles):
+            yield from _of_unready(folder, is_present, obstacles)
     if folder.used_mb > volume.size_mb * _NEARLY_FULL_SHARE:
         yield Alarm(
             kind=ReplicationAlarm.NEARLY_FULL,
@@ -220,8 +235,6 @@ def _of_replicas(volume: Volume, folder: VolumeFolder, is_present: IsPresent) ->
             what=f"has a replica on {each.cell_id} whose lag exceeds {limit}{why}",
             fix=f"check the disk of {each.cell_id} and its connection to {folder.cell_id}",
         )
-    if not ready_replicas(folder, is_present):
-        yield from _of_unready([r for r in present if r.state == VolumeReplica.CURRENT])
     current = current_copies(folder, is_present)
     lacking = volume.replicas - current - len(lagging)
     if lacking <= 0:
@@ -242,13 +255,16 @@ def _of_replicas(volume: Volume, folder: VolumeFolder, is_present: IsPresent) ->
     )
 
 
-def _of_unready(current: Sequence[VolumeReplica]) -> Iterator[Alarm]:
+def _of_unready(
+    folder: VolumeFolder, is_present: IsPresent, obstacles: Obstacles
+) -> Iterator[Alarm]:
     """The other alarms report replicas that are missing, lagging or incomplete."""
     reasons = [
         f"the replica on {each.cell_id} fails: {each.problem}"
         if each.problem
-        else f"cell {each.cell_id} {each.obstacle}"
-        for each in current
+        else f"cell {each.cell_id} {obstacles[folder.folder_id, each.cell_id]}"
+        for each in folder.replication.replicas
+        if each.state == VolumeReplica.CURRENT and is_present(each.cell_id)
     ]
     if reasons:
         yield Alarm(

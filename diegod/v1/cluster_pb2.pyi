@@ -766,6 +766,7 @@ class GetStatusReply(_message.Message):
     BACKUPS_FIELD_NUMBER: _builtins.int
     OPEN_LRPS_FIELD_NUMBER: _builtins.int
     ROUTED_LRPS_FIELD_NUMBER: _builtins.int
+    FAILOVER_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
     lrps: _builtins.int
     short_lrps_total: _builtins.int
@@ -841,6 +842,10 @@ class GetStatusReply(_message.Message):
     def open_lrps(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """If a machine has a public address: the process guids of LRPs that only `publish-all` makes reachable, at most 100"""
 
+    @_builtins.property
+    def failover(self) -> Global___FailoverReadiness:
+        """Unset: no volume has replicas, or the brain did not respond"""
+
     def __init__(
         self,
         *,
@@ -868,14 +873,43 @@ class GetStatusReply(_message.Message):
         backups: _backup_pb2.BackupOverview | None = ...,
         open_lrps: _abc.Iterable[_builtins.str] | None = ...,
         routed_lrps: _builtins.int = ...,
+        failover: Global___FailoverReadiness | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["backups", b"backups", "bbs", b"bbs", "mass_loss", b"mass_loss", "oldest_ended_task", b"oldest_ended_task"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["backups", b"backups", "bbs", b"bbs", "failover", b"failover", "mass_loss", b"mass_loss", "oldest_ended_task", b"oldest_ended_task"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["backups", b"backups", "bbs", b"bbs", "brain_id", b"brain_id", "cells", b"cells", "collected_tasks", b"collected_tasks", "collisions", b"collisions", "failing_schedules", b"failing_schedules", "full_domains", b"full_domains", "instances", b"instances", "loopback_lrps", b"loopback_lrps", "lrps", b"lrps", "maintenance", b"maintenance", "mass_loss", b"mass_loss", "notices", b"notices", "oldest_ended_task", b"oldest_ended_task", "open_lrps", b"open_lrps", "revision", b"revision", "rollouts", b"rollouts", "routed_lrps", b"routed_lrps", "short_lrps", b"short_lrps", "short_lrps_total", b"short_lrps_total", "stale_domains", b"stale_domains", "standstills", b"standstills", "tasks", b"tasks"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["backups", b"backups", "bbs", b"bbs", "brain_id", b"brain_id", "cells", b"cells", "collected_tasks", b"collected_tasks", "collisions", b"collisions", "failing_schedules", b"failing_schedules", "failover", b"failover", "full_domains", b"full_domains", "instances", b"instances", "loopback_lrps", b"loopback_lrps", "lrps", b"lrps", "maintenance", b"maintenance", "mass_loss", b"mass_loss", "notices", b"notices", "oldest_ended_task", b"oldest_ended_task", "open_lrps", b"open_lrps", "revision", b"revision", "rollouts", b"rollouts", "routed_lrps", b"routed_lrps", "short_lrps", b"short_lrps", "short_lrps_total", b"short_lrps_total", "stale_domains", b"stale_domains", "standstills", b"standstills", "tasks", b"tasks"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___GetStatusReply: _TypeAlias = GetStatusReply  # noqa: Y015
+
+@_typing.final
+class FailoverReadiness(_message.Message):
+    """Whether the workloads of replicated volumes would run again if their primaries' machines were lost now."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    READY_FIELD_NUMBER: _builtins.int
+    UNREADY_FIELD_NUMBER: _builtins.int
+    ready: _builtins.int
+    """The number of volumes for which they would"""
+    @_builtins.property
+    def unready(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The names of the others, at most 100"""
+
+    def __init__(
+        self,
+        *,
+        ready: _builtins.int = ...,
+        unready: _abc.Iterable[_builtins.str] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["ready", b"ready", "unready", b"unready"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___FailoverReadiness: _TypeAlias = FailoverReadiness  # noqa: Y015
 
 @_typing.final
 class NameCollision(_message.Message):

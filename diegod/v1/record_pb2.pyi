@@ -531,13 +531,10 @@ class VolumeReplica(_message.Message):
     STATE_FIELD_NUMBER: _builtins.int
     PROBLEM_FIELD_NUMBER: _builtins.int
     OFFER_FIELD_NUMBER: _builtins.int
-    OBSTACLE_FIELD_NUMBER: _builtins.int
     cell_id: _builtins.str
     state: Global___VolumeReplica.State.ValueType
     problem: _builtins.str
     """Why it cannot receive snapshots"""
-    obstacle: _builtins.str
-    """Set by the brain: why the volume's LRPs could not run on its cell now"""
     @_builtins.property
     def offer(self) -> Global___PromotionOffer:
         """Set during a failover, once the primary's leases have expired"""
@@ -549,11 +546,10 @@ class VolumeReplica(_message.Message):
         state: Global___VolumeReplica.State.ValueType = ...,
         problem: _builtins.str = ...,
         offer: Global___PromotionOffer | None = ...,
-        obstacle: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["offer", b"offer"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "obstacle", b"obstacle", "offer", b"offer", "problem", b"problem", "state", b"state"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "offer", b"offer", "problem", b"problem", "state", b"state"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -188,6 +188,9 @@ def test_a_promoted_volume_is_as_writable_as_its_primary_was(terminal):
         dev.run("cell", "cordon", "cell-1").succeeded()
         until("a problem", lambda: "cell cell-1 is cordoned" in dev.run("status", "--check").out)
         assert "would NOT work now" in dev.run("status").out
+        revision = volume(dev)["provenance"]["revision"]
+        time.sleep(SNAPSHOT_EVERY_S)
+        assert volume(dev)["provenance"]["revision"] == revision
 
 
 def test_a_primary_that_was_rolled_back_does_not_overwrite_its_replica(terminal, tmp_path):

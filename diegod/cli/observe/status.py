@@ -114,7 +114,7 @@ async def status(
         concerns += told(reply, now)
         concerns += network_concerns(findings)
         concerns += ingress_concerns(ingress, now)
-        fields = [*_fields(reply, now), *summary_fields(volumes, health)]
+        fields = [*_fields(reply, now), *summary_fields(volumes, reply)]
         fields += _ingress_fields(ingress, now, session.output)
         print_fields([*fields, *((each.about, each.line) for each in concerns)])
         if reply.short_lrps:

@@ -7,11 +7,9 @@ from diegod.models.replication.directories import is_failing_over
 from diegod.models.replication.promotion import FailoverStage, judge_promotion
 from diegod.models.replication.text import seconds_text, unavailable_state
 from diegod.status import replicas
-from diegod.status.health import ClusterHealth
-from diegod.status.quorum import cells_needed_for_quorum
 from diegod.status.replicas import IsPresent
-from diegod.status.volume_alarms import can_fail_over
-from diegod.v1.record_pb2 import Cell, Volume, VolumeFolder
+from diegod.v1.cluster_pb2 import GetStatusReply
+from diegod.v1.record_pb2 import Volume, VolumeFolder
 from diegod.v1.volume_pb2 import VolumeStatus
 
 Fields = Iterator[tuple[str, str]]
@@ -61,7 +59,7 @@ def set_aside_fields(volume: Volume, now: float) -> Fields:
         )
 
 
-def summary_fields(statuses: Sequence[VolumeStatus], health: ClusterHealth) -> Fields:
+def summary_fields(statuses: Sequence[VolumeStatus], status: GetStatusReply) -> Fields:
     """`statuses` has only replicated volumes."""
     lags = [
         (lag_ms, each.volume.name)
@@ -76,16 +74,8 @@ def summary_fields(statuses: Sequence[VolumeStatus], health: ClusterHealth) -> F
         )
     elif statuses:
         yield "volumes", f"{len(statuses)} replicated"
-    needed = cells_needed_for_quorum(health.status.bbs.members, health.cells)
-    is_present = {each.cell_id for each in health.cells if each.state == Cell.PRESENT}.__contains__
-    used = [each.volume for each in statuses if any(f.folder_id for f in each.volume.folders)]
-    failing = [
-        volume.name
-        for volume in used
-        if not all(can_fail_over(each, is_present, needed) for each in volume.folders)
-    ]
-    if failing:
-        more = f" and {len(failing) - _NAMED_MAX} more" if failing[_NAMED_MAX:] else ""
-        yield "failover", f"would NOT work now for {', '.join(failing[:_NAMED_MAX])}{more}"
-    elif used:
+    if unready := status.failover.unready:
+        more = " and others" if unready[_NAMED_MAX:] else ""
+        yield "failover", f"would NOT work now for {', '.join(unready[:_NAMED_MAX])}{more}"
+    elif status.failover.ready:
         yield "failover", "would work now"

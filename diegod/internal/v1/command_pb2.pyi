@@ -3147,8 +3147,6 @@ class PlanReplication(_message.Message):
         """A move to the primary's own cell cancels the current move"""
         CONFIRM: PlanReplication._Step.ValueType  # 6
         """Clears `unconfirmed`"""
-        SET_OBSTACLE: PlanReplication._Step.ValueType  # 7
-        """From cluster format 5"""
 
     class Step(_Step, metaclass=_StepEnumTypeWrapper): ...
     INVALID: PlanReplication.Step.ValueType  # 0
@@ -3160,21 +3158,17 @@ class PlanReplication(_message.Message):
     """A move to the primary's own cell cancels the current move"""
     CONFIRM: PlanReplication.Step.ValueType  # 6
     """Clears `unconfirmed`"""
-    SET_OBSTACLE: PlanReplication.Step.ValueType  # 7
-    """From cluster format 5"""
 
     NAME_FIELD_NUMBER: _builtins.int
     ROW_REVISION_FIELD_NUMBER: _builtins.int
     INDEX_FIELD_NUMBER: _builtins.int
     STEP_FIELD_NUMBER: _builtins.int
     TARGET_CELL_ID_FIELD_NUMBER: _builtins.int
-    OBSTACLE_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     row_revision: _builtins.int
     index: _builtins.int
     step: Global___PlanReplication.Step.ValueType
     target_cell_id: _builtins.str
-    obstacle: _builtins.str
     def __init__(
         self,
         *,
@@ -3183,11 +3177,10 @@ class PlanReplication(_message.Message):
         index: _builtins.int = ...,
         step: Global___PlanReplication.Step.ValueType = ...,
         target_cell_id: _builtins.str = ...,
-        obstacle: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["index", b"index", "name", b"name", "obstacle", b"obstacle", "row_revision", b"row_revision", "step", b"step", "target_cell_id", b"target_cell_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["index", b"index", "name", b"name", "row_revision", b"row_revision", "step", b"step", "target_cell_id", b"target_cell_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

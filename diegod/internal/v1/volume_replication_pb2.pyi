@@ -360,3 +360,63 @@ class GetReplicaLagReply(_message.Message):
     def WhichOneof(self, oneof_group: _WhichOneofArgType__growth_max_mb) -> _WhichOneofReturnType__growth_max_mb | None: ...
 
 Global___GetReplicaLagReply: _TypeAlias = GetReplicaLagReply  # noqa: Y015
+
+@_typing.final
+class ListObstaclesRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    def __init__(
+        self,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ListObstaclesRequest: _TypeAlias = ListObstaclesRequest  # noqa: Y015
+
+@_typing.final
+class ListObstaclesReply(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    OBSTACLES_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def obstacles(self) -> _containers.RepeatedCompositeFieldContainer[Global___ReplicaObstacle]: ...
+    def __init__(
+        self,
+        *,
+        obstacles: _abc.Iterable[Global___ReplicaObstacle] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["obstacles", b"obstacles"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ListObstaclesReply: _TypeAlias = ListObstaclesReply  # noqa: Y015
+
+@_typing.final
+class ReplicaObstacle(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    FOLDER_ID_FIELD_NUMBER: _builtins.int
+    CELL_ID_FIELD_NUMBER: _builtins.int
+    REASON_FIELD_NUMBER: _builtins.int
+    folder_id: _builtins.str
+    cell_id: _builtins.str
+    reason: _builtins.str
+    def __init__(
+        self,
+        *,
+        folder_id: _builtins.str = ...,
+        cell_id: _builtins.str = ...,
+        reason: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cell_id", b"cell_id", "folder_id", b"folder_id", "reason", b"reason"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ReplicaObstacle: _TypeAlias = ReplicaObstacle  # noqa: Y015

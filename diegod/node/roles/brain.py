@@ -80,9 +80,8 @@ async def run(live: LiveValue[Settings], clock: Clock, ids: Ids, ready: Ready) -
         rebalance_moves_max=settings.brain.rebalance_moves_max,
         alerts=AlertWatch(settings.cluster.name, bbs, AskedMembers(cluster), sender, clock, ids),
     )
-    server.add(
-        served_by("brain"), {**brain.explaining.handlers(), **alert_test_handlers(settings, sender)}
-    )
+    handlers = {**brain.explaining.handlers(), **brain.failover_checks.handlers()}
+    server.add(served_by("brain"), {**handlers, **alert_test_handlers(settings, sender)})
     try:
         try:
             await server.start(settings.node.bind, settings.brain.port)

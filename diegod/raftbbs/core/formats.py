@@ -31,9 +31,8 @@ differ and one of them is quarantined. So each change to a rule applies only fro
         A task can be an array, whose elements share its definition.
     5   Automatic host ports and host names are private unless a definition asks for them. A cluster
         that has LRPs when it reaches this format gets the setting `publish-all`. Routers record
-        their machines' addresses. The brain records whether a replica's cell could run the volume's
-        LRPs, and stops the instances of a plain volume for a move. The cluster stores the results
-        of checks of backup repositories.
+        their machines' addresses. The brain stops the instances of a plain volume for a move. The
+        cluster stores the results of the checks of backup repositories.
 
 A rule checks `view.cluster_format() >= FORMAT_3`; a whole command or record kind declares
 `from_format`. The leader raises the format once every member supports the next one. A new cluster

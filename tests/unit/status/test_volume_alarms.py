@@ -116,19 +116,19 @@ def test_an_unknown_lag_is_not_exported_as_zero() -> None:
 
 
 @pytest.mark.parametrize(
-    ("change", "text"),
+    ("problem", "obstacles", "text"),
     [
-        ({"obstacle": "is cordoned"}, "could not fail over now: cell c2 is cordoned"),
-        ({"problem": "its pool is full"}, "the replica on c2 fails: its pool is full"),
+        ("", {("f1", "c2"): "is cordoned"}, "could not fail over now: cell c2 is cordoned"),
+        ("its pool is full", {}, "the replica on c2 fails: its pool is full"),
     ],
 )
-def test_a_current_replica_that_could_not_take_over_is_a_problem(change, text):
-    volume = replicated()
-    volume.folders[0].replication.replicas[0].MergeFrom(VolumeReplica(**change))
+def test_a_current_replica_that_could_not_take_over_is_a_problem(problem, obstacles, text):
+    volume = replicated(problem=problem)
     snapshot = cluster(volume)
-    [(folder, alarm)] = alarms_of(volume, snapshot.cells.get, NOW)
+    [(folder, alarm)] = alarms_of(volume, snapshot.cells.get, NOW, obstacles=obstacles)
     assert (text in alarm.what, is_problem(alarm)) == (True, True)
-    assert not can_fail_over(folder, snapshot.is_present, ())
+    assert not can_fail_over(folder, snapshot.is_present, (), obstacles)
+    snapshot.cells["c2"].cordoned = True
     assert list(alerts(snapshot)) == ["AtRisk"]
 
 

@@ -11,7 +11,11 @@ from diegod.models.timestamps import NS_PER_S, stamp
 from diegod.raftbbs.api.cluster.overview import overview
 from diegod.raftbbs.api.instance_index import InstanceIndex
 from diegod.raftbbs.api.member_handle import MemberHandle
-from diegod.raftbbs.api.resources.volume_alarms import volume_alarms
+from diegod.raftbbs.api.resources.volume_alarms import (
+    failover_readiness,
+    read_obstacles,
+    volume_alarms,
+)
 from diegod.raftbbs.core.clocks.clock_alarms import CLOCK_SKEW_S_MAX
 from diegod.raftbbs.member import Member
 from diegod.rpc.dialer import Dialer
@@ -110,10 +114,15 @@ class ClusterService:
         self, request: api.GetStatusRequest, caller: Principal
     ) -> api.GetStatusReply:
         await self._handle.read(request.stale)
+        obstacles = await read_obstacles(self._handle, self._dialer)
         bbs = await self.get_bbs_status(api.GetBbsStatusRequest(), caller)
         async with self._handle.snapshot() as state:
             reply, now = await overview(state, self._index), state.counters().at_ns / NS_PER_S
-            of_volumes = volume_alarms(state, caller, now, bbs.members)
+            of_volumes = volume_alarms(state, caller, now, bbs.members, obstacles)
+            if obstacles is not None and (
+                readiness := failover_readiness(state, caller, bbs.members, obstacles)
+            ):
+                reply.failover.CopyFrom(readiness)
         reply.bbs.CopyFrom(bbs)
         if not request.stale:
             for other in await asyncio.gather(*map(self._status_of, self._other_addresses())):

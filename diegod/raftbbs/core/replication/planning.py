@@ -41,8 +41,6 @@ def plan(view: View, command: PlanReplication, context: CommandContext) -> Decis
             return _remove_replica(volume, folder, cell_id)
         case PlanReplication.MOVE:
             return _move(view, volume, folder, cell_id, context)
-        case PlanReplication.SET_OBSTACLE if is_format_5:
-            return _set_obstacle(volume, folder, cell_id, command.obstacle)
     return Refused(Reason.INVALID_REQUEST, "the step is missing or is not supported")
 
 
@@ -62,14 +60,6 @@ def _remove_replica(volume: Volume, folder: VolumeFolder, cell_id: str) -> Decis
     if cell_id == folder.moving_to:
         return conflict(f"volume {volume.name} is being moved to cell {cell_id}")
     folder.replication.replicas.remove(replica)
-    return changed(volume)
-
-
-def _set_obstacle(volume: Volume, folder: VolumeFolder, cell_id: str, obstacle: str) -> Decision:
-    replica = replica_on(folder, cell_id)
-    if replica is None or replica.obstacle == obstacle:
-        return Unchanged(volume)
-    replica.obstacle = obstacle
     return changed(volume)
 
 

@@ -74,5 +74,4 @@ def start_generation(
     state.ancestors.extend([*older, snapshot][-_ANCESTORS_MAX:])
     state.generation += 1
     cell_id, replica.cell_id, replica.problem = replica.cell_id, folder.cell_id, ""
-    replica.obstacle = ""
     set_primary(volume, folder, cell_id, context)

@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator
 
 from diegod.models.timestamps import seconds
+from diegod.scheduler.core.convergence.replica_cells import replica_obstacles
 from diegod.scheduler.core.snapshot import ClusterSnapshot
 from diegod.status.health import is_problem
 from diegod.status.volume_alarms import ReplicationAlarm, alarms_of
@@ -25,7 +26,8 @@ _IMMEDIATE: dict[str, str] = {
 def volume_alerts(snapshot: ClusterSnapshot, now: float) -> Iterator[tuple[str, Alarm]]:
     """Yield the name of each alert, and its alarm."""
     for _, volume in sorted(snapshot.volumes.items()):
-        for folder, alarm in alarms_of(volume, snapshot.cells.get, now):
+        obstacles = replica_obstacles(snapshot, volume, now)
+        for folder, alarm in alarms_of(volume, snapshot.cells.get, now, obstacles=obstacles):
             if alarm.kind == ReplicationAlarm.FAILED_OVER:  # each one is notified
                 alarm.about += f" at {folder.replication.last_failover.at.ToDatetime():%H:%M:%S}"
             if name := _alert_name(snapshot, folder, alarm, now):

@@ -130,3 +130,16 @@ class ReplicaCells:
                     {each.cell_id: volume.size_mb for each in folder.replication.replicas}
                 )
         return stored
+
+
+def replica_obstacles(
+    snapshot: ClusterSnapshot, volume: Volume, now: float
+) -> dict[tuple[str, str], str]:
+    """Return `ReplicaCells.obstacle` for each replica that has one, by directory id and cell."""
+    found = {}
+    for folder in volume.folders:
+        cells = ReplicaCells(snapshot, volume, folder, now)
+        for name in (each.cell_id for each in folder.replication.replicas):
+            if snapshot.is_present(name) and (why := cells.obstacle(name)):
+                found[folder.folder_id, name] = why
+    return found

@@ -29,7 +29,6 @@ class _ReplicationStep(NamedTuple):
     step: "PlanReplication.Step.ValueType"
     cell_id: str
     reason: str
-    obstacle: str = ""
 
 
 def repair_volume(planner: RepairPlanner, key: Key) -> None:
@@ -48,7 +47,6 @@ def repair_volume(planner: RepairPlanner, key: Key) -> None:
             index=folder.index,
             step=found.step,
             target_cell_id=found.cell_id,
-            obstacle=found.obstacle,
         )
         if found.step != PlanReplication.START_FAILOVER:
             planner.decide(key, action, found.reason)
@@ -95,23 +93,7 @@ def _next_step(
         why = "has lost the data" if folder.lost else "is missing"
         return _ReplicationStep(PlanReplication.START_FAILOVER, "", f"cell {folder.cell_id} {why}")
     cells = ReplicaCells(planner.snapshot, volume, folder, planner.now)
-    return (
-        _move(planner, folder, cells)
-        or _replica_change(planner, volume, folder, cells)
-        or _obstacle_change(planner, folder, cells)
-    )
-
-
-def _obstacle_change(
-    planner: RepairPlanner, folder: VolumeFolder, cells: ReplicaCells
-) -> _ReplicationStep | None:
-    """Record whether a failover would work, for `status`."""
-    for each in folder.replication.replicas:
-        name = each.cell_id
-        if planner.snapshot.is_present(name) and (found := cells.obstacle(name)) != each.obstacle:
-            reason = f"cell {name} {found or 'can run the workloads of the volume again'}"
-            return _ReplicationStep(PlanReplication.SET_OBSTACLE, name, reason, found)
-    return None
+    return _move(planner, folder, cells) or _replica_change(planner, volume, folder, cells)
 
 
 def _promotion(

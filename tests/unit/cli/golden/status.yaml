@@ -83,6 +83,7 @@ loopback_lrps: []
 backups:
 open_lrps: []
 routed_lrps: 0
+failover:
 healthy: false
 problems:
 - source: bbs

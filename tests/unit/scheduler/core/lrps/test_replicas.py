@@ -4,6 +4,7 @@ import pytest
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models.definitions.features import CELL_FEATURES, REPLICATED_VOLUMES
+from diegod.scheduler.core.convergence.replica_cells import replica_obstacles
 from diegod.scheduler.core.rebalancing.moves import rebalancing, rebalancing_in_steps
 from diegod.scheduler.core.steps import in_one_go
 from diegod.v1.record_pb2 import Cell, PlacementNeeds, Volume, VolumeUse
@@ -94,10 +95,11 @@ def test_a_cell_that_returns_after_the_promotion_does_not_get_its_instance_back(
     assert world.states("data") == ["0 RUNNING b"]
 
 
-def test_the_brain_records_why_a_replica_could_not_run_the_instance(world):
+def test_the_brain_knows_why_a_replica_could_not_run_the_instance(world):
     def obstacle():
         world.settle()
-        return world.board.volume("data").folders[0].replication.replicas[0].obstacle
+        found = replica_obstacles(world.snapshot, world.board.volume("data"), 0.0)
+        return found.get(("data0", "b"), "")
 
     join(world, "b", memory_mb=1)
     assert "no room" in obstacle()
