@@ -218,7 +218,9 @@ class CellVolumes:
         known = directory_of(volume, marker.index)
         if known is None:
             return _is_abandoned(folder_id, marker, volume)
-        return known.folder_id != folder_id and not await self._is_superseded(folder_id, known)
+        if known.folder_id == folder_id or await self._is_superseded(folder_id, known):
+            return False
+        return await self._run_blocking(partial(self._markers.read, folder_id)) is not None
 
     def alarms(self) -> Iterator[Alarm]:
         """The disk or the BBS was restored, or a backup has replaced the data of a missing cell."""
