@@ -104,3 +104,12 @@ async def test_a_volume_whose_newest_backup_is_damaged_is_not_covered(bbs):
     assert lines() == []
     await bbs.done(C2, report_repository=report())
     assert lines() == ["volume c1: its newest backup cannot be restored"]
+
+
+async def test_a_check_applies_only_to_its_destination(bbs):
+    state = {"domain": "shop"}
+    report = c.ReportRepository(destination_id=destination_id(DESTINATION), state=state)
+    await bbs.done(C1, report_repository=report)
+    moved = BackupDestination(address="/elsewhere")
+    await bbs.done(ANN, set_up_backups=c.SetUpBackups(destination=moved))
+    assert (await bbs.say(C1, report_repository=report)).reason == Reason.RESOURCE_CONFLICT
