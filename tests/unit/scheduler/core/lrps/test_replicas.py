@@ -98,7 +98,7 @@ def test_a_cell_that_returns_after_the_promotion_does_not_get_its_instance_back(
 def test_the_brain_knows_why_a_replica_could_not_run_the_instance(world):
     def obstacle():
         world.settle()
-        found = replica_obstacles(world.snapshot, world.board.volume("data"), 0.0)
+        found = replica_obstacles(world.snapshot(), world.board.volume("data"), 0.0)
         return found.get(("data0", "b"), "")
 
     join(world, "b", memory_mb=1)
