@@ -13,7 +13,7 @@ from diegod.v1.record_pb2 import ActualLrp, Change
 from tests.cluster import browser
 from tests.cluster.browser import Tab, chromium
 from tests.unit.cli import records
-from tests.unit.cli.dashboard.site import Site, a_site
+from tests.unit.dashboard.site import Site, a_site
 
 _CELLS, _INSTANCES = 40, 1_000
 _CHANGES_A_S, _SECONDS = 50, 10.0

@@ -12,7 +12,7 @@ from diegod.v1.event_pb2 import WatchReply
 from diegod.v1.record_pb2 import Change
 from tests.cluster.browser import Tab
 from tests.unit.cli import records
-from tests.unit.cli.dashboard.site import Site
+from tests.unit.dashboard.site import Site
 
 _CELLS, _LRPS, _DOMAINS, _INSTANCES_PER_LRP = 1_000, 5_000, 500, 50
 _INSTANCES = _LRPS * _INSTANCES_PER_LRP

@@ -7,7 +7,7 @@ from typing import Annotated
 import typer
 
 from diegod.cli.terminal.errors import FAILED, USAGE, CliError
-from diegod.cli.terminal.render import Column, RecordView, print_rows
+from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import command_group, verb
 from diegod.config.default_file import DEFAULT_FILE
@@ -15,6 +15,7 @@ from diegod.config.load import load_own_settings, load_settings
 from diegod.models.hints.did_you_mean import closest
 from diegod.node.roles.alerts import NamedAddresses, addresses_of
 from diegod.telemetry import alerts
+from diegod.views.tables import Column, RecordView
 
 app = command_group("""Set up monitoring and alert notifications.
 

@@ -15,10 +15,11 @@ from typing import Annotated, Any
 import typer
 
 from diegod.cli.terminal import errors
-from diegod.cli.terminal.errors import CliError, as_cli_error, one_line
+from diegod.cli.terminal.errors import CliError, as_cli_error
 from diegod.cli.terminal.groups import OptionsReachVerbs, command_of
 from diegod.cli.terminal.session import Invocation
 from diegod.cli.terminal.verbs import drop_stdout
+from diegod.models.hints.printable import one_line
 
 #: The top-level help: for each heading, rows of (name, module, summary).
 COMMANDS: dict[str, list[tuple[str, str, str]]] = {
@@ -63,7 +64,7 @@ COMMANDS: dict[str, list[tuple[str, str, str]]] = {
         ("simulate", "observe.simulate", "Simulate where the scheduler would place a workload"),
         ("wait", "observe.wait", "Wait until tasks, LRPs or cells reach a state"),
         ("visualize", "observe.visualize", "Show a live map of the cluster in the terminal"),
-        ("dashboard", "dashboard.app", "Open a live web dashboard of the cluster"),
+        ("dashboard", "dashboard", "Open a live web dashboard of the cluster"),
         ("debug", "debug.app", "Collect diagnostic information for a bug report"),
     ],
     "MANAGE RESOURCES": [

@@ -5,12 +5,13 @@ from typing import Annotated
 
 import typer
 
-from diegod.cli.record.views import since
-from diegod.cli.terminal.render import Column, RecordView, print_row, print_rows
+from diegod.cli.terminal.render import print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import command_group, verb
 from diegod.specs.json_form import json_form
 from diegod.v1.registry_pb2 import RegistryLogin
+from diegod.views.records import since
+from diegod.views.tables import Column, RecordView
 from diegod.world.text_files import plain_text
 
 app = command_group("Manage credentials for private image registries.")

@@ -7,15 +7,16 @@ from typing import Annotated
 
 import typer
 
-from diegod.cli.record.views import since
 from diegod.cli.terminal.asking import YesOption, is_agreed
 from diegod.cli.terminal.errors import FAILED, USAGE, CliError
-from diegod.cli.terminal.render import Column, RecordView, print_fields, print_row, print_rows
+from diegod.cli.terminal.render import print_fields, print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import DomainOption, WorkDomainOption, command_group, verb
 from diegod.models.limits import SECRET_BYTES_MAX
 from diegod.specs.json_form import json_form
 from diegod.v1.secret_pb2 import Secret
+from diegod.views.records import since
+from diegod.views.tables import Column, RecordView
 from diegod.world.text_files import TextError, bounded, is_blank, read_bytes
 
 app = command_group(

@@ -5,13 +5,14 @@ from typing import Any
 
 from diegod import __version__
 from diegod.cli.terminal.errors import EXPECTED, CliError
-from diegod.cli.terminal.render import RecordView, print_fields, print_row
+from diegod.cli.terminal.render import print_fields, print_row
 from diegod.cli.terminal.session import Output, Session, open_client
 from diegod.cli.terminal.verbs import single, verb
 from diegod.config.errors import ContextError
 from diegod.contracts import INTERFACE_VERSION
 from diegod.raftbbs.store.envelope import FORMAT
 from diegod.specs.json_form import json_form
+from diegod.views.tables import RecordView
 
 app = single()
 

@@ -1,7 +1,7 @@
 """Plans what `apply` would do to an LRP: the changed fields, and the effect on each instance.
 
 It follows the rules by which the BBS stores a definition and the brain rolls it out. Pure. Does not
-belong here: querying the cluster (`diegod.cli.lrp.planning`), terminal output
+belong here: querying the cluster (`diegod.deploy.documents.lrp_plans`), terminal output
 (`diegod.cli.definition.plans`), and documents without instances (`plan_others.py`).
 """
 

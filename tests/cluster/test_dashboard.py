@@ -13,7 +13,7 @@ from tests.cluster.browser import Tab
 from tests.cluster.dev import ONLY_EXEC, Dev
 from tests.cluster.terminal import ended
 from tests.unit.cli import records
-from tests.unit.cli.dashboard.site import Site, a_cluster, a_site
+from tests.unit.dashboard.site import Site, a_cluster, a_site
 
 pytestmark = pytest.mark.long
 

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 import pytest
 from aiohttp import web
 
-from diegod.cli.dashboard.server import DashboardServer
+from diegod.dashboard.server import DashboardServer
 from diegod.specs.compose.project import PROJECT_TAG, SERVICE_TAG
 from diegod.v1.container_pb2 import GetUsageReply
 from diegod.v1.event_pb2 import StoryReply
@@ -16,7 +16,7 @@ from diegod.v1.volume_pb2 import ListVolumesReply
 from tests.cluster.browser import Tab
 from tests.cluster.test_dashboard import MARKUP
 from tests.unit.cli import records
-from tests.unit.cli.dashboard.site import Site, a_backup, a_site
+from tests.unit.dashboard.site import Site, a_backup, a_site
 
 pytestmark = pytest.mark.long
 

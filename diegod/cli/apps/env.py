@@ -1,6 +1,6 @@
 """`diegod app env`: lists an app's variables, or changes them with a new release."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Annotated
@@ -8,22 +8,20 @@ from typing import Annotated
 import typer
 
 from diegod.cli.apps.config_flags import SecretOption, SkipReleaseOption, UnsetOption
-from diegod.cli.apps.deployment.locked_app import LockedApp
-from diegod.cli.apps.deployment.locking import locked_app
-from diegod.cli.apps.deployment.releasing import Deployment, copy_of
-from diegod.cli.apps.deployment.result import print_result
 from diegod.cli.apps.group import app
-from diegod.cli.apps.lookup import find_app
-from diegod.cli.apps.naming import app_name
 from diegod.cli.definition.flags import environment
 from diegod.cli.definition.secret_flags import secret_reference
 from diegod.cli.terminal.errors import USAGE, CliError
-from diegod.cli.terminal.render import Column, RecordView, print_rows
+from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
+from diegod.deploy.apps.changes import _change
+from diegod.deploy.apps.locking import locked_app
+from diegod.deploy.apps.naming import app_name
+from diegod.deploy.lookup.apps import find_app
 from diegod.models.validation.field_rules import shortened
-from diegod.specs.apps.config import changed_variables, merge_environment, unset_variables
 from diegod.v1.app_pb2 import AppConfig, BuildConfig
+from diegod.views.tables import Column, RecordView
 
 
 @dataclass(frozen=True)
@@ -105,23 +103,6 @@ def _split(words: list[str]) -> tuple[str, list[str]]:
                 f'"{shortened(word)}" is not NAME=VALUE. To remove it, use --unset', USAGE
             )
     return app_name(words[0] if has_name else ""), assignments
-
-
-async def _change(
-    locked: LockedApp, given: AppConfig, unset: Sequence[str], with_release_command: bool
-) -> None:
-    current = locked.require_release()
-    release = copy_of(current, "")
-    for note in unset_variables(release.config, unset):
-        locked.session.say(f"note: {note}")
-    merge_environment(release.config, given)
-    if not (changed := changed_variables(current.config, release.config)):
-        locked.session.say(f"{locked.name}: no change")
-        return
-    release.description = f"env {shortened(', '.join(changed))}"
-    deployment = Deployment(locked, release, current.config)
-    await deployment.deploy(with_release_command=with_release_command)
-    await print_result(locked)
 
 
 def _variables(config: AppConfig | BuildConfig, scope: str) -> Iterator[_Variable]:

@@ -10,8 +10,8 @@ from struct import Struct
 from tempfile import SpooledTemporaryFile
 from typing import IO
 
-from diegod.cli.apps.lookup import process_type
 from diegod.cli.container_access.prefixed_logs import PrefixedLogs, print_lines
+from diegod.deploy.lookup.apps import process_type
 from diegod.v1.event_pb2 import WatchRequest
 from diegod.v1.record_pb2 import ActualLrp, App, Change, DesiredLrp
 

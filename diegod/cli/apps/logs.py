@@ -6,17 +6,18 @@ import typer
 
 from diegod.cli.apps.group import AppArgument, app
 from diegod.cli.apps.instance_logs import InstanceLogs, prefix_width
-from diegod.cli.apps.lookup import find_app, find_process
-from diegod.cli.apps.naming import app_name
 from diegod.cli.container_access.prefixed_logs import PrefixedLogs
-from diegod.cli.record.views import task_result
-from diegod.cli.record.workloads import or_none
-from diegod.cli.terminal.errors import NO_ANSWER, NOT_FOUND, USAGE, CliError, one_line
+from diegod.cli.terminal.errors import NO_ANSWER, NOT_FOUND, USAGE, CliError
 from diegod.cli.terminal.log_flags import LogFlags
 from diegod.cli.terminal.log_lines import LogStyle
 from diegod.cli.terminal.moments import since_s
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
+from diegod.deploy.apps.naming import app_name
+from diegod.deploy.lookup.apps import find_app, find_process
+from diegod.deploy.lookup.workloads import or_none
+from diegod.deploy.texts import task_result
+from diegod.models.hints.printable import one_line
 from diegod.v1.record_pb2 import App, Task
 
 if TYPE_CHECKING:

@@ -6,11 +6,11 @@ from typing import Annotated
 import typer
 
 from diegod.cli.apps.config_flags import ConfigFlags, SkipReleaseOption
-from diegod.cli.apps.manifest_file import ManifestFlags
-from diegod.cli.apps.targets import push_targets
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import WorkDomainOption, single, verb
+from diegod.deploy.apps.manifest_file import ManifestFlags
+from diegod.deploy.apps.targets import push_targets
 from diegod.models import limits
 from diegod.models.hints.units import number_for
 
@@ -69,7 +69,10 @@ async def push(
         # Deploy a preview that is removed after three days
         diegod push --name pr-42 --expires 3d
     """
-    from diegod.cli.apps.pushing import PushOptions, push_app  # --help does not need the builders
+    from diegod.deploy.apps.pushing import (
+        PushOptions,
+        push_app,  # --help does not need the builders
+    )
 
     options = PushOptions(
         flags=config_flags.config(session),

@@ -1,14 +1,15 @@
 """`diegod app releases`: lists the releases of an app."""
 
 from diegod.cli.apps.group import AppArgument, app
-from diegod.cli.apps.lookup import find_app
-from diegod.cli.apps.naming import app_name
-from diegod.cli.record.views import since
-from diegod.cli.terminal.render import Column, RecordView, print_rows
+from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
+from diegod.deploy.apps.naming import app_name
+from diegod.deploy.lookup.apps import find_app
 from diegod.specs.json_form import json_form
 from diegod.v1.app_pb2 import Release
+from diegod.views.records import since
+from diegod.views.tables import Column, RecordView
 
 
 @verb(app, "releases", finds_names=True)

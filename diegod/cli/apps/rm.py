@@ -6,19 +6,20 @@ from typing import Annotated
 import typer
 
 from diegod.cli.apps.group import AppArgument, app
-from diegod.cli.apps.lookup import find_app, processes
-from diegod.cli.apps.naming import app_name
 from diegod.cli.lrp.group import DetachStopOption
-from diegod.cli.lrp.watch import wait_until_gone
-from diegod.cli.record.views import instances_text
 from diegod.cli.terminal.asking import YesOption, is_agreed
 from diegod.cli.terminal.errors import FAILED, REFUSED, CliError
-from diegod.cli.terminal.render import RecordView, print_row
+from diegod.cli.terminal.render import print_row
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
+from diegod.deploy.apps.naming import app_name
+from diegod.deploy.lookup.apps import find_app, processes
+from diegod.deploy.texts import instances_text
+from diegod.deploy.waiting.lrps import wait_until_gone
 from diegod.models.errors import DomainError, Reason
 from diegod.specs.json_form import json_form
 from diegod.v1.record_pb2 import App
+from diegod.views.tables import RecordView
 
 _VIEW: RecordView[App] = RecordView(columns=[], name=lambda row: row.name, form=json_form)
 

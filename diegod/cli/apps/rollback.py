@@ -1,22 +1,20 @@
 """`diegod app rollback`: restores the image and the configuration of an earlier release."""
 
 import re
-from collections.abc import Sequence
 from typing import Annotated
 
 import typer
 
-from diegod.cli.apps.deployment.locked_app import LockedApp
-from diegod.cli.apps.deployment.locking import locked_app
-from diegod.cli.apps.deployment.releasing import Deployment, copy_of
-from diegod.cli.apps.deployment.result import print_result
 from diegod.cli.apps.group import AppArgument, app
-from diegod.cli.apps.naming import app_name
-from diegod.cli.terminal.errors import NOT_FOUND, REFUSED, USAGE, CliError
+from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
+from diegod.deploy.apps.changes import _target
+from diegod.deploy.apps.locking import locked_app
+from diegod.deploy.apps.naming import app_name
+from diegod.deploy.apps.releasing import Deployment, copy_of
+from diegod.deploy.apps.result import print_result
 from diegod.specs.apps.config import changed_variables, retain_instances
-from diegod.v1.app_pb2 import Release
 
 
 @verb(app, "rollback", finds_names=True)
@@ -62,19 +60,3 @@ async def rollback(
             locked.detail(f"This also changes {', '.join(changed)}")
         await Deployment(locked, release, current.config).deploy(with_release_command=False)
         await print_result(locked)
-
-
-def _target(locked: LockedApp, releases: Sequence[Release], number: int | None) -> Release:
-    """`releases`: newest first."""
-    if number is None:
-        for each in releases:
-            if each.state == Release.SUPERSEDED:
-                return each
-        raise CliError(f"{locked.name} has no earlier release to restore", REFUSED)
-    found = next((each for each in releases if each.number == number), None)
-    hint = f"Choose one from: {locked.command('releases')}"
-    if found is None:
-        raise CliError(f"release {number} of {locked.name} was not found. {hint}", NOT_FOUND)
-    if found.state == Release.FAILED:
-        raise CliError(f"release {number} failed, so it cannot be restored. {hint}", REFUSED)
-    return found

@@ -6,17 +6,17 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from diegod.cli.apps.group import AppArgument, app
-from diegod.cli.apps.lookup import find_app, find_process, processes
-from diegod.cli.apps.naming import app_name
 from diegod.cli.container_access.exec_flags import ExecFlags
 from diegod.cli.definition.flags import admitted, memory_of
-from diegod.cli.definition.repeated_fields import remove_where
 from diegod.cli.task.submit import desired
 from diegod.cli.terminal.errors import REFUSED, CliError
 from diegod.cli.terminal.help import Command
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.tty_flags import InteractiveOption, NoTtyOption, TtyOption, wants_terminal
 from diegod.cli.terminal.verbs import verb
+from diegod.deploy.apps.naming import app_name
+from diegod.deploy.lookup.apps import find_app, find_process, processes
+from diegod.models.definitions.repeated_fields import remove_where
 from diegod.specs.apps.definitions import one_off_task
 from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.world import RandomIds

@@ -1,30 +1,21 @@
 """`diegod app scale`: sets the instances, memory and autoscaling of an app's process types."""
 
 import re
-from collections.abc import Collection
-from copy import deepcopy
 from typing import Annotated
 
 import typer
 
-from diegod.cli.apps.deployment.locked_app import LockedApp
-from diegod.cli.apps.deployment.locking import locked_app
-from diegod.cli.apps.deployment.releasing import Deployment, copy_of
-from diegod.cli.apps.deployment.rollout import store_lrp
 from diegod.cli.apps.group import app
-from diegod.cli.apps.lookup import find_app, find_process
-from diegod.cli.apps.naming import app_name
 from diegod.cli.definition.autoscale_flags import AutoscaleFlags
-from diegod.cli.definition.flags import admitted, memory_of
-from diegod.cli.lrp.store import watched
+from diegod.cli.definition.flags import memory_of
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
-from diegod.models.lifecycle.autoscaling import policy_text
-from diegod.models.network.workload_names import name_of
+from diegod.deploy.apps.changes import _lrps, _scale, _set_memory
+from diegod.deploy.apps.locking import locked_app
+from diegod.deploy.apps.naming import app_name
+from diegod.deploy.documents.lrps import watched
 from diegod.specs.apps.procfile import WEB
-from diegod.v1.app_pb2 import AppConfig
-from diegod.v1.record_pb2 import DesiredLrp
 
 _COUNT = re.compile(r"(?:([^=]+)=)?([0-9]{1,9})")
 
@@ -97,38 +88,3 @@ def _split(words: list[str], process: str) -> tuple[str, dict[str, int]]:
             raise CliError(f'"{word}" is not TYPE=N, such as web=3', USAGE)
         counts[found[1] or process] = int(found[2])
     return app_name(name), counts
-
-
-async def _lrps(locked: LockedApp, types: Collection[str]) -> dict[str, DesiredLrp]:
-    """Return the LRPs of these process types, with their definitions. Raises CliError."""
-    found = await find_app(locked.client, locked.name)
-    guids = {each: find_process(found, each).process_guid for each in types}
-    return {each: (await locked.client.lrps.get(guids[each])).desired_lrp for each in types}
-
-
-async def _set_memory(locked: LockedApp, types: Collection[str], memory_mb: int) -> None:
-    current, flags = locked.require_release(), AppConfig()
-    release = copy_of(current, f"scale to {memory_mb} MB")
-    for process in release.config.processes:
-        if process.type in types:
-            process.memory_mb = memory_mb
-            flags.processes.add(type=process.type, memory_mb=memory_mb)
-    await Deployment(locked, release, current.config, flags).deploy(with_release_command=False)
-
-
-async def _scale(
-    locked: LockedApp, lrp: DesiredLrp, instances: int | None, autoscale: AutoscaleFlags
-) -> DesiredLrp:
-    if autoscale.is_given:
-        definition = deepcopy(lrp.definition)
-        definition.instances = lrp.instances
-        autoscale.apply(definition)
-        admitted(definition)
-        lrp = await store_lrp(locked, definition)
-    if instances is not None:
-        lrp = await locked.client.lrps.scale(
-            lrp.process_guid, instances, cause=locked.cause, app_lock_token=locked.lock.token
-        )
-    if lrp.HasField("autoscale"):
-        locked.session.say(f"{name_of(lrp)} is autoscaled: {policy_text(lrp.autoscale)}")
-    return lrp

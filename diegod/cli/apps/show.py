@@ -3,25 +3,20 @@
 from collections.abc import Iterator
 
 from diegod.cli.apps.group import AppArgument, app
-from diegod.cli.apps.lookup import find_app, process_type, processes
-from diegod.cli.apps.naming import app_name
 from diegod.cli.apps.summary import AppSummary
-from diegod.cli.record import views
-from diegod.cli.terminal.quantities import amount_mb
-from diegod.cli.terminal.render import (
-    Column,
-    RecordView,
-    print_fields,
-    print_json,
-    print_rows,
-    print_yaml,
-)
+from diegod.cli.terminal.render import print_fields, print_json, print_rows, print_yaml
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
+from diegod.deploy.apps.naming import app_name
+from diegod.deploy.lookup.apps import find_app, process_type, processes
+from diegod.deploy.texts import instances_in_order, task_result
 from diegod.models.lifecycle.autoscaling import policy_text
+from diegod.models.quantities import amount_mb
 from diegod.specs.json_form import json_form
 from diegod.v1.app_pb2 import AppConfig, GetAppReply
 from diegod.v1.record_pb2 import DesiredLrp, Task
+from diegod.views import records
+from diegod.views.tables import Column, RecordView
 
 
 @verb(app, "show", finds_names=True)
@@ -39,7 +34,7 @@ async def show(session: Session, name: AppArgument = "") -> None:
         ingress = await client.ingress.get()
         rows = await client.lrps.instances(domain=found.app.domain)
     guids = {lrp.process_guid for lrp in found.lrps}
-    instances = views.instances_in_order([row for row in rows if row.process_guid in guids])
+    instances = instances_in_order([row for row in rows if row.process_guid in guids])
     summary = AppSummary(found.app, processes(found.lrps), ingress, session.clock.wall())
     if session.output is Output.NAME:
         print(found.app.name)
@@ -57,7 +52,7 @@ async def show(session: Session, name: AppArgument = "") -> None:
             print_rows(session, _process_view(found.current_release.config), lrps)
         if instances:
             print()
-            print_rows(session, views.instance_view(summary.now), instances)
+            print_rows(session, records.instance_view(summary.now), instances)
 
 
 def _fields(summary: AppSummary, found: GetAppReply) -> Iterator[tuple[str, str]]:
@@ -68,7 +63,7 @@ def _fields(summary: AppSummary, found: GetAppReply) -> Iterator[tuple[str, str]
     yield from (("url", url) for url in summary.urls)
     if summary.release:
         yield "release", f"{summary.release}  {release.description}".rstrip()
-        yield "released", f"{views.since(release.created_at, summary.now)} ago, by {release.by}"
+        yield "released", f"{records.since(release.created_at, summary.now)} ago, by {release.by}"
     yield "image", release.image
     yield "builder", release.builder
     yield "release command", config.release_command
@@ -79,7 +74,7 @@ def _fields(summary: AppSummary, found: GetAppReply) -> Iterator[tuple[str, str]
         if task.state in (Task.PENDING, Task.RUNNING):
             yield "task", f"{task.task_guid}  {Task.State.Name(task.state)}"
         elif task.failed and task.task_guid == found.app.staging_task_guid:
-            yield "last build", f"{views.task_result(task)}. See diegod app logs --build"
+            yield "last build", f"{task_result(task)}. See diegod app logs --build"
 
 
 def _process_view(config: AppConfig) -> RecordView[DesiredLrp]:
@@ -87,7 +82,7 @@ def _process_view(config: AppConfig) -> RecordView[DesiredLrp]:
     return RecordView(
         columns=[
             Column("PROCESS", process_type),
-            Column("RUNNING", views.running_of),
+            Column("RUNNING", records.running_of),
             Column("MEMORY", lambda lrp: amount_mb(lrp.needs.resources.memory_mb)),
             Column("COMMAND", lambda lrp: commands.get(process_type(lrp), "")),
             Column("NOTE", _note, wide=True, needed_by=lambda lrp: bool(_note(lrp))),
@@ -99,4 +94,4 @@ def _process_view(config: AppConfig) -> RecordView[DesiredLrp]:
 
 def _note(lrp: DesiredLrp) -> str:
     policy = f"autoscaled: {policy_text(lrp.autoscale)}" if lrp.HasField("autoscale") else ""
-    return "; ".join(filter(None, [views.lrp_note(lrp), policy]))
+    return "; ".join(filter(None, [records.lrp_note(lrp), policy]))

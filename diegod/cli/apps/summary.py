@@ -4,9 +4,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from diegod.cli.apps.urls import route_urls
-from diegod.cli.terminal.quantities import age
+from diegod.deploy.apps.urls import route_urls
 from diegod.models.lifecycle.apps import is_locked
+from diegod.models.quantities import age
 from diegod.models.timestamps import seconds
 from diegod.specs.json_form import json_form
 from diegod.v1.ingress_pb2 import GetIngressReply

@@ -3,12 +3,14 @@
 from collections.abc import AsyncIterator
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.errors import CliError, one_line
-from diegod.cli.terminal.render import RecordView, print_row
+from diegod.cli.terminal.errors import CliError
+from diegod.cli.terminal.render import print_row
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import command_group
+from diegod.models.hints.printable import one_line
 from diegod.specs.json_form import json_form
 from diegod.v1.backup_pb2 import BackupProgress
+from diegod.views.tables import RecordView
 
 if TYPE_CHECKING:
     from diegod.client import Client

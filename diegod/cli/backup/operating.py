@@ -8,16 +8,17 @@ import typer
 from diegod.cli.backup.group import app, print_not_covered, print_progress
 from diegod.cli.record.backup_texts import backup_fields
 from diegod.cli.record.recovery_files import read_recovery
-from diegod.cli.record.views import since
 from diegod.cli.terminal.asking import YesOption, is_agreed
 from diegod.cli.terminal.errors import USAGE, CliError
-from diegod.cli.terminal.render import Column, RecordView, print_fields, print_row, print_rows
+from diegod.cli.terminal.render import print_fields, print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
 from diegod.models.backups.destinations import CLUSTER_REPOSITORY
 from diegod.models.cluster.alarms import alarm_text
 from diegod.specs.json_form import json_form
 from diegod.v1.backup_pb2 import BackupOverview, ClusterBackup
+from diegod.views.records import since
+from diegod.views.tables import Column, RecordView
 
 RecoveryOption = Annotated[
     Path | None,

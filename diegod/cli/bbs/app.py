@@ -10,13 +10,14 @@ from diegod.cli.bbs import members, snapshot
 from diegod.cli.bbs.compact import compact_all
 from diegod.cli.bbs.options import ConfigOption
 from diegod.cli.terminal.errors import NO_ANSWER, USAGE, CliError
-from diegod.cli.terminal.render import Column, RecordView, print_fields, print_row, print_rows
+from diegod.cli.terminal.render import print_fields, print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import command_group, verb
 from diegod.config.rules import is_wildcard
 from diegod.models.network.host_port import join_host_port
 from diegod.specs.json_form import json_form
 from diegod.v1.cluster_pb2 import BbsMember, GetBbsStatusReply
+from diegod.views.tables import Column, RecordView
 
 app = command_group("""Manage the BBS, the cluster's replicated state store.
 

@@ -4,10 +4,11 @@ import asyncio
 from collections.abc import Sequence
 
 from diegod.cli.terminal.errors import FAILED, NO_ANSWER, CliError
-from diegod.cli.terminal.render import Column, RecordView, print_rows
+from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Session
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.cluster_pb2 import BbsMember, CompactReply, GetBbsStatusReply
+from diegod.views.tables import Column, RecordView
 
 _LOOK_EVERY_S = 0.2
 #: A store of many GB takes its time; the others serve meanwhile.

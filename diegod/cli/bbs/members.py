@@ -9,12 +9,13 @@ import typer
 from diegod.cli.bbs.options import ConfigOption
 from diegod.cli.terminal import session as sessions
 from diegod.cli.terminal.errors import CliError
-from diegod.cli.terminal.render import Column, RecordView, print_fields, print_row, print_rows
+from diegod.cli.terminal.render import print_fields, print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import command_group, verb
 from diegod.models.errors import DomainError
 from diegod.specs.json_form import json_form
 from diegod.v1.cluster_pb2 import BbsMember, GetBbsStatusReply
+from diegod.views.tables import Column, RecordView
 
 app = command_group("Manage BBS members.")
 

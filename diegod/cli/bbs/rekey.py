@@ -6,12 +6,13 @@ from dataclasses import dataclass
 from typing import Any
 
 from diegod.cli.terminal.errors import NO_ANSWER, CliError
-from diegod.cli.terminal.render import Column, RecordView, print_rows
+from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Session
 from diegod.client import Client
 from diegod.models.errors import DomainError
 from diegod.specs.json_form import json_form
 from diegod.v1.cluster_pb2 import BbsMember, RekeyReply
+from diegod.views.tables import Column, RecordView
 
 _ASK_EVERY_S = 0.5
 _DONE_PERCENT = 100

@@ -11,11 +11,12 @@ import typer
 
 from diegod.cli.bbs.options import ConfigOption
 from diegod.cli.terminal.errors import FAILED, USAGE, CliError
-from diegod.cli.terminal.quantities import age
-from diegod.cli.terminal.render import Column, RecordView, print_fields, print_row, print_rows
+from diegod.cli.terminal.render import print_fields, print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import command_group, verb
+from diegod.models.quantities import age
 from diegod.models.timestamps import NS_PER_S
+from diegod.views.tables import Column, RecordView
 
 if TYPE_CHECKING:
     from diegod.raftbbs.backup.catalog import Kept

@@ -8,19 +8,19 @@ import typer
 from diegod.cli.cell.drain_progress import Drain, Look
 from diegod.cli.cell.group import app, find
 from diegod.cli.record.cell_volumes import volume_warnings
-from diegod.cli.record.replica_cells import cells_for_copies
-from diegod.cli.record.views import cell_view
 from diegod.cli.terminal.asking import YesOption, is_agreed
 from diegod.cli.terminal.errors import FAILED, REFUSED, CliError
 from diegod.cli.terminal.render import print_row
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
+from diegod.deploy.lookup.replica_cells import cells_for_copies
 from diegod.models.definitions.features import REPLICATED_VOLUMES
 from diegod.models.errors import DomainError, Reason
 from diegod.models.replication.directories import is_replicated
 from diegod.v1.cell_pb2 import CellStatus, ControlCellReply, ControlCellRequest
 from diegod.v1.imported_image_pb2 import ListImportedImagesReply
 from diegod.v1.record_pb2 import Cell, Task
+from diegod.views.records import cell_view
 
 if TYPE_CHECKING:
     from diegod.client import Client

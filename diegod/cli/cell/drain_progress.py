@@ -6,11 +6,11 @@ Pure. Polling the cluster belongs in `control.py`.
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 
-from diegod.cli.record.views import instance_ref
 from diegod.cli.terminal.errors import DONE, FAILED
-from diegod.cli.terminal.quantities import age
-from diegod.cli.terminal.verdict import WaitResult
+from diegod.deploy.texts import instance_ref
+from diegod.deploy.waiting.result import WaitResult
 from diegod.models.definitions.volume_places import volume_needs
+from diegod.models.quantities import age
 from diegod.models.settings.grants import TIME_ZONE_FILES
 from diegod.models.timestamps import seconds
 from diegod.specs.volume_backups import name_of

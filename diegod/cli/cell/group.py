@@ -2,8 +2,8 @@
 
 from typing import TYPE_CHECKING
 
-from diegod.cli.record.refs import by_ref
 from diegod.cli.terminal.verbs import command_group
+from diegod.deploy.lookup.refs import by_ref
 from diegod.v1.cell_pb2 import CellStatus
 
 if TYPE_CHECKING:

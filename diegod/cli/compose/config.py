@@ -8,10 +8,10 @@ from typing import Annotated, Any
 import typer
 
 from diegod.cli.compose.group import ProjectFlags, ServicesArgument, app
-from diegod.cli.compose.selected_project import check_errors
-from diegod.cli.terminal.errors import one_line
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
+from diegod.deploy.compose.selected_project import check_errors
+from diegod.models.hints.printable import one_line
 from diegod.specs.compose import values
 from diegod.specs.compose.canonical import canonical_model
 from diegod.specs.compose.conversion_report import Conversion

@@ -1,40 +1,21 @@
 """`diegod compose stop|start|restart`: control the services without changing their definitions."""
 
-import asyncio
-from collections.abc import Sequence
-from dataclasses import replace
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from diegod.cli.compose.deployed import (
-    DeployedProject,
-    active_part,
-    find_project,
-    is_active,
-    is_one_off,
-    model_of,
-    service_of,
-)
 from diegod.cli.compose.group import ProjectFlags, ServicesArgument, app
-from diegod.cli.compose.ordered_start import start_in_order
-from diegod.cli.compose.service_graph import ServiceGraph
-from diegod.cli.lrp.watch import wait_until_gone
-from diegod.cli.terminal.errors import NOT_FOUND, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
-from diegod.models.errors import DomainError, Reason
-from diegod.models.network.workload_names import name_of
-from diegod.specs.compose.model import ComposeModel
-from diegod.specs.compose.project import convert_project
-from diegod.v1.definition_pb2 import LrpDefinition
-from diegod.v1.lrp_pb2 import ControlLrpRequest
-from diegod.v1.record_pb2 import DesiredLrp, Task
+from diegod.deploy.compose.control import _start, stop_services
+from diegod.deploy.compose.deployed import (
+    active_part,
+    find_project,
+    model_of,
+)
 
 if TYPE_CHECKING:
-    from diegod.client import Client
-
-_ALREADY_FINISHED = (Reason.INVALID_STATE_TRANSITION, Reason.RESOURCE_NOT_FOUND)
+    pass
 
 
 @verb(app, "stop")
@@ -77,104 +58,3 @@ async def restart(
     not run again.
     """
     await _start(session, project, services, restart=True, with_dependants=not no_deps)
-
-
-async def stop_services(
-    session: Session, client: "Client", deployed: DeployedProject, cause: str
-) -> None:
-    await cancel_tasks(session, client, [e for e in deployed.tasks if not is_one_off(e)], cause)
-    for group in reversed([*deployed.graph.groups()]):
-        stopping = [
-            (await client.lrps.control(lrp.process_guid, ControlLrpRequest.STOP, cause=cause))
-            for lrp in group
-            if not lrp.removing
-        ]
-        await asyncio.gather(
-            *(wait_until_gone(session, client, e.desired_lrp, removed=False) for e in stopping)
-        )
-
-
-async def cancel_tasks(
-    session: Session, client: "Client", tasks: Sequence[Task], cause: str
-) -> None:
-    for task in filter(is_active, tasks):
-        try:
-            await client.tasks.cancel(task.task_guid, cause)
-        except DomainError as error:
-            if error.reason not in _ALREADY_FINISHED:
-                raise
-        else:
-            session.say(f"task {name_of(task)} is cancelled")
-
-
-async def _start(
-    session: Session,
-    project: ProjectFlags,
-    services: Sequence[str] | None,
-    *,
-    restart: bool,
-    with_dependants: bool = False,
-) -> None:
-    model = await model_of(session, project)
-    cause = f"diegod compose {'restart' if restart else 'start'}"
-    async with session.client() as client:
-        _check_deployed(await find_project(session, client, model, services), services or ())
-        deployed = await find_project(session, client, model, None)
-        names = [*(services or active_part(session, deployed, model).services)]
-        if services and with_dependants:
-            names = _with_dependants(model, services, deployed)
-        graph = _with_dependencies(deployed, names, of_stopped_only=restart)
-        _report_copies(session, [each for each in graph.lrps if service_of(each) in names])
-        await start_in_order(
-            session, session.patient(client), graph, cause, restart=names if restart else ()
-        )
-
-
-def _report_copies(session: Session, lrps: Sequence[DesiredLrp]) -> None:
-    """Under Docker, a restart is the usual way to apply an edit of a mounted file."""
-    if names := sorted(service_of(each) for each in lrps if _has_copies(each.definition)):
-        session.say(
-            f"{', '.join(names)}: local edits of mounted files and secrets are not applied. "
-            "To apply them, run diegod compose up -d"
-        )
-
-
-def _has_copies(definition: LrpDefinition) -> bool:
-    has_layers = any(each.layer or each.seed_layer for each in definition.volume_mounts)
-    return bool(has_layers or definition.volume_mounted_files or definition.secrets)
-
-
-def _with_dependencies(
-    deployed: DeployedProject, services: Sequence[str], *, of_stopped_only: bool
-) -> ServiceGraph:
-    """Return the graph of these services and of the services that they need to start."""
-    chosen = deployed.only(services).graph.lrps
-    starting = [name_of(each) for each in chosen if each.stopped or not of_stopped_only]
-    names = {*deployed.graph.needed_by(starting), *map(name_of, chosen)}
-    lrps = [each for each in deployed.lrps if name_of(each.desired_lrp) in names]
-    return replace(deployed, lrps=lrps).graph
-
-
-def _with_dependants(
-    model: ComposeModel, services: Sequence[str], deployed: DeployedProject
-) -> list[str]:
-    """Add the running services that depend on one of these with `restart: true`."""
-    restarts_with = convert_project(model).restarts_with
-    running = [service_of(e.desired_lrp) for e in deployed.lrps if not e.desired_lrp.stopped]
-    names = [*services]
-    for name in names:  # it grows
-        names += [e for e in running if e not in names and name in restarts_with.get(e, ())]
-    return names
-
-
-def _check_deployed(deployed: DeployedProject, services: Sequence[str]) -> None:
-    running = {service_of(each.desired_lrp) for each in deployed.lrps}
-    jobs = {service_of(each) for each in deployed.jobs}
-    for name in services:
-        if name in jobs and name not in running:
-            why = f"service {name} is a job. To run it again: diegod compose run --rm {name}"
-            raise CliError(why, NOT_FOUND)
-        if name not in running:
-            raise CliError(f"service {name} is not deployed. Run diegod compose up", NOT_FOUND)
-    if not running:
-        raise CliError(f"project {deployed.name} is not deployed. Run diegod compose up", NOT_FOUND)

@@ -4,8 +4,6 @@ from typing import Annotated
 
 import typer
 
-from diegod.cli.compose.deployment import DeployOptions, deploy_project
-from diegod.cli.compose.former_tasks import keep_tasks_during_upgrade
 from diegod.cli.compose.group import (
     EnvFileOption,
     ProfileOption,
@@ -13,11 +11,13 @@ from diegod.cli.compose.group import (
     ProjectFlags,
     ProjectNameOption,
 )
-from diegod.cli.compose.selected_project import loaded_model, selected_project
 from diegod.cli.lrp.group import DetachOption
 from diegod.cli.terminal.asking import YesOption
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import single, verb
+from diegod.deploy.compose.deployment import DeployOptions, deploy_project
+from diegod.deploy.compose.former_tasks import keep_tasks_during_upgrade
+from diegod.deploy.compose.selected_project import loaded_model, selected_project
 
 app = single()
 

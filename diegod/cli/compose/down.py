@@ -1,35 +1,24 @@
 """`diegod compose down`: removes a project's services and, with -v, its volumes."""
 
-import asyncio
-from collections.abc import Sequence
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from diegod.cli.compose.control import cancel_tasks
-from diegod.cli.compose.deployed import (
-    DeployedProject,
-    active_part,
-    find_project,
-    model_of,
-    service_of,
-)
 from diegod.cli.compose.group import ProjectFlags, ServicesArgument, app
-from diegod.cli.compose.jobs import forget_jobs
-from diegod.cli.compose.volume_removal import VolumeRemoval, remove_volumes, volume_removal
-from diegod.cli.lrp.watch import wait_until_gone
-from diegod.cli.record.workloads import or_none
 from diegod.cli.terminal.asking import YesOption, is_agreed
 from diegod.cli.terminal.errors import FAILED
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
-from diegod.models.network.route_option_text import options_summary
-from diegod.models.network.workload_names import name_of
+from diegod.deploy.compose.deployed import (
+    active_part,
+    find_project,
+    model_of,
+)
+from diegod.deploy.compose.removal import _CAUSE, _remove
+from diegod.deploy.compose.volume_removal import VolumeRemoval, remove_volumes, volume_removal
 
 if TYPE_CHECKING:
-    from diegod.client import Client
-
-_CAUSE = "diegod compose down"
+    pass
 
 
 @verb(app, "down")
@@ -91,23 +80,3 @@ async def down(
         await _remove(session, client, removed, services or ())
         await remove_volumes(session, client, data.volumes, _CAUSE)
     return 0
-
-
-async def _remove(
-    session: Session, client: "Client", deployed: DeployedProject, services: Sequence[str]
-) -> None:
-    await cancel_tasks(session, client, deployed.tasks, _CAUSE)
-    for group in reversed([*deployed.graph.groups()]):
-        for lrp in group:
-            await client.lrps.remove(lrp.process_guid, cause=_CAUSE)
-            for route in lrp.routes.http:
-                options = ", ".join(options_summary(route))
-                also = f", with its options: {options}" if options else ""
-                session.say(f"{name_of(lrp)}: the route for {route.hostname} is removed{also}")
-        await asyncio.gather(
-            *(wait_until_gone(session, client, lrp, removed=True) for lrp in group)
-        )
-    await forget_jobs(client, deployed.name, services, _CAUSE)
-    for task in deployed.tasks:
-        await or_none(client.tasks.delete(task.task_guid, _CAUSE))
-        session.say(f"task {name_of(task)} of service {service_of(task)} is removed")

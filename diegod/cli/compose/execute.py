@@ -4,13 +4,13 @@ from typing import Annotated
 
 import typer
 
-from diegod.cli.compose.deployed import DeployedProject, find_project, is_one_off, model_of
 from diegod.cli.compose.group import ProjectFlags, app
 from diegod.cli.container_access.exec_flags import ExecFlags
 from diegod.cli.terminal.errors import NOT_FOUND, USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.tty_flags import InteractiveOption, NoTtyOption, TtyOption, wants_terminal
 from diegod.cli.terminal.verbs import verb
+from diegod.deploy.compose.deployed import DeployedProject, find_project, is_one_off, model_of
 from diegod.v1.record_pb2 import ActualLrp, Task
 
 ServiceArgument = Annotated[str, typer.Argument(metavar="SERVICE", help="Service of the project.")]

@@ -4,13 +4,13 @@ from typing import Annotated
 
 import typer
 
-from diegod.cli.compose.deployed import find_project, model_of
 from diegod.cli.compose.group import LongProjectFlags, ServicesArgument, app
 from diegod.cli.compose.project_logs import ProjectLogs, prefix_width
 from diegod.cli.terminal.errors import NO_ANSWER, USAGE, CliError
 from diegod.cli.terminal.log_lines import LogStyle, parse_moment
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
+from diegod.deploy.compose.deployed import find_project, model_of
 
 _ALL = "all"
 _TAIL_MAX = 2**32 - 1

@@ -3,9 +3,9 @@
 import asyncio
 from dataclasses import dataclass
 
-from diegod.cli.compose.deployed import DeployedProject, service_of
 from diegod.cli.container_access.prefixed_logs import PrefixedLogs
-from diegod.cli.record.views import instances_in_order
+from diegod.deploy.compose.deployed import DeployedProject, service_of
+from diegod.deploy.texts import instances_in_order
 from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, Task
 
 

@@ -6,7 +6,12 @@ from typing import Annotated
 
 import typer
 
-from diegod.cli.compose.deployed import (
+from diegod.cli.compose.group import ProjectFlags, ServicesArgument, app
+from diegod.cli.shortcuts.ps import CONTAINER_VIEW, ContainerRow, instance_row, task_row
+from diegod.cli.terminal.render import print_rows
+from diegod.cli.terminal.session import Output, Session
+from diegod.cli.terminal.verbs import verb
+from diegod.deploy.compose.deployed import (
     DeployedProject,
     find_project,
     is_active,
@@ -14,14 +19,10 @@ from diegod.cli.compose.deployed import (
     model_of,
     service_of,
 )
-from diegod.cli.compose.group import ProjectFlags, ServicesArgument, app
-from diegod.cli.record import views
-from diegod.cli.shortcuts.ps import CONTAINER_VIEW, ContainerRow, instance_row, task_row
-from diegod.cli.terminal.errors import one_line
-from diegod.cli.terminal.render import Column, RecordView, print_rows
-from diegod.cli.terminal.session import Output, Session
-from diegod.cli.terminal.verbs import verb
+from diegod.deploy.texts import instances_in_order
+from diegod.models.hints.printable import one_line
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp
+from diegod.views.tables import Column, RecordView
 
 _Row = tuple[str, ContainerRow]  # the service, and one of its containers
 
@@ -68,7 +69,7 @@ async def ps(
 def _rows(deployed: DeployedProject, now: float, *, finished_too: bool) -> list[_Row]:
     rows = []
     for reply in deployed.lrps:
-        lrp, instances = reply.desired_lrp, views.instances_in_order([*reply.instances])
+        lrp, instances = reply.desired_lrp, instances_in_order([*reply.instances])
         shown = [each for each in instances if finished_too or not each.finished]
         rows += [(service_of(lrp), _instance_row(each, lrp, now)) for each in shown]
         if finished_too and lrp.stopped and not instances:

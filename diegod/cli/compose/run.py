@@ -8,12 +8,8 @@ from typing import Annotated
 
 import typer
 
-from diegod.cli.compose.deployment import DeployOptions, deploy_project, prepare_one_off
 from diegod.cli.compose.execute import ServiceArgument
 from diegod.cli.compose.group import LongProjectFlags, app
-from diegod.cli.compose.health_wait import wait_until_healthy
-from diegod.cli.compose.image_versions import ImagePolicy
-from diegod.cli.compose.selected_project import loaded_model, selected_project
 from diegod.cli.compose.up import NoDepsOption, StrictOption
 from diegod.cli.container_access.exec_flags import ExecFlags
 from diegod.cli.definition.flags import admitted
@@ -22,6 +18,10 @@ from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.tty_flags import InteractiveOption, NoTtyOption, TtyOption, wants_terminal
 from diegod.cli.terminal.verbs import verb
+from diegod.deploy.compose.deployment import DeployOptions, deploy_project, prepare_one_off
+from diegod.deploy.compose.health_wait import wait_until_healthy
+from diegod.deploy.compose.image_versions import ImagePolicy
+from diegod.deploy.compose.selected_project import loaded_model, selected_project
 from diegod.specs.compose.one_off import RunOverrides, healthy_dependencies, one_off_task
 from diegod.world import RandomIds
 

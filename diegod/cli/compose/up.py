@@ -9,19 +9,19 @@ from typing import Annotated
 
 import typer
 
-from diegod.cli.compose.control import stop_services
-from diegod.cli.compose.deployed import deployed_project
-from diegod.cli.compose.deployment import DeployOptions, deploy_project
-from diegod.cli.compose.former_tasks import keep_tasks_during_upgrade
 from diegod.cli.compose.group import ProjectFlags, ServicesArgument, app
-from diegod.cli.compose.health_wait import wait_until_healthy
-from diegod.cli.compose.image_versions import ImagePolicy
 from diegod.cli.compose.project_logs import ProjectLogs, prefix_width
-from diegod.cli.compose.selected_project import loaded_model, selected_project
 from diegod.cli.terminal.errors import INTERRUPTED, USAGE, CliError
 from diegod.cli.terminal.log_lines import LogStyle
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
+from diegod.deploy.compose.control import stop_services
+from diegod.deploy.compose.deployed import deployed_project
+from diegod.deploy.compose.deployment import DeployOptions, deploy_project
+from diegod.deploy.compose.former_tasks import keep_tasks_during_upgrade
+from diegod.deploy.compose.health_wait import wait_until_healthy
+from diegod.deploy.compose.image_versions import ImagePolicy
+from diegod.deploy.compose.selected_project import loaded_model, selected_project
 from diegod.models import limits
 from diegod.specs.compose.project import ComposeProject
 from diegod.v1.definition_pb2 import LrpDefinition

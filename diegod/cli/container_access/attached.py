@@ -11,7 +11,7 @@ import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 
-from diegod.cli.terminal.errors import BROKEN_PIPE, REFUSED, CliError, one_line
+from diegod.cli.terminal.errors import BROKEN_PIPE, REFUSED, CliError
 from diegod.cli.terminal.keyboard import (
     begin_to_pass_on,
     raw_keys,
@@ -21,6 +21,7 @@ from diegod.cli.terminal.keyboard import (
 from diegod.cli.terminal.signals import handle_signals
 from diegod.client import Client, RemoteProgram
 from diegod.models.definitions import features
+from diegod.models.hints.printable import one_line
 from diegod.v1.record_pb2 import ActualLrp, Task
 
 #: Passed on to the program. With a terminal of its own, it gets keys instead.

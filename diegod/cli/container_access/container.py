@@ -2,11 +2,11 @@
 
 from typing import TYPE_CHECKING
 
-from diegod.cli.record.refs import named, split_instance
-from diegod.cli.record.subject import LRP, TASK, Subject, find
-from diegod.cli.record.views import instance_ref
-from diegod.cli.record.workloads import check_domain
 from diegod.cli.terminal.errors import NOT_FOUND, USAGE, CliError
+from diegod.deploy.lookup.refs import named, split_instance
+from diegod.deploy.lookup.subject import LRP, TASK, Subject, find
+from diegod.deploy.lookup.workloads import check_domain
+from diegod.deploy.texts import instance_ref
 from diegod.models.network.workload_names import name_of
 from diegod.v1.record_pb2 import ActualLrp, Task
 

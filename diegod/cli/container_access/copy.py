@@ -7,10 +7,11 @@ from typing import Annotated
 import typer
 
 from diegod.cli.container_access.container import find_running
-from diegod.cli.container_access.figures import amount
-from diegod.cli.terminal.errors import USAGE, CliError, one_line
+from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import single, verb
+from diegod.models.hints.printable import one_line
+from diegod.models.quantities import amount
 
 app = single()
 

@@ -6,8 +6,9 @@ import sys
 from collections.abc import Callable
 from typing import IO, cast
 
-from diegod.cli.terminal.errors import FAILED, CliError, one_line
+from diegod.cli.terminal.errors import FAILED, CliError
 from diegod.client import RemoteProgram
+from diegod.models.hints.printable import one_line
 from diegod.world import file_trees
 from diegod.world.file_trees import CutOffError, Tally, TreeError
 

@@ -9,9 +9,9 @@ from contextlib import aclosing, suppress
 from typing import TYPE_CHECKING
 
 from diegod.cli.container_access.forward_target import ForwardTarget, NoInstanceError
-from diegod.cli.terminal.errors import one_line
 from diegod.cli.terminal.session import Session
 from diegod.models.errors import DomainError, Reason
+from diegod.models.hints.printable import one_line
 from diegod.v1.record_pb2 import ActualLrp, Task
 from diegod.world import RandomIds
 

@@ -9,7 +9,8 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from ipaddress import ip_address
 
-from diegod.cli.terminal.errors import FAILED, USAGE, CliError, one_line
+from diegod.cli.terminal.errors import FAILED, USAGE, CliError
+from diegod.models.hints.printable import one_line
 from diegod.models.network.host_port import join_host_port
 
 LOCALHOST = "localhost"

@@ -15,12 +15,13 @@ from diegod.cli.container_access.local_ports import (
     parse_pair,
     place_of,
 )
-from diegod.cli.terminal.errors import NOT_FOUND, CliError, one_line
+from diegod.cli.terminal.errors import NOT_FOUND, CliError
 from diegod.cli.terminal.render import print_json, print_yaml
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import single, verb
 from diegod.models.definitions import features
 from diegod.models.errors import DomainError, Reason
+from diegod.models.hints.printable import one_line
 
 if TYPE_CHECKING:
     from diegod.client import Client

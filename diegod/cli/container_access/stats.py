@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from diegod.cli.container_access.figures import INSTANCE, TASK, VIEW, Figures, busiest, figures
-from diegod.cli.record.subject import Subject, find
 from diegod.cli.terminal.render import print_rows, text_table
 from diegod.cli.terminal.screen import own_screen, show
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import single, verb
+from diegod.deploy.lookup.subject import Subject, find
 from diegod.v1.container_pb2 import GetUsageReply
+from diegod.views.usage import INSTANCE, TASK, VIEW, Figures, busiest, figures
 
 if TYPE_CHECKING:
     from diegod.client import Client

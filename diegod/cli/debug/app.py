@@ -13,14 +13,15 @@ import typer
 from diegod.cli.debug.bundle import DebugBundle
 from diegod.cli.debug.cluster_files import collect_cluster, collect_dev_logs, collect_version
 from diegod.cli.debug.machine_files import collect_machine
-from diegod.cli.record.cluster_health import read_health
 from diegod.cli.remote.inventory import ClusterMachine, machines_of
 from diegod.cli.remote.shell import MachineShell
 from diegod.cli.remote.ssh_flags import SshFlags, local_node
-from diegod.cli.terminal.errors import EXPECTED, REFUSED, CliError, as_cli_error, one_line
+from diegod.cli.terminal.errors import EXPECTED, REFUSED, CliError, as_cli_error
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import command_group, verb
 from diegod.config.default_file import DEFAULT_FILE
+from diegod.models.hints.printable import one_line
+from diegod.views.cluster_health import read_health
 
 app = command_group("Collect diagnostic information for a bug report.")
 

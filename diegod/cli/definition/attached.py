@@ -8,12 +8,8 @@ import asyncio
 import signal
 import sys
 
-from diegod.cli.definition.grant_check import require_grants
-from diegod.cli.definition.name_support import check_format
 from diegod.cli.definition.program_status import failure_line, program_status
-from diegod.cli.definition.pulls import pulls_told
-from diegod.cli.definition.task_follower import TaskFollower, cancel_all
-from diegod.cli.terminal.errors import as_cli_error, one_line
+from diegod.cli.terminal.errors import as_cli_error
 from diegod.cli.terminal.given_input import is_given
 from diegod.cli.terminal.keyboard import (
     begin_to_pass_on,
@@ -25,7 +21,12 @@ from diegod.cli.terminal.output import write_stream
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.signals import handle_signals
 from diegod.client import Client
+from diegod.deploy.checks.cluster_support import check_format
+from diegod.deploy.checks.grants import require_grants
+from diegod.deploy.waiting.pulls import pulls_told
+from diegod.deploy.waiting.task_follower import TaskFollower, cancel_all
 from diegod.models.errors import DomainError
+from diegod.models.hints.printable import one_line
 from diegod.models.network.workload_names import set_identity
 from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.v1.record_pb2 import Task

@@ -7,10 +7,10 @@ from typing import Annotated
 
 import typer
 
-from diegod.cli.definition.repeated_fields import put_by_key, remove_where
 from diegod.cli.terminal.errors import USAGE, CliError
-from diegod.cli.terminal.quantities import memory_mb
 from diegod.models.definitions.actions import kind_of
+from diegod.models.definitions.repeated_fields import put_by_key, remove_where
+from diegod.models.quantities import memory_mb
 from diegod.models.validation import container_rules
 from diegod.models.validation.admission import Work
 from diegod.models.validation.host_option_rules import device_path, parse_device

@@ -12,9 +12,9 @@ from typing import Annotated
 import typer
 
 from diegod.cli.terminal.errors import USAGE, CliError
-from diegod.cli.terminal.quantities import memory_mb
 from diegod.cli.terminal.session import Session
 from diegod.models import limits
+from diegod.models.quantities import memory_mb
 from diegod.models.validation import admission
 from diegod.models.validation.admission import Definition, Work
 from diegod.specs.env_files import read_environment

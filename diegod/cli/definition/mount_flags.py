@@ -10,9 +10,9 @@ from typing import Annotated
 
 import typer
 
-from diegod.cli.definition.repeated_fields import put_by_key
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.models import limits
+from diegod.models.definitions.repeated_fields import put_by_key
 from diegod.models.hints.did_you_mean import unknown
 from diegod.models.validation.admission import Work
 from diegod.models.validation.mount_rules import place_of

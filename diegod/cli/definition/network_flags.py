@@ -5,7 +5,7 @@ from typing import Annotated
 
 import typer
 
-from diegod.cli.definition.repeated_fields import put_by_key
+from diegod.models.definitions.repeated_fields import put_by_key
 from diegod.models.network.workload_names import split_extra_host
 from diegod.models.validation.admission import Work
 from diegod.specs.extra_hosts import extra_host_entry

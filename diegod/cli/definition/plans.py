@@ -1,16 +1,16 @@
 """Prints plans as text or as one object each, and fails the command if apply would be rejected."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from typing import Annotated, Any
 
 import typer
 
-from diegod.cli.record.views import instances_text
-from diegod.cli.terminal.errors import REFUSED, CliError, one_line
-from diegod.cli.terminal.render import RecordView, print_rows
+from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Output, Session
-from diegod.specs.compose.route_tags import ROUTES_TAG
-from diegod.specs.plan import Action, InstanceStep, Plan, PlanStep
+from diegod.deploy.documents.plan_texts import plan_lines
+from diegod.models.hints.printable import one_line
+from diegod.specs.plan import Plan
+from diegod.views.tables import RecordView
 
 #: Of `plan --exit-code`: apply would change something.
 WOULD_CHANGE = 10
@@ -20,13 +20,6 @@ ExitCodeOption = Annotated[
         "--exit-code", help=f"Exit with status {WOULD_CHANGE} if apply would change something."
     ),
 ]
-
-
-def refuse(plans: Sequence[Plan], obstacles: Sequence[str] = ()) -> None:
-    """Raise CliError if apply would be rejected."""
-    refused = [each.refusal for each in plans if each.refusal] + [*obstacles]
-    if refused:
-        raise CliError("apply would be rejected", REFUSED, refused)
 
 
 def print_plans(
@@ -44,52 +37,6 @@ def print_plans(
         return
     at = f" --at {plans[0].revision}" if can_name_revision and len(plans) == 1 else ""
     session.say(f"\nTo apply this plan, run: {apply}{at}")
-
-
-def plan_lines(plan: Plan) -> Iterator[str]:
-    """The headline, then what changes, what becomes of each instance, and how."""
-    yield f"{plan.name}: {_headline(plan)}"
-    if plan.changes_something:
-        # These tags contain only digests. They are listed if nothing else explains the update.
-        readable = [x for x in plan.changes if not x.path.startswith(f"metric_tags.{ROUTES_TAG}")]
-        for change in readable or plan.changes:
-            if plan.action is Action.CREATE:
-                yield f"  {change.path}: {change.new}"
-            else:
-                yield f"  {change}"
-    for step in plan.steps:
-        yield f"  {_step_line(plan.name, step)}"
-    for note in plan.notes:
-        yield f"  {note}"
-
-
-def _headline(plan: Plan) -> str:
-    if not plan.changes_something:
-        return "no change"
-    if plan.kind != "lrp":
-        return f"{plan.kind}, {plan.action.value}"
-    counted = ", ".join(_counted(plan.steps))
-    version = f", version {plan.version}" if plan.action is not Action.SCALE else ""
-    return f"{plan.action.value}{version}: {counted or 'no instance replaced'}"
-
-
-def _counted(steps: Sequence[InstanceStep]) -> Iterator[str]:
-    """`2 instances replaced, 1 instance created`."""
-    words = {PlanStep.CREATED: "created", PlanStep.STOPPED: "stopped"}
-    counts: dict[str, int] = {}
-    for each in steps:
-        word = words.get(each.step, "replaced")
-        counts[word] = counts.get(word, 0) + 1
-    for word in ("replaced", "created", "stopped"):
-        if word in counts:
-            yield f"{instances_text(counts[word])} {word}"
-
-
-def _step_line(name: str, step: InstanceStep) -> str:
-    where = f"  ({step.state} on {step.cell_id})" if step.cell_id else ""
-    if step.state and not step.cell_id:
-        where = f"  ({step.state})"
-    return f"{name}/{step.index}  {step.step.value}{where}"
 
 
 def _form(plan: Plan) -> dict[str, Any]:

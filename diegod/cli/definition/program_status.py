@@ -2,7 +2,6 @@
 
 from collections.abc import Mapping
 
-from diegod.cli.record.views import has_own_status
 from diegod.cli.terminal.errors import (
     COULD_NOT_RUN,
     DONE,
@@ -10,6 +9,7 @@ from diegod.cli.terminal.errors import (
     NOT_EXECUTABLE,
     TIMED_OUT,
 )
+from diegod.deploy.texts import has_own_status
 from diegod.v1.record_pb2 import Task
 
 _STATUSES: Mapping[Task.Failure.ValueType, int] = {

@@ -9,9 +9,9 @@ from typing import Annotated, Any, TypeVar
 
 import typer
 
-from diegod.cli.definition.repeated_fields import remove_where
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.models import limits
+from diegod.models.definitions.repeated_fields import remove_where
 from diegod.models.hints.did_you_mean import closest
 from diegod.models.network.host_names import ascii_hostname
 from diegod.models.network.route_option_text import OPTION_NAMES

@@ -4,11 +4,11 @@ from typing import Annotated
 
 import typer
 
-from diegod.cli.documents.volume_documents import stored_volumes
-from diegod.cli.record.workloads import find_lrp
 from diegod.cli.terminal.errors import NOT_FOUND, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import DomainOption, command_group, verb
+from diegod.deploy.documents.volumes import stored_volumes
+from diegod.deploy.lookup.workloads import find_lrp
 from diegod.models.lifecycle.dependencies import latest_instances
 from diegod.specs.compose.exporting import exported
 

@@ -1,13 +1,14 @@
 """`diegod plan FILE...`: shows what `diegod apply` would change."""
 
-from diegod.cli.definition.files import SpecFilesArgument, read_documents
-from diegod.cli.definition.grant_check import grant_obstacles
-from diegod.cli.definition.plans import WOULD_CHANGE, ExitCodeOption, print_plans, refuse
-from diegod.cli.documents.job_records import without_succeeded
-from diegod.cli.documents.kinds import ordered, plans_of
-from diegod.cli.documents.volume_documents import volume_obstacles
+from diegod.cli.definition.files import SpecFilesArgument
+from diegod.cli.definition.plans import WOULD_CHANGE, ExitCodeOption, print_plans
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import single, verb
+from diegod.deploy.checks.grants import grant_obstacles
+from diegod.deploy.documents.files import read_documents
+from diegod.deploy.documents.job_records import without_succeeded
+from diegod.deploy.documents.kinds import ordered, plans_of, refuse
+from diegod.deploy.documents.volumes import volume_obstacles
 
 app = single()
 

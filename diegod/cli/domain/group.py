@@ -4,8 +4,8 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from diegod.cli.record.refs import chosen, named
 from diegod.cli.terminal.verbs import command_group
+from diegod.deploy.lookup.refs import chosen, named
 from diegod.v1.domain_pb2 import DomainStatus
 
 if TYPE_CHECKING:

@@ -13,16 +13,16 @@ from diegod.cli.domain.views import (
     row_view,
     rule_view,
 )
-from diegod.cli.record.views import instance_view
 from diegod.cli.terminal.asking import YesOption, is_agreed
 from diegod.cli.terminal.errors import FAILED, USAGE, CliError
-from diegod.cli.terminal.quantities import memory_mb
 from diegod.cli.terminal.render import print_fields, print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
 from diegod.models.limits import PRIORITY_MAX, QUOTA_MEMORY_MB_MAX
 from diegod.models.network.host_names import ascii_hostname
+from diegod.models.quantities import memory_mb
 from diegod.v1.definition_pb2 import DomainQuota
+from diegod.views.records import instance_view
 
 if TYPE_CHECKING:
     pass

@@ -2,13 +2,13 @@
 
 from typing import TYPE_CHECKING
 
-from diegod.cli.record.views import since
-from diegod.cli.terminal.render import Column, RecordView
 from diegod.models.network.allow_rules import rule_text
 from diegod.models.timestamps import seconds
 from diegod.specs.json_form import json_form
 from diegod.v1.domain_pb2 import DomainStatus
 from diegod.v1.record_pb2 import AllowRule, Domain
+from diegod.views.records import since
+from diegod.views.tables import Column, RecordView
 
 if TYPE_CHECKING:
     pass

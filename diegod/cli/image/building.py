@@ -6,12 +6,13 @@ from typing import Annotated
 
 import typer
 
-from diegod.cli.image.builders import BuildExtras, build_image, platform_flags
 from diegod.cli.image.group import app
-from diegod.cli.image.importing import OwnerOption, import_archive
+from diegod.cli.image.importing import OwnerOption
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
+from diegod.deploy.images.builders import BuildExtras, build_image, platform_flags
+from diegod.deploy.images.importing import import_archive
 from diegod.models.definitions.image_reference import full_name
 
 

@@ -7,15 +7,17 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from diegod.cli.image.group import app
-from diegod.cli.record.views import since
-from diegod.cli.terminal.errors import NOT_FOUND, CliError, one_line
-from diegod.cli.terminal.render import Column, RecordView, print_fields, print_rows
+from diegod.cli.terminal.errors import NOT_FOUND, CliError
+from diegod.cli.terminal.render import print_fields, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
 from diegod.models.definitions.built_images import PREFIX
 from diegod.models.definitions.image_reference import from_flag, is_same_image, without_digest
+from diegod.models.hints.printable import one_line
 from diegod.specs.json_form import json_form
 from diegod.v1.image_pb2 import CachedImage, ImageUser, UnheardCell
+from diegod.views.records import since
+from diegod.views.tables import Column, RecordView
 
 if TYPE_CHECKING:
     from diegod.client import Client

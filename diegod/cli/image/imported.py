@@ -6,13 +6,14 @@ import typer
 
 from diegod.cli.image.cached import AllOption, report_hidden_builds
 from diegod.cli.image.group import app
-from diegod.cli.record.views import since
-from diegod.cli.terminal.render import Column, RecordView, print_rows
+from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
 from diegod.models.definitions.image_owners import owners_of
 from diegod.specs.json_form import json_form
 from diegod.v1.imported_image_pb2 import ImportedImage
+from diegod.views.records import since
+from diegod.views.tables import Column, RecordView
 
 _MB = 1_000_000
 _DOCKERS = "docker.io/library/"

@@ -6,18 +6,18 @@ import typer
 
 from diegod.cli.image.cached import CellOption
 from diegod.cli.image.group import app
-from diegod.cli.terminal.errors import FAILED, CliError, one_line
-from diegod.cli.terminal.render import RecordView, print_rows
+from diegod.cli.terminal.errors import FAILED, CliError
+from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
+from diegod.deploy.images.pulling import pull_on_cells
 from diegod.models.definitions.image_reference import from_flag
 from diegod.specs.json_form import json_form
-from diegod.status.images import progress
 from diegod.v1.image_pb2 import PullImageReply
-from diegod.v1.record_pb2 import ImagePull
+from diegod.views.tables import RecordView
 
 if TYPE_CHECKING:
-    from diegod.client import Client
+    pass
 
 _VIEW: RecordView[PullImageReply] = RecordView(
     columns=[], name=lambda reply: reply.cell_id, form=json_form
@@ -45,28 +45,3 @@ async def pull(
     failed = sum(bool(reply.error) for reply in ended)
     if failed:
         raise CliError(f"the pull failed on {failed} of {len(ended)} cells", FAILED)
-
-
-async def pull_on_cells(
-    session: Session, client: "Client", rootfs: str, *, cell: str = "", domain: str = ""
-) -> list[PullImageReply]:
-    """Print the progress, and return the last reply of each cell."""
-    ended: list[PullImageReply] = []
-    printed: dict[str, str] = {}
-    async for reply in client.images.pull(rootfs, cell, domain=domain):
-        if reply.ended:
-            ended.append(reply)
-        line = _line(rootfs, reply)
-        if line != printed.get(reply.cell_id):
-            session.say(f"  {reply.cell_id}  {line}")
-        printed[reply.cell_id] = line
-    return ended
-
-
-def _line(rootfs: str, reply: PullImageReply) -> str:
-    if reply.error:
-        return one_line(reply.error)
-    if reply.ended:
-        return f"pulled {rootfs}"
-    done, total = reply.bytes_done, reply.bytes_total
-    return progress(ImagePull(image=rootfs, bytes_done=done, bytes_total=total))

@@ -4,23 +4,25 @@ from typing import Annotated
 
 import typer
 
-from diegod.cli.definition.files import SpecFilesArgument, read_lrps
+from diegod.cli.definition.files import SpecFilesArgument
 from diegod.cli.definition.flags import DEFAULT_ROOTFS, admitted
-from diegod.cli.definition.grant_check import grant_obstacles, require_grants
-from diegod.cli.definition.plans import WOULD_CHANGE, ExitCodeOption, print_plans, refuse
-from diegod.cli.definition.route_warnings import lost_options
+from diegod.cli.definition.plans import WOULD_CHANGE, ExitCodeOption, print_plans
 from diegod.cli.lrp.command import NameThenOptions
 from diegod.cli.lrp.group import DetachOption, NameArgument, app
 from diegod.cli.lrp.lrp_flags import LrpFlags
-from diegod.cli.lrp.planning import lrp_plan_of
 from diegod.cli.lrp.removal_flags import RemovalFlags
 from diegod.cli.lrp.route_flags import lead_to_exposed_port
-from diegod.cli.lrp.store import store, store_each, watched
-from diegod.cli.lrp.traffic_checks import require_stable_instance
-from diegod.cli.record.workloads import find_lrp, stored_lrp
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import WorkDomainOption, verb
+from diegod.deploy.checks.grants import grant_obstacles, require_grants
+from diegod.deploy.checks.route_warnings import lost_options
+from diegod.deploy.checks.traffic import require_stable_instance
+from diegod.deploy.documents.files import read_lrps
+from diegod.deploy.documents.kinds import refuse
+from diegod.deploy.documents.lrp_plans import lrp_plan_of
+from diegod.deploy.documents.lrps import store, store_each, watched
+from diegod.deploy.lookup.workloads import find_lrp, stored_lrp
 from diegod.models.lifecycle.dependencies import latest_instances
 from diegod.models.network.routes import route_name
 from diegod.v1.definition_pb2 import LrpDefinition

@@ -6,13 +6,13 @@ from typing import Annotated
 import typer
 
 from diegod.cli.lrp.group import DetachStopOption, app, print_changed
-from diegod.cli.lrp.watch import wait_until_gone
-from diegod.cli.record.views import instances_text
-from diegod.cli.record.workloads import find_lrp
 from diegod.cli.terminal.asking import YesOption, is_agreed
 from diegod.cli.terminal.errors import FAILED
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
+from diegod.deploy.lookup.workloads import find_lrp
+from diegod.deploy.texts import instances_text
+from diegod.deploy.waiting.lrps import wait_until_gone
 from diegod.models.network.workload_names import name_of
 
 

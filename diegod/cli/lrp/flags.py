@@ -6,8 +6,8 @@ from typing import Annotated
 
 import typer
 
-from diegod.cli.definition.repeated_fields import put_by_key
 from diegod.cli.terminal.errors import USAGE, CliError
+from diegod.models.definitions.repeated_fields import put_by_key
 from diegod.models.network.published_ports import claim_of
 from diegod.specs.port_syntax import parse_ports
 from diegod.v1.definition_pb2 import Check, LrpDefinition, PortMapping, PublishedPort

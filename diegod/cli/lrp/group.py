@@ -8,16 +8,14 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from diegod.cli.record.views import lrp_view
-from diegod.cli.record.workloads import or_none
 from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import command_group
-from diegod.v1.lrp_pb2 import GetLrpReply
 from diegod.v1.record_pb2 import DesiredLrp
+from diegod.views.records import lrp_view
 
 if TYPE_CHECKING:
-    from diegod.client import Client
+    pass
 
 ABOUT = """Run, scale, update and roll back services (LRPs).
 
@@ -41,11 +39,6 @@ DetachOption = Annotated[
 DetachStopOption = Annotated[
     bool, typer.Option("--detach", help="Do not wait until the instances have stopped.")
 ]
-
-
-async def present(client: "Client", guid: str) -> GetLrpReply | None:
-    """The LRP of exactly this guid; None: there is none."""
-    return await or_none(client.lrps.get(guid))
 
 
 def print_changed(session: Session, lrps: list[DesiredLrp]) -> None:

@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from diegod.cli.lrp.group import app
-from diegod.cli.record.refs import split_instance
-from diegod.cli.record.views import instance_ref, instances_in_order
-from diegod.cli.record.workloads import find_lrp
 from diegod.cli.terminal.errors import NO_ANSWER, NOT_FOUND, USAGE, CliError
 from diegod.cli.terminal.log_flags import LogFlags
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
+from diegod.deploy.lookup.refs import split_instance
+from diegod.deploy.lookup.workloads import find_lrp
+from diegod.deploy.texts import instance_ref, instances_in_order
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.lrp_pb2 import GetLrpReply
 

@@ -3,9 +3,9 @@
 import asyncio
 from typing import TYPE_CHECKING
 
-from diegod.cli.record.views import instance_ref
 from diegod.cli.terminal.output import copy_labelled, copy_output
 from diegod.cli.terminal.session import Session
+from diegod.deploy.texts import instance_ref
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, Transition
 

@@ -6,23 +6,20 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from diegod.cli.lrp.group import RefArgument, app
-from diegod.cli.lrp.table import lrp_fields
-from diegod.cli.record.cluster_facts import statuses_of_instances
-from diegod.cli.record.dependencies import DependencyReader
-from diegod.cli.record.refs import split_instance
-from diegod.cli.record.views import (
-    instance_view,
-    instances_in_order,
-    lrp_view,
-)
-from diegod.cli.record.workloads import find_lrp
 from diegod.cli.terminal.render import print_fields, print_json, print_row, print_rows, print_yaml
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import CellOption, DomainOption, verb
+from diegod.deploy.lookup.dependencies import DependencyReader
+from diegod.deploy.lookup.refs import split_instance
+from diegod.deploy.lookup.workloads import find_lrp
+from diegod.deploy.texts import instances_in_order
 from diegod.models.lifecycle.dependencies import latest_instances
 from diegod.models.network.workload_names import name_of
 from diegod.specs.json_form import json_form, spec_form
 from diegod.v1.record_pb2 import ActualLrp
+from diegod.views.cluster_facts import statuses_of_instances
+from diegod.views.lrp_fields import lrp_fields
+from diegod.views.records import instance_view, lrp_view
 
 if TYPE_CHECKING:
     from diegod.client import Client

@@ -7,9 +7,9 @@ from typing import Annotated, Any
 
 import typer
 
-from diegod.cli.definition.repeated_fields import remove_where
 from diegod.cli.lrp.route_flags import remove_routes
 from diegod.cli.terminal.errors import USAGE, CliError
+from diegod.models.definitions.repeated_fields import remove_where
 from diegod.models.network.workload_names import split_extra_host
 from diegod.models.validation import container_rules
 from diegod.models.validation.host_option_rules import device_path

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from diegod.cli.definition.route_warnings import lost_options
 from diegod.cli.lrp.group import (
     DetachOption,
     DetachStopOption,
@@ -16,22 +15,28 @@ from diegod.cli.lrp.group import (
     app,
     print_changed,
 )
-from diegod.cli.lrp.history import diff_lines, version_view
-from diegod.cli.lrp.store import store, watched
-from diegod.cli.lrp.watch import wait_until_gone, wait_until_replaced, wait_until_up, was_running
-from diegod.cli.record.refs import split_instance
-from diegod.cli.record.views import instance_ref
-from diegod.cli.record.workloads import caller_domain, find_lrp, or_none
 from diegod.cli.terminal.errors import NOT_FOUND, USAGE, CliError
 from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
+from diegod.deploy.checks.route_warnings import lost_options
+from diegod.deploy.documents.lrps import store, watched
+from diegod.deploy.lookup.refs import split_instance
+from diegod.deploy.lookup.workloads import caller_domain, find_lrp, or_none
+from diegod.deploy.texts import instance_ref
+from diegod.deploy.waiting.lrps import (
+    wait_until_gone,
+    wait_until_replaced,
+    wait_until_up,
+    was_running,
+)
 from diegod.models.definitions.image_reference import registry_image, without_digest
 from diegod.models.lifecycle.dependencies import latest_instances
 from diegod.specs.json_form import json_form
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.lrp_pb2 import ControlLrpReply, ControlLrpRequest
 from diegod.v1.record_pb2 import LrpVersion
+from diegod.views.lrp_versions import diff_lines, version_view
 
 if TYPE_CHECKING:
     from diegod.client import Client

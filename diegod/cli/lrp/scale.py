@@ -8,12 +8,12 @@ import typer
 from diegod.cli.definition.autoscale_flags import AutoscaleFlags
 from diegod.cli.definition.flags import admitted
 from diegod.cli.lrp.group import NameArgument, app, print_changed
-from diegod.cli.lrp.store import store
-from diegod.cli.record.views import instances_text
-from diegod.cli.record.workloads import find_lrp
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
+from diegod.deploy.documents.lrps import store
+from diegod.deploy.lookup.workloads import find_lrp
+from diegod.deploy.texts import instances_text
 from diegod.models.lifecycle.autoscaling import policy_text, within_bounds
 from diegod.models.lifecycle.dependencies import latest_instances
 from diegod.models.network.workload_names import name_of

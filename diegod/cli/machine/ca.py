@@ -14,7 +14,7 @@ from diegod.cli.machine.renew import local_issuer
 from diegod.cli.remote.ssh_flags import SshFlags
 from diegod.cli.terminal.asking import YesOption
 from diegod.cli.terminal.errors import USAGE, CliError
-from diegod.cli.terminal.render import Column, RecordView, print_row, print_rows
+from diegod.cli.terminal.render import print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import command_group, verb
 from diegod.security.authority import CERTIFICATE_DAYS, create_authority, load_authority, sign_file
@@ -40,6 +40,7 @@ from diegod.security.files import (
 )
 from diegod.security.identity import Role, parse_role, principal_from_certificate
 from diegod.security.request import request_certificate
+from diegod.views.tables import Column, RecordView
 
 app = command_group("""Manage the certificate authority (CA) and certificates.
 

@@ -13,13 +13,12 @@ from dataclasses import dataclass, field, replace
 from operator import methodcaller
 
 from diegod.cli.machine.ca_steps import RotationStep, apply_step
-from diegod.cli.record.cluster_health import read_health
 from diegod.cli.remote.inventory import ClusterMachine, machines_of
 from diegod.cli.remote.shell import MachineShell
 from diegod.cli.remote.ssh_flags import SshFlags
 from diegod.cli.terminal.asking import is_agreed
 from diegod.cli.terminal.errors import FAILED, NOT_FOUND, CliError
-from diegod.cli.terminal.render import Column, RecordView, print_rows
+from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Session
 from diegod.client import Client
 from diegod.client.connect import identity_of, is_accepted
@@ -35,6 +34,8 @@ from diegod.security.hosts import is_loopback
 from diegod.security.identity import SERVER_ROLES, Role
 from diegod.security.request import Request, parse_request, private_pem
 from diegod.v1.cluster_pb2 import BbsMember
+from diegod.views.cluster_health import read_health
+from diegod.views.tables import Column, RecordView
 
 _CAUSE = "diegod ca rotate --emergency"
 _CONCURRENT_MAX = 32

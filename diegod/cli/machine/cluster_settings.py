@@ -10,7 +10,7 @@ import typer
 
 from diegod.cli.machine.settings_rollout import offer_mesh_first, wait_until_applied
 from diegod.cli.terminal.errors import USAGE, CliError
-from diegod.cli.terminal.render import Column, RecordView, print_rows
+from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
 from diegod.config.cluster_changes import change_problems
@@ -23,6 +23,7 @@ from diegod.models.settings.needed_grants import missing_grants, needed_grants
 from diegod.models.settings.table import SettingsTable, setting_key
 from diegod.specs.json_form import json_form
 from diegod.v1.record_pb2 import ActualLrp, Setting, Task
+from diegod.views.tables import Column, RecordView
 from diegod.world.text_files import TextError, bounded, pasted
 
 if TYPE_CHECKING:

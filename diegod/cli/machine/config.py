@@ -9,12 +9,13 @@ import typer
 from diegod.cli.machine.cluster_settings import add_cluster_commands
 from diegod.cli.machine.host import lacking_for
 from diegod.cli.terminal.errors import FAILED, USAGE, CliError
-from diegod.cli.terminal.render import Column, RecordView, print_rows
+from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import command_group, verb
 from diegod.config.default_file import DEFAULT_FILE
 from diegod.config.effective import Effective, effective
 from diegod.config.load import load_settings
+from diegod.views.tables import Column, RecordView
 
 app = command_group("Manage cluster-wide and machine settings.")
 add_cluster_commands(app)

@@ -9,7 +9,7 @@ from typing import Annotated
 import typer
 
 from diegod.cli.terminal.errors import USAGE, CliError
-from diegod.cli.terminal.render import Column, RecordView, print_fields, print_row, print_rows
+from diegod.cli.terminal.render import print_fields, print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import command_group, verb
 from diegod.config import rules
@@ -24,6 +24,7 @@ from diegod.config.contexts import (
 )
 from diegod.config.credentials_variable import VARIABLE, InlineTls
 from diegod.models.errors import DomainError
+from diegod.views.tables import Column, RecordView
 
 app = command_group("""Manage contexts: saved cluster addresses and credentials.
 

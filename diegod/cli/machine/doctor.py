@@ -13,11 +13,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from diegod.cli.terminal.errors import EXPECTED, FAILED, as_cli_error
-from diegod.cli.terminal.render import Column, RecordView, print_rows
+from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import TIMEOUT_S, Session
 from diegod.cli.terminal.verbs import single, verb
 from diegod.config.errors import ContextError
 from diegod.contracts.programs import OutsideProgram, Support, Version, version_text
+from diegod.views.tables import Column, RecordView
 
 if TYPE_CHECKING:
     from diegod.config.schema import Settings
@@ -109,8 +110,8 @@ def _network(session: Session) -> list[Row]:
 
 
 async def _network_rows(session: Session) -> list[Row]:
-    from diegod.cli.record.cluster_health import read_network
     from diegod.status.network_findings import network_findings
+    from diegod.views.cluster_health import read_network
 
     async with session.client() as client:
         network = await read_network(client)

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 from diegod.cli.machine import join
 from diegod.cli.record.recovery_files import read_recovery
 from diegod.cli.terminal.errors import USAGE, CliError
-from diegod.cli.terminal.quantities import age
 from diegod.cli.terminal.session import Session
 from diegod.models.backups.destinations import cluster_repository, without_password
+from diegod.models.quantities import age
 from diegod.restic.errors import ResticError, ResticFault
 from diegod.restic.runner import Restic
 from diegod.security.certificate import utc_text

@@ -8,11 +8,12 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from diegod.cli.terminal.errors import FAILED, NOT_FOUND, USAGE, CliError
-from diegod.cli.terminal.render import Column, RecordView, print_fields, print_row, print_rows
+from diegod.cli.terminal.render import print_fields, print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import command_group, verb
 from diegod.models.hints.did_you_mean import closest
 from diegod.plugins import PluginEntry
+from diegod.views.tables import Column, RecordView
 
 if TYPE_CHECKING:
     from diegod.plugins.registry import Plugins

@@ -4,14 +4,15 @@ from typing import Annotated
 
 import typer
 
-from diegod.cli.record.views import since
 from diegod.cli.terminal.errors import USAGE, CliError
-from diegod.cli.terminal.render import Column, RecordView, print_row, print_rows
+from diegod.cli.terminal.render import print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import command_group, verb
 from diegod.models.hints.units import number_for
 from diegod.specs.json_form import json_form
 from diegod.v1.machine_pb2 import MachineToken
+from diegod.views.records import since
+from diegod.views.tables import Column, RecordView
 
 app = command_group(
     """Manage join tokens for adding machines.

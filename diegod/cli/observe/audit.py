@@ -5,14 +5,15 @@ from typing import Annotated
 
 import typer
 
-from diegod.cli.terminal.errors import one_line
 from diegod.cli.terminal.moments import since_s
-from diegod.cli.terminal.render import Column, RecordView, print_row, print_rows
+from diegod.cli.terminal.render import print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import single, verb
+from diegod.models.hints.printable import one_line
 from diegod.models.timestamps import NS_PER_S, stamp
 from diegod.specs.json_form import json_form
 from diegod.v1.audit_pb2 import AuditEntry, ListAuditRequest
+from diegod.views.tables import Column, RecordView
 
 app = single()
 

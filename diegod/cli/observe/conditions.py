@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from diegod.cli.record.subject import CELL, LRP, TASK
+from diegod.deploy.lookup.subject import CELL, LRP, TASK
 from diegod.models.lifecycle.instance_health import passes_status_check, state_name
 from diegod.models.lifecycle.standbys import are_all_standbys, is_ready_or_standby
 from diegod.v1.definition_pb2 import LrpDefinition

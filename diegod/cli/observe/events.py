@@ -4,17 +4,18 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from diegod.cli.record.refs import split_instance
-from diegod.cli.record.views import change_kind, change_line
-from diegod.cli.record.workloads import caller_domain, or_none
-from diegod.cli.terminal.errors import REFUSED, USAGE, CliError, one_line
+from diegod.cli.terminal.errors import REFUSED, USAGE, CliError
 from diegod.cli.terminal.render import print_json, print_yaml
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import DomainOption, single, verb
+from diegod.deploy.lookup.refs import split_instance
+from diegod.deploy.lookup.workloads import caller_domain, or_none
 from diegod.models.errors import DomainError, Reason
+from diegod.models.hints.printable import one_line
 from diegod.specs.json_form import json_form
 from diegod.v1.event_pb2 import WatchRequest
 from diegod.v1.record_pb2 import Change
+from diegod.views.records import change_kind, change_line
 
 if TYPE_CHECKING:
     from diegod.client import Client

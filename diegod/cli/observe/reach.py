@@ -17,19 +17,21 @@ from diegod.cli.observe.reach_checks import (
     result_of,
 )
 from diegod.cli.observe.reach_network_modes import NetworkInUse, network_mode_check
-from diegod.cli.record.cluster_health import read_network
-from diegod.cli.record.refs import not_found
-from diegod.cli.record.subject import Subject
-from diegod.cli.terminal.errors import DONE, FAILED, NOT_FOUND, USAGE, CliError, one_line
-from diegod.cli.terminal.render import RecordView, print_fields, print_row
+from diegod.cli.terminal.errors import DONE, FAILED, NOT_FOUND, USAGE, CliError
+from diegod.cli.terminal.render import print_fields, print_row
 from diegod.cli.terminal.session import Output, Session
+from diegod.deploy.lookup.refs import not_found
+from diegod.deploy.lookup.subject import Subject
 from diegod.models.errors import DomainError, Reason
+from diegod.models.hints.printable import one_line
 from diegod.models.limits import PORT_MAX, PORT_MIN
 from diegod.models.network.reachability import TCP, Callee, NetworkPort, Scope, declared_ports
 from diegod.models.network.services import ZONE, instance_address
 from diegod.models.network.workload_names import guid_of, name_of
 from diegod.v1.definition_pb2 import ContainerOptions
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, Task
+from diegod.views.cluster_health import read_network
+from diegod.views.tables import RecordView
 
 if TYPE_CHECKING:
     from diegod.client import Client

@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from diegod.cli.record.brain_view import read_rows, read_settings, rules_of
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.render import print_fields, print_json, print_yaml
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import single, verb
+from diegod.views.brain_view import read_rows, read_settings, rules_of
 from diegod.world.text_files import TextError, bounded, decoded, read_bytes
 
 if TYPE_CHECKING:

@@ -6,27 +6,11 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from diegod.cli.observe.attention import (
-    SHOWN_MAX,
-    Concern,
-    counted,
-    held_back,
-    ingress_concerns,
-    listed,
-    missing_cells,
-    network_concerns,
-    told,
-    verdict_concerns,
-)
-from diegod.cli.observe.explain_text import together
 from diegod.cli.record.backup_texts import backup_fields
-from diegod.cli.record.cluster_health import read_health
-from diegod.cli.record.ingress_texts import certificate_text
 from diegod.cli.record.replication_fields import summary_fields
-from diegod.cli.record.views import since
 from diegod.cli.terminal.asking import YesOption, is_agreed
 from diegod.cli.terminal.errors import FAILED, NO_ANSWER, CliError
-from diegod.cli.terminal.render import Column, RecordView, print_fields, print_row, print_rows
+from diegod.cli.terminal.render import print_fields, print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import single, verb
 from diegod.models.definitions.features import REPLICATED_VOLUMES
@@ -40,6 +24,23 @@ from diegod.v1.cluster_pb2 import GetStatusReply, LrpShortfall
 from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.record_pb2 import Cell
 from diegod.v1.volume_pb2 import VolumeStatus
+from diegod.views.attention import (
+    SHOWN_MAX,
+    Concern,
+    counted,
+    held_back,
+    ingress_concerns,
+    listed,
+    missing_cells,
+    network_concerns,
+    told,
+    verdict_concerns,
+)
+from diegod.views.cluster_health import read_health
+from diegod.views.explain_text import together
+from diegod.views.ingress_texts import certificate_text
+from diegod.views.records import since
+from diegod.views.tables import Column, RecordView
 
 if TYPE_CHECKING:
     from diegod.client import Client

@@ -9,12 +9,12 @@ from typing import Annotated, Any
 
 import typer
 
-from diegod.cli.observe.picture import DIM, PLAIN, Line, Scene, frame, plain
 from diegod.cli.terminal.screen import own_screen, show
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import DomainOption, single, verb
 from diegod.v1.event_pb2 import WatchReply, WatchRequest
 from diegod.v1.record_pb2 import ActualLrp, Cell, Change, Task
+from diegod.views.picture import DIM, PLAIN, Line, Scene, frame, plain
 
 app = single()
 

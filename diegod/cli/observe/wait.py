@@ -12,10 +12,11 @@ from diegod.cli.observe.conditions import (
     ConditionResult,
     WatchedRows,
 )
-from diegod.cli.record.subject import CELL, LRP, TASK, Subject, find
-from diegod.cli.terminal.errors import FAILED, TIMED_OUT, USAGE, CliError, one_line
+from diegod.cli.terminal.errors import FAILED, TIMED_OUT, USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import single, verb
+from diegod.deploy.lookup.subject import CELL, LRP, TASK, Subject, find
+from diegod.models.hints.printable import one_line
 from diegod.v1.event_pb2 import WatchRequest
 
 if TYPE_CHECKING:

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator
 
-from diegod.cli.record.views import since
 from diegod.v1.backup_pb2 import BackupOverview
+from diegod.views.records import since
 
 
 def backup_fields(

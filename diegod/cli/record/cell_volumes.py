@@ -2,11 +2,11 @@
 
 from collections.abc import Iterator, Sequence
 
-from diegod.cli.record.views import since
 from diegod.models.definitions.volume_places import recover_command
 from diegod.specs.volume_backups import name_of
 from diegod.status.replicas import complete_replicas, failover_command
 from diegod.v1.volume_pb2 import VolumeStatus
+from diegod.views.records import since
 
 
 def volume_warnings(statuses: Sequence[VolumeStatus], cell_id: str, now: float) -> Iterator[str]:

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator, Sequence
 
-from diegod.cli.record.views import since
 from diegod.models.replication.directories import is_failing_over
 from diegod.models.replication.promotion import FailoverStage, judge_promotion
 from diegod.models.replication.text import seconds_text, unavailable_state
@@ -11,6 +10,7 @@ from diegod.status.replicas import IsPresent
 from diegod.v1.cluster_pb2 import GetStatusReply
 from diegod.v1.record_pb2 import Volume, VolumeFolder
 from diegod.v1.volume_pb2 import VolumeStatus
+from diegod.views.records import since
 
 Fields = Iterator[tuple[str, str]]
 _NAMED_MAX = 5

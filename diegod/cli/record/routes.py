@@ -5,8 +5,8 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from diegod.cli.record.workloads import check_domain
 from diegod.cli.terminal.errors import NOT_FOUND, CliError
+from diegod.deploy.lookup.workloads import check_domain
 from diegod.models.hints.did_you_mean import closest
 from diegod.models.network.claims import wildcard_over
 from diegod.models.network.host_names import split_route

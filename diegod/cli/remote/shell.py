@@ -9,7 +9,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from diegod.cli.terminal.errors import FAILED, NO_ANSWER, CliError, one_line
+from diegod.cli.terminal.errors import FAILED, NO_ANSWER, CliError
+from diegod.models.hints.printable import one_line
 
 _SSH_FAILED = 255
 _AS_ROOT = '[ "$(id -u)" = 0 ] || exec sudo -n "$@"; exec "$@"'

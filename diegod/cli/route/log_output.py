@@ -4,9 +4,9 @@ import sys
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
-from diegod.cli.terminal.errors import one_line
 from diegod.cli.terminal.render import print_json, print_yaml
 from diegod.cli.terminal.session import Output, Session
+from diegod.models.hints.printable import one_line
 from diegod.v1.access_log_pb2 import AccessLogLine, RouterAccessLog
 
 if TYPE_CHECKING:

@@ -8,12 +8,13 @@ import typer
 
 from diegod.cli.route.group import app
 from diegod.cli.route.log_output import AccessLogPrinter
-from diegod.cli.terminal.errors import FAILED, NOT_FOUND, USAGE, CliError, one_line
+from diegod.cli.terminal.errors import FAILED, NOT_FOUND, USAGE, CliError
 from diegod.cli.terminal.log_flags import LogFlags
 from diegod.cli.terminal.moments import since_s
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.models.errors import DomainError, Reason
+from diegod.models.hints.printable import one_line
 from diegod.models.network.host_names import hostname_problems, split_route
 from diegod.models.timestamps import NS_PER_S, stamp
 from diegod.v1.access_log_pb2 import AccessLogFilter, StatusRange

@@ -2,14 +2,13 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
+from typing import TYPE_CHECKING
 
-from diegod.cli.record.ingress_findings import certificate_findings, router_findings
-from diegod.cli.record.ingress_texts import read_ingress, route_certificate_text
-from diegod.cli.record.views import identity_columns, running_of
 from diegod.cli.route.group import app
-from diegod.cli.terminal.render import Column, RecordView, print_rows
+from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
+from diegod.models.errors import DomainError
 from diegod.models.lifecycle.canaries import canary_percent
 from diegod.models.network.certificate_states import CertificatesByHost
 from diegod.models.network.maintenance import entry_for
@@ -21,6 +20,10 @@ from diegod.v1.definition_pb2 import HttpRoute
 from diegod.v1.domain_pb2 import DomainStatus
 from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.record_pb2 import DesiredLrp
+from diegod.views.ingress_findings import certificate_findings, router_findings
+from diegod.views.ingress_texts import route_certificate_text
+from diegod.views.records import identity_columns, running_of
+from diegod.views.tables import Column, RecordView
 
 
 @dataclass(frozen=True)
@@ -142,3 +145,17 @@ def _with_certificates(
         return replace(row, certificate=text, certificates=tuple(map(json_form, found[row.route])))
 
     return [completed(row) if row.route in found else row for row in rows]
+
+
+if TYPE_CHECKING:
+    from diegod.cli.terminal.session import Session
+    from diegod.client import Client
+
+
+async def read_ingress(session: "Session", client: "Client") -> GetIngressReply:
+    """Only the leader has the routers' reports. A command shows its other output without them."""
+    try:
+        return await client.ingress.get()
+    except DomainError as error:
+        session.say(f"could not read the state of routers and certificates: {error.message}")
+        return GetIngressReply()

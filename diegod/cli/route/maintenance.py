@@ -8,9 +8,10 @@ import typer
 
 from diegod.cli.route.group import app
 from diegod.cli.terminal.errors import USAGE, CliError
-from diegod.cli.terminal.render import RecordView, print_rows
-from diegod.cli.terminal.session import FlaggedDomain, Output, Session
+from diegod.cli.terminal.render import print_rows
+from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
+from diegod.deploy.lookup.selected_domain import FlaggedDomain
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.host_names import hostname_problems, split_route
 from diegod.models.network.route_option_rules import network_problem
@@ -18,6 +19,7 @@ from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.specs.json_form import json_form
 from diegod.v1.definition_pb2 import HttpRoute
 from diegod.v1.record_pb2 import Domain, RouteMaintenance
+from diegod.views.tables import RecordView
 
 if TYPE_CHECKING:
     from diegod.client import Client

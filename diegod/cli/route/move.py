@@ -7,13 +7,12 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from diegod.cli.record.views import lrp_view
-from diegod.cli.record.workloads import find_lrp
 from diegod.cli.route.group import app
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
+from diegod.deploy.lookup.workloads import find_lrp
 from diegod.models.errors import DomainError
 from diegod.models.network.host_names import hostname_problems, split_route
 from diegod.models.network.moved_routes import AnyRoute, routes_by_claim
@@ -21,6 +20,7 @@ from diegod.models.network.route_options import PROTECTION
 from diegod.models.network.routes import claims
 from diegod.models.network.workload_names import name_of
 from diegod.v1.definition_pb2 import HttpRoute, Routes
+from diegod.views.records import lrp_view
 
 if TYPE_CHECKING:
     from diegod.client import Client

@@ -3,16 +3,16 @@
 from collections.abc import Sequence
 
 from diegod.cli.definition.flags import admitted
-from diegod.cli.definition.name_support import check_format
 from diegod.cli.definition.route_option_flags import RouteOptionFlags
-from diegod.cli.definition.route_warnings import warn_about_routes
 from diegod.cli.record.routes import RouteArgument, route_in
-from diegod.cli.record.workloads import check_domain
 from diegod.cli.route.group import app
 from diegod.cli.route.show import print_route
 from diegod.cli.terminal.errors import REFUSED, USAGE, CliError
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
+from diegod.deploy.checks.cluster_support import check_format
+from diegod.deploy.checks.route_warnings import warn_about_routes
+from diegod.deploy.lookup.workloads import check_domain
 from diegod.models.lifecycle.dependencies import latest_instances
 from diegod.models.network.route_option_rules import redirect_loop
 from diegod.models.network.route_option_text import options_summary

@@ -2,13 +2,12 @@
 
 from collections.abc import Iterator
 
-from diegod.cli.definition.route_warnings import router_warnings
 from diegod.cli.record.routes import RouteArgument, find_route
-from diegod.cli.record.views import running_of
 from diegod.cli.route.group import app
-from diegod.cli.terminal.render import RecordView, print_fields, print_row
+from diegod.cli.terminal.render import print_fields, print_row
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
+from diegod.deploy.checks.route_warnings import router_warnings
 from diegod.models.network.route_option_text import option_texts
 from diegod.models.network.route_options import redirects_to
 from diegod.models.network.routes import http_claim, route_name
@@ -16,6 +15,8 @@ from diegod.models.network.workload_names import name_of
 from diegod.specs.json_form import json_form
 from diegod.v1.definition_pb2 import HttpRoute
 from diegod.v1.record_pb2 import DesiredLrp
+from diegod.views.records import running_of
+from diegod.views.tables import RecordView
 
 
 @verb(app, "show", finds_names=True)

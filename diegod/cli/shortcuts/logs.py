@@ -5,11 +5,11 @@ from typing import Annotated
 import typer
 
 from diegod.cli.lrp.logs import PreviousOption, check_flags, print_logs
-from diegod.cli.record.subject import LRP, TASK, find
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.log_flags import LogFlags
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import single, verb
+from diegod.deploy.lookup.subject import LRP, TASK, find
 
 app = single()
 

@@ -5,14 +5,22 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from diegod.cli.record import views
-from diegod.cli.terminal.render import Column, RecordView, print_rows
+from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import CellOption, DomainOption, single, verb
+from diegod.deploy.texts import (
+    instance_ref,
+    instance_state,
+    instances_in_order,
+    port_mappings,
+    task_result,
+)
 from diegod.models.definitions.image_reference import without_digest
 from diegod.models.network.workload_names import name_of
 from diegod.specs.json_form import json_form
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp, PlacementNeeds, Task
+from diegod.views import records
+from diegod.views.tables import Column, RecordView
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -63,7 +71,7 @@ async def ps(
     now = session.clock.wall()
     rows = [
         instance_row(each, lrps.get(each.process_guid), now)
-        for each in views.instances_in_order(instances)
+        for each in instances_in_order(instances)
     ]
     print_rows(session, CONTAINER_VIEW, [*rows, *(task_row(task, now) for task in tasks)])
 
@@ -83,7 +91,7 @@ async def _list_tasks(
 def instance_row(instance: ActualLrp, lrp: DesiredLrp | None, now: float) -> ContainerRow:
     """The image is left empty for an instance of an earlier version, whose image may differ."""
     is_current = lrp is not None and lrp.definition_revision == instance.definition_revision
-    ref = views.instance_ref(instance)
+    ref = instance_ref(instance)
     name = f"{lrp.name}/{instance.index}" if lrp is not None and lrp.name else ref
     return ContainerRow(
         record=instance,
@@ -91,10 +99,10 @@ def instance_row(instance: ActualLrp, lrp: DesiredLrp | None, now: float) -> Con
         name=name,
         guid=ref if ref != name else "",
         image=_image(lrp.needs) if lrp is not None and is_current else "",
-        state=views.instance_state(instance),
-        ports=views.port_mappings(instance),
-        since=views.since(instance.since, now),
-        note=views.instance_note(instance),
+        state=instance_state(instance),
+        ports=port_mappings(instance),
+        since=records.since(instance.since, now),
+        note=records.instance_note(instance),
     )
 
 
@@ -110,8 +118,8 @@ def task_row(task: Task, now: float) -> ContainerRow:
         image=_image(task.needs),
         state=Task.State.Name(task.state),
         ports="",
-        since=views.since(last_change, now),
-        note=views.task_result(task),
+        since=records.since(last_change, now),
+        note=task_result(task),
     )
 
 
@@ -134,7 +142,7 @@ CONTAINER_VIEW: RecordView[ContainerRow] = RecordView(
         Column("PORTS", lambda row: row.ports),
         Column("SINCE", lambda row: row.since),
         Column("NOTE", lambda row: row.note),
-        *views.identity_columns(lambda row: row.record.domain, lambda row: row.guid),
+        *records.identity_columns(lambda row: row.record.domain, lambda row: row.guid),
     ],
     name=lambda row: row.guid or row.name,
     form=_form,

@@ -3,15 +3,14 @@
 import asyncio
 import signal
 
-from diegod.cli.definition.grant_check import require_grants
-from diegod.cli.definition.task_follower import cancel_all
-from diegod.cli.record.views import task_view
-from diegod.cli.record.workloads import or_none
 from diegod.cli.terminal.errors import FAILED
 from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.signals import handle_signals
 from diegod.client import Client
+from diegod.deploy.checks.grants import require_grants
+from diegod.deploy.lookup.workloads import or_none
+from diegod.deploy.waiting.task_follower import cancel_all
 from diegod.models.arrays.elements import element_name
 from diegod.models.arrays.indexes import format_indexes, parse_indexes
 from diegod.models.arrays.outcomes import summary_text, unsuccessful_indexes
@@ -19,6 +18,7 @@ from diegod.models.errors import DomainError
 from diegod.models.validation.field_rules import shortened
 from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.v1.record_pb2 import Task
+from diegod.views.records import task_view
 
 _CAUSE = "diegod task run"
 _REPORT_EVERY_S = 5.0

@@ -6,12 +6,12 @@ from typing import TYPE_CHECKING, Annotated, TypeVar
 
 import typer
 
-from diegod.cli.record.workloads import find_task
 from diegod.cli.task.group import AT_ONCE, GuidsArgument, app, print_changed
 from diegod.cli.terminal.asking import YesOption, is_agreed
 from diegod.cli.terminal.errors import FAILED, USAGE, CliError
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
+from diegod.deploy.lookup.workloads import find_task
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.record_pb2 import Task
 

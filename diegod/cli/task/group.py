@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from diegod.cli.record.views import task_view
 from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import command_group
 from diegod.v1.record_pb2 import Task
+from diegod.views.records import task_view
 
 if TYPE_CHECKING:
     pass

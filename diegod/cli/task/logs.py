@@ -3,12 +3,12 @@
 import asyncio
 from collections.abc import AsyncIterator
 
-from diegod.cli.record.workloads import or_none
 from diegod.cli.terminal.errors import FAILED, CliError
 from diegod.cli.terminal.log_flags import LogFlags
 from diegod.cli.terminal.output import copy_labelled, copy_output
 from diegod.cli.terminal.session import Session
 from diegod.client import Client
+from diegod.deploy.lookup.workloads import or_none
 from diegod.models.arrays.elements import element_name
 from diegod.models.arrays.indexes import parse_indexes
 from diegod.models.errors import DomainError, Reason

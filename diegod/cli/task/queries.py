@@ -4,19 +4,19 @@ from typing import Annotated
 
 import typer
 
-from diegod.cli.record.cluster_facts import statuses_of_tasks
-from diegod.cli.record.views import task_view
-from diegod.cli.record.workloads import find_task
 from diegod.cli.task.group import RefArgument, RefsArgument, app
-from diegod.cli.task.table import task_fields
 from diegod.cli.terminal.errors import FAILED, USAGE, CliError
 from diegod.cli.terminal.log_flags import LogFlags
 from diegod.cli.terminal.render import print_fields, print_json, print_row, print_rows, print_yaml
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import CellOption, DomainOption, verb
+from diegod.deploy.lookup.workloads import find_task
 from diegod.models.arrays.elements import submittable_definition
 from diegod.specs.json_form import json_form, spec_form
 from diegod.v1.record_pb2 import Task
+from diegod.views.cluster_facts import statuses_of_tasks
+from diegod.views.records import task_view
+from diegod.views.task_fields import task_fields
 
 
 @verb(app, "ls", aliases=["list"], finds_names=True)

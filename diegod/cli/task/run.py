@@ -19,12 +19,12 @@ from diegod.cli.terminal.errors import (
     NOT_EXECUTABLE,
     USAGE,
     CliError,
-    one_line,
 )
 from diegod.cli.terminal.help import Command
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import WorkDomainOption, verb
 from diegod.models.arrays.indexes import IndexesError, parse_indexes
+from diegod.models.hints.printable import one_line
 from diegod.models.limits import ARRAY_SIZE_MAX
 from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.world import RandomIds

@@ -5,23 +5,23 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from diegod.cli.definition.files import read_schedule
 from diegod.cli.definition.flags import admitted
-from diegod.cli.definition.grant_check import require_grants
-from diegod.cli.definition.name_support import check_format
-from diegod.cli.record.refs import by_ref
-from diegod.cli.record.views import task_view
 from diegod.cli.task.group import app
-from diegod.cli.task.schedule_table import schedule_fields, schedule_view
 from diegod.cli.task.submit import WaitOption
 from diegod.cli.terminal.errors import FAILED, USAGE, CliError
 from diegod.cli.terminal.groups import OptionsReachVerbs
 from diegod.cli.terminal.render import print_fields, print_json, print_row, print_rows, print_yaml
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import DomainOption, command_group, verb
+from diegod.deploy.checks.cluster_support import check_format
+from diegod.deploy.checks.grants import require_grants
+from diegod.deploy.documents.files import read_schedule
+from diegod.deploy.lookup.refs import by_ref
 from diegod.models.limits import DISPATCH_PAYLOAD_BYTES_MAX
 from diegod.specs.json_form import json_form, spec_form
 from diegod.v1.record_pb2 import TaskSchedule
+from diegod.views.records import task_view
+from diegod.views.schedules import schedule_fields, schedule_view
 from diegod.world.text_files import TextError, read_bytes
 
 if TYPE_CHECKING:

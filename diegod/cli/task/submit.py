@@ -6,21 +6,22 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from diegod.cli.definition.files import SpecFilesArgument, read_tasks
-from diegod.cli.definition.grant_check import require_grants
-from diegod.cli.definition.name_support import check_format
-from diegod.cli.record.views import task_view
-from diegod.cli.record.workloads import find_task
+from diegod.cli.definition.files import SpecFilesArgument
 from diegod.cli.task.group import GuidArgument, app
 from diegod.cli.terminal.errors import FAILED, NO_ANSWER, CliError, status_of
 from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
+from diegod.deploy.checks.cluster_support import check_format
+from diegod.deploy.checks.grants import require_grants
+from diegod.deploy.documents.files import read_tasks
+from diegod.deploy.lookup.workloads import find_task
 from diegod.models.limits import ARRAY_NAME_BYTES_MAX, NAME_BYTES_MAX
 from diegod.models.network.workload_names import name_of
 from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.v1.record_pb2 import Task
 from diegod.v1.task_pb2 import DesireTaskReply
+from diegod.views.records import task_view
 from diegod.world import RandomIds
 
 if TYPE_CHECKING:

@@ -98,8 +98,3 @@ def _refusal(error: DomainError) -> CliError:
 def _os_error(error: OSError) -> str:
     why = (error.strerror or str(error)).lower()
     return f"{error.filename}: {why}" if error.filename else why
-
-
-def one_line(text: str) -> str:
-    """Make untrusted text safe for a terminal: replace line breaks and control characters."""
-    return "".join(each if each.isprintable() else " " for each in text).strip()

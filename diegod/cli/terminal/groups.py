@@ -13,9 +13,9 @@ from typing import Any
 import typer
 from typer.main import get_command, get_group
 
-from diegod.cli.terminal.errors import one_line
 from diegod.cli.terminal.help import Group
 from diegod.models.hints.did_you_mean import closest
+from diegod.models.hints.printable import one_line
 
 _GIVEN = "diegod.options_before_the_verb"
 #: Verbs of Docker and kubectl whose equivalent here has a dissimilar name.

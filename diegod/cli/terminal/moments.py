@@ -3,7 +3,8 @@
 import re
 from datetime import datetime
 
-from diegod.cli.terminal.errors import USAGE, CliError, one_line
+from diegod.cli.terminal.errors import USAGE, CliError
+from diegod.models.hints.printable import one_line
 
 _UNITS_S = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
 _AGO = re.compile(r"(\d{1,9})([smhdw])")

@@ -6,12 +6,13 @@ on terminals. Does not belong here: the columns of each kind of record (`record/
 
 import json
 import sys
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Generic, TypeVar
+from typing import Any, TypeVar
 
-from diegod.cli.terminal.errors import one_line
 from diegod.cli.terminal.session import Output, Session
+from diegod.models.hints.printable import one_line
+from diegod.views.tables import RecordView
 
 R = TypeVar("R")
 
@@ -25,30 +26,6 @@ _COLORS = {
     "UNCLAIMED": "\x1b[33m",
     "PENDING": "\x1b[33m",
 }
-
-
-@dataclass(frozen=True)
-class Column(Generic[R]):
-    title: str
-    text: Callable[[R], str]
-    wide: bool = False  # only with -o wide
-    needed_by: Callable[[R], bool] | None = None  # a wide column is also shown if a row needs it
-    only_if_needed: bool = False  # not even with -o wide
-
-    def is_shown(self, rows: Sequence[R], *, wide: bool) -> bool:
-        if self.needed_by is not None and any(map(self.needed_by, rows)):
-            return True
-        return not self.only_if_needed and (wide or not self.wide)
-
-
-@dataclass(frozen=True)
-class RecordView(Generic[R]):
-    """How one kind of record is shown."""
-
-    columns: Sequence[Column[R]]
-    name: Callable[[R], str]
-    form: Callable[[R], Mapping[str, Any]]
-    nothing: str = "nothing found"
 
 
 def print_rows(session: Session, view: RecordView[R], rows: Sequence[R]) -> None:

@@ -9,6 +9,7 @@ from enum import StrEnum
 from typing import TYPE_CHECKING
 
 from diegod.cli.terminal.errors import NO_ANSWER, REFUSED, CliError
+from diegod.deploy.lookup.selected_domain import FlaggedDomain
 from diegod.models.errors import DomainError, Reason
 from diegod.security.errors import SecurityError
 from diegod.world import Clock, SystemClock
@@ -30,12 +31,6 @@ class Output(StrEnum):
     JSON = "json"
     YAML = "yaml"
     NAME = "name"
-
-
-class FlaggedDomain(str):
-    """A domain that the command line names with -d, and not the environment or the context."""
-
-    __slots__ = ()
 
 
 @dataclass

@@ -13,7 +13,7 @@ import typer
 
 from diegod import __version__
 from diegod.cli.terminal.errors import DONE, FAILED
-from diegod.cli.terminal.render import Column, RecordView, print_rows
+from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.cli.upgrade import findings
@@ -24,6 +24,7 @@ from diegod.config.default_file import DEFAULT_FILE
 from diegod.config.errors import ConfigError
 from diegod.config.load import load_settings
 from diegod.models.errors import DomainError, Problem
+from diegod.views.tables import Column, RecordView
 
 if TYPE_CHECKING:
     from diegod.client import Client

@@ -7,11 +7,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from diegod import __version__
-from diegod.cli.record.cluster_health import read_health
 from diegod.cli.remote.installer import MachineInstaller
 from diegod.cli.remote.inventory import ClusterMachine, machines_of
 from diegod.cli.remote.ssh_flags import SshFlags
-from diegod.cli.terminal.errors import FAILED, CliError, one_line
+from diegod.cli.terminal.errors import FAILED, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.upgrade.primaries import PRIMARY_KIND, PrimaryMoves
 from diegod.cli.upgrade.rules import (
@@ -23,10 +22,12 @@ from diegod.cli.upgrade.rules import (
 )
 from diegod.cli.upgrade.waiting import wait_until_stable
 from diegod.models.errors import DomainError
+from diegod.models.hints.printable import one_line
 from diegod.models.replication.directories import is_replicated
 from diegod.status.health import ClusterHealth
 from diegod.v1.cluster_pb2 import BbsMember, GetBbsStatusRequest, GetStatusReply
 from diegod.v1.record_pb2 import ActualLrp
+from diegod.views.cluster_health import read_health
 
 if TYPE_CHECKING:
     from diegod.client import Client

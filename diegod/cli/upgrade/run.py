@@ -7,13 +7,12 @@ from typing import Annotated
 import typer
 
 from diegod import __version__
-from diegod.cli.record.cluster_health import read_health
 from diegod.cli.remote.inventory import ClusterMachine, machines_of
 from diegod.cli.remote.package_files import require_package
 from diegod.cli.remote.ssh_flags import SshFlags
 from diegod.cli.terminal.asking import YesOption, is_agreed
-from diegod.cli.terminal.errors import DONE, FAILED, NOT_FOUND, CliError, one_line
-from diegod.cli.terminal.render import Column, RecordView, print_rows
+from diegod.cli.terminal.errors import DONE, FAILED, NOT_FOUND, CliError
+from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.cli.upgrade.check import cluster_findings
@@ -22,7 +21,10 @@ from diegod.cli.upgrade.group import app
 from diegod.cli.upgrade.packages import replacement_of_this_program, run_unpacked
 from diegod.cli.upgrade.rolling import RollingUpgrade
 from diegod.cli.upgrade.rules import obstacles
+from diegod.models.hints.printable import one_line
 from diegod.status.health import ClusterHealth
+from diegod.views.cluster_health import read_health
+from diegod.views.tables import Column, RecordView
 
 
 @verb(app, "run")

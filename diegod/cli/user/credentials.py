@@ -5,9 +5,8 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from diegod.cli.record.views import since
 from diegod.cli.terminal.errors import USAGE, CliError
-from diegod.cli.terminal.render import Column, RecordView, print_row, print_rows
+from diegod.cli.terminal.render import print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
 from diegod.cli.user.group import app
@@ -16,6 +15,8 @@ from diegod.models import limits
 from diegod.models.hints.units import number_for
 from diegod.specs.json_form import json_form
 from diegod.v1.user_pb2 import Credential, User
+from diegod.views.records import since
+from diegod.views.tables import Column, RecordView
 
 if TYPE_CHECKING:
     from diegod.client.credentials import NewCredential

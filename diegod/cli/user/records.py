@@ -5,13 +5,14 @@ from typing import Annotated
 
 import typer
 
-from diegod.cli.record.views import since
-from diegod.cli.terminal.render import Column, RecordView, print_row, print_rows
+from diegod.cli.terminal.render import print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
 from diegod.cli.user.group import app
 from diegod.specs.json_form import json_form
 from diegod.v1.user_pb2 import User
+from diegod.views.records import since
+from diegod.views.tables import Column, RecordView
 
 NameArgument = Annotated[
     str, typer.Argument(metavar="NAME", help="User name, as it appears in the user's certificate.")

@@ -5,13 +5,13 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from diegod.cli.record.replica_cells import read_presence
 from diegod.cli.terminal.asking import YesOption, is_agreed
 from diegod.cli.terminal.errors import FAILED, REFUSED, USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.cli.volume.group import NameArgument, app, find
 from diegod.cli.volume.records import print_volume
+from diegod.deploy.lookup.replica_cells import read_presence
 from diegod.models.definitions.volume_places import directory_of, intact_folders, recover_command
 from diegod.models.replication.directories import is_failing_over, is_replicated
 from diegod.models.replication.promotion import FailoverStage, judge_promotion

@@ -4,8 +4,8 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from diegod.cli.record.refs import chosen, named
 from diegod.cli.terminal.verbs import command_group
+from diegod.deploy.lookup.refs import chosen, named
 from diegod.specs.volume_backups import folder_of
 from diegod.v1.record_pb2 import Volume
 from diegod.v1.volume_pb2 import VolumeStatus

@@ -3,10 +3,8 @@
 import re
 from typing import TYPE_CHECKING
 
-from diegod.cli.record.views import since
 from diegod.cli.terminal.errors import FAILED, REFUSED, USAGE, CliError
-from diegod.cli.terminal.quantities import amount_mb
-from diegod.cli.terminal.render import Column, RecordView, print_rows
+from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Session
 from diegod.cli.volume.refill_progress import wait_for_refill
 from diegod.models.backups.volumes import SHORT_ID_DIGITS
@@ -16,10 +14,13 @@ from diegod.models.definitions.volume_places import (
     intact_folders,
     recover_command,
 )
+from diegod.models.quantities import amount_mb
 from diegod.specs.json_form import json_form
 from diegod.specs.volume_backups import name_of
 from diegod.v1.record_pb2 import Volume, VolumeRefill
 from diegod.v1.volume_pb2 import VolumeBackup, VolumeStatus
+from diegod.views.records import since
+from diegod.views.tables import Column, RecordView
 
 if TYPE_CHECKING:
     from diegod.client import Client

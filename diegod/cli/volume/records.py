@@ -7,12 +7,9 @@ from typing import Annotated, Any
 import typer
 
 from diegod.cli.definition.flags import memory_of
-from diegod.cli.record.replica_cells import read_presence
 from diegod.cli.record.replication_fields import directory_fields, option_fields, set_aside_fields
-from diegod.cli.record.views import since
 from diegod.cli.terminal.errors import USAGE, CliError
-from diegod.cli.terminal.quantities import amount_mb
-from diegod.cli.terminal.render import Column, RecordView, print_fields, print_row, print_rows
+from diegod.cli.terminal.render import print_fields, print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import WorkDomainOption, verb
 from diegod.cli.volume.group import NameArgument, app, find
@@ -22,6 +19,7 @@ from diegod.cli.volume.replication_flags import (
     parse_max_loss_ms,
     report_replication,
 )
+from diegod.deploy.lookup.replica_cells import read_presence
 from diegod.models.definitions.volume_places import (
     LOCAL,
     generation_of,
@@ -29,6 +27,7 @@ from diegod.models.definitions.volume_places import (
     refill_state,
 )
 from diegod.models.errors import DomainError, Reason
+from diegod.models.quantities import amount_mb
 from diegod.models.replication.directories import is_replicated
 from diegod.models.validation.volume_options import DEFAULT_VOLUME_MB
 from diegod.specs.json_form import json_form
@@ -36,6 +35,8 @@ from diegod.specs.volume_backups import schedule_name
 from diegod.status.replicas import IsPresent, copies_text, lag_summary, used_mb
 from diegod.v1.record_pb2 import TaskSchedule, Volume, VolumeFolder
 from diegod.v1.volume_pb2 import VolumeStatus
+from diegod.views.records import since
+from diegod.views.tables import Column, RecordView
 
 _ORIGINS = {Volume.NAMED: "named", Volume.ANONYMOUS: "anonymous", Volume.BIND_MOUNT: "bind mount"}
 

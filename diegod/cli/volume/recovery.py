@@ -6,11 +6,8 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from diegod.cli.record.replica_cells import read_presence
-from diegod.cli.record.workloads import or_none
 from diegod.cli.terminal.asking import YesOption, is_agreed
 from diegod.cli.terminal.errors import FAILED, REFUSED, USAGE, CliError
-from diegod.cli.terminal.quantities import age
 from diegod.cli.terminal.render import print_row
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
@@ -20,7 +17,10 @@ from diegod.cli.volume.records import volume_view
 from diegod.cli.volume.recovery_sources import RecoverySource, SourceFinder
 from diegod.cli.volume.refill_progress import wait_for_cell, wait_for_refill
 from diegod.cli.volume.repository import FolderOption, unique_guid
+from diegod.deploy.lookup.replica_cells import read_presence
+from diegod.deploy.lookup.workloads import or_none
 from diegod.models.definitions.volume_places import intact_folders
+from diegod.models.quantities import age
 from diegod.specs import volume_backups
 from diegod.specs.volume_backups import name_of
 from diegod.status.replicas import complete_replicas, failover_command

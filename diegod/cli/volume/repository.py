@@ -8,9 +8,10 @@ import typer
 from diegod.cli.definition.attached import run_attached
 from diegod.cli.definition.flags import admitted
 from diegod.cli.definition.program_status import failure_line
-from diegod.cli.terminal.errors import FAILED, REFUSED, USAGE, CliError, one_line
+from diegod.cli.terminal.errors import FAILED, REFUSED, USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.models.errors import DomainError, Reason
+from diegod.models.hints.printable import one_line
 from diegod.models.limits import NAME_BYTES_MAX
 from diegod.specs import volume_backups, volume_snapshots
 from diegod.specs.volume_backups import Repository

@@ -7,8 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from diegod.cli.terminal.errors import FAILED, REFUSED, USAGE, CliError
-from diegod.cli.terminal.quantities import age
-from diegod.cli.terminal.render import Column, RecordView, print_rows, text_table
+from diegod.cli.terminal.render import print_rows, text_table
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import WorkDomainOption, verb
 from diegod.cli.volume import offsite
@@ -20,6 +19,7 @@ from diegod.cli.volume.repository import (
     read_snapshots,
     run_task,
 )
+from diegod.models.quantities import age
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.specs import volume_backups, volume_snapshots
 from diegod.specs.volume_snapshots import (
@@ -30,6 +30,7 @@ from diegod.specs.volume_snapshots import (
 )
 from diegod.v1.record_pb2 import Volume
 from diegod.v1.volume_pb2 import VolumeStatus
+from diegod.views.tables import Column, RecordView
 
 if TYPE_CHECKING:
     from diegod.client import Client

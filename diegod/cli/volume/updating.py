@@ -5,10 +5,8 @@ from typing import Annotated
 
 import typer
 
-from diegod.cli.record.volume_conversion import plain_directories, wait_for_conversion
 from diegod.cli.terminal.asking import YesOption, is_agreed
 from diegod.cli.terminal.errors import FAILED, USAGE, CliError
-from diegod.cli.terminal.quantities import amount_mb
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.cli.volume.group import NameArgument, app, find
@@ -20,6 +18,8 @@ from diegod.cli.volume.replication_flags import (
     parse_size_mb,
     report_replication,
 )
+from diegod.deploy.waiting.volume_conversion import plain_directories, wait_for_conversion
+from diegod.models.quantities import amount_mb
 from diegod.models.replication.directories import is_replicated
 from diegod.v1.volume_pb2 import VolumeStatus
 

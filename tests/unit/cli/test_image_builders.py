@@ -4,7 +4,7 @@ import platform
 
 import pytest
 
-from diegod.cli.image.builders import BuildExtras, BuiltImage, build_command, platform_flags
+from diegod.deploy.images.builders import BuildExtras, BuiltImage, build_command, platform_flags
 from diegod.v1.record_pb2 import Cell
 
 

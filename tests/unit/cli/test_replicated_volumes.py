@@ -3,11 +3,11 @@
 import pytest
 
 from diegod.cli.cell.drain_progress import Drain, Look
-from diegod.cli.dashboard.replication_rows import replication_row
-from diegod.cli.record import volume_conversion
 from diegod.cli.terminal.errors import FAILED, NOT_FOUND, REFUSED, USAGE
 from diegod.cli.volume import failover, moving
 from diegod.client import cluster_format
+from diegod.dashboard.replication_rows import replication_row
+from diegod.deploy.waiting import volume_conversion
 from diegod.models.definitions.features import REPLICATED_VOLUMES
 from diegod.v1 import volume_pb2 as api
 from diegod.v1.cell_pb2 import CellStatus, ListCellsReply

@@ -2,9 +2,9 @@
 
 import pytest
 
-from diegod.cli.definition.plans import plan_lines
 from diegod.cli.record.routes import route_in
 from diegod.cli.terminal.errors import CliError
+from diegod.deploy.documents.plan_texts import plan_lines
 from diegod.specs.definition_diff import FieldChange
 from diegod.specs.plan import Action, Plan
 from diegod.v1.record_pb2 import DesiredLrp

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from diegod.cli.documents.kinds import ordered
+from diegod.deploy.documents.kinds import ordered
 from diegod.specs.env_files import read_environment
 from diegod.specs.files import parse_spec
 from tests.unit.specs.compose.projects import definitions, load_project, written

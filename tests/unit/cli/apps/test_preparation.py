@@ -4,12 +4,12 @@ from pathlib import Path
 
 import pytest
 
-from diegod.cli.apps.manifest_file import ManifestFlags
-from diegod.cli.apps.naming import app_name
-from diegod.cli.apps.preparation import prepare_push
-from diegod.cli.apps.targets import PushTarget, push_targets
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
+from diegod.deploy.apps.manifest_file import ManifestFlags
+from diegod.deploy.apps.naming import app_name
+from diegod.deploy.apps.preparation import prepare_push
+from diegod.deploy.apps.targets import PushTarget, push_targets
 from diegod.v1.app_pb2 import AppConfig
 
 TWO_APPS = "applications:\n- {name: api, path: server}\n- {name: ui, docker: {image: nginx}}"

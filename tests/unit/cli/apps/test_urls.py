@@ -2,7 +2,7 @@
 
 import pytest
 
-from diegod.cli.apps.urls import default_hostname, expects_certificate, instance_urls, route_urls
+from diegod.deploy.apps.urls import default_hostname, expects_certificate, instance_urls, route_urls
 from diegod.v1.definition_pb2 import Routes
 from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.record_pb2 import ActualLrp

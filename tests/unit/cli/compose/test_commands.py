@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from diegod.cli.compose.image_versions import PULLED_TAG
+from diegod.deploy.compose.image_versions import PULLED_TAG
 from diegod.models.errors import DomainError, Reason
 from diegod.specs.compose.project import PROJECT_TAG, SERVICE_TAG
 from diegod.v1.image_pb2 import ResolveImageReply

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from diegod.cellruntime.layers.unpacking import LayerIndex, unpack_layer
-from diegod.cli.compose.earlier_cluster import add_earlier_mounts
-from diegod.cli.compose.local_files import add_local_mounts
 from diegod.client import file_layers
+from diegod.deploy.compose.earlier_cluster import add_earlier_mounts
+from diegod.deploy.compose.local_files import add_local_mounts
 from diegod.models import limits
 from diegod.specs.compose.bind_volumes import DeployedMounts
 from diegod.specs.compose.conversion_report import Conversion

@@ -5,10 +5,11 @@ import json
 import pytest
 
 from diegod.cli.container_access import stats
-from diegod.cli.container_access.figures import amount, busiest, figures
+from diegod.models.quantities import amount
 from diegod.v1.container_pb2 import CellUsage, ContainerUsage, GetUsageReply, Usage
 from diegod.v1.lrp_pb2 import GetLrpReply
 from diegod.v1.record_pb2 import DesiredLrp
+from diegod.views.usage import busiest, figures
 from tests.unit.cli.conftest import Run
 from tests.unit.cli.container_access.test_exec import NOTHING
 from tests.unit.client.fake_cluster import FakeCluster

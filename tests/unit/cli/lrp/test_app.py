@@ -2,7 +2,7 @@
 
 import pytest
 
-from diegod.cli.lrp import progress
+from diegod.deploy.waiting import progress
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.event_pb2 import WatchReply
 from diegod.v1.lrp_pb2 import DesireLrpReply, GetLrpReply, RemoveLrpReply

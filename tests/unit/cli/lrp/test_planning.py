@@ -2,7 +2,7 @@
 
 from types import SimpleNamespace
 
-from diegod.cli.lrp.planning import lrp_plan_of
+from diegod.deploy.documents.lrp_plans import lrp_plan_of
 from diegod.models.validation.defaults import fill_defaults
 from diegod.specs.plan import Action
 from diegod.v1.lrp_pb2 import GetLrpReply

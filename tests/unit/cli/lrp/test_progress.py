@@ -2,15 +2,15 @@
 
 import pytest
 
-from diegod.cli.lrp.ending import LrpRemoval
-from diegod.cli.lrp.progress import (
+from diegod.cli.terminal.errors import DONE, FAILED, NOT_PLACED
+from diegod.deploy.waiting.progress import (
     PLACEMENT_PATIENCE_S,
     SETTLING_S,
     InstanceReplaced,
     RolloutProgress,
 )
-from diegod.cli.terminal.errors import DONE, FAILED, NOT_PLACED
-from diegod.cli.terminal.verdict import WaitResult
+from diegod.deploy.waiting.removal import LrpRemoval
+from diegod.deploy.waiting.result import WaitResult
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, PlacementObstacle, Rollout
 from tests.unit.cli.records import an_instance, an_lrp_row

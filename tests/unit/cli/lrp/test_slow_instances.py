@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from diegod.cli.lrp.slow_instances import START_TIMEOUT_HINT, SlowInstances
+from diegod.deploy.waiting.slow_instances import START_TIMEOUT_HINT, SlowInstances
 from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp
 
 

@@ -4,8 +4,8 @@ import shlex
 
 import pytest
 
-from diegod.cli.record.canary_texts import split_text
 from diegod.cli.terminal.errors import REFUSED, USAGE
+from diegod.deploy.waiting.canary_texts import split_text
 from diegod.models.network.routes import claims
 from diegod.models.validation.admission import fill_defaults, lrp_row
 from diegod.v1.cluster_pb2 import GetBbsStatusReply

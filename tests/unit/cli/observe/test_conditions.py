@@ -3,7 +3,7 @@
 import pytest
 
 from diegod.cli.observe.conditions import CONDITIONS, INSTANCE, ConditionResult, WatchedRows
-from diegod.cli.record.subject import CELL, LRP, TASK
+from diegod.deploy.lookup.subject import CELL, LRP, TASK
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import ActualLrp, Cell, Change, DesiredLrp, Rollout, Task
 

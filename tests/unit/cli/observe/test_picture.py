@@ -5,10 +5,10 @@ import re
 
 import pytest
 
-from diegod.cli.observe.picture import COLORS, Scene, color_of, frame, glyph, plain
 from diegod.cli.observe.visualize import World, painted
 from diegod.v1.event_pb2 import WatchReply
 from diegod.v1.record_pb2 import ActualLrp, Cell, Change, Drain, PlacementNeeds, Resources, Task
+from diegod.views.picture import COLORS, Scene, color_of, frame, glyph, plain
 from tests.unit.cli.conftest import GOLDEN, Run
 from tests.unit.cli.records import ago
 from tests.unit.client.fake_cluster import FakeCluster

@@ -2,8 +2,8 @@
 
 import pytest
 
-from diegod.cli.record.refs import chosen, named
 from diegod.cli.terminal.errors import CliError
+from diegod.deploy.lookup.refs import chosen, named
 
 MADE = [
     "task-3fa91200beef",

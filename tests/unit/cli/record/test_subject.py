@@ -4,10 +4,10 @@ from typing import Any
 
 import pytest
 
-from diegod.cli.record.subject import Subject, find
 from diegod.cli.terminal.errors import CliError
 from diegod.client import Client
 from diegod.client.connect import Connection
+from diegod.deploy.lookup.subject import Subject, find
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.cell_pb2 import GetCellReply, ListCellsReply
 from diegod.v1.lrp_pb2 import ListLrpsReply

@@ -1,8 +1,8 @@
 """What stands in the columns, where it isn't a field as it is."""
 
-from diegod.cli.record.views import lrp_note, other_states, running_of
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import InstanceCounts, Rollout
+from diegod.views.records import lrp_note, other_states, running_of
 from tests.unit.cli.records import an_lrp_row
 
 

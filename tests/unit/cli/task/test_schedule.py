@@ -5,7 +5,6 @@ from typing import Any
 import pytest
 from google.protobuf.timestamp_pb2 import Timestamp
 
-from diegod.cli.task.schedule_table import schedule_view
 from diegod.models.errors import DomainError, Reason
 from diegod.models.validation.admission import fill_defaults
 from diegod.v1.definition_pb2 import TaskScheduleDefinition
@@ -19,6 +18,7 @@ from diegod.v1.task_pb2 import (
     GetScheduleReply,
     ListSchedulesReply,
 )
+from diegod.views.schedules import schedule_view
 from tests.unit.cli.conftest import Run
 from tests.unit.cli.no_grants import answer_grant_check
 from tests.unit.cli.records import a_schedule, a_task

@@ -2,10 +2,10 @@
 
 import pytest
 
-from diegod.cli.terminal.errors import one_line
-from diegod.cli.terminal.quantities import age, amount_mb, memory_mb
 from diegod.cli.terminal.render import TextTable, print_fields
 from diegod.cli.terminal.session import Session
+from diegod.models.hints.printable import one_line
+from diegod.models.quantities import age, amount_mb, memory_mb
 
 ROWS = [["web/0", "RUNNING"], ["web/10", "RUNNING, SUSPECT"]]
 

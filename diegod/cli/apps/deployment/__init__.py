@@ -1,1 +1,0 @@
-"""The steps that change a running app, which `push`, `app env`, `scale` and `rollback` share."""

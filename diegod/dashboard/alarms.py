@@ -1,0 +1,103 @@
+"""Collects the alarms at the top of the page: failures, and rollouts that need an operator. Pure.
+
+Problems that `diegod status` also reports belong in `observe.attention`.
+"""
+
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+
+from diegod.dashboard.commands import in_context
+from diegod.status.health import ClusterHealth, HealthProblem
+from diegod.v1.cluster_pb2 import GetStatusReply
+from diegod.v1.domain_pb2 import DomainStatus
+from diegod.v1.ingress_pb2 import IngressCertificate
+from diegod.v1.record_pb2 import DesiredLrp, Rollout
+from diegod.views.attention import Concern, held_back, ingress_concerns, network_concerns, told
+
+#: An LRP that has just been started or scaled is short of instances, and nobody needs to know.
+SETTLED_S = 5.0
+#: The page reports a rollout with its LRP.
+_REPORTED_ELSEWHERE = "rollouts"
+_SERIOUS = ("mass loss", "alarm")
+
+
+@dataclass(frozen=True)
+class DashboardAlarm:
+    concern: Concern
+    is_serious: bool
+
+    def form(self, context: str | None = None) -> Mapping[str, object]:
+        concern = self.concern
+        return {
+            "about": concern.about,
+            "text": concern.text.strip(),
+            "command": in_context(concern.command, context),
+            "serious": self.is_serious,
+        }
+
+
+@dataclass
+class Shortfalls:
+    """Since when each LRP has had fewer instances than desired."""
+
+    since: dict[str, float] = field(default_factory=dict)
+
+    def settled(
+        self, reply: GetStatusReply, why: Callable[[str], str], now: float
+    ) -> Iterator[Concern]:
+        """`why`: what an instance of an LRP lacks, as far as one says so."""
+        short = {each.process_guid: each for each in reply.short_lrps}
+        self.since = {guid: self.since.get(guid, now) for guid in short}
+        for guid, each in short.items():
+            if now - self.since[guid] >= SETTLED_S:
+                told = f": {why(guid)}" if why(guid) else ""
+                text = f"{each.running} of {each.desired} instances are running{told}"
+                yield Concern(guid, text, f"diegod explain {guid}")
+
+
+def alarms(
+    health: ClusterHealth,
+    short: Iterable[Concern],
+    domains: Sequence[DomainStatus],
+    lrps: Iterable[DesiredLrp],
+    now: float,
+) -> list[DashboardAlarm]:
+    """The serious ones come first: the problems of the health verdict, and failing workloads."""
+    reply, problems = health.status, health.problems
+    waiting = {each.about: each for each in _for_a_person(lrps)}
+    serious = [*map(_concern_of, problems), *(waiting.pop(each.about, each) for each in short)]
+    reported = {text for each in problems for text in (each.what, each.line)}
+    others = [*held_back(reply, domains, now), *told(reply, now), *waiting.values()]
+    others += network_concerns([each for each in health.findings if each.text not in reported])
+    is_expired = any(c.state == IngressCertificate.EXPIRED for c in health.ingress.certificates)
+    (serious if is_expired else others).extend(ingress_concerns(health.ingress, now))
+    found = [DashboardAlarm(each, True) for each in serious]
+    found += [
+        DashboardAlarm(each, each.about in _SERIOUS)
+        for each in others
+        if each.about != _REPORTED_ELSEWHERE and each.text not in reported
+    ]
+    return sorted(found, key=lambda alarm: not alarm.is_serious)
+
+
+def _concern_of(problem: HealthProblem) -> Concern:
+    """The page offers only commands that run on any client."""
+    if problem.source == "cell":
+        return Concern(problem.about, problem.line, f"diegod explain cell:{problem.about}")
+    if problem.command and not problem.node_id:
+        return Concern(problem.source, replace(problem, command="").line, problem.command)
+    return Concern(problem.source, problem.line, "" if problem.fix else "diegod status")
+
+
+def _for_a_person(lrps: Iterable[DesiredLrp]) -> Iterator[Concern]:
+    for lrp in lrps:
+        guid, rollout = lrp.process_guid, lrp.rollout
+        if lrp.stopped or lrp.removing:
+            continue
+        if rollout.state == Rollout.CANARIES:
+            text = f"the canaries of version {lrp.version} are healthy"
+            yield Concern(guid, text, f"diegod lrp promote {guid}")
+        if rollout.state == Rollout.PAUSED:
+            why = f": {rollout.reason}" if rollout.reason else ""
+            text = f"the rollout of version {lrp.version} is paused{why}"
+            yield Concern(guid, text, f"diegod lrp resume {guid}")

@@ -1,0 +1,319 @@
+"""Holds the page's current data, and tracks which changes each browser has not yet received.
+
+A slow browser skips intermediate states but always gets the latest, because only the names of
+changed cards are queued. Fetching rows belongs in `following`, and sockets in `server`.
+
+In a large cluster, a browser gets only the instances of the LRP or cell that its page shows, and
+the totals of each cell.
+"""
+
+import asyncio
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterable, Mapping
+from typing import Any, NamedTuple
+
+from diegod.dashboard.cards import (
+    Card,
+    cell_card,
+    instance_card,
+    lrp_card,
+    schedule_card,
+    task_card,
+)
+from diegod.dashboard.crashes import crash_groups
+from diegod.dashboard.volume_rows import backed_up_volume
+from diegod.models.lifecycle.canaries import canary_revision
+from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, Task, TaskSchedule
+from diegod.views.picture import COLORS, color_of, look, whereabouts
+from diegod.views.records import instance_note
+
+#: Kind and key: ("instance", its guid), ("cluster", "").
+Name = tuple[str, str]
+
+CELL, INSTANCE, LRP, TASK, SCHEDULE, CLUSTER = (
+    *("cell", "instance", "lrp", "task", "schedule", "cluster"),
+)
+#: The totals of the instances on a cell, or on none (""). Only a large cluster has these cards.
+LOAD = "load"
+#: A cluster with more instances is large, until it has shrunk by a tenth.
+INSTANCES_MAX = 5_000
+#: Asked for now and then; all else is told by a watch.
+_ASKED_FOR = (SCHEDULE, CLUSTER)
+#: Of tasks that are on no cell, the page has the latest ones.
+TASKS_MAX = 300
+_ON_CELLS = (Task.RUNNING, Task.RESOLVING)
+
+
+class ProcessColors:
+    """Each process has one for as long as the board is there: that of `visualize`, unless another
+    one has it already and there are others left."""
+
+    def __init__(self) -> None:
+        self._colors: dict[str, int] = {}
+        self._used = Counter[int]()
+
+    def of(self, process_guid: str) -> int:
+        if process_guid not in self._colors:
+            used = self._used
+            first = color_of(process_guid)
+            free = sorted(range(COLORS), key=lambda color: (used[color], (color - first) % COLORS))
+            self._colors[process_guid] = free[0]
+            used[free[0]] += 1
+        return self._colors[process_guid]
+
+    def forget(self, process_guid: str) -> None:
+        if process_guid in self._colors:
+            self._used[self._colors.pop(process_guid)] -= 1
+
+
+class Focus(NamedTuple):
+    """The LRP or the cell that a browser's page shows. Both are empty for other pages."""
+
+    process_guid: str = ""
+    cell_id: str = ""
+
+    def includes(self, row: ActualLrp) -> bool:
+        return row.process_guid == self.process_guid or "" != self.cell_id == whereabouts(row)
+
+
+class BoardReader:
+    """One browser."""
+
+    def __init__(self, board: "Board", names: Iterable[Name], focus: Focus) -> None:
+        self.focus = focus
+        self._board = board
+        self._changed = set(names)
+        self._is_told = asyncio.Event()
+        self._is_told.set()
+
+    def notice(self, name: Name) -> None:
+        self._changed.add(name)
+        self._is_told.set()
+
+    async def changed(self) -> None:
+        await self._is_told.wait()
+
+    def take(self) -> Mapping[str, Mapping[str, Card | None]]:
+        """By kind and key, everything that is new since the last time; None: it is gone."""
+        self._is_told.clear()
+        names, self._changed = self._changed, set()
+        taken: dict[str, dict[str, Card | None]] = {}
+        for kind, key in sorted(names):
+            taken.setdefault(kind, {})[key] = self._board.card((kind, key), self.focus)
+        return taken
+
+
+class Board:
+    def __init__(self) -> None:
+        self._cards: dict[Name, Card] = {}
+        self._lrp_cards: dict[Name, Card] = {}  # cached until the LRP or an instance changes
+        self._colors = ProcessColors()
+        self._lrps: dict[str, DesiredLrp] = {}
+        self._instances: dict[str, dict[str, ActualLrp]] = {}  # by process and guid
+        self._by_guid: dict[str, ActualLrp] = {}
+        self._loads: defaultdict[str, Counter[str]] = defaultdict(Counter)  # by cell
+        self.is_large = False
+        self._idle_tasks: dict[str, None] = {}  # the latest last
+        self._backups: dict[str, Task] = {}  # also those that are too old to have a card
+        self._readers: set[BoardReader] = set()
+        self._has_readers = asyncio.Event()
+        self._unseen: set[Name] = set()
+
+    def begin(self) -> None:
+        """All rows come once more, up to `complete`: then what did not come is gone."""
+        self._unseen = {name for name in self._cards if name[0] not in _ASKED_FOR}
+        self._unseen |= {(LRP, guid) for guid in self._lrps}
+        self._unseen |= {(INSTANCE, guid) for guid in self._by_guid}
+        self._unseen |= {(TASK, guid) for guid in self._backups}
+
+    def complete(self) -> None:
+        gone, self._unseen = self._unseen, set()
+        for kind, key in sorted(gone):
+            if kind == LRP:
+                self._set_lrp(key, None)
+                continue
+            if kind == INSTANCE:
+                self._observe_instance(self._by_guid[key], is_gone=True)
+                continue
+            if kind == TASK:
+                self._idle_tasks.pop(key, None)
+                self._backups.pop(key, None)
+            self._put((kind, key), None)
+
+    def observe(self, change: Change) -> None:
+        is_gone = change.verb == Change.REMOVED
+        match change.WhichOneof("row"):
+            case "cell":
+                cell = change.cell
+                self._put((CELL, cell.cell_id), None if is_gone else cell_card(cell))
+            case "actual_lrp":
+                self._observe_instance(change.actual_lrp, is_gone)
+            case "desired_lrp":
+                row = change.desired_lrp
+                self._set_lrp(row.process_guid, None if is_gone else row)
+            case "task":
+                self._observe_task(change.task, is_gone)
+
+    def set_schedules(self, schedules: Iterable[TaskSchedule], now: float) -> None:
+        self._set_all(SCHEDULE, {each.name: schedule_card(each, now) for each in schedules})
+
+    def set_cluster(self, card: Mapping[str, Any]) -> None:
+        self._put((CLUSTER, ""), card)
+
+    def set_silence(self, why: str) -> None:
+        """The cluster does not answer: what is shown is as it was then."""
+        self._put((CLUSTER, ""), {**self._cards.get((CLUSTER, ""), {}), "silence": why})
+
+    def card(self, name: Name, focus: Focus | None = None) -> Card | None:
+        kind, key = name
+        if kind == INSTANCE:
+            instance = self._by_guid.get(key)
+            is_shown = instance and (focus is None or self._shows(focus, instance))
+            return self._instance_card(instance) if instance and is_shown else None
+        if kind == LOAD:
+            return dict(+self._loads[key]) if self.is_large else None
+        if kind != LRP:
+            return self._cards.get(name)
+        row = self._lrps.get(key)
+        if row is None:
+            return None
+        if name not in self._lrp_cards:
+            self._lrp_cards[name] = lrp_card(row, self.instances_of(key), self._colors.of(key))
+        return self._lrp_cards[name]
+
+    @property
+    def lrps(self) -> Mapping[str, DesiredLrp]:
+        return self._lrps
+
+    @property
+    def backups(self) -> Collection[Task]:
+        """The tasks that back up a volume."""
+        return self._backups.values()
+
+    def instances_of(self, process_guid: str) -> Collection[ActualLrp]:
+        return self._instances.get(process_guid, {}).values()
+
+    def why_short(self, process_guid: str) -> str:
+        """Explain why an LRP has too few instances. A repeated crash has its count."""
+        rows = sorted(self.instances_of(process_guid), key=lambda row: row.index)
+        for group in crash_groups(rows):
+            if group["is_current"] and group["count"] > 1:
+                return f"{group['count']} crashes: {group['reason']}"
+        return next(filter(None, map(instance_note, rows)), "")
+
+    def open(self, focus: Focus | None = None) -> BoardReader:
+        """A browser that has seen nothing yet."""
+        focus = focus or Focus()
+        names = [*self._cards, *((LRP, guid) for guid in self._lrps)]
+        names += [(LOAD, cell_id) for cell_id in self._loads if self.is_large]
+        is_one_lrp = self.is_large and not focus.cell_id
+        rows = self.instances_of(focus.process_guid) if is_one_lrp else self._by_guid.values()
+        names += [(INSTANCE, row.instance_guid) for row in rows if self._shows(focus, row)]
+        reader = BoardReader(self, names, focus)
+        self._readers.add(reader)
+        self._has_readers.set()
+        return reader
+
+    def close(self, reader: BoardReader) -> None:
+        self._readers.discard(reader)
+        if not self._readers:
+            self._has_readers.clear()
+
+    async def wait_for_reader(self) -> None:
+        await self._has_readers.wait()
+
+    def _set_all(self, kind: str, cards: Mapping[str, Card]) -> None:
+        gone = {key for known, key in self._cards if known == kind} - cards.keys()
+        for key in sorted(gone):
+            self._put((kind, key), None)
+        for key, card in cards.items():
+            self._put((kind, key), card)
+
+    def _set_lrp(self, guid: str, row: DesiredLrp | None) -> None:
+        """Its card is made when it is asked for, since it counts instances."""
+        self._unseen.discard((LRP, guid))
+        if row is None:
+            self._lrps.pop(guid, None)
+            self._colors.forget(guid)
+        else:
+            before, self._lrps[guid] = self._lrps.get(guid, DesiredLrp()), row
+            if canary_revision(before) != canary_revision(row):
+                for each in self.instances_of(guid):
+                    self._note_instance(each)
+        self._note((LRP, guid))
+
+    def _observe_instance(self, row: ActualLrp, is_gone: bool) -> None:
+        guid, rows = row.instance_guid, self._instances.setdefault(row.process_guid, {})
+        self._unseen.discard((INSTANCE, guid))
+        old = self._by_guid.get(guid)
+        if old is not None and not is_gone and old == row:
+            return
+        if old is not None:
+            del self._by_guid[guid], self._instances[old.process_guid][guid]
+            self._count(old, -1)
+        if not is_gone:
+            self._colors.of(row.process_guid)  # colours are assigned in the order of arrival
+            rows[guid] = self._by_guid[guid] = row
+            self._count(row, 1)
+        if not rows:
+            del self._instances[row.process_guid]
+        if row.process_guid in self._lrps:
+            self._note((LRP, row.process_guid))
+        self._update_size()
+
+    def _count(self, row: ActualLrp, sign: int) -> None:
+        cell_id = whereabouts(row)
+        self._loads[cell_id][look(row)] += sign
+        self._loads[cell_id]["memory_mb"] += sign * row.needs.resources.memory_mb
+        self._note_instance(row)
+        if self.is_large:
+            self._note((LOAD, cell_id))
+
+    def _update_size(self) -> None:
+        is_large = len(self._by_guid) > INSTANCES_MAX * (0.9 if self.is_large else 1)
+        if is_large != self.is_large:
+            self.is_large = is_large
+            for kind, keys in ((INSTANCE, self._by_guid), (LOAD, self._loads)):
+                for key in keys:
+                    self._note((kind, key))
+
+    def _shows(self, focus: Focus, row: ActualLrp) -> bool:
+        return not self.is_large or focus.includes(row)
+
+    def _note_instance(self, row: ActualLrp) -> None:
+        for reader in self._readers:
+            if self._shows(reader.focus, row):
+                reader.notice((INSTANCE, row.instance_guid))
+
+    def _instance_card(self, row: ActualLrp) -> Card:
+        guid = row.process_guid
+        return instance_card(row, self._colors.of(guid), self._lrps.get(guid))
+
+    def _observe_task(self, task: Task, is_gone: bool) -> None:
+        guid = task.task_guid
+        self._idle_tasks.pop(guid, None)
+        self._backups.pop(guid, None)
+        if not is_gone and backed_up_volume(task):
+            self._backups[guid] = task
+        if not is_gone and task.state not in _ON_CELLS:
+            self._idle_tasks[guid] = None
+            if len(self._idle_tasks) > TASKS_MAX:
+                oldest = next(iter(self._idle_tasks))
+                del self._idle_tasks[oldest]
+                self._put((TASK, oldest), None)
+        self._put((TASK, guid), None if is_gone else task_card(task))
+
+    def _put(self, name: Name, card: Card | None) -> None:
+        self._unseen.discard(name)
+        if self._cards.get(name) == card:
+            return
+        if card is None:
+            del self._cards[name]
+        else:
+            self._cards[name] = card
+        self._note(name)
+
+    def _note(self, name: Name) -> None:
+        self._lrp_cards.pop(name, None)
+        for reader in self._readers:
+            reader.notice(name)

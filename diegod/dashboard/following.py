@@ -1,0 +1,103 @@
+"""Keeps the board up to date: watches the cluster's rows, and polls for everything else."""
+
+import asyncio
+from collections.abc import AsyncIterator, Awaitable
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from diegod.dashboard.alarms import Shortfalls, alarms
+from diegod.dashboard.board import Board
+from diegod.models.errors import DomainError
+from diegod.v1.cluster_pb2 import GetStatusReply
+from diegod.v1.event_pb2 import WatchRequest
+from diegod.v1.record_pb2 import Cell, Change
+from diegod.views.cluster_health import read_health
+from diegod.world import Clock
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+_KINDS = ("cell", "actual_lrp", "desired_lrp", "task")
+_AGAIN_S = 1.0
+_ASK_S = 2.0
+_REST = 10  # times as long as an answer took: looking must not be what a large cluster does
+
+
+@dataclass
+class ClusterFollower:
+    client: "Client"
+    board: Board
+    clock: Clock
+    context: str | None  # for the commands of alarms; None: the current one
+    is_filled: asyncio.Event = field(default_factory=asyncio.Event)
+    _short: Shortfalls = field(default_factory=Shortfalls)
+    _cells: dict[str, Cell] = field(default_factory=dict)
+
+    @asynccontextmanager
+    async def following(self) -> AsyncIterator[Awaitable[object]]:
+        """Begins once the board is filled. What it gives has no end, but perhaps a failure."""
+        work = [asyncio.create_task(each) for each in (self._follow_rows(), self._ask_again())]
+        filled, end = asyncio.create_task(self.is_filled.wait()), asyncio.gather(*work)
+        try:
+            await asyncio.wait((filled, work[0]), return_when=asyncio.FIRST_COMPLETED)
+            if work[0].done():
+                work[0].result()  # why there is nothing to show
+            yield end
+        finally:
+            for each in (*work, filled):
+                each.cancel()
+            await asyncio.gather(*work, filled, end, return_exceptions=True)
+
+    async def _follow_rows(self) -> None:
+        """Without an end. What a watch can't be resumed after is a reason to begin anew."""
+        while True:
+            try:
+                await self._follow_once()
+            except DomainError as error:
+                if not self.is_filled.is_set():
+                    raise  # nothing to show yet: whoever started us is told
+                self.board.set_silence(error.message)
+            await asyncio.sleep(_AGAIN_S)
+
+    async def _ask_again(self) -> None:
+        """Poll for alarms and schedules, which no watch reports, while a browser is connected."""
+        time = asyncio.get_running_loop().time
+        while True:
+            await self.board.wait_for_reader()
+            began_at = time()
+            try:
+                await self._ask()
+            except DomainError as error:
+                self.board.set_silence(error.message)
+            await asyncio.sleep(max(_ASK_S, _REST * (time() - began_at)))
+
+    async def _follow_once(self) -> None:
+        self.board.begin()
+        self._cells.clear()
+        async for reply in self.client.watch(WatchRequest(kinds=_KINDS)):
+            for change in [*reply.rows, *reply.changes]:
+                self.board.observe(change)
+                if change.HasField("cell"):
+                    self._cells[change.cell.cell_id] = change.cell
+                    if change.verb == Change.REMOVED:
+                        del self._cells[change.cell.cell_id]
+            if reply.rows_end:
+                self.board.complete()
+                self.is_filled.set()
+
+    async def _ask(self) -> None:
+        client, board = self.client, self.board
+        reading = read_health(client, list(self._cells.values()))
+        health, schedules = await asyncio.gather(reading, client.schedules.list())
+        reply = health.status
+        domains = await client.domains.list() if reply.stale_domains else []
+        now = self.clock.wall()
+        short = self._short.settled(reply, board.why_short, now)
+        found = alarms(health, short, domains, board.lrps.values(), now)
+        board.set_schedules(schedules, now)
+        board.set_cluster(_summary(reply) | {"alarms": [each.form(self.context) for each in found]})
+
+
+def _summary(reply: GetStatusReply) -> dict[str, object]:
+    return {"silence": "", "leader": reply.bbs.leader_id, "tasks": dict(reply.tasks)}

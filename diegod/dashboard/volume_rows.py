@@ -1,0 +1,105 @@
+"""Builds the rows of the pages for volumes and backups. Pure.
+
+Backups are tasks, so a backup is listed for as long as the cluster retains its task.
+"""
+
+import json
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any
+
+from diegod.dashboard.cards import schedule_card
+from diegod.deploy.texts import task_result
+from diegod.models.definitions.volume_places import LOCAL
+from diegod.models.timestamps import seconds
+from diegod.specs.volume_backups import folder_of
+from diegod.status.replicas import used_mb
+from diegod.v1.record_pb2 import Task, TaskSchedule, VolumeFolder
+from diegod.v1.volume_pb2 import VolumeStatus
+
+_Row = Mapping[str, Any]
+_BACKUPS_LISTED = 20
+
+
+def backed_up_volume(task: Task) -> str:
+    """Return "" for any other task. A restore mounts the volume too, but writes to it."""
+    folder = folder_of(task.needs)
+    return folder[0] if folder and not task.needs.volumes[0].written else ""
+
+
+def volume_row(
+    status: VolumeStatus, schedules: Iterable[TaskSchedule], backups: Iterable[Task], now: float
+) -> _Row:
+    """`schedules` and `backups` are those of this volume's name. Driver options are omitted."""
+    volume = status.volume
+    created = seconds(volume.created_at)
+    # An earlier volume may have had the same name.
+    own = [each for each in backups if seconds(each.created_at) >= created]
+    runs = [_backup(each) for each in sorted(own, key=lambda each: -seconds(each.created_at))]
+    return {
+        "name": volume.name,
+        "domain": volume.domain,
+        "driver": volume.driver or LOCAL,
+        "shared": volume.shared,
+        "size_mb": volume.size_mb,
+        "used_mb": sum(used_mb(status, folder) for folder in volume.folders),
+        "cell": volume.cell_id,
+        "directories": [
+            _directory(folder, status) for folder in sorted(volume.folders, key=lambda f: f.index)
+        ],
+        "removing": volume.removing,
+        "created": created,
+        "lrps": list(status.lrps),
+        "tasks": list(status.tasks),
+        "schedules": [schedule_card(each, now) for each in schedules],
+        "backups": runs[:_BACKUPS_LISTED],
+        **_latest(runs),
+    }
+
+
+def _latest(runs: Sequence[_Row]) -> _Row:
+    """The success of one directory's backup must not hide the failure of another's."""
+    finished = [each for each in runs if each["ended"]]
+    last_by_index = {each["index"]: each for each in reversed(finished)}
+    return {
+        "last_success": next((each for each in finished if each["state"] == "succeeded"), None),
+        "failure": next((e for e in last_by_index.values() if e["state"] == "failed"), None),
+        "is_running": len(finished) < len(runs),
+    }
+
+
+def _directory(folder: VolumeFolder, status: VolumeStatus) -> _Row:
+    problem = "lost" if folder.lost else "missing" if folder.cell_id in status.absent_cells else ""
+    return {
+        "index": folder.index,
+        "cell": folder.cell_id,
+        "used_mb": used_mb(status, folder),
+        "since": seconds(folder.since),
+        "problem": problem,
+        "moving_to": folder.moving_to,
+        "move_problem": folder.move_problem,
+    }
+
+
+def _backup(task: Task) -> _Row:
+    state = Task.State.Name(task.state).lower()
+    if task.state in (Task.COMPLETED, Task.RESOLVING):
+        state = "failed" if task.failed else "succeeded"
+    return {
+        "task": task.task_guid,
+        "index": task.needs.volumes[0].index,
+        "state": state,
+        "created": seconds(task.created_at),
+        "ended": seconds(task.completed_at),
+        "reason": task_result(task) if task.state == Task.PENDING else task.failure_reason,
+        **_size(task.result),
+    }
+
+
+def _size(result: str) -> Mapping[str, int]:
+    """The result file is a container's output, so it may contain anything."""
+    try:
+        found = json.loads(result)
+    except (ValueError, RecursionError):
+        return {}
+    known = found if isinstance(found, dict) else {}
+    return {name: known[name] for name in ("files", "bytes") if isinstance(known.get(name), int)}

@@ -1,0 +1,1 @@
+"""Builds apps from source code, and deploys their releases. Start at `pushing.py`."""

@@ -1,0 +1,137 @@
+"""Turns an app's source into an image: uploads it, and runs the staging task."""
+
+import asyncio
+from contextlib import suppress
+
+from diegod.builders.base_images import configured_images
+from diegod.builders.staging import staging_task
+from diegod.cli.terminal.errors import USAGE, CliError
+from diegod.cli.terminal.meter import Meter
+from diegod.client.file_layers import PackingError
+from diegod.client.sources import SourceTree, pack_source
+from diegod.client.sources.scanning import DOCKERFILE
+from diegod.contracts.builder import BuildError, BuildPlan
+from diegod.deploy.apps import dockerfile
+from diegod.deploy.apps.locked_app import LockedApp
+from diegod.deploy.apps.tasks import failure_text, new_task_guid, run_task
+from diegod.models.errors import DomainError
+from diegod.models.quantities import amount
+from diegod.v1.app_pb2 import AppConfig
+from diegod.v1.definition_pb2 import TaskDefinition
+from diegod.v1.record_pb2 import Task
+
+_COPY_TIMEOUT_S = 120.0
+_COPY_NOTE_S = 2.0
+_HINTS = {
+    Task.OUT_OF_MEMORY: ". Raise the limit with --build-memory",
+    Task.TIMED_OUT: ". Raise the limit with --build-timeout",
+    Task.CELL_LOST: ". Push again to build on another cell",
+    Task.DRAINED: ". Push again to build on another cell",
+}
+
+
+async def build_app(
+    app: LockedApp, source: SourceTree, plan: BuildPlan | None, config: AppConfig, *, no_cache: bool
+) -> str:
+    """Return the image's rootfs. Without a plan, build the Dockerfile. Raises CliError."""
+    try:
+        if plan is None:
+            return await _build_dockerfile(app, source, config, no_cache=no_cache)
+        definition = staging_task(
+            plan,
+            app=app.name,
+            domain=app.domain,
+            base_images=configured_images(await app.client.settings.list()),
+            source_layer=await _upload(app, source),
+            build=config.build,
+            config=config,
+            preferred_cell_id=app.lock.app.staging_cell_id,
+            clear_cache=no_cache,
+        )
+        app.step(f"Building on {definition.rootfs.removeprefix('docker://')}")
+        return await _stage(app, definition)
+    except BuildError as error:
+        raise CliError(str(error), USAGE) from None
+    except PackingError as error:
+        raise CliError(str(error)) from None
+
+
+async def wait_for_second_copy(app: LockedApp, image: str) -> None:
+    """The cells copy an image during its rollout. The release serves, so a failure is a warning."""
+    loop = asyncio.get_running_loop()
+    note = loop.call_later(_COPY_NOTE_S, app.step, "Copying the image to a second cell")
+    try:
+        async with asyncio.timeout(_COPY_TIMEOUT_S):
+            await app.client.imported_images.wait_for_copies(image)
+    except (TimeoutError, DomainError):
+        app.detail("warning: only one cell stores the image so far. The copy continues")
+    finally:
+        note.cancel()
+
+
+async def _build_dockerfile(
+    app: LockedApp, source: SourceTree, config: AppConfig, *, no_cache: bool
+) -> str:
+    if not await dockerfile.has_builder_cell(app.session, app.domain):
+        app.step("Building the Dockerfile on this machine, because no builder cell is available")
+        return await dockerfile.build_on_client(
+            app.session,
+            source,
+            dockerfile=DOCKERFILE,
+            app=app.name,
+            domain=app.domain,
+            build=config.build,
+            clear_cache=no_cache,
+        )
+    definition = await dockerfile.dockerfile_task(
+        app.session,
+        source,
+        dockerfile=DOCKERFILE,
+        app=app.name,
+        domain=app.domain,
+        source_layer=await _upload(app, source),
+        build=config.build,
+        preferred_cell_id=app.lock.app.staging_cell_id,
+        clear_cache=no_cache,
+    )
+    app.step("Building the Dockerfile on a builder cell")
+    return await _stage(app, definition)
+
+
+async def _upload(app: LockedApp, source: SourceTree) -> str:
+    """Return the digest of the source's layer."""
+    count, sent_bytes = len(source.paths()), 0
+    app.step(f"Uploading {count} file{'' if count == 1 else 's'} ({amount(source.size)})")
+    layer = await asyncio.to_thread(pack_source, source, app.domain)
+    with Meter(app.session) as meter:
+
+        def show(sent: int, total: int) -> None:
+            nonlocal sent_bytes
+            sent_bytes = sent
+            meter.show(f"       {amount(sent)} of {amount(total)}")
+
+        previous = app.lock.app.source_layer
+        await app.client.imported_images.add_layer(layer, app.cause, show, previous=previous)
+    if not sent_bytes:
+        app.detail("The cluster already has them")
+    elif sent_bytes < source.size:
+        app.detail(f"Sent {amount(sent_bytes)}; the cluster already has the rest")
+    await app.lock.update(source_layer=layer.digest)
+    return layer.digest
+
+
+async def _stage(app: LockedApp, definition: TaskDefinition) -> str:
+    definition.task_guid = new_task_guid(app, "build")
+    try:
+        task = await run_task(app, definition)
+    except asyncio.CancelledError:
+        with suppress(DomainError):  # it has finished, or was never stored
+            await app.client.tasks.cancel(definition.task_guid, app.cause)
+            app.session.say("the build is cancelled")
+        raise
+    if task.cell_id != app.lock.app.staging_cell_id and not task.outcome_unknown:
+        await app.lock.update(staging_cell_id=task.cell_id)
+    if task.failed:
+        log = f". See: {app.command('logs')} --build" if app.session.quiet else ""
+        raise CliError(f"the build {failure_text(task)}{_HINTS.get(task.failure, log)}")
+    return task.built_image

@@ -1,0 +1,165 @@
+"""Builds an app from its Dockerfile: as a task on a builder cell, or else on this machine."""
+
+import tempfile
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from diegod.builders.base_images import configured_images
+from diegod.builders.dockerfile.task import buildah_rootfs, buildah_task
+from diegod.builders.dockerfile.used_images import ImageUse, used_images
+from diegod.cli.terminal.errors import FAILED, USAGE, CliError
+from diegod.cli.terminal.session import Session
+from diegod.client.file_layers import PackingError
+from diegod.client.sources import SourceTree
+from diegod.contracts.builder import BuildError
+from diegod.deploy.apps.local_build import build_archive, import_built_image, local_secrets
+from diegod.deploy.checks.grants import settings_of
+from diegod.deploy.images.builders import find_builder
+from diegod.models.definitions import features
+from diegod.models.errors import DomainError, Reason
+from diegod.models.settings.grants import BUILDER
+from diegod.models.settings.keys import GRANTS
+from diegod.models.settings.table import set_command
+from diegod.v1.app_pb2 import BuildConfig
+from diegod.v1.definition_pb2 import TaskDefinition
+from diegod.v1.record_pb2 import Cell
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+
+async def has_builder_cell(session: Session, domain: str) -> bool:
+    """Whether a cell can build for the domain now. Reports marked cells if none of them can."""
+    async with session.client() as client:
+        marked = await _marked_cells(client, domain)
+    if not all(map(_obstacle, marked)):
+        return True
+    for cell in marked:
+        session.say(f"the builder cell {cell.cell_id} {_obstacle(cell)}")
+    return False
+
+
+async def dockerfile_task(
+    session: Session,
+    source: SourceTree,
+    *,
+    dockerfile: str,
+    app: str,
+    domain: str,
+    source_layer: str,
+    build: BuildConfig,
+    preferred_cell_id: str,
+    clear_cache: bool,
+) -> TaskDefinition:
+    """Return the task that builds the image on a builder cell, without a `task_guid`."""
+    async with session.client() as client:
+        cells = [cell for cell in await _marked_cells(client, domain) if not _obstacle(cell)]
+        if not cells:
+            raise CliError(f"domain {domain} no longer has a builder cell. Push again", FAILED)
+        first = next((cell for cell in cells if cell.cell_id == preferred_cell_id), cells[0])
+        with _source_errors():
+            text = _read(source, dockerfile)
+            uses = used_images(dockerfile, text, build.environment_variables, first.arch)
+            task = buildah_task(
+                dockerfile,
+                await _resolve(client, dockerfile, uses, domain),
+                rootfs=buildah_rootfs(configured_images(await client.settings.list())),
+                app=app,
+                domain=domain,
+                source_layer=source_layer,
+                build=build,
+                preferred_cell_id=preferred_cell_id,
+                clear_cache=clear_cache,
+            )
+    # A wider grant, such as `privileged`, would also admit the task to cells that are not marked.
+    alike = [c for c in cells if (c.arch, c.placement_tags) == (first.arch, first.placement_tags)]
+    task.placement.constraints.append(f"cell in {', '.join(cell.cell_id for cell in alike)}")
+    task.placement_tags.extend(first.placement_tags)
+    return task
+
+
+async def build_on_client(
+    session: Session,
+    source: SourceTree,
+    *,
+    dockerfile: str,
+    app: str,
+    domain: str,
+    build: BuildConfig,
+    clear_cache: bool,
+) -> str:
+    """Build the image here, import it into the domain, and return its rootfs with the digest."""
+    async with session.client() as client:
+        cells = [status.cell for status in await client.cells.list()]
+    suggested = next((cell.cell_id for cell in cells if not _obstacle(cell)), "CELL")
+    mark = f"have an admin run: {set_command(GRANTS, domain, [suggested], [BUILDER])}"
+    builder = find_builder()
+    if builder is None:
+        raise CliError(
+            f"cannot build {dockerfile}: domain {domain} has no available builder cell, and "
+            f"neither buildah nor docker is in PATH. Install one of them, or {mark}",
+            FAILED,
+        )
+    with tempfile.TemporaryDirectory(prefix="diegod-build-") as scratch, _source_errors():
+        _read(source, dockerfile)
+        archive = await build_archive(
+            builder,
+            source,
+            Path(scratch),
+            dockerfile=dockerfile,
+            arguments=build.environment_variables,
+            secrets=local_secrets(build, mark),
+            cells=cells,
+            clear_cache=clear_cache,
+        )
+        return await import_built_image(session, archive, app, domain)
+
+
+async def _marked_cells(client: "Client", domain: str) -> list[Cell]:
+    settings = await settings_of(client)
+    cells = (status.cell for status in await client.cells.list())
+    return [cell for cell in cells if BUILDER in settings.granted(domain, cell.cell_id)]
+
+
+def _obstacle(cell: Cell) -> str:
+    """Return why the cell cannot build now, or "" if it can."""
+    if cell.state != Cell.PRESENT:
+        return "is missing"
+    if cell.cordoned or cell.HasField("drain") or cell.unhealthy_reason or cell.short_of_disk:
+        return "accepts no new workloads"
+    backend = next((each for each in cell.backend.split(", ") if each != "exec"), "")
+    if "docker" not in cell.rootfs_providers or backend != "runc":
+        return "cannot run images in a user namespace: use the runc backend"
+    return features.lacking(features.of_cell(cell), [features.IMAGE_MOUNTS])
+
+
+def _read(source: SourceTree, dockerfile: str) -> str:
+    text = source.read_text(dockerfile)
+    if text is None:
+        raise BuildError(f"{dockerfile} is not a file in {source.directory}")
+    return text
+
+
+async def _resolve(
+    client: "Client", dockerfile: str, uses: Sequence[ImageUse], domain: str
+) -> dict[ImageUse, str]:
+    resolved: dict[str, str] = {}
+    for use in uses:
+        try:
+            if use.name not in resolved:
+                resolved[use.name] = await client.images.resolve(use.rootfs, domain=domain)
+        except DomainError as error:
+            if error.reason is not Reason.IMAGE_NOT_AVAILABLE:
+                raise
+            raise CliError(f"{dockerfile}:{use.line}: {error.message}", FAILED) from None
+    return {use: resolved[use.name] for use in uses}
+
+
+@contextmanager
+def _source_errors() -> Iterator[None]:
+    try:
+        yield
+    except (BuildError, PackingError) as error:
+        raise CliError(str(error), USAGE) from None

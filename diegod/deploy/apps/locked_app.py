@@ -1,0 +1,67 @@
+"""An app whose lock this command holds."""
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from diegod.cli.terminal.errors import REFUSED, CliError
+from diegod.cli.terminal.session import Session
+from diegod.models.hints.printable import one_line
+from diegod.models.network.workload_names import name_of
+from diegod.v1.app_pb2 import AppConfig, Release
+from diegod.v1.record_pb2 import DesiredLrp
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+    from diegod.client.app_locks import HeldAppLock
+
+
+@dataclass
+class LockedApp:
+    session: Session
+    client: "Client"
+    lock: "HeldAppLock"
+    cause: str  # the command, such as "diegod push"
+    current: Release | None  # the release that serves
+    has_waited: bool = False  # for another deployment
+    is_changing: bool = False  # its LRPs may differ from the current release
+
+    @property
+    def name(self) -> str:
+        return self.lock.app.name
+
+    @property
+    def domain(self) -> str:
+        return self.lock.app.domain
+
+    @property
+    def config(self) -> AppConfig | None:
+        return self.current.config if self.current else None
+
+    def require_release(self) -> Release:
+        if self.current is None:
+            raise CliError(
+                f"no push of {self.name} has succeeded yet. Run diegod push, which also accepts "
+                "variables, secrets and sizes",
+                REFUSED,
+            )
+        return self.current
+
+    def step(self, message: str) -> None:
+        self.session.say(f"-----> {one_line(message)}")
+
+    def detail(self, message: str) -> None:
+        self.session.say(f"       {one_line(message)}")
+
+    def command(self, verb: str) -> str:
+        """Return a `diegod app` command for this app, for a hint."""
+        flag = f" -d {self.domain}" if self.session.selected_domain else ""
+        return f"diegod app {verb} {self.name}{flag}"
+
+    async def lrps(self) -> dict[str, DesiredLrp]:
+        """Return its LRPs with their definitions, by name."""
+        rows = (await self.client.apps.get(self.name, domain=self.domain)).lrps
+        return {
+            name_of(row): (await self.client.lrps.get(row.process_guid)).desired_lrp
+            for row in rows
+            if not row.removing
+        }

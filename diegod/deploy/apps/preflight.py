@@ -1,0 +1,59 @@
+"""Finds what the cluster would reject, before a build runs or a release command changes data."""
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from diegod.cli.terminal.errors import REFUSED, USAGE, CliError
+from diegod.deploy.apps.locked_app import LockedApp
+from diegod.models.network.routes import claims
+from diegod.models.network.workload_names import name_of
+from diegod.models.validation import admission
+from diegod.v1.definition_pb2 import LrpDefinition, SecretReference
+from diegod.v1.record_pb2 import DesiredLrp
+
+
+async def check_definitions(
+    app: LockedApp, definitions: Sequence[LrpDefinition], present: Mapping[str, DesiredLrp]
+) -> None:
+    """Raise CliError. `present`: the app's LRPs, by name."""
+    problems = [f"{name_of(d)}: {each}" for d in definitions for each in admission.problems(d)]
+    problems += await _missing_secrets(app, definitions[0].secrets)
+    if problems:
+        raise CliError("nothing was deployed", USAGE, problems)
+    if any(_adds_names(each, present.get(name_of(each))) for each in definitions):
+        for conflict in _conflicts(app, definitions, await app.client.lrps.list()):
+            raise CliError(conflict, REFUSED)
+
+
+async def _missing_secrets(app: LockedApp, references: Sequence[SecretReference]) -> list[str]:
+    stored = await app.client.secrets.list(domain=app.domain) if references else []
+    keys = {each.name: ("", *each.keys) for each in stored}
+    return [
+        f"secret {each.name}{each.key and '/'}{each.key} does not exist in domain {app.domain}. "
+        f"Create it with: diegod secret set {each.name} -d {app.domain} {each.key or 'KEY'}=@FILE"
+        for each in references
+        if each.key not in keys.get(each.name, ())
+    ]
+
+
+def _adds_names(definition: LrpDefinition, lrp: DesiredLrp | None) -> bool:
+    return lrp is None or not set(claims(definition.routes)) <= set(claims(lrp.routes))
+
+
+def _conflicts(
+    app: LockedApp, definitions: Sequence[LrpDefinition], lrps: Sequence[DesiredLrp]
+) -> Iterator[str]:
+    names = {name_of(each) for each in definitions}
+    routes = {claim for each in definitions for claim in claims(each.routes)}
+    for lrp in lrps:
+        if lrp.removing or (lrp.domain, lrp.app) == (app.domain, app.name):
+            continue
+        if lrp.domain == app.domain and name_of(lrp) in names:
+            yield (
+                f"domain {app.domain} already has an LRP named {name_of(lrp)}, which is not part "
+                "of this app. Remove it, or choose another --name"
+            )
+        for route in sorted(routes.intersection(claims(lrp.routes))):
+            yield (
+                f"the route {route.removesuffix('/')} belongs to the LRP {name_of(lrp)} of domain "
+                f"{lrp.domain}. Push with another --route; diegod route move can move it later"
+            )

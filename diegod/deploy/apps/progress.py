@@ -1,0 +1,59 @@
+"""Decides when the rollout of one of an app's LRPs has failed, and which logs show why. Pure."""
+
+from dataclasses import dataclass, field
+
+from diegod.cli.terminal.errors import FAILED, NOT_PLACED
+from diegod.deploy.texts import instance_ref
+from diegod.deploy.waiting.progress import RolloutProgress, is_refused
+from diegod.deploy.waiting.result import WaitResult
+from diegod.models.lifecycle.instance_health import has_crashed
+from diegod.models.network.workload_names import name_of
+from diegod.models.validation.field_rules import shortened
+from diegod.v1.record_pb2 import ActualLrp, Change, Rollout
+
+_REASON_CHARS_MAX = 100
+
+
+@dataclass
+class ReleaseProgress(RolloutProgress):
+    """A failure is reported immediately and without `lrp` hints: the deployment undoes it."""
+
+    started: dict[str, ActualLrp] = field(default_factory=dict)  # of this version, by guid
+    crashed_indexes: set[int] = field(default_factory=set)
+
+    def observe(self, change: Change, now: float) -> list[str]:
+        lines = super().observe(change, now)
+        row = change.actual_lrp
+        if self._is_ours(row) and self.desired.version == self.version:
+            if row.cell_id:
+                self.started[row.instance_guid] = row
+            if row.crash_count:
+                self.crashed_indexes.add(row.index)
+        return lines
+
+    def verdict(self, now: float) -> WaitResult | None:
+        rollout = self.desired.rollout
+        if self._is_rolled_back():  # a progress line has the complete reason
+            why = shortened(self._reason(), _REASON_CHARS_MAX)
+            return WaitResult(FAILED, f"{name_of(self.desired)} did not start: {why}")
+        if rollout.state == Rollout.PAUSED and rollout.reason:
+            return WaitResult(FAILED, f"{name_of(self.desired)} did not start: {self._reason()}")
+        result = super().verdict(now)
+        if result is None or result.status != NOT_PLACED:
+            return result
+        row = next(filter(is_refused, self.rows.values()))
+        why = f"{instance_ref(row)} cannot be placed: {row.placement_error}"
+        if self._is_rolling():
+            why += ". An update needs capacity for one more instance of each process type"
+        return WaitResult(NOT_PLACED, why)
+
+    def _crash_line(self, row: ActualLrp) -> str:
+        return f"{name_of(self.desired)} did not start: {row.crash_reason}"
+
+    def failed_instances(self) -> list[ActualLrp]:
+        """Return the instances that crashed or never became ready, oldest first."""
+        return [
+            row
+            for row in self.started.values()
+            if row.index in self.crashed_indexes or has_crashed(row) or not row.routable
+        ]

@@ -1,0 +1,113 @@
+"""Ends a deployment: waits for new certificates, redirects to HTTPS, and prints the URLs."""
+
+import asyncio
+from copy import deepcopy
+
+from diegod.cli.terminal.render import print_json, print_yaml
+from diegod.cli.terminal.session import Output
+from diegod.deploy.apps.locked_app import LockedApp
+from diegod.deploy.apps.rollout import store_lrp
+from diegod.deploy.apps.urls import (
+    certificates_of,
+    expects_certificate,
+    has_certificate,
+    has_router,
+    instance_urls,
+    route_urls,
+)
+from diegod.models.network.exposure import has_automatic_hostname
+from diegod.specs.apps.definitions import lrp_name
+from diegod.specs.apps.procfile import WEB
+from diegod.specs.apps.web_routes import redirect_to_https
+from diegod.specs.json_form import json_form
+from diegod.v1.definition_pb2 import HttpRoute
+from diegod.v1.ingress_pb2 import GetIngressReply, IngressCertificate
+from diegod.v1.record_pb2 import DesiredLrp
+
+_CERTIFICATE_TIMEOUT_S = 60.0
+_POLL_S = 0.5
+
+
+async def print_result(app: LockedApp) -> None:
+    release = app.require_release()
+    web = (await app.lrps()).get(lrp_name(app.name, WEB))
+    urls = await _urls(app, web) if web and web.ports else []
+    expires_at = json_form(app.lock.app)["expires_at"]
+    app.step(f"Release {release.number} of {app.name} is deployed")
+    if expires_at:
+        at = app.lock.app.expires_at.ToDatetime()
+        app.detail(f"The app is removed automatically on {at:%Y-%m-%d at %H:%M} UTC")
+    form = {
+        "app": app.name,
+        "domain": app.domain,
+        "release": release.number,
+        "image": release.image,
+        "urls": urls,
+        "expires_at": expires_at,
+    }
+    if app.session.output is Output.JSON:
+        print_json(form)
+    elif app.session.output is Output.YAML:
+        print_yaml(form)
+    else:
+        for line in [app.name] if app.session.output is Output.NAME else urls:
+            print(line)
+
+
+async def _urls(app: LockedApp, web: DesiredLrp) -> list[str]:
+    hostnames = [each.hostname for each in web.routes.http if each.protocol != HttpRoute.TLS]
+    ingress = await _after_certificate_orders(app, hostnames)
+    if has_router(ingress) and (web.routes.http or web.routes.tcp):
+        await _redirect(app, web.process_guid, ingress)
+        for route in web.routes.tcp:
+            app.detail(f"The routers forward TCP port {route.external_port} to the app")
+        return route_urls(web.routes, ingress)
+    if app.require_release().config.no_route:
+        naming = (each for each in ingress.routers if has_automatic_hostname(web, each.naming))
+        for base in sorted({each.domain for each in naming} - {""}):
+            app.detail(f"note: the routers still serve the app at its automatic names in {base}")
+        return []
+    if has_router(ingress):
+        why = "The app has no route: specify --route HOST, or set [router] domain on the routers."
+    else:
+        why = "The cluster has no router: set router = true under [cell] on one machine."
+    app.detail(why)
+    if web.HasField("automatic_hostname") and not (web.ports[0].public or web.ports[0].host_port):
+        app.detail("Its port is private, so only the cluster's machines can use the address.")
+    app.detail("The address below is that of an instance, and changes when it is replaced.")
+    instances = await app.client.lrps.instances(process_guid=web.process_guid)
+    return list(instance_urls(instances))[:1]
+
+
+async def _after_certificate_orders(app: LockedApp, hostnames: list[str]) -> GetIngressReply:
+    """Return the state of the routers when no first certificate is being ordered."""
+    ingress = await app.client.ingress.get()
+    deadline = app.session.clock.monotonic() + _CERTIFICATE_TIMEOUT_S
+    if _is_ordering(ingress, hostnames):
+        app.step("Waiting for the HTTPS certificate")
+    while _is_ordering(ingress, hostnames) and app.session.clock.monotonic() < deadline:
+        await asyncio.sleep(_POLL_S)
+        ingress = await app.client.ingress.get()
+    for each in _unusable(ingress, hostnames):
+        why = f" ({each.last_error})" if each.last_error else ""
+        app.detail(f"warning: {each.name} has no valid certificate{why}. See diegod route ls")
+    return ingress
+
+
+def _unusable(ingress: GetIngressReply, hostnames: list[str]) -> list[IngressCertificate]:
+    lacking = (each for each in dict.fromkeys(hostnames) if not has_certificate(ingress, each))
+    return [each for hostname in lacking for each in certificates_of(ingress, hostname)]
+
+
+def _is_ordering(ingress: GetIngressReply, hostnames: list[str]) -> bool:
+    return any(expects_certificate(ingress, each) for each in hostnames)
+
+
+async def _redirect(app: LockedApp, guid: str, ingress: GetIngressReply) -> None:
+    """Redirect the routes whose certificates were issued during the deployment."""
+    web = (await app.client.lrps.get(guid)).desired_lrp
+    definition = deepcopy(web.definition)
+    redirect_to_https(definition.routes, lambda hostname: has_certificate(ingress, hostname))
+    if definition != web.definition:
+        definition.instances = web.instances
+        await store_lrp(app, definition)

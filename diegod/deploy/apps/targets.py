@@ -1,0 +1,67 @@
+"""Decides which apps a push deploys: the one in a directory, or those of a manifest."""
+
+from copy import deepcopy
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from diegod.cli.terminal.errors import USAGE, CliError
+from diegod.cli.terminal.session import Session
+from diegod.deploy.apps.manifest_file import ManifestFlags
+from diegod.deploy.apps.naming import directory_app_name, valid_app_name
+from diegod.v1.app_pb2 import AppConfig
+
+if TYPE_CHECKING:
+    from diegod.specs.apps.manifest import ManifestApp
+
+
+@dataclass(frozen=True)
+class PushTarget:
+    name: str
+    directory: Path
+    manifest: AppConfig | None = None  # what the manifest specifies for it
+    image: str = ""  # an image to run instead of a build
+
+
+def push_targets(
+    session: Session, directory: Path, name: str, flags: ManifestFlags
+) -> list[PushTarget]:
+    """Print the manifest's report, and return the apps in its order. Raises CliError."""
+    if not directory.is_dir():
+        raise CliError(f"{directory} is not a directory. To name the app, use --name", USAGE)
+    path = flags.path(directory)
+    entries = _entries(session, path, flags) if path else []
+    if path is None or not entries:
+        return [PushTarget(valid_app_name(name or directory_app_name(directory)), directory)]
+    if name and len(entries) > 1:
+        known = ", ".join(each.name for each in entries)
+        if not (entries := [each for each in entries if each.name == name]):
+            raise CliError(f"--name must select one of the applications in {path}: {known}", USAGE)
+    return [
+        _target(session, each, name, directory if each.path == "." else path.parent / each.path)
+        for each in entries
+    ]
+
+
+def _entries(session: Session, path: Path, flags: ManifestFlags) -> list["ManifestApp"]:
+    manifest = flags.read(path)
+    if not manifest.is_cloud_foundry:
+        why = f"{path} is not a Cloud Foundry manifest, because it has no `applications`"
+        if flags.manifest:
+            raise CliError(why, USAGE)
+        session.say(f"note: {why}. It is ignored")
+    if manifest.errors:
+        raise CliError("nothing was deployed", USAGE, manifest.errors)
+    for line in manifest.report_lines():
+        session.say(line)
+    return list(manifest.applications)
+
+
+def _target(session: Session, entry: "ManifestApp", name: str, directory: Path) -> PushTarget:
+    config = deepcopy(entry.config)
+    if name and entry.name not in ("", name) and config.HasField("routes"):
+        # A preview must not claim the host names of production.
+        session.say(f"note: the manifest's routes are for {entry.name}, and do not apply to {name}")
+        config.ClearField("routes")
+    name = valid_app_name(name or entry.name or directory_app_name(directory))
+    return PushTarget(name, directory, config, entry.image)

@@ -1,0 +1,1 @@
+"""Finds what the cluster would reject or not support, before anything is stored."""

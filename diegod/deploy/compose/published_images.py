@@ -1,0 +1,53 @@
+"""Uses the image of a service that has both `image` and `build`, as Compose does if it can."""
+
+import re
+from typing import TYPE_CHECKING
+
+from diegod.cli.terminal.session import Session
+from diegod.deploy.compose.image_versions import earlier_builds
+from diegod.deploy.lookup.workloads import stored_lrp
+from diegod.models.definitions.image_reference import is_same_image
+from diegod.models.errors import DomainError, Reason
+from diegod.specs.compose.builds import pull_policy
+from diegod.specs.compose.project import ComposeProject
+from diegod.specs.compose.service import ComposeService
+from diegod.v1.definition_pb2 import LrpDefinition
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+#: The tag of an image that a deployment has built.
+_BUILT = re.compile(r".*:[0-9a-f]{12}(@.*)?")
+
+
+async def prefer_published(session: Session, client: "Client", project: ComposeProject) -> None:
+    """Drop each build whose image is available. An image that was built before is built again."""
+    earlier = await earlier_builds(client, project)
+    for build in project.builds:
+        services = [each for each in project.services if each.build == build]
+        owner = next((each for each in services if each.fields.get("build")), services[0])
+        policy = pull_policy(owner)
+        if not owner.fields.get("image") or policy in ("build", "never"):
+            continue
+        if policy != "always" and _BUILT.fullmatch(earlier.get(build, "")):
+            continue
+        if await _is_available(session, client, owner):
+            session.say(f"{owner.name}: using its image; `up --build` builds it instead")
+            for each in services:
+                each.build = None
+
+
+async def _is_available(session: Session, client: "Client", service: ComposeService) -> bool:
+    """A deployed image counts, so that an outage of the registry does not start a build."""
+    definition = service.definition
+    found = await stored_lrp(client, definition) if isinstance(definition, LrpDefinition) else None
+    if found and is_same_image(found.desired_lrp.definition.rootfs, definition.rootfs):
+        return True
+    try:
+        await session.patient(client).images.resolve(definition.rootfs, domain=definition.domain)
+    except DomainError as error:
+        if error.reason is not Reason.IMAGE_NOT_AVAILABLE:
+            raise
+        session.say(f"{service.name}: its image cannot be pulled, so it must be built")
+        return False
+    return True

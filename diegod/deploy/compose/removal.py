@@ -1,0 +1,42 @@
+"""Removes a project's services and jobs."""
+
+import asyncio
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from diegod.cli.terminal.session import Session
+from diegod.deploy.compose.control import cancel_tasks
+from diegod.deploy.compose.deployed import (
+    DeployedProject,
+    service_of,
+)
+from diegod.deploy.compose.jobs import forget_jobs
+from diegod.deploy.lookup.workloads import or_none
+from diegod.deploy.waiting.lrps import wait_until_gone
+from diegod.models.network.route_option_text import options_summary
+from diegod.models.network.workload_names import name_of
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+_CAUSE = "diegod compose down"
+
+
+async def _remove(
+    session: Session, client: "Client", deployed: DeployedProject, services: Sequence[str]
+) -> None:
+    await cancel_tasks(session, client, deployed.tasks, _CAUSE)
+    for group in reversed([*deployed.graph.groups()]):
+        for lrp in group:
+            await client.lrps.remove(lrp.process_guid, cause=_CAUSE)
+            for route in lrp.routes.http:
+                options = ", ".join(options_summary(route))
+                also = f", with its options: {options}" if options else ""
+                session.say(f"{name_of(lrp)}: the route for {route.hostname} is removed{also}")
+        await asyncio.gather(
+            *(wait_until_gone(session, client, lrp, removed=True) for lrp in group)
+        )
+    await forget_jobs(client, deployed.name, services, _CAUSE)
+    for task in deployed.tasks:
+        await or_none(client.tasks.delete(task.task_guid, _CAUSE))
+        session.say(f"task {name_of(task)} of service {service_of(task)} is removed")

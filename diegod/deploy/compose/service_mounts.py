@@ -1,0 +1,137 @@
+"""Completes the services' mounts with anonymous volumes, image volumes and `volumes_from`."""
+
+import asyncio
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from diegod.deploy.compose.image_volumes import ImageVolumeReader, ImageVolumes
+from diegod.deploy.lookup.workloads import stored_lrp
+from diegod.models.validation.mount_rules import place_of
+from diegod.specs.compose.anonymous_volumes import (
+    anonymous_name,
+    anonymous_paths,
+    attach_volumes,
+    keeps_anonymous_volumes,
+)
+from diegod.specs.compose.conversion_report import Conversion
+from diegod.specs.compose.named_volumes import volume_mount
+from diegod.specs.compose.project import ComposeProject
+from diegod.specs.compose.service import ComposeService, ComposeVolume
+from diegod.specs.compose.valid_names import valid_name
+from diegod.specs.compose.volumes_from import copy_mounts
+from diegod.v1.definition_pb2 import LrpDefinition
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+
+async def complete_mounts(
+    client: "Client", project: ComposeProject, reader: ImageVolumeReader, prefix: str
+) -> None:
+    """Change each `service.definition`. Stores nothing."""
+    await _Completion(client, project, reader, prefix).complete()
+
+
+@dataclass
+class _Completion:
+    client: "Client"
+    project: ComposeProject
+    reader: ImageVolumeReader
+    prefix: str
+    _stored: dict[str, LrpDefinition] = field(default_factory=dict)  # by service
+    _unread: list[str] = field(default_factory=list)  # services whose images a dry run skipped
+
+    async def complete(self) -> None:
+        services = {each.name: each for each in self.project.services}
+        named = {each.service for s in services.values() for each in s.mounts.volumes_from}
+        for name in sorted({*services, *named}):
+            lrp = LrpDefinition(
+                process_guid=self.prefix + valid_name(name), domain=self.project.name
+            )
+            found = await stored_lrp(self.client, lrp)
+            if found and found.desired_lrp.domain == lrp.domain and not found.desired_lrp.removing:
+                self._stored[name] = found.desired_lrp.definition
+        await self._keep_replaced_volumes()
+        images = await asyncio.gather(*map(self._read, services.values()))
+        waiting = dict(zip(services, images, strict=True))
+        while waiting:
+            self._complete(next(iter(waiting)), services, waiting)
+        if self._unread:
+            self.reader.session.say(
+                "a dry run pulls no images, so the plan omits the volumes for each VOLUME in the "
+                f"images of {', '.join(self._unread)}"
+            )
+
+    async def _read(self, service: ComposeService) -> ImageVolumes:
+        if not keeps_anonymous_volumes(service):
+            return ImageVolumes()
+        return await self.reader.read(service, self._stored.get(service.name))
+
+    def _complete(
+        self, name: str, services: Mapping[str, ComposeService], waiting: dict[str, ImageVolumes]
+    ) -> None:
+        """A service that `volumes_from` names is completed first."""
+        service, image = services[name], waiting.pop(name)
+        for entry in reversed(service.mounts.volumes_from):  # the last entry for a path wins
+            if entry.service in waiting:
+                self._complete(entry.service, services, waiting)
+            other = services.get(entry.service)
+            source = other.definition if other else self._stored.get(entry.service)
+            if source is None:
+                why = f"service {entry.service} is not deployed: deploy it too"
+                path = f"{service.path}.{entry.path}"
+                service.log.add(entry.part.place, path, Conversion.REFUSED, why)
+            else:
+                copy_mounts(service, entry, source.volume_mounts)
+        stored = self._stored.get(name)
+        before = anonymous_paths(stored, service.definition, self.prefix) if stored else []
+        attach_volumes(service, image.paths if image.is_known else before, self.prefix)
+        if not image.is_known:
+            self._report_unknown(service, image)
+        self._report_detached(service, before)
+
+    def _report_unknown(self, service: ComposeService, image: ImageVolumes) -> None:
+        stored = self._stored.get(service.name)
+        keeps_image = self.reader.keeps_image(service, stored)
+        if image.problem and keeps_image:
+            why = f"the image cannot be read, so the service keeps its volumes: {image.problem}"
+            service.changed(service.fields, "image", why)
+        elif image.problem:
+            why = (
+                f"the image cannot be pulled: {image.problem}. If the service starts later, data "
+                "in a VOLUME of the image is deleted with the container"
+            )
+            service.changed(service.fields, "image", why, breaking=True)
+        elif not (keeps_image and stored and stored.resolve_to_self):
+            self._unread.append(service.name)
+
+    def _report_detached(self, service: ComposeService, before: Sequence[str]) -> None:
+        for path in before:
+            name = anonymous_name(service.definition, path, self.prefix)
+            if name not in service.volumes:
+                why = f"volume {name} is no longer mounted at {path}, and keeps its data"
+                service.changed(service.fields, "volumes", why)
+
+    async def _keep_replaced_volumes(self) -> None:
+        """An earlier release ignored `driver_opts`, and stored the data in an ordinary volume."""
+        services = [each for each in self.project.services if each.mounts.replaced]
+        statuses = await self.client.volumes.list() if services else ()
+        used = {
+            each.volume.name
+            for each in statuses
+            if each.volume.domain == self.project.name and each.volume.folders
+        }
+        for service in services:
+            for entry, name in service.mounts.replaced:
+                if name not in used or name in service.volumes:
+                    continue
+                mounts, target = service.definition.volume_mounts, place_of(entry.target)
+                mount = next((each for each in mounts if place_of(each.path) == target), None)
+                (mount or mounts.add()).CopyFrom(volume_mount(entry, name))
+                service.use_volume(ComposeVolume(name, entry.part.place))
+                why = (
+                    f"`driver_opts` are ignored, because volume {name} already has data: give the "
+                    "volume another `name` to apply them"
+                )
+                service.changed(entry.part, entry.path, why)

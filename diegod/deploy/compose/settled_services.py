@@ -1,0 +1,35 @@
+"""Finds the services that a deployment does not have to wait for."""
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from diegod.deploy.waiting.progress import RolloutProgress
+from diegod.specs.plan import Plan
+from diegod.v1.lrp_pb2 import GetLrpReply
+from diegod.v1.record_pb2 import Change, DesiredLrp
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+
+async def settled_guids(
+    client: "Client", lrps: Sequence[DesiredLrp], plans: Sequence[Plan]
+) -> set[str]:
+    """Return the unchanged LRPs that are already running. The plan has listed them.
+
+    `plans` has the plans of these LRPs in the same order, and those of other documents.
+    """
+    settled = set()
+    for lrp, plan in zip(lrps, (each for each in plans if each.kind == "lrp"), strict=True):
+        if not plan.changes_something and _is_up(await client.lrps.get(lrp.process_guid)):
+            settled.add(lrp.process_guid)
+    return settled
+
+
+def _is_up(found: GetLrpReply) -> bool:
+    lrp = found.desired_lrp
+    progress = RolloutProgress(lrp, 0.0, awaited_revision=lrp.waiting.definition_revision)
+    for row in found.instances:
+        progress.observe(Change(actual_lrp=row), 0.0)
+    verdict = progress.verdict(0.0)
+    return verdict is not None and verdict.runs

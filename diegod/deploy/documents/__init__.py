@@ -1,0 +1,1 @@
+"""Reads, plans and stores the documents of spec files."""

@@ -1,0 +1,174 @@
+"""Orders, plans and applies documents of any kind against a cluster."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING, TypeVar
+
+from diegod.cli.terminal.errors import REFUSED, USAGE, CliError
+from diegod.cli.terminal.session import Session
+from diegod.deploy.checks.cluster_support import check_format, name_conflict
+from diegod.deploy.documents.lrp_plans import lrp_plan_of
+from diegod.deploy.documents.lrps import store
+from diegod.deploy.documents.volumes import store_volume, stored_volumes
+from diegod.deploy.lookup.workloads import stored_task
+from diegod.models.errors import DomainError, Reason
+from diegod.models.network.allow_rules import access_change_of
+from diegod.models.network.workload_names import name_of, set_identity
+from diegod.models.validation.admission import fill_defaults
+from diegod.specs.apply_order import (
+    CycleError,
+    Document,
+    in_apply_order,
+    ref_of,
+    waits_for,
+)
+from diegod.specs.plan import Plan
+from diegod.specs.plan_others import plan_domain, plan_schedule, plan_task
+from diegod.specs.plan_volumes import plan_volume
+from diegod.v1.definition_pb2 import (
+    DomainDefinition,
+    LrpDefinition,
+    TaskDefinition,
+    TaskScheduleDefinition,
+    VolumeDefinition,
+)
+from diegod.v1.record_pb2 import DesiredLrp, Task, TaskSchedule
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+D = TypeVar("D", TaskDefinition, TaskScheduleDefinition)
+_CAUSE = "diegod apply"
+
+
+def ordered(documents: Sequence[Document]) -> list[Document]:
+    """As they have to be applied; CliError if they wait for one another, or for what never ends."""
+    if problems := [*_waiting_for_schedules(documents)]:
+        raise CliError("nothing was stored", USAGE, problems)
+    try:
+        return in_apply_order(documents)
+    except CycleError as error:
+        raise CliError(str(error), USAGE) from None
+
+
+def _waiting_for_schedules(documents: Sequence[Document]) -> Iterator[str]:
+    """Nothing can wait for a schedule: each of its tasks has a name of its own."""
+    refs = {ref_of(each): each for each in documents}
+    for (kind, name), document in refs.items():
+        for other_kind, other in waits_for(document):
+            if (
+                other_kind == "task"
+                and ("task_schedule", other) in refs
+                and ("task", other) not in refs
+            ):
+                yield (
+                    f"{kind} {name} depends on task {other}, which is a schedule. "
+                    "Define both as `steps` of one task_schedule"
+                )
+
+
+async def plans_of(
+    session: Session, client: "Client", documents: Sequence[Document], *, starts: bool = False
+) -> list[Plan]:
+    """The first call finds out quickly whether the cluster answers at all.
+
+    `starts`: the command also starts the LRPs that are stopped.
+    """
+    patient = session.patient(client)
+    return [
+        await _plan_of(patient if n else client, each, starts) for n, each in enumerate(documents)
+    ]
+
+
+async def _plan_of(client: "Client", document: Document, starts: bool) -> Plan:
+    """What `apply` would make of it as things are now."""
+    if isinstance(document, LrpDefinition):
+        return await lrp_plan_of(client, document, starts=starts)
+    if isinstance(document, TaskDefinition):
+        return await _task_plan(client, document)
+    if isinstance(document, TaskScheduleDefinition):
+        await check_format(client, [document])
+        return plan_schedule(await _schedule(client, document.name), _filled(document))
+    if isinstance(document, VolumeDefinition):
+        return plan_volume((await stored_volumes(client)).get(document.name), document)
+    domains = {each.domain.domain: each.domain for each in await client.domains.list()}
+    current = domains.get(document.domain)
+    has_row = current is not None and current.provenance.revision > 0
+    return plan_domain(current if has_row else None, document)
+
+
+def _filled(document: D) -> D:
+    """As the BBS stores it."""
+    filled = type(document)()
+    filled.CopyFrom(document)
+    fill_defaults(filled)
+    return filled
+
+
+async def _task_plan(client: "Client", document: TaskDefinition) -> Plan:
+    await check_format(client, [document])
+    found, new = await stored_task(client, document), _filled(document)
+    if found is None:
+        return replace(plan_task(None, new), refusal=await name_conflict(client, new))
+    if not new.name:
+        set_identity(new, found.task_guid, found.name)
+    return plan_task(found, new)
+
+
+async def _schedule(client: "Client", name: str) -> TaskSchedule | None:
+    try:
+        return await client.schedules.get(name)
+    except DomainError as error:
+        if error.reason is Reason.RESOURCE_NOT_FOUND:
+            return None
+        raise
+
+
+async def apply_one(
+    session: Session, client: "Client", document: Document, cause: str = _CAUSE
+) -> DesiredLrp | None:
+    """Store it and say so; an LRP is handed back, to be seen coming up."""
+    if isinstance(document, LrpDefinition):
+        return await store(session, client, document, at=None, cause=cause)
+    if isinstance(document, TaskDefinition):
+        reply = await client.tasks.desire(document, cause=cause, by_name=True)
+        there = "already exists" if reply.already_there else "is stored"
+        session.say(f"task {name_of(document)} {there} ({Task.State.Name(reply.task.state)})")
+    elif isinstance(document, TaskScheduleDefinition):
+        answer = await client.schedules.desire(document, cause=cause)
+        there = "no change" if answer.already_there else "stored"
+        session.say(f"schedule {document.name}: {there}")
+    elif isinstance(document, VolumeDefinition):
+        await store_volume(session, client, document, cause)
+    else:
+        if (access := access_change_of(document)) is not None:
+            await client.domains.set_access(document.domain, access, cause)
+        await client.domains.upsert(
+            document.domain,
+            document.ttl_s,
+            cause,
+            egress_rules=document.egress_rules,
+            quota=document.quota if document.HasField("quota") else None,
+        )
+        session.say(f"domain {document.domain} is fresh{_how_long(document)}")
+    return None
+
+
+def _how_long(domain: DomainDefinition) -> str:
+    return f" for {domain.ttl_s} s" if domain.ttl_s else " indefinitely"
+
+
+def refused(error: DomainError, document: Document, done: int, count: int) -> CliError:
+    """What is stored stays: the message says how far it got."""
+    kind, name = ref_of(document)
+    stored = f"{done} of {count} documents were applied"
+    details = [str(each) for each in error.problems]
+    message = f"{kind} {name}: {error.message}. {stored}; fix the error and apply again"
+    return CliError(message, USAGE if error.reason is Reason.INVALID_REQUEST else REFUSED, details)
+
+
+def refuse(plans: Sequence[Plan], obstacles: Sequence[str] = ()) -> None:
+    """Raise CliError if apply would be rejected."""
+    refused = [each.refusal for each in plans if each.refusal] + [*obstacles]
+    if refused:
+        raise CliError("apply would be rejected", REFUSED, refused)

@@ -1,0 +1,1 @@
+"""Builds images on this machine, and imports or pulls them into the cluster."""

@@ -1,0 +1,1 @@
+"""Finds records in the cluster by the names that users give them."""

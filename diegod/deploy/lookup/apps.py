@@ -1,0 +1,51 @@
+"""Finds an app in the caller's domain, and the process types of its LRPs."""
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from diegod.cli.terminal.errors import NOT_FOUND, CliError
+from diegod.deploy.lookup.workloads import caller_domain, or_none
+from diegod.models.hints.did_you_mean import closest
+from diegod.models.network.workload_names import name_of
+from diegod.specs.apps.procfile import WEB
+from diegod.v1.app_pb2 import GetAppReply
+from diegod.v1.record_pb2 import DesiredLrp
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+
+async def find_app(client: "Client", name: str) -> GetAppReply:
+    """Raises CliError with a hint."""
+    domain = caller_domain(client)
+    if found := await or_none(client.apps.get(name, domain=domain)):
+        return found
+    apps = await client.apps.list()
+    if other := next((each.domain for each in apps if each.name == name), ""):
+        hint = f"Domain {other} has one: to use that, add -d {other}"
+    elif near := closest(name, [each.name for each in apps if each.domain == domain]):
+        hint = f'Did you mean "{near}"?'
+    else:
+        hint = "See diegod app ls"
+    raise CliError(f'app "{name}" not found in domain {domain}. {hint}', NOT_FOUND)
+
+
+def process_type(lrp: DesiredLrp) -> str:
+    """The inverse of `specs.apps.definitions.lrp_name`."""
+    name = name_of(lrp)
+    return WEB if name == lrp.app else name.removeprefix(f"{lrp.app}-")
+
+
+def processes(lrps: Iterable[DesiredLrp]) -> dict[str, DesiredLrp]:
+    """Return an app's LRPs by process type, `web` first, without those being removed."""
+    found = {process_type(each): each for each in lrps if not each.removing}
+    return {name: found[name] for name in sorted(found, key=lambda name: (name != WEB, name))}
+
+
+def find_process(found: GetAppReply, name: str) -> DesiredLrp:
+    """Raises CliError."""
+    lrps = processes(found.lrps)
+    if name not in lrps:
+        known = ", ".join(lrps) or "none"
+        raise CliError(f"{found.app.name} has no process type {name}. It has: {known}", NOT_FOUND)
+    return lrps[name]

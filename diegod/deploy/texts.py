@@ -1,0 +1,59 @@
+"""Describes tasks and instances in a few words. Pure."""
+
+from diegod.models.arrays.outcomes import summary_text
+from diegod.models.lifecycle.instance_health import EXITED, health_label
+from diegod.models.network.published_ports import port_text
+from diegod.v1.record_pb2 import ActualLrp, Task
+
+
+def has_own_status(task: Task) -> bool:
+    """Whether the exit status of its program tells how it ended.
+
+    A program can end with 0 and its task have failed: cancelled, or without its result file.
+    """
+    return task.exit_status_known and not (task.failed and task.exit_status == 0)
+
+
+def task_result(task: Task) -> str:
+    """How a task ended, or why it has not begun."""
+    if task.HasField("array"):
+        return summary_text(task.array)
+    if task.state == Task.PENDING:
+        return task.placement_error or task.rejection_reason
+    if task.state not in (Task.COMPLETED, Task.RESOLVING):
+        return ""
+    if task.outcome_unknown:
+        return f"outcome unknown: {task.failure_reason}"
+    if has_own_status(task):
+        why = ", out of memory" if task.failure == Task.OUT_OF_MEMORY else ""
+        return f"exit status {task.exit_status}{why}"
+    return f"failed: {task.failure_reason}" if task.failed else "succeeded"
+
+
+def instances_text(count: int) -> str:
+    return f"{count} instance{'' if count == 1 else 's'}"
+
+
+def instance_ref(instance: ActualLrp) -> str:
+    return f"{instance.process_guid}/{instance.index}"
+
+
+def instance_state(instance: ActualLrp) -> str:
+    """`RUNNING`, `RUNNING (healthy)`, `RUNNING, SUSPECT` or `EXITED (0)`."""
+    state = EXITED.upper() if instance.finished else ActualLrp.State.Name(instance.state)
+    if health := health_label(instance):
+        state += f" ({health})"
+    if instance.presence == ActualLrp.ORDINARY:
+        return state
+    return f"{state}, {ActualLrp.Presence.Name(instance.presence)}"
+
+
+def port_mappings(instance: ActualLrp) -> str:
+    """`61003→8080`, as the cell has them."""
+    mapped = [f"{port.host_port}→{port.container_port}" for port in instance.net_info.ports]
+    published = instance.needs.published_ports if instance.HasField("net_info") else ()
+    return " ".join([*mapped, *(port_text(each, "→") for each in published)])
+
+
+def instances_in_order(rows: list[ActualLrp]) -> list[ActualLrp]:
+    return sorted(rows, key=lambda row: (row.process_guid, row.index, row.presence))

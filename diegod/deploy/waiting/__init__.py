@@ -1,0 +1,1 @@
+"""Waits for rollouts, jobs and removals, and reports their progress."""

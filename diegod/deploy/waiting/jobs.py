@@ -1,0 +1,116 @@
+"""Waits for the jobs of a deployment, and reports their results."""
+
+import asyncio
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from diegod.cli.terminal.errors import FAILED, NOT_PLACED, CliError
+from diegod.cli.terminal.session import Session
+from diegod.deploy.waiting.dependencies import DependencyWait, failure_text
+from diegod.deploy.waiting.progress import PLACEMENT_PATIENCE_S, is_refused
+from diegod.models.lifecycle.dependencies import has_completed
+from diegod.models.network.workload_names import name_of
+from diegod.models.validation.defaults import DEFAULT_DOMAIN
+from diegod.specs.apply_order import Document
+from diegod.v1.definition_pb2 import Dependency, LrpDefinition, TaskDefinition
+from diegod.v1.record_pb2 import Task
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+#: How long a command waits for a running job whose completion nothing depends on.
+_UNAWAITED_JOB_S = 30.0
+_POLL_S = 0.25
+
+
+@dataclass(frozen=True)
+class DeployedJob:
+    task: str  # its name in its domain
+    domain: str
+    must_complete: bool  # a dependency waits for its completion
+    may_fail: bool  # every dependency on it accepts a failure
+    is_new: bool = True  # False: an earlier command started it
+
+
+def jobs_of(documents: Sequence[Document]) -> list[DeployedJob]:
+    """Return the tasks among these documents, each with what the others expect of it."""
+    workloads = [each for each in documents if isinstance(each, LrpDefinition | TaskDefinition)]
+    expected: dict[tuple[str, str], list[Dependency]] = {}
+    for workload in workloads:
+        for each in workload.depends_on:
+            if each.task and each.condition != Dependency.STARTED:
+                expected.setdefault((workload.domain or DEFAULT_DOMAIN, each.task), []).append(each)
+    jobs = []
+    for task in (each for each in workloads if isinstance(each, TaskDefinition)):
+        name, domain = name_of(task), task.domain or DEFAULT_DOMAIN
+        waits = expected.get((domain, name), [])
+        are_lenient = all(each.optional or each.condition == Dependency.COMPLETED for each in waits)
+        jobs.append(DeployedJob(name, domain, bool(waits), may_fail=bool(waits) and are_lenient))
+    return jobs
+
+
+async def wait_for_job(
+    session: Session, client: "Client", dependencies: DependencyWait, job: DeployedJob
+) -> None:
+    """Raises CliError if the job fails or cannot start."""
+    awaited = await dependencies.reader.of_task(Dependency(task=job.task), job.domain)
+    if not isinstance(awaited.found, Task):
+        if awaited.status.is_met:
+            return
+        raise CliError(f"{awaited.label} was deleted during the wait", FAILED)
+    progress = _JobProgress(session, awaited.label, awaited.found)
+    had_completed = has_completed(progress.task)
+    if not had_completed:
+        waiting = progress.follow(client, must_complete=job.must_complete)
+        await dependencies.during(waiting, awaited.label, lambda: progress.task)
+    task, label = progress.task, awaited.label
+    if not has_completed(task):
+        session.say(f"{label} is still running. To wait for it: diegod task wait {task.task_guid}")
+    elif not task.failed:
+        is_earlier = had_completed and not job.is_new
+        session.say(f"{label} has already succeeded" if is_earlier else f"{label} succeeded")
+    else:
+        await dependencies.print_logs(label, task)
+        if not job.may_fail:
+            logs = f". Logs: diegod task logs {task.task_guid}" if task.cell_id else ""
+            raise CliError(f"{failure_text(label, task)}{logs}", FAILED)
+        session.say(f"{failure_text(label, task)}; nothing requires its success")
+
+
+@dataclass
+class _JobProgress:
+    session: Session
+    label: str
+    task: Task
+
+    async def follow(self, client: "Client", *, must_complete: bool) -> None:
+        """Return when the task has completed, or has run for as long as a command waits."""
+        following = asyncio.ensure_future(self._record_changes(client))
+        state, since = (Task.INVALID, False), 0.0
+        try:
+            while not following.done():
+                task, now = self.task, self.session.clock.monotonic()
+                if state != (task.state, is_refused(task)):
+                    state, since = (task.state, is_refused(task)), now
+                    if task.state == Task.RUNNING:
+                        self.session.say(f"{self.label} is running on {task.cell_id}")
+                if is_refused(task) and now - since >= PLACEMENT_PATIENCE_S:
+                    why = f"{self.label} could not be placed: {task.placement_error}"
+                    raise CliError(
+                        f"{why}. For details: diegod explain {task.task_guid}", NOT_PLACED
+                    )
+                is_long = task.state == Task.RUNNING and now - since >= _UNAWAITED_JOB_S
+                if is_long and not must_complete:
+                    return
+                await asyncio.wait([following], timeout=_POLL_S)
+            following.result()
+        finally:
+            if following.cancel():
+                with suppress(asyncio.CancelledError):
+                    await following
+
+    async def _record_changes(self, client: "Client") -> None:
+        async for task in client.tasks.follow(self.task.task_guid):
+            self.task = task

@@ -1,0 +1,175 @@
+"""Waits for an LRP to start or stop, and prints its progress.
+
+Interrupting the wait does not affect the cluster.
+"""
+
+import asyncio
+from collections.abc import AsyncIterator, Iterator
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Protocol
+
+from diegod.cli.terminal.errors import CliError
+from diegod.cli.terminal.session import Session
+from diegod.deploy.lookup.dependencies import has_unplaced
+from diegod.deploy.texts import instances_text
+from diegod.deploy.waiting.dependencies import DependencyWait
+from diegod.deploy.waiting.progress import InstanceReplaced, RolloutProgress
+from diegod.deploy.waiting.removal import LrpRemoval
+from diegod.deploy.waiting.result import WaitResult
+from diegod.deploy.waiting.slow_instances import SlowInstances
+from diegod.models.network.workload_names import name_of
+from diegod.v1.definition_pb2 import LrpDefinition
+from diegod.v1.event_pb2 import WatchReply
+from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+
+class LrpWatcher(Protocol):
+    """Looks at one change after the other. `now` is any clock that does not jump."""
+
+    def observe(self, change: Change, now: float) -> list[str]: ...
+
+    def verdict(self, now: float) -> WaitResult | None: ...
+
+    def deadline(self, now: float) -> float | None: ...
+
+
+async def wait_until_up(
+    session: Session,
+    client: "Client",
+    desired: DesiredLrp,
+    dependencies: DependencyWait | None = None,
+    *,
+    latest: bool = False,
+) -> None:
+    """Show how it comes up; CliError when it doesn't.
+
+    `latest`: if it has a waiting version, wait for that one instead of the current one.
+    """
+    guid = desired.process_guid
+    awaited = desired.waiting.definition_revision if latest else 0
+    if awaited:
+        session.say(f"{guid}  version {desired.version} stays until the dependencies are met")
+    else:
+        session.say(f"{guid}  {_headline(desired)}")
+    progress = RolloutProgress(desired, session.clock.monotonic(), awaited_revision=awaited)
+    with _interruption_reported(session, guid):
+        verdict = await follow_rollout(session, client, progress, dependencies)
+    logs = f". Logs: diegod lrp logs {guid} -f" if verdict.runs else ""
+    session.say(f"{verdict.message}{logs}")
+
+
+async def follow_rollout(
+    session: Session,
+    client: "Client",
+    progress: RolloutProgress,
+    dependencies: DependencyWait | None = None,
+) -> WaitResult:
+    """Print the progress, and return the result. Raises CliError if the rollout fails."""
+
+    def waiting_row() -> DesiredLrp | None:
+        row = progress.desired
+        if row.HasField("waiting"):
+            return row if progress.awaited_revision else None
+        return row if has_unplaced(progress.rows.values()) and progress.rows else None
+
+    lrp = progress.desired
+    return await (dependencies or DependencyWait(session, client)).during(
+        _outcome(session, client, progress, lrp.process_guid), name_of(lrp), waiting_row
+    )
+
+
+async def wait_until_replaced(
+    session: Session, client: "Client", desired: DesiredLrp, old: ActualLrp
+) -> None:
+    """Until another one runs in its place. One that did not run has been made anew already."""
+    gone = frozenset([old.instance_guid]) if was_running(old) else frozenset()
+    began_at = session.clock.monotonic()
+    progress = InstanceReplaced(desired, began_at, must_go=gone, index=old.index)
+    verdict = await _watched(session, client, progress, desired.process_guid)
+    session.say(verdict.message)
+
+
+def was_running(row: ActualLrp) -> bool:
+    """Whether an instance that was just retired has a program that has to end."""
+    return row.state in (ActualLrp.CLAIMED, ActualLrp.RUNNING)
+
+
+async def wait_until_gone(
+    session: Session, client: "Client", desired: DesiredLrp, *, removed: bool
+) -> None:
+    """Until no instance is left; with `removed`, nor the LRP itself."""
+    ending = LrpRemoval(desired, session.clock.monotonic(), removed=removed)
+    verdict = await _watched(session, client, ending, desired.process_guid)
+    session.say(verdict.message)
+
+
+def _headline(desired: DesiredLrp) -> str:
+    version = f"version {desired.version} · " if desired.version else ""
+    if desired.mode == LrpDefinition.GLOBAL:
+        wanted = "one instance on each cell"
+    else:
+        wanted = instances_text(desired.instances)
+    return f"{version}{wanted}  (revision {desired.definition_revision})"
+
+
+async def _watched(
+    session: Session, client: "Client", watcher: LrpWatcher, guid: str
+) -> WaitResult:
+    with _interruption_reported(session, guid):
+        return await _outcome(session, client, watcher, guid)
+
+
+@contextmanager
+def _interruption_reported(session: Session, guid: str) -> Iterator[None]:
+    try:
+        yield
+    except asyncio.CancelledError:
+        session.say(f"\nstopped waiting; the cluster continues. See diegod lrp show {guid}")
+        raise
+
+
+async def _outcome(
+    session: Session, client: "Client", watcher: LrpWatcher, guid: str
+) -> WaitResult:
+    verdict = await _verdict(session, client.lrps.watch(guid), watcher)
+    if verdict.status:
+        raise CliError(verdict.message, verdict.status)
+    return verdict
+
+
+async def _verdict(
+    session: Session, replies: AsyncIterator[WatchReply], watcher: LrpWatcher
+) -> WaitResult:
+    """Observe until there is one; also while nothing happens, at the watcher's own deadline."""
+    clock = session.clock
+    begun = False
+    slow = SlowInstances()
+    coming = asyncio.ensure_future(anext(replies))
+    try:
+        while True:
+            deadlines = (watcher.deadline(clock.monotonic()), slow.deadline())
+            at = min((each for each in deadlines if each is not None), default=None)
+            timeout_s = None if at is None else max(0.0, at - clock.monotonic())
+            await asyncio.wait((coming,), timeout=timeout_s)
+            if coming.done():
+                reply = coming.result()
+                coming = asyncio.ensure_future(anext(replies))
+                begun = begun or reply.rows_end
+                _observe(session, watcher, slow, reply)
+            for line in slow.due_lines(clock.monotonic()):
+                session.say(line)
+            verdict = watcher.verdict(clock.monotonic())
+            if begun and verdict is not None:
+                return verdict
+    finally:
+        coming.cancel()
+
+
+def _observe(session: Session, watcher: LrpWatcher, slow: SlowInstances, reply: WatchReply) -> None:
+    for change in [*reply.rows, *reply.changes]:
+        now = session.clock.monotonic()
+        for line in (*watcher.observe(change, now), *slow.observe(change, now)):
+            session.say(line)

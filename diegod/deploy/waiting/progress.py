@@ -1,0 +1,394 @@
+"""Tracks an LRP's instances as they start, and decides when the wait succeeds or fails. Pure.
+
+The caller passes the time. Does not belong here: watching and printing (`watch.py`).
+
+A first version is up once its instances have run for a moment, because without a health check
+even a command that fails immediately is briefly RUNNING. An update is up when the brain reports it
+as done: only the brain knows how long instances must be healthy, and whether it rolls back.
+"""
+
+from dataclasses import dataclass, field
+
+from diegod.cli.terminal.errors import DONE, FAILED, NOT_PLACED
+from diegod.deploy.texts import instance_ref, instance_state, port_mappings
+from diegod.deploy.waiting.canary_texts import share_text
+from diegod.deploy.waiting.result import WaitResult
+from diegod.models.lifecycle.instance_health import EXITED, has_crashed
+from diegod.models.lifecycle.listening import listening_problem
+from diegod.models.lifecycle.restart import RestartAt, fails_update, restart
+from diegod.models.lifecycle.retirement import starts_first
+from diegod.models.lifecycle.standbys import are_all_standbys, is_ready_or_standby
+from diegod.v1.definition_pb2 import LrpDefinition
+from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, PlacementObstacle, Rollout, Task
+
+#: A placement error may be over at the next auction; one that lasts this long is reported.
+PLACEMENT_PATIENCE_S = 3.0
+#: A first version has to run for so long. A program that fails as it starts has used up its
+#: immediate restarts by then, or is seen between two of them.
+SETTLING_S = 1.0
+#: An LRP with routes gets this long to listen. After that, the result reports that it does not.
+LISTENING_S = 5.0
+
+
+@dataclass
+class RolloutProgress:
+    """One LRP on its way up. `now` is any clock that does not jump."""
+
+    desired: DesiredLrp
+    began_at: float
+    must_go: frozenset[str] = frozenset()  # instances that are being replaced
+    awaited_revision: int = 0  # of a waiting version, until its rollout starts
+    removed: bool = False
+    rows: dict[str, ActualLrp] = field(default_factory=dict)  # by instance_guid
+    refused_since: dict[int, float] = field(default_factory=dict)  # by index: can't be placed
+    announced: set[tuple[str, int]] = field(default_factory=set)  # up, or crashed so many times
+    told_unready: set[tuple[str, str]] = field(default_factory=set)  # instance_guid, why
+    up_since: dict[str, float] = field(default_factory=dict)  # by instance_guid, as seen here
+    version: int = field(init=False)  # that is watched
+
+    def __post_init__(self) -> None:
+        self.version = self.desired.version
+
+    def observe(self, change: Change, now: float) -> list[str]:
+        """Take note of one change; lines to show for it."""
+        if change.HasField("desired_lrp"):
+            return self._observe_desired(change)
+        row = change.actual_lrp
+        if change.verb == Change.REMOVED:
+            self.rows.pop(row.instance_guid, None)
+            self.up_since.pop(row.instance_guid, None)
+            return []
+        self._forget_earlier(row)
+        self.rows[row.instance_guid] = row
+        self._note_up(row, now)
+        self._note_refusal(row, now)
+        return self._lines(row, now)
+
+    def _observe_desired(self, change: Change) -> list[str]:
+        self.removed = change.verb == Change.REMOVED
+        if self.removed:
+            return []
+        before, self.desired = self.desired, change.desired_lrp
+        if self.awaited_revision:
+            return self._observe_waiting(before)
+        if self.desired.version > before.version and self._is_rolled_back():
+            return [
+                f"  version {before.version} failed: {self._reason()}; rolling back automatically"
+            ]
+        return []
+
+    def _observe_waiting(self, before: DesiredLrp) -> list[str]:
+        """A waiting version gets the next version number when it is released."""
+        if self.desired.HasField("waiting") or self.desired.version == before.version:
+            return []
+        self.awaited_revision, self.version = 0, before.version + 1
+        self.up_since.clear()
+        return [f"{self.desired.process_guid}  version {self.version} starts"]
+
+    def _forget_earlier(self, row: ActualLrp) -> None:
+        """An instance that is to be placed again has a new guid and no other row of its own."""
+        if row.state != ActualLrp.UNCLAIMED:
+            return
+        for guid in [g for g, other in self.rows.items() if _replaced_by(other, row)]:
+            del self.rows[guid]
+
+    def _note_up(self, row: ActualLrp, now: float) -> None:
+        if self._is_up(row):
+            self.up_since.setdefault(row.instance_guid, now)
+        else:
+            self.up_since.pop(row.instance_guid, None)
+
+    def _note_refusal(self, row: ActualLrp, now: float) -> None:
+        if is_refused(row):
+            self.refused_since.setdefault(row.index, now)
+        else:
+            self.refused_since.pop(row.index, None)
+
+    def _lines(self, row: ActualLrp, now: float) -> list[str]:
+        if self.awaited_revision:
+            return []
+        if self._runs(row) and not row.routable:
+            return self._not_ready_line(row, now)
+        is_crash = has_crashed(row) and self._is_ours(row) and self._is_rolling()
+        key = (row.instance_guid, row.crash_count if is_crash else -int(row.finished))
+        if key in self.announced or not (is_crash or self._is_up(row)):
+            return []
+        self.announced.add(key)
+        words = [
+            instance_ref(row),
+            row.cell_id,
+            instance_state(row),
+            f"after {now - self.began_at:.1f} s",
+            row.crash_reason if is_crash else port_mappings(row),
+        ]
+        return ["  " + "  ".join(word for word in words if word)]
+
+    def _not_ready_line(self, row: ActualLrp, now: float) -> list[str]:
+        why = row.unready_reason
+        if not why or (row.instance_guid, why) in self.told_unready:
+            return []
+        self.told_unready.add((row.instance_guid, why))
+        state = "standby" if self._is_up(row) else "not ready"
+        after = f"{state} after {now - self.began_at:.1f} s: {why}"
+        return ["  " + "  ".join([instance_ref(row), row.cell_id, instance_state(row), after])]
+
+    def _is_ours(self, row: ActualLrp) -> bool:
+        return row.definition_revision == self.desired.definition_revision
+
+    def _is_up(self, row: ActualLrp) -> bool:
+        """Return whether it has this definition, stays, and is ready, a standby or finished."""
+        if row.finished:
+            return self._is_ours(row) and self._stays(row)
+        return is_ready_or_standby(row, self.desired) and self._runs(row)
+
+    def _runs(self, row: ActualLrp) -> bool:
+        return row.state == ActualLrp.RUNNING and self._is_ours(row) and self._stays(row)
+
+    def _stays(self, row: ActualLrp) -> bool:
+        return (
+            row.presence == ActualLrp.ORDINARY
+            and (self._is_global() or row.index < self.desired.instances)
+            and not row.stopping
+            and row.instance_guid not in self.must_go
+        )
+
+    def _is_global(self) -> bool:
+        return self.desired.mode == LrpDefinition.GLOBAL
+
+    def _is_rolling(self) -> bool:
+        """Whether the brain leads from one version to another, and decides how that ends."""
+        rollout = self.desired.rollout
+        has_before = rollout.stable_definition_revision != 0 or self.desired.version > 1
+        return rollout.state != Rollout.DONE and has_before
+
+    def _is_rolled_back(self) -> bool:
+        return self.desired.rollout.rolled_back and self.desired.version > self.version
+
+    def _reason(self) -> str:
+        return self.desired.rollout.reason or "no reason was reported"
+
+    def verdict(self, now: float) -> WaitResult | None:
+        """What has come of it; None while it may still come up."""
+        guid = self.desired.process_guid
+        if self.removed or self.desired.removing:
+            return WaitResult(FAILED, f"{guid} was removed during the wait")
+        if self.desired.stopped:
+            return WaitResult(DONE, f"{guid} is stopped. To start it: diegod lrp start {guid}")
+        if self.awaited_revision:
+            if self.desired.waiting.definition_revision == self.awaited_revision:
+                return None
+            by = self.desired.provenance.by
+            return WaitResult(FAILED, f"{by} replaced or discarded the waiting version of {guid}")
+        if self.desired.version > self.version and not self.desired.rollout.rolled_back:
+            later, by = self.desired.version, self.desired.provenance.by
+            return WaitResult(FAILED, f"{by} updated {guid} to version {later} during the wait")
+        return self._rollout_verdict() or self._up_verdict(now) or self._trouble_verdict(now)
+
+    def _rollout_verdict(self) -> WaitResult | None:
+        """A rollout that waits for a person."""
+        guid, rollout = self.desired.process_guid, self.desired.rollout
+        if rollout.state == Rollout.PAUSED:
+            why = f": {rollout.reason}" if rollout.reason else ""
+            what = f"version {self.desired.version} is paused{why}"
+            hint = f"To continue: diegod lrp resume {guid}{self._or_back()}"
+            return WaitResult(FAILED, f"{guid} {what}. {hint}")
+        if rollout.state == Rollout.CANARIES:
+            what = f"{guid}: the canaries of version {self.desired.version} are healthy"
+            if share := share_text(self.desired):
+                what += f" and receive {share} of the routed requests"
+            hint = f"To continue: diegod lrp promote {guid}{self._or_back()}"
+            return WaitResult(DONE, f"{what}. {hint}")
+        return None
+
+    def _or_back(self) -> str:
+        """Return the rollback hint. Without a stable version, `rollback` needs --to."""
+        guid, version = self.desired.process_guid, self.desired.version
+        if self.desired.rollout.stable_definition_revision:
+            return f". To roll back: diegod lrp rollback {guid}"
+        if version > 1:
+            return f". To roll back: diegod lrp rollback {guid} --to {version - 1}"
+        return f". For details: diegod explain {guid}"
+
+    def _up_verdict(self, now: float) -> WaitResult | None:
+        up = {row.index for row in self.rows.values() if self._is_up(row)}
+        wanted = self._wanted()
+        if len(up) < wanted or self.must_go & self.rows.keys() or not self._brain_is_done():
+            return None
+        if now < self._settled_at() or self._lacks_ready_instance() or self._has_old_instance():
+            return None
+        if self._may_listen_soon(now):
+            return None
+        guid = self.desired.process_guid
+        if self._is_rolled_back():
+            what = f"{guid} version {self.version} failed: {self._reason()}"
+            back = f"Rolled back: {len(up)} of {wanted} running. See diegod lrp history {guid}"
+            return WaitResult(FAILED, f"{what}. {back}")
+        return WaitResult(DONE, self._up_message(len(up), wanted) + self._warning(), runs=True)
+
+    def _not_listening(self) -> list[ActualLrp]:
+        """Return the instances that are up and accept connections on none of their ports."""
+        up = (row for row in self.rows.values() if self._is_up(row))
+        return [row for row in up if row.listening.closed_ports and not row.listening.open_ports]
+
+    def _may_listen_soon(self, now: float) -> bool:
+        if not (self.desired.routes.http or self.desired.routes.tcp):
+            return False
+        return any(
+            now < self.up_since.get(row.instance_guid, now) + LISTENING_S
+            for row in self._not_listening()
+            if not row.listening.loopback_ports and row.instance_guid in self.up_since
+        )
+
+    def _warning(self) -> str:
+        for row in sorted(self._not_listening(), key=lambda row: row.index):
+            if row.listening.loopback_ports:  # its own line has the fix
+                return f", but {instance_ref(row)} listens only on 127.0.0.1"
+            return f", but {instance_ref(row)} is {listening_problem(row.listening)} yet"
+        return ""
+
+    def _has_old_instance(self) -> bool:
+        """Return whether an instance of another version may still answer requests."""
+        return any(
+            row.state == ActualLrp.RUNNING
+            and not self._is_ours(row)
+            and row.presence != ActualLrp.SUSPECT
+            and (row.stopping or row.presence == ActualLrp.EVACUATING)
+            for row in self.rows.values()
+        )
+
+    def _lacks_ready_instance(self) -> bool:
+        return are_all_standbys(filter(self._is_up, self.rows.values()))
+
+    def _up_message(self, count: int, wanted: int) -> str:
+        exited = sum(row.finished for row in self.rows.values() if self._is_up(row))
+        if exited and exited == count:
+            return f"{self.desired.process_guid} {EXITED}"
+        message = f"{self.desired.process_guid} is running: {count - exited} of {wanted}"
+        message += f", {exited} {EXITED}" if exited else ""
+        if not self.desired.update.allow_standbys:
+            return message
+        ready = sum(row.routable for row in self.rows.values() if self._is_up(row))
+        return f"{message}, {ready} ready"
+
+    def _settled_at(self) -> float:
+        """When what runs has run for long enough; what the brain has waited for has."""
+        if self.desired.rollout.state == Rollout.DONE:
+            return self.began_at
+        return max(self.up_since.values(), default=self.began_at) + SETTLING_S
+
+    def _wanted(self) -> int:
+        if not self._is_global():
+            return self.desired.instances
+        return len({r.index for r in self.rows.values() if r.presence == ActualLrp.ORDINARY})
+
+    def _brain_is_done(self) -> bool:
+        """Only the brain knows which cells a GLOBAL one is for."""
+        if self._is_global():
+            return self.desired.rollout.state == Rollout.DONE
+        return not self._is_rolling()
+
+    def _trouble_verdict(self, now: float) -> WaitResult | None:
+        if not self._is_rolling():
+            for row in sorted(self.rows.values(), key=lambda row: row.index):
+                if self._crashes_repeatedly(row):
+                    return WaitResult(FAILED, self._crash_line(row))
+        return self._placement_verdict(now)
+
+    def _crashes_repeatedly(self, row: ActualLrp) -> bool:
+        """Return whether it has crashed as often as an update allows."""
+        is_crash = self._is_ours(row) and has_crashed(row)
+        return is_crash and fails_update(self.desired, row.crash_count)
+
+    def _crash_line(self, row: ActualLrp) -> str:
+        next_try = restart(self.desired.crash_policy, row.crash_count, crashed_at=0.0, now=-1.0)
+        wait = (
+            f"restarting in {next_try.at:g} s"
+            if isinstance(next_try, RestartAt)
+            else "no restarts left"
+        )
+        times = "once" if row.crash_count == 1 else f"{row.crash_count} times"
+        return f"{instance_ref(row)} crashed {times}, {wait}: {row.crash_reason}"
+
+    def _placement_verdict(self, now: float) -> WaitResult | None:
+        for row in sorted(self.rows.values(), key=lambda row: row.index):
+            since = self.refused_since.get(row.index)
+            if not is_refused(row):
+                continue  # it shares its index with one that is
+            if since is not None and now - since >= PLACEMENT_PATIENCE_S:
+                ref = instance_ref(row)
+                message = (
+                    f"{ref} could not be placed: {row.placement_error}. It starts when a cell "
+                    f"can run it. For details: diegod explain {ref}{self._without_more_room()}"
+                )
+                return WaitResult(NOT_PLACED, message)
+        return None
+
+    def _without_more_room(self) -> str:
+        """Return hints that need no extra capacity. None of them causes an outage."""
+        guid, version = self.desired.process_guid, self.desired.version
+        if not self._is_rolling():
+            count = len(self.up_since)
+            if count:
+                return f". To scale down: diegod lrp scale {guid} {count}"
+            return f". To remove it: diegod lrp rm {guid}"
+        to = "" if self.desired.rollout.stable_definition_revision else f" --to {version - 1}"
+        ways = f". To roll back: diegod lrp rollback {guid}{to}"
+        if starts_first(self.desired):
+            ways += (
+                f". To stop each old instance first: diegod lrp update {guid} --order stop-first"
+            )
+        return ways
+
+    def deadline(self, now: float) -> float | None:
+        """When the verdict may change although nothing happens."""
+        moments = [since + PLACEMENT_PATIENCE_S for since in self.refused_since.values()]
+        moments += [since + SETTLING_S for since in self.up_since.values()]
+        if self._not_listening():
+            moments += [since + LISTENING_S for since in self.up_since.values()]
+        return min((each for each in moments if each > now), default=None)
+
+
+@dataclass
+class InstanceReplaced(RolloutProgress):
+    """One instance that is made anew, whatever becomes of the others and of an update."""
+
+    index: int = 0
+
+    def _runs(self, row: ActualLrp) -> bool:
+        return row.index == self.index and super()._runs(row)
+
+    def _wanted(self) -> int:
+        return 1
+
+    def _is_rolling(self) -> bool:
+        return False
+
+    def _brain_is_done(self) -> bool:
+        return True
+
+    def _lacks_ready_instance(self) -> bool:
+        return False
+
+    def _has_old_instance(self) -> bool:
+        return False
+
+    def _rollout_verdict(self) -> None:
+        return None
+
+    def _up_message(self, count: int, wanted: int) -> str:
+        return f"{self.desired.process_guid}/{self.index} is running again"
+
+
+def is_refused(row: ActualLrp | Task) -> bool:
+    """Return whether the brain found no cell for it. Waiting for a dependency is no refusal."""
+    unplaced = Task.PENDING if isinstance(row, Task) else ActualLrp.UNCLAIMED
+    if row.state != unplaced or row.placed_cell_id or not row.placement_error:
+        return False
+    return row.placement_obstacle != PlacementObstacle.WAITS_FOR_DEPENDENCY
+
+
+def _replaced_by(other: ActualLrp, row: ActualLrp) -> bool:
+    same_place = (other.process_guid, other.index) == (row.process_guid, row.index)
+    return (
+        same_place and other.instance_guid != row.instance_guid and other.state == ActualLrp.CRASHED
+    )

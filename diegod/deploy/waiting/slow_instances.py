@@ -1,0 +1,99 @@
+"""Reports why instances take long to start or stop, while a command waits for them. Pure."""
+
+from dataclasses import dataclass, field
+
+from diegod.deploy.texts import instance_ref
+from diegod.models.lifecycle.instance_health import has_crashed
+from diegod.models.lifecycle.listening import listening_problem, missing_ports
+from diegod.v1.record_pb2 import ActualLrp, Change, Rollout
+
+REPORT_EVERY_S = 10.0
+START_TIMEOUT_HINT = (
+    "  An instance that is not healthy within its start timeout (default: 60 s) is restarted. "
+    "To allow more time, use --start-timeout 5m, or start_timeout_ms in a spec file"
+)
+
+
+@dataclass
+class _Wait:
+    since: float
+    report_at: float
+    is_reported: bool = False
+
+
+@dataclass
+class SlowInstances:
+    """The instances of one LRP. `now` is any clock that does not jump."""
+
+    _rows: dict[str, ActualLrp] = field(default_factory=dict)  # by instance guid
+    _waits: dict[str, _Wait] = field(default_factory=dict)
+    _on_loopback: set[str] = field(default_factory=set)
+    _definition_revision: int = 0
+    _is_update: bool = False
+    _has_hinted: bool = False
+
+    def observe(self, change: Change, now: float) -> list[str]:
+        if change.HasField("desired_lrp"):
+            desired = change.desired_lrp
+            self._definition_revision = desired.definition_revision
+            self._is_update = desired.version > 1 and desired.rollout.state != Rollout.DONE
+            return []
+        row, guid = change.actual_lrp, change.actual_lrp.instance_guid
+        before, wait = self._rows.pop(guid, None), self._waits.pop(guid, None)
+        if change.verb == Change.REMOVED:
+            return []
+        self._rows[guid] = row
+        if has_crashed(row):  # an update reports every crash itself
+            is_news = wait is not None and wait.is_reported and not self._is_update
+            return [_line(row, f"crashed: {row.crash_reason}")] if is_news else []
+        if wait is None or before is None or before.stopping != row.stopping:
+            wait = _Wait(now, now + REPORT_EVERY_S)
+        self._waits[guid] = wait
+        if row.listening.loopback_ports and self._is_new(row) and guid not in self._on_loopback:
+            self._on_loopback.add(guid)
+            return [_line(row, f"is {listening_problem(row.listening)}")]
+        return []
+
+    def deadline(self) -> float | None:
+        return min((wait.report_at for wait in self._waits.values()), default=None)
+
+    def due_lines(self, now: float) -> list[str]:
+        """Return a line for each instance that has been waited for since its last line."""
+        lines = []
+        for guid, wait in self._waits.items():
+            if now < wait.report_at:
+                continue
+            wait.report_at = now + REPORT_EVERY_S
+            row = self._rows[guid]
+            if text := self._activity(row, f"after {now - wait.since:.0f} s"):
+                wait.is_reported = True
+                lines.append(_line(row, text))
+                if row.state == ActualLrp.CLAIMED and row.HasField("net_info"):
+                    lines += [] if self._has_hinted or row.stopping else [START_TIMEOUT_HINT]
+                    self._has_hinted = True
+        return lines
+
+    def _activity(self, row: ActualLrp, after: str) -> str:
+        if row.stopping:
+            why = ": it finishes its requests first" if row.may_finish_requests else ""
+            return f"still stopping {after}{why}"
+        if not self._is_new(row):
+            return ""
+        if row.state == ActualLrp.CLAIMED:
+            return f"still starting {after}" + (row.unready_reason and f": {row.unready_reason}")
+        if row.health == ActualLrp.STARTING:
+            return f"still starting {after}: its health command has not passed yet"
+        if row.listening.closed_ports and missing_ports(row.listening, self._old_open_ports()):
+            return f"still starting {after}: {listening_problem(row.listening)}"
+        return ""
+
+    def _is_new(self, row: ActualLrp) -> bool:
+        return row.definition_revision == self._definition_revision and not row.stopping
+
+    def _old_open_ports(self) -> set[int]:
+        old = (row for row in self._rows.values() if not self._is_new(row))
+        return {port for row in old for port in row.listening.open_ports}
+
+
+def _line(row: ActualLrp, text: str) -> str:
+    return "  " + "  ".join(filter(None, (instance_ref(row), row.cell_id, text)))

@@ -1,0 +1,43 @@
+"""Parses and formats sizes and ages, such as 256, 1g and 3m. Pure."""
+
+import re
+
+_MEMORY = re.compile(r"([0-9]+)(m|mb|mib|g|gb|gib)?", re.IGNORECASE)
+_AGES = ((86_400.0, "d"), (3_600.0, "h"), (60.0, "m"))
+
+
+def memory_mb(text: str) -> int:
+    """`256`, `256m` or `1g` in MB. Raises ValueError."""
+    match = _MEMORY.fullmatch(text.strip())
+    if match is None:
+        raise ValueError(f'"{text}" is not a valid size. Use a value such as 256 (MB) or 1g')
+    factor = 1024 if (match[2] or "m").lower().startswith("g") else 1
+    return int(match[1]) * factor
+
+
+def age(seconds: float) -> str:
+    """`12s`, `3m`, `4h`, `2d`: the largest unit that is filled."""
+    for unit_s, unit in _AGES:
+        if seconds >= unit_s:
+            return f"{int(seconds // unit_s)}{unit}"
+    return f"{max(0, int(seconds))}s"
+
+
+def amount_mb(mb: int) -> str:
+    """`512 MB`, `52.4 GB`."""
+    return f"{mb} MB" if mb < 10_000 else f"{mb / 1024:.1f} GB"
+
+
+_UNITS = ("B", "KB", "MB", "GB", "TB")
+
+
+def amount(size: int | None) -> str:
+    """`512 KB`, `3.4 GB`; nothing where it is not known."""
+    if size is None:
+        return ""
+    value, unit = float(size), _UNITS[0]
+    for unit in _UNITS:
+        if value < 1000 or unit == _UNITS[-1]:
+            break
+        value /= 1024
+    return f"{value:.0f} {unit}" if value >= 10 or unit == "B" else f"{value:.1f} {unit}"

@@ -1,0 +1,158 @@
+"""The dashboard over HTTP, in front of a cluster that answers as it is told."""
+
+import asyncio
+import json
+import re
+from collections.abc import AsyncIterator
+
+import aiohttp
+import pytest
+
+from diegod.dashboard.server import PAGE
+from diegod.models.errors import DomainError, Reason
+from diegod.v1.record_pb2 import Change
+from tests.unit.cli import records
+from tests.unit.dashboard.site import Site, a_cluster, a_site
+
+
+@pytest.fixture
+async def site() -> AsyncIterator[Site]:
+    async with a_site() as site:
+        yield site
+
+
+EVERY_PATH = (
+    *("/", "/main.js", "/board", "/sheet/lrp/web", "/story/task/x", "/view/routes"),
+    *("/view/nothing", "/v1/lrps", "/nothing"),
+)
+
+
+async def test_a_stranger_sees_nothing(site: Site) -> None:
+    for path in (*EVERY_PATH, "/?token=", "/?token=wrong", "/main.js?token=x"):
+        answer, text = await site.get(path)
+        assert (path, answer.status) == (path, 403)
+        assert "Each link works only once" in text
+
+
+async def test_a_link_admits_one_browser(site: Site) -> None:
+    link = f"/?token={site.admission.new_token()}"
+    answer, _ = await site.get(link)
+    assert (answer.status, answer.content_type) == (200, "text/html")
+    cookie = answer.headers["Set-Cookie"]
+    assert "HttpOnly" in cookie
+    assert "SameSite=Strict" in cookie
+    assert (await site.get("/main.js"))[0].status == 200
+    site.browser.cookie_jar.clear()
+    assert (await site.get(link))[0].status == 403
+
+
+async def test_a_strangers_name_for_this_machine_is_refused(site: Site) -> None:
+    await site.admitted()
+    for path in EVERY_PATH:
+        assert (await site.get(path, Host="evil.example"))[0].status == 421
+    link = f"/?token={site.admission.new_token()}"
+    assert (await site.get(link, Host="evil.example"))[0].status == 421
+    assert (await site.get(link, Host="localhost:1"))[0].status == 200
+
+
+async def test_each_answer_forbids_what_the_page_does_not_need(site: Site) -> None:
+    answers = [await site.get("/")]
+    await site.admitted()
+    answers += [await site.get(path) for path in EVERY_PATH if path != "/board"]
+    for answer, _ in answers:
+        policy = answer.headers["Content-Security-Policy"]
+        assert policy.startswith("default-src 'none'; script-src 'self'; ")
+        assert "unsafe" not in policy
+        assert answer.headers["X-Content-Type-Options"] == "nosniff"
+        assert answer.headers["Cache-Control"] == "no-store"
+
+
+async def test_nothing_can_be_changed_through_it(site: Site) -> None:
+    await site.admitted()
+    for method in ("POST", "PUT", "DELETE"):
+        async with site.browser.request(method, f"{site.url}/v1/lrps/web") as answer:
+            assert answer.status == 405
+
+
+async def test_only_files_of_the_page_are_served(site: Site) -> None:
+    await site.admitted()
+    for path in ("/../app.py", "/%2e%2e/app.py", "/..%2fapp.py", "/page", "/server.py"):
+        async with site.browser.get(aiohttp.client.URL(site.url + path, encoded=True)) as answer:
+            assert (path, answer.status) == (path, 404)
+
+
+async def test_the_board_is_told_and_then_what_changes(site: Site) -> None:
+    await site.admitted()
+    site.board.observe(Change(verb=Change.CREATED, cell=records.a_cell().cell))
+    asyncio.get_running_loop().call_later(
+        0.2, lambda: site.board.observe(Change(verb=Change.CREATED, task=records.a_task()))
+    )
+    first, second = await site.events("/board", 2)
+    assert first["cards"]["cell"]["cell-1"]["zone"] == "z1"
+    assert list(second["cards"]) == ["task"]
+
+
+async def test_nothing_goes_on_for_a_browser_that_has_left(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await site.admitted()
+    left = asyncio.Event()
+    monkeypatch.setattr(site.board, "close", lambda reader: left.set())
+    site.board.set_cluster({})
+    await site.events("/board", 1)
+    await asyncio.wait_for(left.wait(), 5)
+
+
+async def test_a_revision_that_is_no_longer_kept(site: Site) -> None:
+    await site.admitted()
+    site.cluster.watched = [DomainError(Reason.COMPACTED, "revision 5 is no longer kept")]
+    headers = {"Last-Event-ID": "5"}
+    assert await site.events("/v1/events", 1, **headers) == [
+        {"error": "revision 5 is no longer kept"}
+    ]
+    site.cluster.watched = a_cluster().watched
+    assert await site.events("/v1/events", 1, **{"Last-Event-ID": "9" * 5000})
+
+
+async def test_a_sheet_says_what_the_commands_say(site: Site) -> None:
+    await site.admitted()
+    sheet = json.loads((await site.get("/sheet/lrp/web"))[1])
+    assert sheet["headline"] == "web: 2 of 3 running and routable"
+    assert ["running", "2/3  (1 crashed)"] in sheet["fields"]
+    assert sheet["tables"][0]["title"] == "Versions"
+    assert "diegod --context prod lrp stop web" in [each["command"] for each in sheet["commands"]]
+    assert sheet["output"] == ""
+    assert json.loads((await site.get("/sheet/lrp/web/0"))[1])["output"] == "i0"
+    assert (await site.get("/sheet/lrp/web/7"))[0].status == 404
+    answer, text = await site.get("/sheet/cell/gone")
+    assert (answer.status, json.loads(text)) == (404, {"error": "there is no cell"})
+
+
+async def test_output_comes_in_whole_characters(site: Site) -> None:
+    await site.admitted()
+    told = await site.events("/output/task/nightly-report", 3)
+    assert "".join(each.get("text", "") for each in told) == "caf\u00e9 <b>\n"
+    assert told[-1] == {"end": ""}
+
+
+async def test_records_as_json(site: Site) -> None:
+    await site.admitted()
+    answer, text = await site.get("/v1/cells")
+    assert answer.content_type == "application/json"
+    assert [json.loads(line)["cell"]["cell_id"] for line in text.splitlines()] == ["cell-1"]
+    assert json.loads((await site.get("/v1/tasks/nightly-report"))[1])["state"] == "COMPLETED"
+    assert "(hidden)" in (await site.get("/v1/tasks/nightly-report"))[1]
+    assert json.loads((await site.get("/v1/status"))[1])["brain_id"] == "brain-1"
+    assert "/v1/lrps" in (await site.get("/v1/nothing"))[1]
+    [event] = await site.events("/v1/events", 1, **{"Last-Event-ID": "5"})
+    assert event["revision"] == 7
+
+
+def test_the_page_makes_no_markup_of_text() -> None:
+    """The policy forbids it, too; here it is found before a browser is."""
+    scripts = [file.read_text(encoding="utf-8") for file in PAGE.glob("*.js")]
+    assert len(scripts) > 5
+    sinks = re.compile(r"innerHTML|outerHTML|insertAdjacentHTML|document\.write|DOMParser|eval\(")
+    assert not [text for text in scripts if sinks.search(text)]
+    page = (PAGE / "index.html").read_text(encoding="utf-8")
+    assert not re.search(r"<script(?![^>]*src=)|<style|style=|\son\w+=|https?:", page)
