@@ -14,12 +14,12 @@ from typing import TYPE_CHECKING, Any
 
 from aiohttp import web
 
-from diegod.cli.terminal.errors import NOT_FOUND, CliError, as_cli_error
 from diegod.dashboard import documents, sheets
 from diegod.dashboard.auth import Admission, is_for_us
 from diegod.dashboard.board import Board, Focus
 from diegod.dashboard.views import PageViews
-from diegod.models.errors import DomainError
+from diegod.deploy.errors import as_deploy_error
+from diegod.models.errors import DomainError, Reason
 from diegod.specs.json_form import json_form
 from diegod.v1.event_pb2 import WatchRequest
 from diegod.v1.stream_pb2 import LogChunk
@@ -103,9 +103,9 @@ class DashboardServer:
             return await self._admitted(request, handler)
         except web.HTTPException as answer:  # aiohttp's own: no such path, no such method
             return _plain(f"{answer.reason}\n", answer.status)
-        except (DomainError, CliError) as error:
-            told = as_cli_error(error)
-            return _json({"error": told.message}, status=404 if told.status == NOT_FOUND else 502)
+        except DomainError as error:
+            status = 404 if error.reason is Reason.RESOURCE_NOT_FOUND else 502
+            return _json({"error": as_deploy_error(error).message}, status=status)
 
     async def _admitted(self, request: web.Request, handler: Handler) -> web.StreamResponse:
         if not is_for_us(request.headers.get("Host", "")):

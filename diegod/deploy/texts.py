@@ -57,3 +57,11 @@ def port_mappings(instance: ActualLrp) -> str:
 
 def instances_in_order(rows: list[ActualLrp]) -> list[ActualLrp]:
     return sorted(rows, key=lambda row: (row.process_guid, row.index, row.presence))
+
+
+_DOCKERS = "docker.io/library/"
+
+
+def short_name(name: str) -> str:
+    """As people write it."""
+    return name.removeprefix(_DOCKERS)

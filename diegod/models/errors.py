@@ -42,6 +42,8 @@ class Reason(StrEnum):
     RESOURCE_EXHAUSTED = "ResourceExhausted"  # overload, or a limit was reached; not applied
     UNIMPLEMENTED = "Unimplemented"  # the server runs an earlier release that lacks this method
     UNAVAILABLE = "Unavailable"  # there is no leader, or the server is shutting down; not applied
+    FAILED = "Failed"  # a build, a job or a rollout that the client waited for has failed
+    NOT_PLACED = "NotPlaced"  # no cell can run the workload that the client waited for
 
 
 @dataclass(frozen=True)

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.errors import NOT_FOUND, CliError
+from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.dependencies import AwaitedDependency, DependencyReader
 from diegod.deploy.lookup.subject import Subject
 from diegod.deploy.lookup.workloads import or_none
@@ -80,9 +80,9 @@ async def explained(
     if subject.lrp is not None and subject.index is not None:
         if not subject.instances:
             guid = subject.lrp.desired_lrp.process_guid
-            raise CliError(
+            raise DeployError(
+                Reason.RESOURCE_NOT_FOUND,
                 f"instance {subject.ref} not found. To list the instances: diegod explain {guid}",
-                NOT_FOUND,
             )
         return [
             await _instance(client, row, subject.lrp, around, brain, now)

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.errors import NOT_FOUND, CliError
+from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.subject import CELL, TASK, Subject, find
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.record_pb2 import ActualLrp, Task, Transition
@@ -26,8 +26,8 @@ async def story_of(client: "Client", ref: str, say: Callable[[str], None]) -> li
         return [of_transition(each) for each in await client.stories.of_schedule(name)]
     try:
         subject = await find(client, ref)
-    except CliError as error:
-        if error.status != NOT_FOUND:
+    except DeployError as error:
+        if error.reason != Reason.RESOURCE_NOT_FOUND:
             raise
         return await _of_what_is_gone(client, ref, error)
     transitions = await _transitions(client, subject)
@@ -35,7 +35,7 @@ async def story_of(client: "Client", ref: str, say: Callable[[str], None]) -> li
     return merged(told, await _by_cells(client, subject, transitions, say))
 
 
-async def _of_what_is_gone(client: "Client", ref: str, error: CliError) -> list[Line]:
+async def _of_what_is_gone(client: "Client", ref: str, error: DeployError) -> list[Line]:
     """A story may be kept for a while after its row: only its exact guid leads there."""
     kind, colon, guid = ref.partition(":")
     with suppress(DomainError):

@@ -9,14 +9,15 @@ import typer
 
 from diegod.cli.apps.config_flags import SecretOption, SkipReleaseOption, UnsetOption
 from diegod.cli.apps.group import app
+from diegod.cli.apps.result import print_result
 from diegod.cli.definition.flags import environment
 from diegod.cli.definition.secret_flags import secret_reference
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Session
+from diegod.cli.terminal.signals import cancelled_by_sigterm
 from diegod.cli.terminal.verbs import verb
-from diegod.deploy.apps.changes import _change
-from diegod.deploy.apps.locking import locked_app
+from diegod.deploy.apps.changes import change_variables
 from diegod.deploy.apps.naming import app_name
 from diegod.deploy.lookup.apps import find_app
 from diegod.models.validation.field_rules import shortened
@@ -87,8 +88,17 @@ async def env(
     )
     async with session.client() as client:
         if assignments or env_file or secret or unset:
-            async with locked_app(session, client, name, "app env") as locked:
-                await _change(locked, given, unset or (), not no_release_command)
+            with cancelled_by_sigterm():
+                result = await change_variables(
+                    session,
+                    client,
+                    name,
+                    given,
+                    unset or (),
+                    with_release_command=not no_release_command,
+                )
+            if result is not None:
+                print_result(session, result)
             return
         config = (await find_app(client, name)).current_release.config
     print_rows(session, _VIEW, [*_variables(config, "app"), *_variables(config.build, "build")])

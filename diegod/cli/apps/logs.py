@@ -1,24 +1,26 @@
 """`diegod app logs`: prints the logs of an app's processes, its build or its release command."""
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from diegod.cli.apps.group import AppArgument, app
-from diegod.cli.apps.instance_logs import InstanceLogs, prefix_width
-from diegod.cli.container_access.prefixed_logs import PrefixedLogs
 from diegod.cli.terminal.errors import NO_ANSWER, NOT_FOUND, USAGE, CliError
 from diegod.cli.terminal.log_flags import LogFlags
 from diegod.cli.terminal.log_lines import LogStyle
 from diegod.cli.terminal.moments import since_s
+from diegod.cli.terminal.output import prefixed
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.deploy.apps.naming import app_name
-from diegod.deploy.lookup.apps import find_app, find_process
+from diegod.deploy.logs.follower import LogFollower
+from diegod.deploy.logs.scopes import AppScope
+from diegod.deploy.lookup.apps import find_app, find_process, process_type
 from diegod.deploy.lookup.workloads import or_none
 from diegod.deploy.texts import task_result
 from diegod.models.hints.printable import one_line
-from diegod.v1.record_pb2 import App, Task
+from diegod.v1.record_pb2 import App, DesiredLrp, Task
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -70,13 +72,17 @@ async def logs(
     async with session.client() as client:
         found = await find_app(client, app_name(name))
         lrps = [find_process(found, process)] if process else list(found.lrps)
-        width = None if build or release else prefix_width(lrps)
-        output = PrefixedLogs(session, client, LogStyle(width, timestamps, first))
+        widths = (len(f"{process_type(lrp)}/{max(lrp.instances - 1, 0)}") for lrp in lrps)
+        style = LogStyle(None if build or release else max(widths, default=0), timestamps, first)
+        output = LogFollower(session, client, prefixed(style), flags.tail or None)
         if build or release:
             await _copy_task(output, await _last_task(client, found.app, build=build), flags)
-        else:
-            instances = InstanceLogs(output, found.app, process, flags.tail or None)
-            await (instances.follow() if flags.follow else instances.print(lrps))
+        elif flags.follow:
+            await output.follow([AppScope(found.app.name, found.app.domain, process)])
+            session.say(f"app {found.app.name} was removed")
+        elif not await _print_instances(output, found.app, lrps):
+            hint = "For a failed push, use --build or --release"
+            session.say(f"{process or found.app.name} has no instances. {hint}")
     if output.incomplete and not flags.follow:
         raise CliError("the logs of some containers are incomplete", NO_ANSWER)
 
@@ -92,16 +98,26 @@ async def _last_task(client: "Client", row: App, *, build: bool) -> Task:
     return task
 
 
-async def _copy_task(output: PrefixedLogs, task: Task, flags: LogFlags) -> None:
+async def _print_instances(output: LogFollower, row: App, lrps: Sequence[DesiredLrp]) -> bool:
+    """Return whether there are any."""
+    types = {lrp.process_guid: process_type(lrp) for lrp in lrps}
+    containers = [
+        (f"{types[each.process_guid]}/{each.index}", each)
+        for each in await output.client.lrps.instances(domain=row.domain)
+        if each.process_guid in types and (each.cell_id or each.last_cell_id)
+    ]
+    await output.read(containers)
+    return bool(containers)
+
+
+async def _copy_task(output: LogFollower, task: Task, flags: LogFlags) -> None:
     guid = task.task_guid
     if flags.follow:
-        async for task in output.client.tasks.follow(guid):
-            if task.cell_id:
-                break
+        task = await output.follow_task(guid, task)
     if not task.cell_id:
         why = task_result(task) or "it is pending"
         raise CliError(f"task {guid} has no log, because it has not run: {why}", NOT_FOUND)
-    if not await output.copy(guid, task, follow=flags.follow, tail=flags.tail or None):
+    if not flags.follow and not await output.read([(guid, task)]):
         raise CliError(f"cell {task.cell_id} has no log of task {guid}", NOT_FOUND)
     if task.failed:
-        output.session.say(one_line(f"task {guid} failed: {task.failure_reason}"))
+        output.caller.note(one_line(f"task {guid} failed: {task.failure_reason}"))

@@ -6,10 +6,12 @@ from typing import Annotated
 import typer
 
 from diegod.cli.apps.config_flags import ConfigFlags, SkipReleaseOption
+from diegod.cli.apps.manifest_flags import ManifestFlags
+from diegod.cli.apps.result import print_result
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
+from diegod.cli.terminal.signals import cancelled_by_sigterm
 from diegod.cli.terminal.verbs import WorkDomainOption, single, verb
-from diegod.deploy.apps.manifest_file import ManifestFlags
 from diegod.deploy.apps.targets import push_targets
 from diegod.models import limits
 from diegod.models.hints.units import number_for
@@ -81,12 +83,13 @@ async def push(
         no_cache=no_cache,
         with_release_command=not no_release_command,
     )
-    targets = push_targets(session, directory or Path(), name, manifest_flags)
+    targets = push_targets(session, directory or Path(), name, manifest_flags.options())
     if len(targets) > 1 and config_flags.web.route:
         raise CliError("--route applies to one application. Select it with --name", USAGE)
     async with session.client() as client:
         for target in targets:
-            await push_app(session, client, target, options)
+            with cancelled_by_sigterm():
+                print_result(session, await push_app(session, client, target, options))
 
 
 def _expiry_ms(text: str, name: str) -> int | None:

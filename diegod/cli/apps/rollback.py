@@ -6,15 +6,13 @@ from typing import Annotated
 import typer
 
 from diegod.cli.apps.group import AppArgument, app
+from diegod.cli.apps.result import print_result
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
+from diegod.cli.terminal.signals import cancelled_by_sigterm
 from diegod.cli.terminal.verbs import verb
-from diegod.deploy.apps.changes import _target
-from diegod.deploy.apps.locking import locked_app
+from diegod.deploy.apps.changes import roll_back
 from diegod.deploy.apps.naming import app_name
-from diegod.deploy.apps.releasing import Deployment, copy_of
-from diegod.deploy.apps.result import print_result
-from diegod.specs.apps.config import changed_variables, retain_instances
 
 
 @verb(app, "rollback", finds_names=True)
@@ -46,17 +44,6 @@ async def rollback(
     if to and not re.fullmatch("v?[0-9]{1,9}", to):
         raise CliError(f'--to: "{to}" is not the number of a release, such as 12', USAGE)
     name, number = app_name(name), int(to.lstrip("v")) if to else None
-    async with (
-        session.client() as client,
-        locked_app(session, client, name, "app rollback") as locked,
-    ):
-        current = locked.require_release()
-        target = _target(locked, await client.apps.releases(name, domain=locked.domain), number)
-        release = copy_of(target, f"rollback to {target.number}")
-        release.rollback_of = target.number
-        retain_instances(release.config, current.config)
-        locked.step(f"Restoring release {target.number} ({target.description})")
-        if changed := changed_variables(current.config, release.config):
-            locked.detail(f"This also changes {', '.join(changed)}")
-        await Deployment(locked, release, current.config).deploy(with_release_command=False)
-        await print_result(locked)
+    async with session.client() as client:
+        with cancelled_by_sigterm():
+            print_result(session, await roll_back(session, client, name, number))

@@ -7,22 +7,20 @@ import typer
 
 from diegod.cli.apps.group import AppArgument, app
 from diegod.cli.container_access.exec_flags import ExecFlags
-from diegod.cli.definition.flags import admitted, memory_of
+from diegod.cli.definition.flags import memory_of
 from diegod.cli.task.submit import desired
-from diegod.cli.terminal.errors import REFUSED, CliError
 from diegod.cli.terminal.help import Command
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.tty_flags import InteractiveOption, NoTtyOption, TtyOption, wants_terminal
 from diegod.cli.terminal.verbs import verb
 from diegod.deploy.apps.naming import app_name
-from diegod.deploy.lookup.apps import find_app, find_process, processes
+from diegod.deploy.apps.one_off import app_task
+from diegod.deploy.checks.definitions import admitted
 from diegod.models.definitions.repeated_fields import remove_where
-from diegod.specs.apps.definitions import one_off_task
 from diegod.v1.definition_pb2 import TaskDefinition
-from diegod.world import RandomIds
 
 if TYPE_CHECKING:
-    from diegod.client import Client
+    pass
 
 _CAUSE = "diegod app run"
 _NO_COMMAND = "specify the command after --, as in: diegod app run [APP] -- python manage.py shell"
@@ -101,7 +99,7 @@ async def run(
     """
     session.invocation.passes_status = not flags.detach
     async with session.client() as client:
-        task = await _task(client, app_name(name), command or [], flags.process)
+        task = await app_task(client, app_name(name), command or [], flags.process)
     _override(task, overrides, session)
     if flags.memory:
         task.memory_mb = memory_of(flags.memory)
@@ -113,21 +111,6 @@ async def run(
     from diegod.cli.definition.attached import run_attached
 
     return await run_attached(session, task, remove=flags.remove, cause=_CAUSE)
-
-
-async def _task(client: "Client", name: str, command: list[str], process: str) -> TaskDefinition:
-    found = await find_app(client, name)
-    if not found.app.current_release:
-        raise CliError(f"app {name} has no successful release yet. Run diegod push first", REFUSED)
-    lrps = processes(found.lrps)
-    if not process:
-        process = command[0] if len(command) == 1 and command[0] in lrps else next(iter(lrps), "")
-    like = None
-    if process:
-        reply = await client.lrps.get(find_process(found, process).process_guid)
-        like = reply.desired_lrp.definition
-    guid = f"{name}-run-{RandomIds().new_id()[:8]}"
-    return one_off_task(found.current_release, command, guid=guid, like=like)
 
 
 def _override(task: TaskDefinition, flags: ExecFlags, session: Session) -> None:

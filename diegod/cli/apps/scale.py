@@ -8,13 +8,13 @@ import typer
 from diegod.cli.apps.group import app
 from diegod.cli.definition.autoscale_flags import AutoscaleFlags
 from diegod.cli.definition.flags import memory_of
+from diegod.cli.lrp.group import wait_and_print
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
+from diegod.cli.terminal.signals import cancelled_by_sigterm
 from diegod.cli.terminal.verbs import verb
-from diegod.deploy.apps.changes import _lrps, _scale, _set_memory
-from diegod.deploy.apps.locking import locked_app
+from diegod.deploy.apps.changes import scale_app
 from diegod.deploy.apps.naming import app_name
-from diegod.deploy.documents.lrps import watched
 from diegod.specs.apps.procfile import WEB
 
 _COUNT = re.compile(r"(?:([^=]+)=)?([0-9]{1,9})")
@@ -68,15 +68,18 @@ async def scale(
     memory_mb = memory_of(memory) if memory else None
     if not (counts or memory or autoscale.is_given):
         raise CliError("specify TYPE=N, such as web=3, or -m, or an autoscaling flag", USAGE)
-    types = list(counts) or [process]
+    edit = autoscale.apply if autoscale.is_given else None
     async with session.client() as client:
-        async with locked_app(session, client, name, "app scale") as locked:
-            lrps = await _lrps(locked, types)
-            if memory_mb is not None:
-                await _set_memory(locked, types, memory_mb)
-                lrps = await _lrps(locked, types)
-            scaled = [await _scale(locked, lrps[t], counts.get(t), autoscale) for t in types]
-        await watched(session, client, scaled, detach=False)
+        with cancelled_by_sigterm():
+            scaled = await scale_app(
+                session,
+                client,
+                name,
+                counts or {process: None},
+                memory_mb=memory_mb,
+                autoscale=edit,
+            )
+        await wait_and_print(session, client, scaled, detach=False)
 
 
 def _split(words: list[str], process: str) -> tuple[str, dict[str, int]]:

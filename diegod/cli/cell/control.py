@@ -128,8 +128,7 @@ async def _until_empty(session: Session, client: "Client", cell_id: str) -> None
             f"{cell_id}"
         )
         raise
-    if verdict.status:
-        raise CliError(verdict.message, verdict.status)
+    verdict.check()
     session.say(f"{verdict.message}. To return it to service: diegod cell uncordon {cell_id}")
 
 

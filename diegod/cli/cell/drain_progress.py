@@ -6,10 +6,10 @@ Pure. Polling the cluster belongs in `control.py`.
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 
-from diegod.cli.terminal.errors import DONE, FAILED
 from diegod.deploy.texts import instance_ref
 from diegod.deploy.waiting.result import WaitResult
 from diegod.models.definitions.volume_places import volume_needs
+from diegod.models.errors import Reason
 from diegod.models.quantities import age
 from diegod.models.settings.grants import TIME_ZONE_FILES
 from diegod.models.timestamps import seconds
@@ -107,22 +107,22 @@ class Drain:
         is_over = cell.HasField("drain") and now >= seconds(cell.drain.deadline_at)
         if is_over and (stopped := look.left or self.before):
             what = f"was not empty at the drain deadline; stopped: {', '.join(stopped)}"
-            return WaitResult(FAILED, f"{cell.cell_id} {what}")
+            return WaitResult(Reason.FAILED, f"{cell.cell_id} {what}")
         images, volumes = look.last_copies, list(look.primaries)
         if not look.left and not images and not volumes:
-            return WaitResult(DONE, f"{cell.cell_id} is empty")
+            return WaitResult(None, f"{cell.cell_id} is empty")
         can_move = (images and look.takers) or (volumes and look.volume_targets)
         if not look.left and (is_over or not can_move):
             stored = (("the only copy", images), ("the primary", volumes))
             what = " and ".join(f"{kind} of {', '.join(names)}" for kind, names in stored if names)
             message = f"{cell.cell_id} has no containers, but stores {what}"
-            return WaitResult(FAILED if can_move else DONE, message)
+            return WaitResult(Reason.FAILED if can_move else None, message)
         left = f"remaining: {', '.join(look.left + images + volumes)}"
         if not cell.HasField("drain"):
-            return WaitResult(FAILED, f"the drain of {cell.cell_id} was cancelled; {left}")
+            return WaitResult(Reason.FAILED, f"the drain of {cell.cell_id} was cancelled; {left}")
         if cell.state == Cell.MISSING:
             cure = f"If it is permanently lost: diegod cell rm {cell.cell_id}"
-            return WaitResult(FAILED, f"{cell.cell_id} is missing; {left}. {cure}")
+            return WaitResult(Reason.FAILED, f"{cell.cell_id} is missing; {left}. {cure}")
         return None
 
     def next_look_s(self, look: Look, now: float, longest_s: float) -> float:

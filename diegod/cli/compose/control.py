@@ -7,7 +7,7 @@ import typer
 from diegod.cli.compose.group import ProjectFlags, ServicesArgument, app
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
-from diegod.deploy.compose.control import _start, stop_services
+from diegod.deploy.compose.control import start_services, stop_services
 from diegod.deploy.compose.deployed import (
     active_part,
     find_project,
@@ -25,7 +25,7 @@ async def stop(session: Session, project: ProjectFlags, services: ServicesArgume
     A service stops before the services that it depends on. Unfinished jobs are cancelled. Files
     that a container wrote outside of its volumes are deleted.
     """
-    model = await model_of(session, project)
+    model = await model_of(session, project.options())
     async with session.client() as client:
         deployed = await find_project(session, client, model, services)
         deployed = deployed if services else active_part(session, deployed, model)
@@ -39,7 +39,9 @@ async def start(session: Session, project: ProjectFlags, services: ServicesArgum
     Changes to the Compose file or to mounted files do not take effect: use `up` for that. Jobs do
     not run again.
     """
-    await _start(session, project, services, restart=False)
+    await start_services(
+        session, await model_of(session, project.options()), services, restart=False
+    )
 
 
 @verb(app, "restart")
@@ -57,4 +59,10 @@ async def restart(
     Changes to the Compose file or to mounted files do not take effect: use `up` for that. Jobs do
     not run again.
     """
-    await _start(session, project, services, restart=True, with_dependants=not no_deps)
+    await start_services(
+        session,
+        await model_of(session, project.options()),
+        services,
+        restart=True,
+        with_dependants=not no_deps,
+    )

@@ -4,6 +4,7 @@ from typing import Annotated
 
 import typer
 
+from diegod.cli.compose.deploying import deploy_and_print
 from diegod.cli.compose.group import (
     EnvFileOption,
     ProfileOption,
@@ -12,10 +13,10 @@ from diegod.cli.compose.group import (
     ProjectNameOption,
 )
 from diegod.cli.lrp.group import DetachOption
-from diegod.cli.terminal.asking import YesOption
+from diegod.cli.terminal.asking import YesOption, is_agreed
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import single, verb
-from diegod.deploy.compose.deployment import DeployOptions, deploy_project
+from diegod.deploy.compose.deployment import DeployOptions
 from diegod.deploy.compose.former_tasks import keep_tasks_during_upgrade
 from diegod.deploy.compose.selected_project import loaded_model, selected_project
 
@@ -92,6 +93,6 @@ async def deploy(
         remove_orphans=remove_orphans,
         dry_run=dry_run,
         detach=detach,
-        yes=yes,
+        confirm=lambda: is_agreed("Apply these changes?", yes=yes),
     )
-    return await deploy_project(session, project, options)
+    return await deploy_and_print(session, project, options)

@@ -14,7 +14,7 @@ from diegod.deploy.compose.deployed import (
     find_project,
     model_of,
 )
-from diegod.deploy.compose.removal import _CAUSE, _remove
+from diegod.deploy.compose.removal import DOWN_CAUSE, remove_services
 from diegod.deploy.compose.volume_removal import VolumeRemoval, remove_volumes, volume_removal
 
 if TYPE_CHECKING:
@@ -53,7 +53,7 @@ async def down(
         # Remove the project and its data
         diegod compose down -v
     """
-    model = await model_of(session, project)
+    model = await model_of(session, project.options())
     async with session.client() as client:
         found = await find_project(session, client, model, services)
         client = session.patient(client)
@@ -77,6 +77,6 @@ async def down(
             return FAILED
         if not removed.services:
             session.say(f"project {model.name} has no services to remove")
-        await _remove(session, client, removed, services or ())
-        await remove_volumes(session, client, data.volumes, _CAUSE)
+        await remove_services(session, client, removed, services or ())
+        await remove_volumes(session, client, data.volumes, DOWN_CAUSE)
     return 0

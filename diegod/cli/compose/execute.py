@@ -53,7 +53,7 @@ async def execute(
     argv = command[1:] if command[0] == "--" else command
     if not argv or argv[0].startswith("-"):
         raise CliError(f"specify a COMMAND after {service}, and options before it", USAGE)
-    model = await model_of(session, project)
+    model = await model_of(session, project.options())
     async with session.client() as client:
         container = _running(await find_project(session, client, model, [service]), service, index)
         terminal = wants_terminal(no_tty=no_tty)

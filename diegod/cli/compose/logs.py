@@ -5,12 +5,14 @@ from typing import Annotated
 import typer
 
 from diegod.cli.compose.group import LongProjectFlags, ServicesArgument, app
-from diegod.cli.compose.project_logs import ProjectLogs, prefix_width
 from diegod.cli.terminal.errors import NO_ANSWER, USAGE, CliError
 from diegod.cli.terminal.log_lines import LogStyle, parse_moment
+from diegod.cli.terminal.output import prefixed
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.deploy.compose.deployed import find_project, model_of
+from diegod.deploy.compose.logs import prefix_width, read_project_logs
+from diegod.deploy.logs.follower import LogFollower
 
 _ALL = "all"
 _TAIL_MAX = 2**32 - 1
@@ -59,14 +61,14 @@ async def logs(
     lines = _tail_lines(tail)
     first = _moment(session, "--since", since) if since else 0.0
     last = _moment(session, "--until", until) if until else float("inf")
-    model = await model_of(session, project)
+    model = await model_of(session, project.options())
     async with session.client() as client:
         deployed = await find_project(session, client, model, services)
         if not deployed.services:
             session.say(f"project {deployed.name} has no containers")
         style = LogStyle(None if no_log_prefix else prefix_width(deployed), timestamps, first, last)
-        output = ProjectLogs(session, client, style, lines, index - 1 if index else None)
-        await (output.follow if follow else output.print)(deployed)
+        output = LogFollower(session, client, prefixed(style), lines)
+        await read_project_logs(output, deployed, follow=follow, index=index - 1 if index else None)
     if output.incomplete and not follow:
         raise CliError("the logs of some containers are incomplete", NO_ANSWER)
 

@@ -51,7 +51,7 @@ async def ps(
 
     Instances that have crashed or are waiting for a cell are included. -q prints only the names.
     """
-    model = await model_of(session, project)
+    model = await model_of(session, project.options())
     async with session.client() as client:
         deployed = await find_project(session, client, model, services)
     rows = _rows(deployed, session.clock.wall(), finished_too=all_)

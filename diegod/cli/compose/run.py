@@ -8,17 +8,18 @@ from typing import Annotated
 
 import typer
 
+from diegod.cli.compose.deploying import deploy_and_print
 from diegod.cli.compose.execute import ServiceArgument
 from diegod.cli.compose.group import LongProjectFlags, app
 from diegod.cli.compose.up import NoDepsOption, StrictOption
 from diegod.cli.container_access.exec_flags import ExecFlags
-from diegod.cli.definition.flags import admitted
 from diegod.cli.task.submit import desired
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.tty_flags import InteractiveOption, NoTtyOption, TtyOption, wants_terminal
 from diegod.cli.terminal.verbs import verb
-from diegod.deploy.compose.deployment import DeployOptions, deploy_project, prepare_one_off
+from diegod.deploy.checks.definitions import admitted
+from diegod.deploy.compose.deployment import DeployOptions, prepare_one_off
 from diegod.deploy.compose.health_wait import wait_until_healthy
 from diegod.deploy.compose.image_versions import ImagePolicy
 from diegod.deploy.compose.selected_project import loaded_model, selected_project
@@ -97,7 +98,6 @@ async def run(
     options = DeployOptions(
         command=_COMMAND,
         strict=flags.strict,
-        yes=True,
         build=flags.build,
         pull_first=not flags.build,
         build_missing=True,
@@ -112,7 +112,7 @@ async def run(
     admitted(task)
     if others := [each for each in model.selected if each != service]:
         again = await loaded_model(session, selection)  # a conversion adds to its model's log
-        await deploy_project(session, selected_project(again, others), options)
+        await deploy_and_print(session, selected_project(again, others), options)
         await wait_until_healthy(session, model.name, healthy_dependencies(own.services[0]), 0)
     if flags.detach:
         return await desired(session, [task], wait=False, cause=_COMMAND)

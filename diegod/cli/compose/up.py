@@ -9,19 +9,22 @@ from typing import Annotated
 
 import typer
 
+from diegod.cli.compose.deploying import deploy_and_print
 from diegod.cli.compose.group import ProjectFlags, ServicesArgument, app
-from diegod.cli.compose.project_logs import ProjectLogs, prefix_width
 from diegod.cli.terminal.errors import INTERRUPTED, USAGE, CliError
 from diegod.cli.terminal.log_lines import LogStyle
+from diegod.cli.terminal.output import prefixed
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.deploy.compose.control import stop_services
 from diegod.deploy.compose.deployed import deployed_project
-from diegod.deploy.compose.deployment import DeployOptions, deploy_project
+from diegod.deploy.compose.deployment import DeployOptions
 from diegod.deploy.compose.former_tasks import keep_tasks_during_upgrade
 from diegod.deploy.compose.health_wait import wait_until_healthy
 from diegod.deploy.compose.image_versions import ImagePolicy
+from diegod.deploy.compose.logs import prefix_width, read_project_logs
 from diegod.deploy.compose.selected_project import loaded_model, selected_project
+from diegod.deploy.logs.follower import LogFollower
 from diegod.models import limits
 from diegod.specs.compose.project import ComposeProject
 from diegod.v1.definition_pb2 import LrpDefinition
@@ -129,7 +132,6 @@ async def up(
         strict=flags.strict,
         remove_orphans=flags.remove_orphans,
         dry_run=flags.dry_run,
-        yes=True,
         build=flags.build is not False,
         pull_first=flags.build is None,
         newer_images=ImagePolicy.LATEST if flags.pull is PullPolicy.ALWAYS else ImagePolicy.PULLED,
@@ -137,7 +139,7 @@ async def up(
         force_recreate=(services or model.selected) if flags.force_recreate else (),
     )
     began_at = session.clock.wall()
-    status = await deploy_project(session, selected, options)
+    status = await deploy_and_print(session, selected, options)
     if status or flags.dry_run:
         return status
     if wait:
@@ -169,11 +171,13 @@ async def _attach(session: Session, project: str, services: list[str], since: fl
     loop, interrupted = asyncio.get_running_loop(), asyncio.Event()
     async with session.client() as client:
         deployed = (await deployed_project(client, project)).only(services)
-        output = ProjectLogs(session, client, LogStyle(prefix_width(deployed), since=since))
+        output = LogFollower(
+            session, client, prefixed(LogStyle(prefix_width(deployed), since=since))
+        )
         with suppress(NotImplementedError, RuntimeError, ValueError):  # not on the main thread
             loop.add_signal_handler(signal.SIGINT, interrupted.set)
         session.say("attached to the logs. Ctrl-C stops the services; use -d to leave them running")
-        following = asyncio.create_task(output.follow(deployed))
+        following = asyncio.create_task(read_project_logs(output, deployed, follow=True))
         waiting = asyncio.create_task(interrupted.wait())
         try:
             await asyncio.wait((following, waiting), return_when=asyncio.FIRST_COMPLETED)

@@ -23,7 +23,7 @@ from diegod.cli.terminal.signals import handle_signals
 from diegod.client import Client
 from diegod.deploy.checks.cluster_support import check_format
 from diegod.deploy.checks.grants import require_grants
-from diegod.deploy.waiting.pulls import pulls_told
+from diegod.deploy.waiting.pulls import pulls_reported
 from diegod.deploy.waiting.task_follower import TaskFollower, cancel_all
 from diegod.models.errors import DomainError
 from diegod.models.hints.printable import one_line
@@ -55,7 +55,7 @@ async def run_attached(
             session.say(f"task {definition.task_guid} already exists ({state})")
         attachment = _Attachment(session, client, definition, cause)
         is_typed = definition.standard_input and definition.terminal
-        async with pulls_told(session, client, [reply.task.definition.rootfs]):
+        async with pulls_reported(session, client, [reply.task.definition.rootfs]):
             with raw_keys(is_typed):
                 status = await attachment.outcome()
         if remove and not attachment.detached.is_set():

@@ -15,8 +15,7 @@ from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.models import limits
 from diegod.models.quantities import memory_mb
-from diegod.models.validation import admission
-from diegod.models.validation.admission import Definition, Work
+from diegod.models.validation.admission import Work
 from diegod.specs.env_files import read_environment
 from diegod.world.text_files import TextError, read_text
 
@@ -101,12 +100,6 @@ def memory_of(text: str, flag: str = "-m") -> int:
         return min(memory_mb(text), limits.MEMORY_MB_MAX + 1)  # a larger value overflows the field
     except ValueError as error:
         raise CliError(f"{flag}: {error}", USAGE) from None
-
-
-def admitted(definition: Definition) -> None:
-    """Validate a definition built from flags before it is sent. Raises CliError."""
-    if problems := admission.problems(definition):
-        raise CliError("nothing was stored", USAGE, [str(each) for each in problems])
 
 
 def environment(

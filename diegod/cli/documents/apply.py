@@ -3,17 +3,11 @@
 from typing import TYPE_CHECKING
 
 from diegod.cli.definition.files import SpecFilesArgument
-from diegod.cli.lrp.group import DetachOption
+from diegod.cli.lrp.group import DetachOption, print_changed
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import single, verb
-from diegod.deploy.checks.grants import require_grants
-from diegod.deploy.documents.apply import stored
+from diegod.deploy.documents.apply import apply_documents
 from diegod.deploy.documents.files import read_documents
-from diegod.deploy.documents.job_records import record_jobs, without_succeeded
-from diegod.deploy.documents.kinds import ordered, plans_of, refuse
-from diegod.deploy.documents.lrps import watched
-from diegod.deploy.documents.volumes import volume_obstacles
-from diegod.deploy.waiting.jobs import jobs_of
 
 if TYPE_CHECKING:
     pass
@@ -41,14 +35,5 @@ async def apply(
         # Apply several files without waiting
         diegod apply db.yaml web.yaml --detach
     """
-    documents = ordered(read_documents(file))
-    async with session.client() as client:
-        documents = await without_succeeded(session, client, documents)
-        refuse(
-            await plans_of(session, client, documents), await volume_obstacles(client, documents)
-        )
-        await require_grants(client, documents)
-        await record_jobs(client, documents, "diegod apply")
-        lrps = await stored(session, client, documents)
-        jobs = [each for each in jobs_of(documents) if each.must_complete]
-        await watched(session, client, lrps, detach=detach, jobs=jobs)
+    lrps = await apply_documents(session, read_documents(file), wait=not detach)
+    print_changed(session, lrps)

@@ -1,18 +1,17 @@
 """`diegod image build`: builds an image from a Dockerfile and imports it into the cluster."""
 
-import tempfile
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
 from diegod.cli.image.group import app
-from diegod.cli.image.importing import OwnerOption
+from diegod.cli.image.importing import OwnerOption, print_imported
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.deploy.images.builders import BuildExtras, build_image, platform_flags
-from diegod.deploy.images.importing import import_archive
+from diegod.deploy.images.importing import import_built
 from diegod.models.definitions.image_reference import full_name
 
 
@@ -67,8 +66,7 @@ async def build(
         raise CliError(f"{folder}: no such directory", USAGE)
     async with session.client() as client:
         flags = platform_flags(each.cell for each in await client.cells.list())
-    image = build_image(folder, file, build_arg or [], extras=BuildExtras(flags=flags))
-    with tempfile.TemporaryDirectory(prefix="diegod-build-") as scratch:
-        archive = Path(scratch) / "image.tar"
-        image.save(archive)
-        await import_archive(session, str(archive), name, "diegod image build", domain=domain)
+    image = await build_image(
+        session, folder, file, build_arg or [], extras=BuildExtras(flags=flags)
+    )
+    print_imported(session, await import_built(session, image, name, "diegod image build", domain))

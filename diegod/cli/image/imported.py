@@ -9,6 +9,7 @@ from diegod.cli.image.group import app
 from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
+from diegod.deploy.texts import short_name
 from diegod.models.definitions.image_owners import owners_of
 from diegod.specs.json_form import json_form
 from diegod.v1.imported_image_pb2 import ImportedImage
@@ -16,7 +17,6 @@ from diegod.views.records import since
 from diegod.views.tables import Column, RecordView
 
 _MB = 1_000_000
-_DOCKERS = "docker.io/library/"
 
 
 def imported_view(now: float) -> RecordView[ImportedImage]:
@@ -84,8 +84,3 @@ def _domains(image: ImportedImage) -> str:
     return image.built_domain or ", ".join(
         dict.fromkeys(domain for each in owners for domain in each)
     )
-
-
-def short_name(name: str) -> str:
-    """As people write it."""
-    return name.removeprefix(_DOCKERS)

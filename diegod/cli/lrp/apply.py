@@ -5,23 +5,24 @@ from typing import Annotated
 import typer
 
 from diegod.cli.definition.files import SpecFilesArgument
-from diegod.cli.definition.flags import DEFAULT_ROOTFS, admitted
+from diegod.cli.definition.flags import DEFAULT_ROOTFS
 from diegod.cli.definition.plans import WOULD_CHANGE, ExitCodeOption, print_plans
 from diegod.cli.lrp.command import NameThenOptions
-from diegod.cli.lrp.group import DetachOption, NameArgument, app
+from diegod.cli.lrp.group import DetachOption, NameArgument, app, wait_and_print
 from diegod.cli.lrp.lrp_flags import LrpFlags
 from diegod.cli.lrp.removal_flags import RemovalFlags
 from diegod.cli.lrp.route_flags import lead_to_exposed_port
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import WorkDomainOption, verb
+from diegod.deploy.checks.definitions import admitted
 from diegod.deploy.checks.grants import grant_obstacles, require_grants
 from diegod.deploy.checks.route_warnings import lost_options
 from diegod.deploy.checks.traffic import require_stable_instance
 from diegod.deploy.documents.files import read_lrps
 from diegod.deploy.documents.kinds import refuse
 from diegod.deploy.documents.lrp_plans import lrp_plan_of
-from diegod.deploy.documents.lrps import store, store_each, watched
+from diegod.deploy.documents.lrps import store, store_each
 from diegod.deploy.lookup.workloads import find_lrp, stored_lrp
 from diegod.models.lifecycle.dependencies import latest_instances
 from diegod.models.network.routes import route_name
@@ -80,7 +81,7 @@ async def run(
             session.say(line)
         revision = before.provenance.revision or None
         stored = [await store(session, client, definition, at=revision, cause="diegod lrp run")]
-        await watched(session, client, stored, detach=detach)
+        await wait_and_print(session, client, stored, detach=detach)
 
 
 @verb(app, "apply")
@@ -107,7 +108,7 @@ async def apply(
     async with session.client() as client:
         await require_grants(client, definitions)
         stored = await store_each(session, client, definitions, at=at)
-        await watched(session, client, stored, detach=detach)
+        await wait_and_print(session, client, stored, detach=detach)
 
 
 @verb(app, "plan")
@@ -186,4 +187,4 @@ async def update(
         stored = await store(
             session, client, new, at=revision, cause="diegod lrp update", removes_routes=True
         )
-        await watched(session, client, [stored], detach=detach)
+        await wait_and_print(session, client, [stored], detach=detach)

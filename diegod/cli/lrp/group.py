@@ -11,11 +11,15 @@ import typer
 from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import command_group
+from diegod.deploy.waiting.workloads import wait_for_workloads
 from diegod.v1.record_pb2 import DesiredLrp
 from diegod.views.records import lrp_view
 
 if TYPE_CHECKING:
     pass
+
+if TYPE_CHECKING:
+    from diegod.client import Client
 
 ABOUT = """Run, scale, update and roll back services (LRPs).
 
@@ -45,3 +49,11 @@ def print_changed(session: Session, lrps: list[DesiredLrp]) -> None:
     """People have been told by messages; programs get the records."""
     if session.output not in (Output.TABLE, Output.WIDE):
         print_rows(session, lrp_view(0), lrps)
+
+
+async def wait_and_print(
+    session: Session, client: "Client", stored: list[DesiredLrp], *, detach: bool
+) -> None:
+    if not detach:
+        await wait_for_workloads(session, client, stored)
+    print_changed(session, stored)

@@ -1,7 +1,5 @@
 """`diegod lrp logs`: prints the logs of an LRP's instances."""
 
-import asyncio
-from collections.abc import Awaitable
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -9,12 +7,15 @@ import typer
 from diegod.cli.lrp.group import app
 from diegod.cli.terminal.errors import NO_ANSWER, NOT_FOUND, USAGE, CliError
 from diegod.cli.terminal.log_flags import LogFlags
+from diegod.cli.terminal.output import RawLog, copy_output, labelled
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
+from diegod.deploy.logs.follower import LogFollower
+from diegod.deploy.logs.previous import previous_instances
+from diegod.deploy.logs.scopes import LrpScope
 from diegod.deploy.lookup.refs import split_instance
 from diegod.deploy.lookup.workloads import find_lrp
 from diegod.deploy.texts import instance_ref, instances_in_order
-from diegod.models.errors import DomainError, Reason
 from diegod.v1.lrp_pb2 import GetLrpReply
 
 if TYPE_CHECKING:
@@ -80,13 +81,14 @@ async def print_logs(
     previous: bool,
 ) -> None:
     """Print the logs of the instance with this index, or of all instances if it is None."""
-    from diegod.cli.lrp.output import LrpOutput, previous_instances
-    from diegod.cli.terminal.output import copy_labelled, copy_output
-
+    guid, tail = lrp.desired_lrp.process_guid, flags.tail or None
     if flags.follow:
-        await LrpOutput(session, client, index, flags.tail).follow(lrp.desired_lrp)
+        is_single = index is not None or lrp.desired_lrp.instances == 1
+        reader = LogFollower(
+            session, client, (lambda _: RawLog()) if is_single else labelled(), tail
+        )
+        await reader.follow([LrpScope(guid, index)])
         return
-    guid = lrp.desired_lrp.process_guid
     rows = instances_in_order([row for row in lrp.instances if index in (None, row.index)])
     if previous:
         rows = await previous_instances(client, guid, rows, index)
@@ -94,25 +96,12 @@ async def print_logs(
         what = "previous instance" if previous else "instance"
         ref = guid if index is None else f"{guid}/{index}"
         raise CliError(f"no {what} found for {ref}. See diegod lrp ps {guid}", NOT_FOUND)
-    sources = [(instance_ref(row), client.logs(row, tail_lines=flags.tail)) for row in rows]
-    if len(sources) == 1:
-        await copy_output(sources[0][1])
+    if len(rows) == 1:
+        await copy_output(client.logs(rows[0], tail_lines=flags.tail))
         return
-    width = max(len(ref) for ref, _ in sources)
-    complete = await asyncio.gather(
-        *(_try_copy(session, ref, copy_labelled(out, ref.ljust(width))) for ref, out in sources)
+    reader = LogFollower(
+        session, client, labelled(max(len(instance_ref(row)) for row in rows)), tail
     )
-    if failed := complete.count(False):
+    await reader.read([(instance_ref(row), row) for row in rows])
+    if failed := reader.incomplete:
         raise CliError(f"the logs of {failed} of {len(rows)} instances are incomplete", NO_ANSWER)
-
-
-async def _try_copy(session: Session, ref: str, copy: Awaitable[None]) -> bool:
-    """Return whether the logs are complete. A failure does not interrupt the other instances."""
-    try:
-        await copy
-    except DomainError as error:
-        if error.reason is Reason.RESOURCE_NOT_FOUND:
-            return True  # it has not started, or its logs have been deleted
-        session.say(f"{ref}: {error.message}")
-        return False
-    return True

@@ -14,13 +14,14 @@ from diegod.cli.lrp.group import (
     RefArgument,
     app,
     print_changed,
+    wait_and_print,
 )
 from diegod.cli.terminal.errors import NOT_FOUND, USAGE, CliError
 from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
 from diegod.deploy.checks.route_warnings import lost_options
-from diegod.deploy.documents.lrps import store, watched
+from diegod.deploy.documents.lrps import store
 from diegod.deploy.lookup.refs import split_instance
 from diegod.deploy.lookup.workloads import caller_domain, find_lrp, or_none
 from diegod.deploy.texts import instance_ref
@@ -133,7 +134,7 @@ async def _run_newer_image(session: Session, name: str, *, detach: bool) -> bool
         definition.instances = latest_instances(before)
         revision = before.provenance.revision
         stored = [await store(session, client, definition, at=revision, cause=command)]
-        await watched(session, client, stored, detach=detach)
+        await wait_and_print(session, client, stored, detach=detach)
     return True
 
 

@@ -6,11 +6,11 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from diegod.cli.definition.autoscale_flags import AutoscaleFlags
-from diegod.cli.definition.flags import admitted
 from diegod.cli.lrp.group import NameArgument, app, print_changed
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
+from diegod.deploy.checks.definitions import admitted
 from diegod.deploy.documents.lrps import store
 from diegod.deploy.lookup.workloads import find_lrp
 from diegod.deploy.texts import instances_text

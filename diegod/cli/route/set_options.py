@@ -2,7 +2,6 @@
 
 from collections.abc import Sequence
 
-from diegod.cli.definition.flags import admitted
 from diegod.cli.definition.route_option_flags import RouteOptionFlags
 from diegod.cli.record.routes import RouteArgument, route_in
 from diegod.cli.route.group import app
@@ -11,6 +10,7 @@ from diegod.cli.terminal.errors import REFUSED, USAGE, CliError
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
 from diegod.deploy.checks.cluster_support import check_format
+from diegod.deploy.checks.definitions import admitted
 from diegod.deploy.checks.route_warnings import warn_about_routes
 from diegod.deploy.lookup.workloads import check_domain
 from diegod.models.lifecycle.dependencies import latest_instances

@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator
 
 from diegod.cli.terminal.errors import FAILED, CliError
 from diegod.cli.terminal.log_flags import LogFlags
-from diegod.cli.terminal.output import copy_labelled, copy_output
+from diegod.cli.terminal.output import copy_output, labelled
 from diegod.cli.terminal.session import Session
 from diegod.client import Client
 from diegod.deploy.lookup.workloads import or_none
@@ -29,7 +29,10 @@ async def print_task_logs(session: Session, client: Client, task: Task, flags: L
             continue
         logs = client.logs(element, follow=flags.follow, tail_lines=flags.tail)
         try:
-            await copy_labelled(logs, name_of(element))
+            writer = labelled()(name_of(element))
+            async for chunk in logs:
+                writer.write(chunk)
+            writer.close()
         except DomainError as error:
             if error.reason not in (Reason.RESOURCE_NOT_FOUND, Reason.CELL_MISSING):
                 raise

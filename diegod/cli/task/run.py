@@ -9,7 +9,7 @@ from typing import Annotated, Any
 
 import typer
 
-from diegod.cli.definition.flags import DEFAULT_ROOTFS, admitted
+from diegod.cli.definition.flags import DEFAULT_ROOTFS
 from diegod.cli.definition.workload_flags import WorkloadFlags
 from diegod.cli.task.group import app
 from diegod.cli.task.submit import desired
@@ -23,6 +23,7 @@ from diegod.cli.terminal.errors import (
 from diegod.cli.terminal.help import Command
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import WorkDomainOption, verb
+from diegod.deploy.checks.definitions import admitted
 from diegod.models.arrays.indexes import IndexesError, parse_indexes
 from diegod.models.hints.printable import one_line
 from diegod.models.limits import ARRAY_SIZE_MAX

@@ -5,7 +5,6 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from diegod.cli.definition.flags import admitted
 from diegod.cli.task.group import app
 from diegod.cli.task.submit import WaitOption
 from diegod.cli.terminal.errors import FAILED, USAGE, CliError
@@ -14,6 +13,7 @@ from diegod.cli.terminal.render import print_fields, print_json, print_row, prin
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import DomainOption, command_group, verb
 from diegod.deploy.checks.cluster_support import check_format
+from diegod.deploy.checks.definitions import admitted
 from diegod.deploy.checks.grants import require_grants
 from diegod.deploy.documents.files import read_schedule
 from diegod.deploy.lookup.refs import by_ref

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from diegod.config.errors import ConfigError, ContextError
+from diegod.deploy.errors import as_deploy_error
 from diegod.models.errors import DomainError, Reason
 from diegod.security.errors import SecurityError
 from diegod.world.text_files import TextError
@@ -29,6 +30,8 @@ _STATUSES = {
     Reason.NOT_LEADER: NO_ANSWER,
     Reason.UNAVAILABLE: NO_ANSWER,
     Reason.UNKNOWN_OUTCOME: NO_ANSWER,
+    Reason.FAILED: FAILED,
+    Reason.NOT_PLACED: NOT_PLACED,
 }
 
 
@@ -61,7 +64,8 @@ def as_cli_error(error: Exception) -> CliError:
     if isinstance(error, CliError):
         return error
     if isinstance(error, DomainError):
-        return _refusal(error)
+        failure = as_deploy_error(error)
+        return CliError(failure.message, status_of(error.reason), failure.details)
     if isinstance(error, ContextError):
         return CliError(str(error), USAGE, error.problems)
     if isinstance(error, ConfigError):
@@ -81,18 +85,6 @@ def status_of(reason: str) -> int:
     """The exit status of a refusal by its reason's name, as streams of answers carry it."""
     known = reason in {each.value for each in Reason}
     return _STATUSES.get(Reason(reason), REFUSED) if known else REFUSED
-
-
-def _refusal(error: DomainError) -> CliError:
-    status = _STATUSES.get(error.reason, REFUSED)
-    if error.problems:
-        return CliError("nothing was stored", status, [str(each) for each in error.problems])
-    if error.reason is Reason.UNKNOWN_OUTCOME:
-        return CliError(
-            f"{error.message}. The change may or may not have been applied: check before you retry",
-            status,
-        )
-    return CliError(error.message, status)
 
 
 def _os_error(error: OSError) -> str:

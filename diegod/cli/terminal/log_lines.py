@@ -34,6 +34,7 @@ class LogStyle:
     timestamps: bool = False
     since: float = 0.0  # Unix time
     until: float = float("inf")
+    separator: str = "  | "
 
 
 @dataclass
@@ -56,14 +57,14 @@ class PrefixedLines:
         prefix = self._prefix(chunk)
         return b"".join(prefix + line + b"\n" for line in lines)
 
-    def finish(self) -> Iterator[bytes]:
-        """Yield the last lines, which have no newline."""
+    def finish(self) -> Iterator[tuple[int, bytes]]:
+        """Yield each stream whose last line has no newline, with that line."""
         while self._partial:
-            _, chunk = self._partial.popitem()
-            yield self._prefix(chunk) + chunk.data + b"\n"
+            stream, chunk = self._partial.popitem()
+            yield stream, self._prefix(chunk) + chunk.data + b"\n"
 
     def _prefix(self, chunk: LogChunk) -> bytes:
         width = self.style.prefix_width
-        name = "" if width is None else f"{self.name:<{width}}  | "
+        name = "" if width is None else f"{self.name:<{width}}{self.style.separator}"
         at = f"{chunk.at.ToDatetime():%Y-%m-%dT%H:%M:%S}.{chunk.at.nanos:09d}Z "
         return (name + at if self.style.timestamps else name).encode()

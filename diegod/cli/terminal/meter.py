@@ -4,14 +4,12 @@ import shutil
 import sys
 from types import TracebackType
 
-from diegod.cli.terminal.session import Session
-
 
 class Meter:
     """On stderr; gone when its context ends."""
 
-    def __init__(self, session: Session) -> None:
-        self._is_seen = sys.stderr.isatty() and not session.quiet
+    def __init__(self, *, quiet: bool) -> None:
+        self._is_seen = sys.stderr.isatty() and not quiet
         self._line = ""
 
     def show(self, line: str) -> None:

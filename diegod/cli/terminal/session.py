@@ -6,11 +6,16 @@ from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
+from functools import cached_property
 from typing import TYPE_CHECKING
 
 from diegod.cli.terminal.errors import NO_ANSWER, REFUSED, CliError
+from diegod.cli.terminal.meter import Meter
+from diegod.deploy import events
+from diegod.deploy.caller import Caller
 from diegod.deploy.lookup.selected_domain import FlaggedDomain
 from diegod.models.errors import DomainError, Reason
+from diegod.models.hints.printable import one_line
 from diegod.security.errors import SecurityError
 from diegod.world import Clock, SystemClock
 
@@ -43,7 +48,7 @@ class Invocation:
 
 
 @dataclass(frozen=True)
-class Session:
+class Session(Caller):
     """One command at work, after its common options."""
 
     output: Output = Output.TABLE
@@ -94,6 +99,23 @@ class Session:
         """A message for a person: on stderr, and not at all with -q."""
         if not self.quiet:
             print(message, file=sys.stderr, flush=True)
+
+    @cached_property
+    def meter(self) -> Meter:
+        return Meter(quiet=self.quiet)
+
+    def report(self, event: events.DeployEvent) -> None:
+        if isinstance(event, events.UploadProgress):
+            self.meter.show(event.text)
+        elif isinstance(event, events.BuildOutput):
+            if event.is_local or not self.quiet:
+                print(event.text, end="", file=sys.stderr, flush=True)
+        elif isinstance(event, events.StepStarted):
+            self.say(f"-----> {one_line(event.text)}")
+        elif isinstance(event, events.StepDetail):
+            self.say(f"       {one_line(event.text)}")
+        elif event.text:
+            self.say(event.text)
 
     @asynccontextmanager
     async def client(self) -> AsyncIterator["Client"]:

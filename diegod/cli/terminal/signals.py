@@ -6,6 +6,8 @@ import threading
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, contextmanager
 
+from diegod.cli.terminal.errors import CliError
+
 
 @contextmanager
 def handle_signals(
@@ -27,3 +29,22 @@ def handle_signals(
             else:
                 undo.callback(loop.remove_signal_handler, number)
         yield
+
+
+@contextmanager
+def cancelled_by_sigterm() -> Iterator[None]:
+    """CI systems cancel a job with SIGTERM, which needs the same cleanup as Ctrl-C."""
+    task, is_terminated = asyncio.current_task(), False
+
+    def terminate(number: signal.Signals) -> None:
+        nonlocal is_terminated
+        if task is not None and not task.cancelling():
+            is_terminated = task.cancel()
+
+    try:
+        with handle_signals(["SIGTERM"], terminate):
+            yield
+    except asyncio.CancelledError:
+        if not is_terminated:
+            raise
+        raise CliError("terminated by SIGTERM", 128 + signal.SIGTERM) from None

@@ -5,12 +5,12 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from diegod.cli.definition.flags import admitted
 from diegod.cli.terminal.errors import REFUSED, USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.cli.volume.group import IndexOption, NameArgument, app, find
 from diegod.cli.volume.repository import FolderOption, SecretOption, find_repository, run_task
+from diegod.deploy.checks.definitions import admitted
 from diegod.models.definitions import host_folders
 from diegod.specs import volume_backups
 from diegod.specs.volume_backups import PERIODS

@@ -9,7 +9,6 @@ import typer
 
 from diegod.cli.terminal.asking import YesOption, is_agreed
 from diegod.cli.terminal.errors import FAILED, CliError
-from diegod.cli.terminal.meter import Meter
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.cli.volume.group import IndexOption, NameArgument, app, find
@@ -90,7 +89,7 @@ async def _until_moved(
     session: Session, client: "Client", name: str, cell: str, index: int
 ) -> None:
     told, tenths = "", 0
-    with Meter(session) as meter:
+    with session.meter as meter:
         while True:
             status = await _status(client, name)
             folder = _folder(status.volume.folders, index)
@@ -118,7 +117,7 @@ async def _follow_replicated(
     session: Session, client: "Client", name: str, cell: str, index: int
 ) -> None:
     reported, first = "", None
-    with Meter(session) as meter:
+    with session.meter as meter:
         while True:
             status = await _status(client, name, with_lag=True)
             folder = _folder(status.volume.folders, index)

@@ -5,8 +5,6 @@ from contextlib import suppress
 
 from diegod.builders.base_images import configured_images
 from diegod.builders.staging import staging_task
-from diegod.cli.terminal.errors import USAGE, CliError
-from diegod.cli.terminal.meter import Meter
 from diegod.client.file_layers import PackingError
 from diegod.client.sources import SourceTree, pack_source
 from diegod.client.sources.scanning import DOCKERFILE
@@ -14,7 +12,8 @@ from diegod.contracts.builder import BuildError, BuildPlan
 from diegod.deploy.apps import dockerfile
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.tasks import failure_text, new_task_guid, run_task
-from diegod.models.errors import DomainError
+from diegod.deploy.errors import DeployError
+from diegod.models.errors import DomainError, Reason
 from diegod.models.quantities import amount
 from diegod.v1.app_pb2 import AppConfig
 from diegod.v1.definition_pb2 import TaskDefinition
@@ -33,7 +32,7 @@ _HINTS = {
 async def build_app(
     app: LockedApp, source: SourceTree, plan: BuildPlan | None, config: AppConfig, *, no_cache: bool
 ) -> str:
-    """Return the image's rootfs. Without a plan, build the Dockerfile. Raises CliError."""
+    """Return the image's rootfs. Without a plan, build the Dockerfile. Raises DeployError."""
     try:
         if plan is None:
             return await _build_dockerfile(app, source, config, no_cache=no_cache)
@@ -51,9 +50,9 @@ async def build_app(
         app.step(f"Building on {definition.rootfs.removeprefix('docker://')}")
         return await _stage(app, definition)
     except BuildError as error:
-        raise CliError(str(error), USAGE) from None
+        raise DeployError(Reason.INVALID_REQUEST, str(error)) from None
     except PackingError as error:
-        raise CliError(str(error)) from None
+        raise DeployError(Reason.FAILED, str(error)) from None
 
 
 async def wait_for_second_copy(app: LockedApp, image: str) -> None:
@@ -72,10 +71,10 @@ async def wait_for_second_copy(app: LockedApp, image: str) -> None:
 async def _build_dockerfile(
     app: LockedApp, source: SourceTree, config: AppConfig, *, no_cache: bool
 ) -> str:
-    if not await dockerfile.has_builder_cell(app.session, app.domain):
+    if not await dockerfile.has_builder_cell(app.caller, app.domain):
         app.step("Building the Dockerfile on this machine, because no builder cell is available")
         return await dockerfile.build_on_client(
-            app.session,
+            app.caller,
             source,
             dockerfile=DOCKERFILE,
             app=app.name,
@@ -84,7 +83,7 @@ async def _build_dockerfile(
             clear_cache=no_cache,
         )
     definition = await dockerfile.dockerfile_task(
-        app.session,
+        app.caller,
         source,
         dockerfile=DOCKERFILE,
         app=app.name,
@@ -103,12 +102,12 @@ async def _upload(app: LockedApp, source: SourceTree) -> str:
     count, sent_bytes = len(source.paths()), 0
     app.step(f"Uploading {count} file{'' if count == 1 else 's'} ({amount(source.size)})")
     layer = await asyncio.to_thread(pack_source, source, app.domain)
-    with Meter(app.session) as meter:
+    with app.caller.uploading(app.name) as report:
 
         def show(sent: int, total: int) -> None:
             nonlocal sent_bytes
             sent_bytes = sent
-            meter.show(f"       {amount(sent)} of {amount(total)}")
+            report(sent, total)
 
         previous = app.lock.app.source_layer
         await app.client.imported_images.add_layer(layer, app.cause, show, previous=previous)
@@ -127,11 +126,13 @@ async def _stage(app: LockedApp, definition: TaskDefinition) -> str:
     except asyncio.CancelledError:
         with suppress(DomainError):  # it has finished, or was never stored
             await app.client.tasks.cancel(definition.task_guid, app.cause)
-            app.session.say("the build is cancelled")
+            app.caller.note("the build is cancelled")
         raise
     if task.cell_id != app.lock.app.staging_cell_id and not task.outcome_unknown:
         await app.lock.update(staging_cell_id=task.cell_id)
     if task.failed:
-        log = f". See: {app.command('logs')} --build" if app.session.quiet else ""
-        raise CliError(f"the build {failure_text(task)}{_HINTS.get(task.failure, log)}")
+        log = f". See: {app.command('logs')} --build"
+        raise DeployError(
+            Reason.FAILED, f"the build {failure_text(task)}{_HINTS.get(task.failure, log)}"
+        )
     return task.built_image

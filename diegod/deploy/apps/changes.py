@@ -1,26 +1,92 @@
 """Changes a deployed app without a build: its release, its variables or its size."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from copy import deepcopy
+from typing import TYPE_CHECKING
 
-from diegod.cli.definition.autoscale_flags import AutoscaleFlags
-from diegod.cli.definition.flags import admitted
-from diegod.cli.terminal.errors import NOT_FOUND, REFUSED, CliError
 from diegod.deploy.apps.locked_app import LockedApp
+from diegod.deploy.apps.locking import locked_app
 from diegod.deploy.apps.releasing import Deployment, copy_of
-from diegod.deploy.apps.result import print_result
+from diegod.deploy.apps.result import DeployedApp, finish_deployment
 from diegod.deploy.apps.rollout import store_lrp
+from diegod.deploy.caller import Caller
+from diegod.deploy.checks.definitions import admitted
+from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.apps import find_app, find_process
+from diegod.models.errors import Reason
 from diegod.models.lifecycle.autoscaling import policy_text
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.field_rules import shortened
 from diegod.specs.apps.config import (
     changed_variables,
     merge_environment,
+    retain_instances,
     unset_variables,
 )
 from diegod.v1.app_pb2 import AppConfig, Release
+from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import DesiredLrp
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+
+async def roll_back(caller: Caller, client: "Client", name: str, number: int | None) -> DeployedApp:
+    """Deploy an earlier release again. The default is the one that served last."""
+    async with locked_app(caller, client, name, "app rollback") as locked:
+        current = locked.require_release()
+        target = _target(locked, await client.apps.releases(name, domain=locked.domain), number)
+        release = copy_of(target, f"rollback to {target.number}")
+        release.rollback_of = target.number
+        retain_instances(release.config, current.config)
+        locked.step(f"Restoring release {target.number} ({target.description})")
+        if changed := changed_variables(current.config, release.config):
+            locked.detail(f"This also changes {', '.join(changed)}")
+        await Deployment(locked, release, current.config).deploy(with_release_command=False)
+        return await finish_deployment(locked)
+
+
+async def change_variables(
+    caller: Caller,
+    client: "Client",
+    name: str,
+    given: AppConfig,
+    unset: Sequence[str],
+    *,
+    with_release_command: bool,
+) -> DeployedApp | None:
+    """Deploy a release with these variables and secrets. Return None if nothing changes."""
+    async with locked_app(caller, client, name, "app env") as locked:
+        current = locked.require_release()
+        release = copy_of(current, "")
+        for note in unset_variables(release.config, unset):
+            caller.note(f"note: {note}")
+        merge_environment(release.config, given)
+        if not (changed := changed_variables(current.config, release.config)):
+            caller.note(f"{locked.name}: no change")
+            return None
+        release.description = f"env {shortened(', '.join(changed))}"
+        deployment = Deployment(locked, release, current.config)
+        await deployment.deploy(with_release_command=with_release_command)
+        return await finish_deployment(locked)
+
+
+async def scale_app(
+    caller: Caller,
+    client: "Client",
+    name: str,
+    counts: Mapping[str, int | None],
+    *,
+    memory_mb: int | None = None,
+    autoscale: Callable[[LrpDefinition], None] | None = None,
+) -> list[DesiredLrp]:
+    """Scale the process types in `counts`, without waiting. `autoscale` edits their definitions."""
+    async with locked_app(caller, client, name, "app scale") as locked:
+        lrps = await _lrps(locked, counts)
+        if memory_mb is not None:
+            await _set_memory(locked, counts, memory_mb)
+            lrps = await _lrps(locked, counts)
+        return [await _scale(locked, lrps[each], counts[each], autoscale) for each in counts]
 
 
 def _target(locked: LockedApp, releases: Sequence[Release], number: int | None) -> Release:
@@ -29,35 +95,24 @@ def _target(locked: LockedApp, releases: Sequence[Release], number: int | None) 
         for each in releases:
             if each.state == Release.SUPERSEDED:
                 return each
-        raise CliError(f"{locked.name} has no earlier release to restore", REFUSED)
+        raise DeployError(
+            Reason.RESOURCE_CONFLICT, f"{locked.name} has no earlier release to restore"
+        )
     found = next((each for each in releases if each.number == number), None)
     hint = f"Choose one from: {locked.command('releases')}"
     if found is None:
-        raise CliError(f"release {number} of {locked.name} was not found. {hint}", NOT_FOUND)
+        raise DeployError(
+            Reason.RESOURCE_NOT_FOUND, f"release {number} of {locked.name} was not found. {hint}"
+        )
     if found.state == Release.FAILED:
-        raise CliError(f"release {number} failed, so it cannot be restored. {hint}", REFUSED)
+        raise DeployError(
+            Reason.RESOURCE_CONFLICT, f"release {number} failed, so it cannot be restored. {hint}"
+        )
     return found
 
 
-async def _change(
-    locked: LockedApp, given: AppConfig, unset: Sequence[str], with_release_command: bool
-) -> None:
-    current = locked.require_release()
-    release = copy_of(current, "")
-    for note in unset_variables(release.config, unset):
-        locked.session.say(f"note: {note}")
-    merge_environment(release.config, given)
-    if not (changed := changed_variables(current.config, release.config)):
-        locked.session.say(f"{locked.name}: no change")
-        return
-    release.description = f"env {shortened(', '.join(changed))}"
-    deployment = Deployment(locked, release, current.config)
-    await deployment.deploy(with_release_command=with_release_command)
-    await print_result(locked)
-
-
 async def _lrps(locked: LockedApp, types: Collection[str]) -> dict[str, DesiredLrp]:
-    """Return the LRPs of these process types, with their definitions. Raises CliError."""
+    """Return the LRPs of these process types, with their definitions. Raises DeployError."""
     found = await find_app(locked.client, locked.name)
     guids = {each: find_process(found, each).process_guid for each in types}
     return {each: (await locked.client.lrps.get(guids[each])).desired_lrp for each in types}
@@ -74,12 +129,15 @@ async def _set_memory(locked: LockedApp, types: Collection[str], memory_mb: int)
 
 
 async def _scale(
-    locked: LockedApp, lrp: DesiredLrp, instances: int | None, autoscale: AutoscaleFlags
+    locked: LockedApp,
+    lrp: DesiredLrp,
+    instances: int | None,
+    autoscale: Callable[[LrpDefinition], None] | None,
 ) -> DesiredLrp:
-    if autoscale.is_given:
+    if autoscale is not None:
         definition = deepcopy(lrp.definition)
         definition.instances = lrp.instances
-        autoscale.apply(definition)
+        autoscale(definition)
         admitted(definition)
         lrp = await store_lrp(locked, definition)
     if instances is not None:
@@ -87,5 +145,5 @@ async def _scale(
             lrp.process_guid, instances, cause=locked.cause, app_lock_token=locked.lock.token
         )
     if lrp.HasField("autoscale"):
-        locked.session.say(f"{name_of(lrp)} is autoscaled: {policy_text(lrp.autoscale)}")
+        locked.caller.note(f"{name_of(lrp)} is autoscaled: {policy_text(lrp.autoscale)}")
     return lrp

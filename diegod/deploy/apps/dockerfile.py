@@ -9,13 +9,13 @@ from typing import TYPE_CHECKING
 from diegod.builders.base_images import configured_images
 from diegod.builders.dockerfile.task import buildah_rootfs, buildah_task
 from diegod.builders.dockerfile.used_images import ImageUse, used_images
-from diegod.cli.terminal.errors import FAILED, USAGE, CliError
-from diegod.cli.terminal.session import Session
 from diegod.client.file_layers import PackingError
 from diegod.client.sources import SourceTree
 from diegod.contracts.builder import BuildError
 from diegod.deploy.apps.local_build import build_archive, import_built_image, local_secrets
+from diegod.deploy.caller import Caller
 from diegod.deploy.checks.grants import settings_of
+from diegod.deploy.errors import DeployError
 from diegod.deploy.images.builders import find_builder
 from diegod.models.definitions import features
 from diegod.models.errors import DomainError, Reason
@@ -30,19 +30,19 @@ if TYPE_CHECKING:
     from diegod.client import Client
 
 
-async def has_builder_cell(session: Session, domain: str) -> bool:
+async def has_builder_cell(caller: Caller, domain: str) -> bool:
     """Whether a cell can build for the domain now. Reports marked cells if none of them can."""
-    async with session.client() as client:
+    async with caller.client() as client:
         marked = await _marked_cells(client, domain)
     if not all(map(_obstacle, marked)):
         return True
     for cell in marked:
-        session.say(f"the builder cell {cell.cell_id} {_obstacle(cell)}")
+        caller.note(f"the builder cell {cell.cell_id} {_obstacle(cell)}")
     return False
 
 
 async def dockerfile_task(
-    session: Session,
+    caller: Caller,
     source: SourceTree,
     *,
     dockerfile: str,
@@ -54,10 +54,12 @@ async def dockerfile_task(
     clear_cache: bool,
 ) -> TaskDefinition:
     """Return the task that builds the image on a builder cell, without a `task_guid`."""
-    async with session.client() as client:
+    async with caller.client() as client:
         cells = [cell for cell in await _marked_cells(client, domain) if not _obstacle(cell)]
         if not cells:
-            raise CliError(f"domain {domain} no longer has a builder cell. Push again", FAILED)
+            raise DeployError(
+                Reason.FAILED, f"domain {domain} no longer has a builder cell. Push again"
+            )
         first = next((cell for cell in cells if cell.cell_id == preferred_cell_id), cells[0])
         with _source_errors():
             text = _read(source, dockerfile)
@@ -81,7 +83,7 @@ async def dockerfile_task(
 
 
 async def build_on_client(
-    session: Session,
+    caller: Caller,
     source: SourceTree,
     *,
     dockerfile: str,
@@ -91,20 +93,21 @@ async def build_on_client(
     clear_cache: bool,
 ) -> str:
     """Build the image here, import it into the domain, and return its rootfs with the digest."""
-    async with session.client() as client:
+    async with caller.client() as client:
         cells = [status.cell for status in await client.cells.list()]
     suggested = next((cell.cell_id for cell in cells if not _obstacle(cell)), "CELL")
     mark = f"have an admin run: {set_command(GRANTS, domain, [suggested], [BUILDER])}"
     builder = find_builder()
     if builder is None:
-        raise CliError(
+        raise DeployError(
+            Reason.FAILED,
             f"cannot build {dockerfile}: domain {domain} has no available builder cell, and "
             f"neither buildah nor docker is in PATH. Install one of them, or {mark}",
-            FAILED,
         )
     with tempfile.TemporaryDirectory(prefix="diegod-build-") as scratch, _source_errors():
         _read(source, dockerfile)
         archive = await build_archive(
+            caller,
             builder,
             source,
             Path(scratch),
@@ -114,7 +117,7 @@ async def build_on_client(
             cells=cells,
             clear_cache=clear_cache,
         )
-        return await import_built_image(session, archive, app, domain)
+        return await import_built_image(caller, archive, app, domain)
 
 
 async def _marked_cells(client: "Client", domain: str) -> list[Cell]:
@@ -153,7 +156,7 @@ async def _resolve(
         except DomainError as error:
             if error.reason is not Reason.IMAGE_NOT_AVAILABLE:
                 raise
-            raise CliError(f"{dockerfile}:{use.line}: {error.message}", FAILED) from None
+            raise DeployError(Reason.FAILED, f"{dockerfile}:{use.line}: {error.message}") from None
     return {use: resolved[use.name] for use in uses}
 
 
@@ -162,4 +165,4 @@ def _source_errors() -> Iterator[None]:
     try:
         yield
     except (BuildError, PackingError) as error:
-        raise CliError(str(error), USAGE) from None
+        raise DeployError(Reason.INVALID_REQUEST, str(error)) from None

@@ -11,15 +11,14 @@ from pathlib import Path
 from typing import TypeVar
 
 from diegod.builders.dockerfile.secret_ids import secrets_by_id
-from diegod.cli.terminal.errors import FAILED, USAGE, CliError
-from diegod.cli.terminal.meter import Meter
-from diegod.cli.terminal.session import Session
 from diegod.client import image_archives
 from diegod.client.file_layers import LayerEntry, entry_content
 from diegod.client.sources import SourceTree
+from diegod.deploy.caller import Caller
+from diegod.deploy.errors import DeployError
 from diegod.deploy.images.build_process import run_builder
 from diegod.deploy.images.builders import BuildExtras, BuiltImage, build_command, platform_flags
-from diegod.deploy.images.importing import show_progress
+from diegod.models.errors import Reason
 from diegod.v1.app_pb2 import BuildConfig
 from diegod.v1.record_pb2 import Cell
 
@@ -33,15 +32,16 @@ def local_secrets(build: BuildConfig, other_fix: str) -> dict[str, bytes]:
     """Read each build secret from the variable that is named like its ID, as Docker does."""
     ids = secrets_by_id(build)
     if missing := [each for each in ids if each not in os.environ]:
-        raise CliError(
+        raise DeployError(
+            Reason.INVALID_REQUEST,
             "a build on this machine cannot read the cluster's secrets. Set "
             f"{', '.join(missing)} in the environment, or {other_fix}",
-            USAGE,
         )
     return {each: os.fsencode(os.environ[each]) for each in ids}
 
 
 async def build_archive(
+    caller: Caller,
     builder: str,
     source: SourceTree,
     scratch: Path,
@@ -60,22 +60,24 @@ async def build_archive(
     pairs = [f"{name}={value}" for name, value in sorted(arguments.items())]
     extras = BuildExtras(flags=flags, secrets=list(secrets.items()))
     command = build_command(builder, id_file, context, context / dockerfile, pairs, extras=extras)
-    await run_builder(command, secrets.values())
-    await run_builder(BuiltImage(builder, id_file.read_text().strip()).save_command(archive))
+    await run_builder(caller, command, secrets.values())
+    await run_builder(
+        caller, BuiltImage(builder, id_file.read_text().strip()).save_command(archive)
+    )
     await _in_thread(partial(_reject_stored_secrets, archive, secrets))
     return archive
 
 
-async def import_built_image(session: Session, archive: Path, app: str, domain: str) -> str:
+async def import_built_image(caller: Caller, archive: Path, app: str, domain: str) -> str:
     """Upload the image for the domain, and return its rootfs with the digest."""
     with ExitStack() as files:
         opened = image_archives.opened(files.enter_context(archive.open("rb")))
         try:
             images = await _in_thread(lambda: files.enter_context(opened))
         except image_archives.ArchiveError as error:
-            raise CliError(f"cannot read the built image: {error}", FAILED) from None
-        progress = partial(show_progress, files.enter_context(Meter(session)), app)
-        async with session.client() as client:
+            raise DeployError(Reason.FAILED, f"cannot read the built image: {error}") from None
+        progress = files.enter_context(caller.uploading(app))
+        async with caller.client() as client:
             return await client.imported_images.add_built(
                 images[0], domain, app, "diegod push", progress
             )
@@ -108,8 +110,8 @@ def _reject_stored_secrets(archive: Path, secrets: Mapping[str, bytes]) -> None:
     with archive.open("rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as data:
         for secret_id, value in secrets.items():
             if len(value.strip()) >= _SEARCHED_BYTES_MIN and data.find(value.strip()) >= 0:
-                raise CliError(
+                raise DeployError(
+                    Reason.FAILED,
                     f"the image was not uploaded, because it contains the build secret {secret_id}."
                     " Change the Dockerfile so that no step stores the secret in a file",
-                    FAILED,
                 )

@@ -1,11 +1,13 @@
-"""An app whose lock this command holds."""
+"""An app whose lock this deployment holds."""
 
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.errors import REFUSED, CliError
-from diegod.cli.terminal.session import Session
-from diegod.models.hints.printable import one_line
+from diegod.deploy.caller import Caller
+from diegod.deploy.errors import DeployError
+from diegod.deploy.events import StepDetail, StepStarted
+from diegod.deploy.lookup.selected_domain import FlaggedDomain
+from diegod.models.errors import Reason
 from diegod.models.network.workload_names import name_of
 from diegod.v1.app_pb2 import AppConfig, Release
 from diegod.v1.record_pb2 import DesiredLrp
@@ -17,7 +19,7 @@ if TYPE_CHECKING:
 
 @dataclass
 class LockedApp:
-    session: Session
+    caller: Caller
     client: "Client"
     lock: "HeldAppLock"
     cause: str  # the command, such as "diegod push"
@@ -39,22 +41,22 @@ class LockedApp:
 
     def require_release(self) -> Release:
         if self.current is None:
-            raise CliError(
+            raise DeployError(
+                Reason.RESOURCE_CONFLICT,
                 f"no push of {self.name} has succeeded yet. Run diegod push, which also accepts "
                 "variables, secrets and sizes",
-                REFUSED,
             )
         return self.current
 
     def step(self, message: str) -> None:
-        self.session.say(f"-----> {one_line(message)}")
+        self.caller.report(StepStarted(message))
 
     def detail(self, message: str) -> None:
-        self.session.say(f"       {one_line(message)}")
+        self.caller.report(StepDetail(message))
 
     def command(self, verb: str) -> str:
         """Return a `diegod app` command for this app, for a hint."""
-        flag = f" -d {self.domain}" if self.session.selected_domain else ""
+        flag = f" -d {self.domain}" if isinstance(self.client.domain, FlaggedDomain) else ""
         return f"diegod app {verb} {self.name}{flag}"
 
     async def lrps(self) -> dict[str, DesiredLrp]:

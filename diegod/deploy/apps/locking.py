@@ -1,17 +1,17 @@
 """Locks an app for a command, and reports what serves if the command fails or is interrupted."""
 
 import asyncio
-import signal
 from collections.abc import AsyncIterator, Iterator
-from contextlib import asynccontextmanager, contextmanager, suppress
+from contextlib import asynccontextmanager, contextmanager
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.errors import USAGE, CliError
-from diegod.cli.terminal.session import Session
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.releasing import settle_abandoned
+from diegod.deploy.caller import Caller
+from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.apps import find_app
 from diegod.deploy.lookup.workloads import caller_domain
+from diegod.models.errors import Reason
 from diegod.models.hints.printable import one_line
 
 if TYPE_CHECKING:
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 @asynccontextmanager
 async def locked_app(
-    session: Session, client: "Client", name: str, purpose: str, *, create: bool = False
+    caller: Caller, client: "Client", name: str, purpose: str, *, create: bool = False
 ) -> AsyncIterator[LockedApp]:
     """Wait for the lock, and hold it. `purpose` is the command, such as "push"."""
     if not create:
@@ -30,7 +30,7 @@ async def locked_app(
 
     def report_holder(message: str) -> None:
         holders.append(message)
-        session.say(f"waiting: {one_line(message)}")
+        caller.note(f"waiting: {one_line(message)}")
 
     locked = client.apps.locked(
         name,
@@ -40,13 +40,12 @@ async def locked_app(
         on_wait=report_holder,
         cause=cause,
     )
-    with _cancelled_by_sigterm():
-        async with locked as lock:
-            client = session.patient(client)
-            app = LockedApp(session, client, lock, cause, lock.current_release, bool(holders))
-            with _serving_release_reported(app):
-                await settle_abandoned(app)
-                yield app
+    async with locked as lock:
+        client = caller.patient(client)
+        app = LockedApp(caller, client, lock, cause, lock.current_release, bool(holders))
+        with _serving_release_reported(app):
+            await settle_abandoned(app)
+            yield app
 
 
 @contextmanager
@@ -54,13 +53,13 @@ def _serving_release_reported(app: LockedApp) -> Iterator[None]:
     try:
         yield
     except asyncio.CancelledError:
-        app.session.say(f"interrupted. {_serving(app)}")
+        app.caller.note(f"interrupted. {_serving(app)}")
         raise
-    except CliError as error:
-        if error.status == USAGE or not (app.current or app.is_changing):
+    except DeployError as error:
+        if error.reason == Reason.INVALID_REQUEST or not (app.current or app.is_changing):
             raise
         message = f"{error.message.removesuffix('.')}. {_serving(app)}"
-        raise CliError(message, error.status, error.details) from error
+        raise DeployError(error.reason, message, error.details) from error
 
 
 def _serving(app: LockedApp) -> str:
@@ -69,28 +68,3 @@ def _serving(app: LockedApp) -> str:
     if app.current is None:
         return "Nothing was deployed"
     return f"Release {app.current.number} of {app.name} continues to serve"
-
-
-@contextmanager
-def _cancelled_by_sigterm() -> Iterator[None]:
-    """CI systems cancel a job with SIGTERM, which needs the same cleanup as Ctrl-C."""
-    loop, task = asyncio.get_running_loop(), asyncio.current_task()
-    is_terminated = False
-
-    def terminate() -> None:
-        nonlocal is_terminated
-        if task is not None and not task.cancelling():
-            is_terminated = task.cancel()
-
-    unsupported = (NotImplementedError, RuntimeError, ValueError)  # Windows, or another thread
-    with suppress(*unsupported):
-        loop.add_signal_handler(signal.SIGTERM, terminate)
-    try:
-        yield
-    except asyncio.CancelledError:
-        if not is_terminated:
-            raise
-        raise CliError("terminated by SIGTERM", 128 + signal.SIGTERM) from None
-    finally:
-        with suppress(*unsupported):
-            loop.remove_signal_handler(signal.SIGTERM)

@@ -1,13 +1,13 @@
 """Finds and reads a Cloud Foundry manifest, with the values of its variables."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING
 
-import typer
-
-from diegod.cli.terminal.errors import USAGE, CliError
+from diegod.deploy.errors import DeployError
 from diegod.models import limits
+from diegod.models.errors import Reason
 from diegod.world.text_files import TextError, read_text
 
 if TYPE_CHECKING:
@@ -17,37 +17,17 @@ _NAMES = ("manifest.yml", "manifest.yaml")
 
 
 @dataclass(frozen=True)
-class ManifestFlags:
-    manifest: Annotated[
-        Path | None,
-        typer.Option(
-            "-f",
-            "--manifest",
-            metavar="FILE",
-            help="Cloud Foundry manifest to read (default: DIR/manifest.yml, if it exists).",
-        ),
-    ] = None
-    no_manifest: Annotated[
-        bool, typer.Option("--no-manifest", help="Do not read manifest.yml.")
-    ] = False
-    var: Annotated[
-        list[str] | None,
-        typer.Option(
-            "--var", metavar="NAME=VALUE", help="Value for ((NAME)) in the manifest (repeatable)."
-        ),
-    ] = None
-    vars_file: Annotated[
-        list[Path] | None,
-        typer.Option(
-            "--vars-file",
-            metavar="FILE",
-            help="YAML file with values for the manifest (repeatable). --var takes precedence.",
-        ),
-    ] = None
+class ManifestOptions:
+    manifest: Path | None = None  # None: manifest.yml, if it exists
+    no_manifest: bool = False
+    var: Sequence[str] = ()  # NAME=VALUE
+    vars_file: Sequence[Path] = ()
 
     def path(self, directory: Path) -> Path | None:
         if self.no_manifest and self.manifest:
-            raise CliError("--manifest cannot be used with --no-manifest", USAGE)
+            raise DeployError(
+                Reason.INVALID_REQUEST, "--manifest cannot be used with --no-manifest"
+            )
         found = (directory / name for name in _NAMES if (directory / name).is_file())
         return None if self.no_manifest else self.manifest or next(found, None)
 
@@ -58,23 +38,23 @@ class ManifestFlags:
 
     def _variables(self) -> dict[str, str]:
         variables: dict[str, str] = {}
-        for path in self.vars_file or ():
+        for path in self.vars_file:
             variables |= _read_variables(path)
-        for text in self.var or ():
+        for text in self.var:
             name, equals, variables[name] = text.partition("=")
             if not equals:
-                raise CliError(f'--var: "{text}" is not NAME=VALUE', USAGE)
+                raise DeployError(Reason.INVALID_REQUEST, f'--var: "{text}" is not NAME=VALUE')
         return variables
 
 
 def read_app_file(path: Path) -> str:
-    """Return the text of a manifest, a file of variables or a Procfile. Raises CliError."""
+    """Return the text of a manifest, a file of variables or a Procfile. Raises DeployError."""
     try:
         return read_text(path, limits.APP_FILE_BYTES_MAX)
     except TextError as error:
-        raise CliError(f"{path}:{error.line}: {error.message}", USAGE) from None
+        raise DeployError(Reason.INVALID_REQUEST, f"{path}:{error.line}: {error.message}") from None
     except OSError as error:
-        raise CliError(f"cannot read {path}: {error.strerror}", USAGE) from None
+        raise DeployError(Reason.INVALID_REQUEST, f"cannot read {path}: {error.strerror}") from None
 
 
 def _read_variables(path: Path) -> dict[str, str]:
@@ -84,4 +64,4 @@ def _read_variables(path: Path) -> dict[str, str]:
     try:
         return read_variables(read_app_file(path))
     except DocumentError as error:
-        raise CliError(f"{path}:{error.line}: {error.message}", USAGE) from None
+        raise DeployError(Reason.INVALID_REQUEST, f"{path}:{error.line}: {error.message}") from None

@@ -4,8 +4,9 @@ import re
 import unicodedata
 from pathlib import Path
 
-from diegod.cli.terminal.errors import USAGE, CliError
-from diegod.deploy.apps.manifest_file import ManifestFlags
+from diegod.deploy.apps.manifest_file import ManifestOptions
+from diegod.deploy.errors import DeployError
+from diegod.models.errors import Reason
 from diegod.models.validation import name_rules
 
 _NAME_LENGTH_MAX = 40
@@ -17,22 +18,27 @@ def app_name(given: str) -> str:
 
 
 def valid_app_name(name: str) -> str:
-    """Return the name, or raise CliError."""
+    """Return the name, or raise DeployError."""
     for problem in name_rules.app_name("app name", name):
-        raise CliError(str(problem), USAGE)
+        raise DeployError(Reason.INVALID_REQUEST, str(problem))
     return name
 
 
 def _manifest_app_name() -> str:
-    flags = ManifestFlags()
+    flags = ManifestOptions()
     if (path := flags.path(Path())) is None:
         return ""
     manifest = flags.read(path)
     names = [each.name for each in manifest.applications]
     if len(names) > 1:
-        raise CliError(f"{path} has several applications. Specify one: {', '.join(names)}", USAGE)
+        raise DeployError(
+            Reason.INVALID_REQUEST,
+            f"{path} has several applications. Specify one: {', '.join(names)}",
+        )
     if manifest.errors and not any(names):
-        raise CliError(f"cannot read the app's name from {path}. Specify the name", USAGE)
+        raise DeployError(
+            Reason.INVALID_REQUEST, f"cannot read the app's name from {path}. Specify the name"
+        )
     return "".join(names)
 
 
@@ -44,5 +50,8 @@ def directory_app_name(directory: Path) -> str:
     )
     name = re.sub("[^a-z0-9]+", "-", letters.lower()).strip("-")[:_NAME_LENGTH_MAX].rstrip("-")
     if not name:
-        raise CliError(f'cannot derive an app name from the directory "{text}". Specify one', USAGE)
+        raise DeployError(
+            Reason.INVALID_REQUEST,
+            f'cannot derive an app name from the directory "{text}". Specify one',
+        )
     return name

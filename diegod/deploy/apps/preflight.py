@@ -2,8 +2,9 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from diegod.cli.terminal.errors import REFUSED, USAGE, CliError
 from diegod.deploy.apps.locked_app import LockedApp
+from diegod.deploy.errors import DeployError
+from diegod.models.errors import Reason
 from diegod.models.network.routes import claims
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation import admission
@@ -14,14 +15,14 @@ from diegod.v1.record_pb2 import DesiredLrp
 async def check_definitions(
     app: LockedApp, definitions: Sequence[LrpDefinition], present: Mapping[str, DesiredLrp]
 ) -> None:
-    """Raise CliError. `present`: the app's LRPs, by name."""
+    """Raise DeployError. `present`: the app's LRPs, by name."""
     problems = [f"{name_of(d)}: {each}" for d in definitions for each in admission.problems(d)]
     problems += await _missing_secrets(app, definitions[0].secrets)
     if problems:
-        raise CliError("nothing was deployed", USAGE, problems)
+        raise DeployError(Reason.INVALID_REQUEST, "nothing was deployed", problems)
     if any(_adds_names(each, present.get(name_of(each))) for each in definitions):
         for conflict in _conflicts(app, definitions, await app.client.lrps.list()):
-            raise CliError(conflict, REFUSED)
+            raise DeployError(Reason.RESOURCE_CONFLICT, conflict)
 
 
 async def _missing_secrets(app: LockedApp, references: Sequence[SecretReference]) -> list[str]:

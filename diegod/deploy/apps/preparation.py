@@ -6,12 +6,13 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from diegod.builders.selection import choose_builder
-from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.client.sources import SourceError, SourceTree, scan_source
 from diegod.client.sources.scanning import DOCKERFILE
 from diegod.contracts.builder import BuildError, BuildPlan
 from diegod.deploy.apps.manifest_file import read_app_file
 from diegod.deploy.apps.targets import PushTarget
+from diegod.deploy.errors import DeployError
+from diegod.models.errors import Reason
 from diegod.specs.apps.config import IMAGE_COMMAND, AppConfigError, chosen_builder, merge_config
 from diegod.specs.apps.definitions import DOCKERFILE_BUILDER
 from diegod.specs.apps.procfile import PROCFILE, Procfile, ProcfileError, parse_procfile
@@ -33,7 +34,7 @@ class PreparedPush:
 def prepare_push(
     target: PushTarget, previous: AppConfig | None, flags: AppConfig, unset: Sequence[str]
 ) -> PreparedPush:
-    """Raises CliError."""
+    """Raises DeployError."""
     try:
         if not target.image:
             return _from_source(target, previous, flags, unset)
@@ -47,7 +48,7 @@ def prepare_push(
         return PreparedPush(merged.config, merged.notes, "push of an image")
     except (SourceError, BuildError, ProcfileError, AppConfigError) as error:
         *details, message = str(error).split("\n")
-        raise CliError(message, USAGE, details) from None
+        raise DeployError(Reason.INVALID_REQUEST, message, details) from None
 
 
 def _from_source(

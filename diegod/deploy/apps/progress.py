@@ -2,10 +2,10 @@
 
 from dataclasses import dataclass, field
 
-from diegod.cli.terminal.errors import FAILED, NOT_PLACED
 from diegod.deploy.texts import instance_ref
 from diegod.deploy.waiting.progress import RolloutProgress, is_refused
 from diegod.deploy.waiting.result import WaitResult
+from diegod.models.errors import Reason
 from diegod.models.lifecycle.instance_health import has_crashed
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.field_rules import shortened
@@ -35,17 +35,19 @@ class ReleaseProgress(RolloutProgress):
         rollout = self.desired.rollout
         if self._is_rolled_back():  # a progress line has the complete reason
             why = shortened(self._reason(), _REASON_CHARS_MAX)
-            return WaitResult(FAILED, f"{name_of(self.desired)} did not start: {why}")
+            return WaitResult(Reason.FAILED, f"{name_of(self.desired)} did not start: {why}")
         if rollout.state == Rollout.PAUSED and rollout.reason:
-            return WaitResult(FAILED, f"{name_of(self.desired)} did not start: {self._reason()}")
+            return WaitResult(
+                Reason.FAILED, f"{name_of(self.desired)} did not start: {self._reason()}"
+            )
         result = super().verdict(now)
-        if result is None or result.status != NOT_PLACED:
+        if result is None or result.failure is not Reason.NOT_PLACED:
             return result
         row = next(filter(is_refused, self.rows.values()))
         why = f"{instance_ref(row)} cannot be placed: {row.placement_error}"
         if self._is_rolling():
             why += ". An update needs capacity for one more instance of each process type"
-        return WaitResult(NOT_PLACED, why)
+        return WaitResult(Reason.NOT_PLACED, why)
 
     def _crash_line(self, row: ActualLrp) -> str:
         return f"{name_of(self.desired)} did not start: {row.crash_reason}"

@@ -2,17 +2,17 @@
 
 import asyncio
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
-from diegod.cli.terminal.session import Session
 from diegod.client import Client
 from diegod.deploy.apps.building import build_app, wait_for_second_copy
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.locking import locked_app
 from diegod.deploy.apps.preparation import PreparedPush, prepare_push
 from diegod.deploy.apps.releasing import Deployment
-from diegod.deploy.apps.result import print_result
+from diegod.deploy.apps.result import DeployedApp, finish_deployment
 from diegod.deploy.apps.targets import PushTarget
+from diegod.deploy.caller import Caller
 from diegod.deploy.lookup.workloads import caller_domain, or_none
 from diegod.models.definitions.image_reference import from_flag
 from diegod.v1.app_pb2 import AppConfig, Release
@@ -23,16 +23,16 @@ _UNBUILT = "docker://unbuilt"
 
 @dataclass(frozen=True, kw_only=True)
 class PushOptions:
-    flags: AppConfig
-    unset: Sequence[str]
-    expires_in_ms: int | None  # None: unchanged. 0: never
-    no_cache: bool
-    with_release_command: bool
+    flags: AppConfig = field(default_factory=AppConfig)
+    unset: Sequence[str] = ()
+    expires_in_ms: int | None = None  # None: unchanged. 0: never
+    no_cache: bool = False
+    with_release_command: bool = True
 
 
 async def push_app(
-    session: Session, client: Client, target: PushTarget, options: PushOptions
-) -> None:
+    caller: Caller, client: Client, target: PushTarget, options: PushOptions
+) -> DeployedApp:
     async def prepare(previous: AppConfig | None) -> PreparedPush:
         return await asyncio.to_thread(prepare_push, target, previous, options.flags, options.unset)
 
@@ -40,7 +40,7 @@ async def push_app(
     found = await or_none(client.apps.get(target.name, domain=caller_domain(client)))
     previous = found.current_release.config if found and found.app.current_release else None
     prepared = await prepare(previous)
-    async with locked_app(session, client, target.name, "push", create=True) as app:
+    async with locked_app(caller, client, target.name, "push", create=True) as app:
         if app.has_waited or app.config != previous:
             prepared = await prepare(app.config)
         if app.current is None:  # a preview expires even if its push fails
@@ -50,7 +50,7 @@ async def push_app(
         await _set_expiry(app, options)
         if prepared.source is not None:
             await wait_for_second_copy(app, app.require_release().image)
-        await print_result(app)
+        return await finish_deployment(app)
 
 
 async def _build_and_deploy(

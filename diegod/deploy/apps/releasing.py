@@ -5,13 +5,13 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 
-from diegod.cli.terminal.errors import USAGE, CliError, as_cli_error
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.preflight import check_definitions
 from diegod.deploy.apps.rollout import roll_out
 from diegod.deploy.apps.tasks import failure_text, new_task_guid, run_task
 from diegod.deploy.apps.urls import app_ingress
-from diegod.models.errors import DomainError
+from diegod.deploy.errors import DeployError, as_deploy_error
+from diegod.models.errors import DomainError, Reason
 from diegod.models.validation.release_rules import config_problems
 from diegod.specs.apps.definitions import has_own_image, lrp_definitions, release_task, runs_release
 from diegod.v1.app_pb2 import AppConfig, Release
@@ -34,16 +34,16 @@ class Deployment:
     _exposed_ports: Sequence[int] = ()
 
     async def check(self) -> list[LrpDefinition]:
-        """Return the definitions, or raise CliError if the cluster would reject them."""
+        """Return the definitions, or raise DeployError if the cluster would reject them."""
         if problems := [str(each) for each in config_problems("config", self.release.config)]:
-            raise CliError("nothing was deployed", USAGE, problems)
+            raise DeployError(Reason.INVALID_REQUEST, "nothing was deployed", problems)
         present = await self.app.lrps()
         definitions = await self._definitions(present)
         await check_definitions(self.app, definitions, present)
         return definitions
 
     async def deploy(self, *, with_release_command: bool) -> None:
-        """Add the release and make it the current one. Raises CliError."""
+        """Add the release and make it the current one. Raises DeployError."""
         definitions = await self.check()
         self.release = await self.app.lock.add_release(self.release)
         async with self.recorded():
@@ -65,8 +65,8 @@ class Deployment:
         """Mark the pending release as current if the block succeeds, and otherwise as failed."""
         try:
             yield
-        except (CliError, DomainError) as error:
-            failure = as_cli_error(error)
+        except DomainError as error:
+            failure = as_deploy_error(error)
             await self._record_failure(failure.message)
             raise failure from None
         except asyncio.CancelledError:
@@ -122,9 +122,9 @@ async def settle_abandoned(app: LockedApp) -> None:
         try:
             await Deployment(app, abandoned, app.config).roll_out()
             app.current, reason = abandoned, ""
-        except CliError as error:
+        except DeployError as error:
             app.detail(reason := error.message[:_REASON_CHARS_MAX])
-            with suppress(CliError):  # the command's own release may repair the app
+            with suppress(DeployError):  # the command's own release may repair the app
                 if current is not None:
                     await Deployment(app, current, abandoned.config).roll_out()
     await app.lock.finish_release(abandoned.number, failure_reason=reason)
@@ -145,15 +145,16 @@ async def _run_release_command(app: LockedApp, release: Release, like: LrpDefini
     try:
         task = await run_task(app, definition)
     except asyncio.CancelledError:
-        app.session.say(
+        app.caller.note(
             "the release command continues, so that a migration is not cut off. "
             f"To stop it: diegod task cancel {guid}"
         )
         raise
     if task.outcome_unknown:
-        raise CliError(
+        raise DeployError(
+            Reason.FAILED,
             f"the release command {failure_text(task)}. Its outcome is unknown, and it is not "
-            "repeated: check what it has changed before you try again"
+            "repeated: check what it has changed before you try again",
         )
     if task.failed:
-        raise CliError(f"the release command {failure_text(task)}")
+        raise DeployError(Reason.FAILED, f"the release command {failure_text(task)}")

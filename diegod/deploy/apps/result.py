@@ -1,10 +1,10 @@
-"""Ends a deployment: waits for new certificates, redirects to HTTPS, and prints the URLs."""
+"""Ends a deployment: waits for new certificates, redirects to HTTPS, and finds the URLs."""
 
 import asyncio
+from collections.abc import Sequence
 from copy import deepcopy
+from dataclasses import dataclass
 
-from diegod.cli.terminal.render import print_json, print_yaml
-from diegod.cli.terminal.session import Output
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.rollout import store_lrp
 from diegod.deploy.apps.urls import (
@@ -28,7 +28,22 @@ _CERTIFICATE_TIMEOUT_S = 60.0
 _POLL_S = 0.5
 
 
-async def print_result(app: LockedApp) -> None:
+@dataclass(frozen=True)
+class DeployedApp:
+    name: str
+    domain: str
+    release: int
+    image: str
+    urls: Sequence[str]
+    expires_at: str | None  # RFC 3339
+
+    @property
+    def url(self) -> str:
+        """The first URL, or "" if the app has none."""
+        return next(iter(self.urls), "")
+
+
+async def finish_deployment(app: LockedApp) -> DeployedApp:
     release = app.require_release()
     web = (await app.lrps()).get(lrp_name(app.name, WEB))
     urls = await _urls(app, web) if web and web.ports else []
@@ -37,21 +52,7 @@ async def print_result(app: LockedApp) -> None:
     if expires_at:
         at = app.lock.app.expires_at.ToDatetime()
         app.detail(f"The app is removed automatically on {at:%Y-%m-%d at %H:%M} UTC")
-    form = {
-        "app": app.name,
-        "domain": app.domain,
-        "release": release.number,
-        "image": release.image,
-        "urls": urls,
-        "expires_at": expires_at,
-    }
-    if app.session.output is Output.JSON:
-        print_json(form)
-    elif app.session.output is Output.YAML:
-        print_yaml(form)
-    else:
-        for line in [app.name] if app.session.output is Output.NAME else urls:
-            print(line)
+    return DeployedApp(app.name, app.domain, release.number, release.image, urls, expires_at)
 
 
 async def _urls(app: LockedApp, web: DesiredLrp) -> list[str]:
@@ -82,10 +83,10 @@ async def _urls(app: LockedApp, web: DesiredLrp) -> list[str]:
 async def _after_certificate_orders(app: LockedApp, hostnames: list[str]) -> GetIngressReply:
     """Return the state of the routers when no first certificate is being ordered."""
     ingress = await app.client.ingress.get()
-    deadline = app.session.clock.monotonic() + _CERTIFICATE_TIMEOUT_S
+    deadline = app.caller.clock.monotonic() + _CERTIFICATE_TIMEOUT_S
     if _is_ordering(ingress, hostnames):
         app.step("Waiting for the HTTPS certificate")
-    while _is_ordering(ingress, hostnames) and app.session.clock.monotonic() < deadline:
+    while _is_ordering(ingress, hostnames) and app.caller.clock.monotonic() < deadline:
         await asyncio.sleep(_POLL_S)
         ingress = await app.client.ingress.get()
     for each in _unusable(ingress, hostnames):

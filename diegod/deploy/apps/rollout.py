@@ -5,13 +5,13 @@ from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from copy import deepcopy
 
-from diegod.cli.terminal.errors import CliError
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.progress import ReleaseProgress
 from diegod.deploy.checks.route_warnings import warn_about_routes
+from diegod.deploy.errors import DeployError
 from diegod.deploy.texts import instance_ref
 from diegod.deploy.waiting.lrps import follow_rollout
-from diegod.deploy.waiting.pulls import pulls_told
+from diegod.deploy.waiting.pulls import pulls_reported
 from diegod.models.errors import DomainError
 from diegod.models.hints.printable import one_line
 from diegod.models.network.workload_names import name_of
@@ -34,9 +34,9 @@ async def roll_out(
         for each in definitions:
             attempted.append(name_of(each))
             stored.append(await store_lrp(app, each))
-            await warn_about_routes(app.session, app.client, before.get(name_of(each)), stored[-1])
+            await warn_about_routes(app.caller, app.client, before.get(name_of(each)), stored[-1])
         await wait_for_lrps(app, stored)
-    except (CliError, DomainError, asyncio.CancelledError):
+    except (DomainError, asyncio.CancelledError):
         await _restore(app, attempted, before)
         raise
     for name in sorted(before.keys() - attempted):
@@ -52,8 +52,8 @@ async def store_lrp(app: LockedApp, definition: LrpDefinition) -> DesiredLrp:
 
 
 async def wait_for_lrps(app: LockedApp, lrps: Sequence[DesiredLrp]) -> None:
-    """Raise CliError as soon as one of them fails."""
-    async with pulls_told(app.session, app.client, [each.definition.rootfs for each in lrps]):
+    """Raise DeployError as soon as one of them fails."""
+    async with pulls_reported(app.caller, app.client, [each.definition.rootfs for each in lrps]):
         waits = [asyncio.create_task(_wait(app, each)) for each in lrps]
         try:
             await asyncio.gather(*waits)
@@ -64,14 +64,14 @@ async def wait_for_lrps(app: LockedApp, lrps: Sequence[DesiredLrp]) -> None:
 
 
 async def _wait(app: LockedApp, lrp: DesiredLrp) -> None:
-    now = app.session.clock.monotonic()
+    now = app.caller.clock.monotonic()
     progress = ReleaseProgress(lrp, now, awaited_revision=lrp.waiting.definition_revision)
     try:
-        result = await follow_rollout(app.session, app.client, progress)
-    except CliError as error:
+        result = await follow_rollout(app.caller, app.client, progress)
+    except DeployError as error:
         log = await _log_lines(app, progress.failed_instances())
-        raise CliError(error.message, error.status, log) from None
-    app.session.say(f"  {one_line(result.message)}")
+        raise DeployError(error.reason, error.message, log) from None
+    app.caller.note(f"  {one_line(result.message)}")
 
 
 async def _log_lines(app: LockedApp, instances: Iterable[ActualLrp]) -> list[str]:
@@ -96,7 +96,7 @@ async def _restore(app: LockedApp, names: Sequence[str], before: Mapping[str, De
             elif name in names:
                 await _remove(app, lrp)
         await wait_for_lrps(app, restored)
-    except (CliError, DomainError) as error:
+    except DomainError as error:
         app.detail(f"warning: {error.message}")
     else:
         app.is_changing = False

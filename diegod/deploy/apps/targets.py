@@ -5,10 +5,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.errors import USAGE, CliError
-from diegod.cli.terminal.session import Session
-from diegod.deploy.apps.manifest_file import ManifestFlags
+from diegod.deploy.apps.manifest_file import ManifestOptions
 from diegod.deploy.apps.naming import directory_app_name, valid_app_name
+from diegod.deploy.caller import Caller
+from diegod.deploy.errors import DeployError
+from diegod.models.errors import Reason
 from diegod.v1.app_pb2 import AppConfig
 
 if TYPE_CHECKING:
@@ -24,44 +25,49 @@ class PushTarget:
 
 
 def push_targets(
-    session: Session, directory: Path, name: str, flags: ManifestFlags
+    caller: Caller, directory: Path, name: str, flags: ManifestOptions
 ) -> list[PushTarget]:
-    """Print the manifest's report, and return the apps in its order. Raises CliError."""
+    """Report how the manifest is converted, and return its apps. Raises DeployError."""
     if not directory.is_dir():
-        raise CliError(f"{directory} is not a directory. To name the app, use --name", USAGE)
+        raise DeployError(
+            Reason.INVALID_REQUEST, f"{directory} is not a directory. To name the app, use --name"
+        )
     path = flags.path(directory)
-    entries = _entries(session, path, flags) if path else []
+    entries = _entries(caller, path, flags) if path else []
     if path is None or not entries:
         return [PushTarget(valid_app_name(name or directory_app_name(directory)), directory)]
     if name and len(entries) > 1:
         known = ", ".join(each.name for each in entries)
         if not (entries := [each for each in entries if each.name == name]):
-            raise CliError(f"--name must select one of the applications in {path}: {known}", USAGE)
+            raise DeployError(
+                Reason.INVALID_REQUEST,
+                f"--name must select one of the applications in {path}: {known}",
+            )
     return [
-        _target(session, each, name, directory if each.path == "." else path.parent / each.path)
+        _target(caller, each, name, directory if each.path == "." else path.parent / each.path)
         for each in entries
     ]
 
 
-def _entries(session: Session, path: Path, flags: ManifestFlags) -> list["ManifestApp"]:
+def _entries(caller: Caller, path: Path, flags: ManifestOptions) -> list["ManifestApp"]:
     manifest = flags.read(path)
     if not manifest.is_cloud_foundry:
         why = f"{path} is not a Cloud Foundry manifest, because it has no `applications`"
         if flags.manifest:
-            raise CliError(why, USAGE)
-        session.say(f"note: {why}. It is ignored")
+            raise DeployError(Reason.INVALID_REQUEST, why)
+        caller.note(f"note: {why}. It is ignored")
     if manifest.errors:
-        raise CliError("nothing was deployed", USAGE, manifest.errors)
+        raise DeployError(Reason.INVALID_REQUEST, "nothing was deployed", manifest.errors)
     for line in manifest.report_lines():
-        session.say(line)
+        caller.note(line)
     return list(manifest.applications)
 
 
-def _target(session: Session, entry: "ManifestApp", name: str, directory: Path) -> PushTarget:
+def _target(caller: Caller, entry: "ManifestApp", name: str, directory: Path) -> PushTarget:
     config = deepcopy(entry.config)
     if name and entry.name not in ("", name) and config.HasField("routes"):
         # A preview must not claim the host names of production.
-        session.say(f"note: the manifest's routes are for {entry.name}, and do not apply to {name}")
+        caller.note(f"note: the manifest's routes are for {entry.name}, and do not apply to {name}")
         config.ClearField("routes")
     name = valid_app_name(name or entry.name or directory_app_name(directory))
     return PushTarget(name, directory, config, entry.image)

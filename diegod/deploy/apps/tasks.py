@@ -1,14 +1,16 @@
-"""Runs the build or the release command of a deployment as a task, and shows its output."""
+"""Runs the build or the release command of a deployment as a task, and reports its output."""
 
-import sys
+from codecs import getincrementaldecoder
 
 from diegod.deploy.apps.locked_app import LockedApp
+from diegod.deploy.events import BuildOutput
 from diegod.deploy.texts import has_own_status
-from diegod.deploy.waiting.pulls import pulls_told
+from diegod.deploy.waiting.pulls import pulls_reported
 from diegod.deploy.waiting.task_follower import TaskFollower
 from diegod.models.hints.printable import one_line
 from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.v1.record_pb2 import Task
+from diegod.v1.stream_pb2 import LogChunk
 from diegod.world import RandomIds
 
 
@@ -17,16 +19,17 @@ def new_task_guid(app: LockedApp, kind: str) -> str:
 
 
 async def run_task(app: LockedApp, definition: TaskDefinition) -> Task:
-    """Return the finished task. Its output goes to stderr, because stdout is for the result."""
+    """Return the finished task."""
+    decoders = {
+        each: getincrementaldecoder("utf-8")("replace") for each in LogChunk.Stream.values()
+    }
 
     def write(stream: int, data: bytes) -> None:
-        if not app.session.quiet:
-            sys.stderr.buffer.write(data)
-            sys.stderr.buffer.flush()
+        app.caller.report(BuildOutput(decoders[stream].decode(data)))
 
     reply = await app.client.tasks.desire(definition, app.cause, app_lock_token=app.lock.token)
-    async with pulls_told(app.session, app.client, [reply.task.definition.rootfs]):
-        return await TaskFollower(app.session, app.client, reply.task.task_guid, write).follow()
+    async with pulls_reported(app.caller, app.client, [reply.task.definition.rootfs]):
+        return await TaskFollower(app.caller, app.client, reply.task.task_guid, write).follow()
 
 
 def failure_text(task: Task) -> str:

@@ -6,7 +6,7 @@ A BBS of an earlier release would store the new fields and ignore them, so the C
 from collections.abc import Collection
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.errors import REFUSED, CliError
+from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import or_none
 from diegod.models.definitions.format_4_fields import format_4_fields
 from diegod.models.errors import DomainError, Reason
@@ -27,12 +27,14 @@ async def names_obstacle(client: "Client") -> str:
 
 
 async def check_format(client: "Client", definitions: Collection[Definition]) -> None:
-    """Raise CliError if the BBS would ignore a field of these definitions."""
+    """Raise DeployError if the BBS would ignore a field of these definitions."""
     fields = next(filter(None, map(format_4_fields, definitions)), "")
     if fields and (why := format_obstacle((await client.bbs_status()).cluster_format)):
-        raise CliError(f"{fields} are not available yet, because {why}", REFUSED)
+        raise DeployError(
+            Reason.RESOURCE_CONFLICT, f"{fields} are not available yet, because {why}"
+        )
     if any(map(asks_for_privacy, definitions)) and not await has_exposure(client):
-        raise CliError(f"{TOO_EARLY}: upgrade every BBS member first", REFUSED)
+        raise DeployError(Reason.RESOURCE_CONFLICT, f"{TOO_EARLY}: upgrade every BBS member first")
 
 
 async def has_exposure(client: "Client") -> bool:

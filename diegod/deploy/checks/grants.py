@@ -5,7 +5,7 @@ from copy import deepcopy
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.errors import REFUSED, CliError
+from diegod.deploy.errors import DeployError
 from diegod.models.definitions.constraints import attributes_of, parsed
 from diegod.models.definitions.rows import lrp_row, schedule_row, task_row
 from diegod.models.definitions.volume_places import VolumeNeed, place_of
@@ -38,9 +38,9 @@ class _Workload:
 
 
 async def require_grants(client: "Client", documents: Iterable[Document]) -> None:
-    """Raise CliError if a workload has its grants on no cell that could run it."""
+    """Raise DeployError if a workload has its grants on no cell that could run it."""
     if obstacles := await grant_obstacles(client, documents):
-        raise CliError("nothing was stored", REFUSED, obstacles)
+        raise DeployError(Reason.RESOURCE_CONFLICT, "nothing was stored", obstacles)
 
 
 async def grant_obstacles(client: "Client", documents: Iterable[Document]) -> list[str]:

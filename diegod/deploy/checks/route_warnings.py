@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.session import Session
+from diegod.deploy.caller import Caller
 from diegod.models.definitions.features import CANARY_SHARE
 from diegod.models.errors import DomainError
 from diegod.models.lifecycle.canaries import canary_percent
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 
 async def warn_about_routes(
-    session: Session, client: "Client", before: DesiredLrp | None, after: DesiredLrp
+    caller: Caller, client: "Client", before: DesiredLrp | None, after: DesiredLrp
 ) -> None:
     """Call this after an LRP was stored."""
     latest = after.waiting.desired.routes if after.HasField("waiting") else after.routes
@@ -39,7 +39,7 @@ async def warn_about_routes(
     if canary_percent(after) is not None:
         warnings += await _routers_without_shares(client)
     for warning in [*warnings, *await router_warnings(client, latest.http)]:
-        session.say(f"warning: {warning}")
+        caller.warn(f"warning: {warning}")
 
 
 def lost_options(before: Routes, after: Routes) -> Iterator[str]:

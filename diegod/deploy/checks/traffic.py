@@ -2,7 +2,8 @@
 
 import shlex
 
-from diegod.cli.terminal.errors import REFUSED, USAGE, CliError
+from diegod.deploy.errors import DeployError
+from diegod.models.errors import Reason
 from diegod.models.network.routes import claims
 from diegod.models.network.workload_names import name_of
 from diegod.v1.definition_pb2 import LrpDefinition
@@ -18,11 +19,11 @@ def require_moved_routes(stored: DesiredLrp, new: LrpDefinition) -> None:
         return
     name, them = name_of(stored), "it" if len(missing) == 1 else "them"
     flags = shlex.join(word for claim in missing for word in _removal_flag(claim))
-    raise CliError(
+    raise DeployError(
+        Reason.RESOURCE_CONFLICT,
         f"the new definition of {name} would remove {', '.join(missing)}, which {name} received "
         f"with diegod route move. Add {them} to the definition, or first remove {them} with: "
         f"diegod lrp update {name} {flags}",
-        REFUSED,
     )
 
 
@@ -31,10 +32,10 @@ def require_stable_instance(new: LrpDefinition) -> None:
     canaries, name = new.update.canaries, name_of(new)
     is_replicated = new.mode == LrpDefinition.REPLICATED
     if new.update.HasField("canary_percent") and is_replicated and 0 < new.instances <= canaries:
-        raise CliError(
+        raise DeployError(
+            Reason.INVALID_REQUEST,
             f"--canary-percent: the canaries would replace every instance of {name} and receive "
             f"all requests. First run: diegod lrp scale {name} {canaries + 1}",
-            USAGE,
         )
 
 

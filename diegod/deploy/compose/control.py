@@ -5,20 +5,18 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from diegod.cli.compose.group import ProjectFlags
-from diegod.cli.terminal.errors import NOT_FOUND, CliError
-from diegod.cli.terminal.session import Session
+from diegod.deploy.caller import Caller
 from diegod.deploy.compose.deployed import (
     DeployedProject,
     active_part,
     find_project,
     is_active,
     is_one_off,
-    model_of,
     service_of,
 )
 from diegod.deploy.compose.ordered_start import start_in_order
 from diegod.deploy.compose.service_graph import ServiceGraph
+from diegod.deploy.errors import DeployError
 from diegod.deploy.waiting.lrps import wait_until_gone
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.workload_names import name_of
@@ -35,9 +33,9 @@ _ALREADY_FINISHED = (Reason.INVALID_STATE_TRANSITION, Reason.RESOURCE_NOT_FOUND)
 
 
 async def stop_services(
-    session: Session, client: "Client", deployed: DeployedProject, cause: str
+    caller: Caller, client: "Client", deployed: DeployedProject, cause: str
 ) -> None:
-    await cancel_tasks(session, client, [e for e in deployed.tasks if not is_one_off(e)], cause)
+    await cancel_tasks(caller, client, [e for e in deployed.tasks if not is_one_off(e)], cause)
     for group in reversed([*deployed.graph.groups()]):
         stopping = [
             (await client.lrps.control(lrp.process_guid, ControlLrpRequest.STOP, cause=cause))
@@ -45,13 +43,11 @@ async def stop_services(
             if not lrp.removing
         ]
         await asyncio.gather(
-            *(wait_until_gone(session, client, e.desired_lrp, removed=False) for e in stopping)
+            *(wait_until_gone(caller, client, e.desired_lrp, removed=False) for e in stopping)
         )
 
 
-async def cancel_tasks(
-    session: Session, client: "Client", tasks: Sequence[Task], cause: str
-) -> None:
+async def cancel_tasks(caller: Caller, client: "Client", tasks: Sequence[Task], cause: str) -> None:
     for task in filter(is_active, tasks):
         try:
             await client.tasks.cancel(task.task_guid, cause)
@@ -59,36 +55,35 @@ async def cancel_tasks(
             if error.reason not in _ALREADY_FINISHED:
                 raise
         else:
-            session.say(f"task {name_of(task)} is cancelled")
+            caller.note(f"task {name_of(task)} is cancelled")
 
 
-async def _start(
-    session: Session,
-    project: ProjectFlags,
+async def start_services(
+    caller: Caller,
+    model: ComposeModel,
     services: Sequence[str] | None,
     *,
     restart: bool,
     with_dependants: bool = False,
 ) -> None:
-    model = await model_of(session, project)
     cause = f"diegod compose {'restart' if restart else 'start'}"
-    async with session.client() as client:
-        _check_deployed(await find_project(session, client, model, services), services or ())
-        deployed = await find_project(session, client, model, None)
-        names = [*(services or active_part(session, deployed, model).services)]
+    async with caller.client() as client:
+        _check_deployed(await find_project(caller, client, model, services), services or ())
+        deployed = await find_project(caller, client, model, None)
+        names = [*(services or active_part(caller, deployed, model).services)]
         if services and with_dependants:
             names = _with_dependants(model, services, deployed)
         graph = _with_dependencies(deployed, names, of_stopped_only=restart)
-        _report_copies(session, [each for each in graph.lrps if service_of(each) in names])
+        _report_copies(caller, [each for each in graph.lrps if service_of(each) in names])
         await start_in_order(
-            session, session.patient(client), graph, cause, restart=names if restart else ()
+            caller, caller.patient(client), graph, cause, restart=names if restart else ()
         )
 
 
-def _report_copies(session: Session, lrps: Sequence[DesiredLrp]) -> None:
+def _report_copies(caller: Caller, lrps: Sequence[DesiredLrp]) -> None:
     """Under Docker, a restart is the usual way to apply an edit of a mounted file."""
     if names := sorted(service_of(each) for each in lrps if _has_copies(each.definition)):
-        session.say(
+        caller.note(
             f"{', '.join(names)}: local edits of mounted files and secrets are not applied. "
             "To apply them, run diegod compose up -d"
         )
@@ -128,8 +123,13 @@ def _check_deployed(deployed: DeployedProject, services: Sequence[str]) -> None:
     for name in services:
         if name in jobs and name not in running:
             why = f"service {name} is a job. To run it again: diegod compose run --rm {name}"
-            raise CliError(why, NOT_FOUND)
+            raise DeployError(Reason.RESOURCE_NOT_FOUND, why)
         if name not in running:
-            raise CliError(f"service {name} is not deployed. Run diegod compose up", NOT_FOUND)
+            raise DeployError(
+                Reason.RESOURCE_NOT_FOUND, f"service {name} is not deployed. Run diegod compose up"
+            )
     if not running:
-        raise CliError(f"project {deployed.name} is not deployed. Run diegod compose up", NOT_FOUND)
+        raise DeployError(
+            Reason.RESOURCE_NOT_FOUND,
+            f"project {deployed.name} is not deployed. Run diegod compose up",
+        )

@@ -5,16 +5,17 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from diegod.cli.compose.group import ProjectFlags
-from diegod.cli.terminal.errors import NOT_FOUND, USAGE, CliError
-from diegod.cli.terminal.session import Session
+from diegod.deploy.caller import Caller
 from diegod.deploy.compose.selected_project import loaded_model
 from diegod.deploy.compose.service_graph import ServiceGraph
+from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import or_none
+from diegod.models.errors import Reason
 from diegod.models.hints.did_you_mean import unknown
 from diegod.specs.compose.conversion_report import Conversion
 from diegod.specs.compose.model import ComposeModel
 from diegod.specs.compose.one_off import ONE_OFF_TAG
+from diegod.specs.compose.options import ComposeOptions
 from diegod.specs.compose.project import PROJECT_TAG, SERVICE_TAG
 from diegod.v1.lrp_pb2 import GetLrpReply
 from diegod.v1.record_pb2 import DesiredLrp, Task
@@ -85,32 +86,34 @@ def _belongs(record: DesiredLrp | Task, project: str) -> bool:
     return record.definition.metric_tags.get(PROJECT_TAG) == project
 
 
-async def model_of(session: Session, flags: ProjectFlags) -> ComposeModel:
+async def model_of(caller: Caller, options: ComposeOptions) -> ComposeModel:
     """Load the project for a command that only needs its name. With -p, the file is optional."""
-    model = await loaded_model(session, flags.options())
+    model = await loaded_model(caller, options)
     errors = model.log.of(Conversion.REFUSED)
-    is_named_only = model.name and not model.file_names and not flags.files
+    is_named_only = model.name and not model.file_names and not options.files
     if errors and not is_named_only:
         message = "cannot read the project. Fix the file, or name it with -p in another directory"
-        raise CliError(message, USAGE, [str(each) for each in errors])
+        raise DeployError(Reason.INVALID_REQUEST, message, [str(each) for each in errors])
     return model
 
 
 async def find_project(
-    session: Session, client: "Client", model: ComposeModel, services: Sequence[str] | None
+    caller: Caller, client: "Client", model: ComposeModel, services: Sequence[str] | None
 ) -> DeployedProject:
-    """Return the named services, or all. Raises CliError for a name that the project lacks."""
-    deployed = await deployed_project(session.patient(client), model.name)
+    """Return the named services, or all. Raises DeployError for a name that the project lacks."""
+    deployed = await deployed_project(caller.patient(client), model.name)
     known = sorted({*model.all_services, *deployed.services})
     for name in services or ():
         if name not in known:
             hint = unknown(name, known) if known else "not deployed"
-            raise CliError(f"project {model.name}: service {name} is {hint}", NOT_FOUND)
+            raise DeployError(
+                Reason.RESOURCE_NOT_FOUND, f"project {model.name}: service {name} is {hint}"
+            )
     return deployed.only(services) if services else deployed
 
 
 def active_part(
-    session: Session, deployed: DeployedProject, model: ComposeModel, *, with_orphans: bool = False
+    caller: Caller, deployed: DeployedProject, model: ComposeModel, *, with_orphans: bool = False
 ) -> DeployedProject:
     """Return the services of a command that names none, and report the others.
 
@@ -123,8 +126,8 @@ def active_part(
         if name in model.active or (with_orphans and name not in model.all_services):
             names.append(name)
         elif name in model.all_services:
-            session.say(f"{name} is skipped, because its profile is not active. Use --profile")
+            caller.note(f"{name} is skipped, because its profile is not active. Use --profile")
         else:
             removal = f"To remove it: diegod compose down {name}"
-            session.say(f"{name} is skipped, because it is not in the file. {removal}")
+            caller.note(f"{name} is skipped, because it is not in the file. {removal}")
     return deployed.only(names)

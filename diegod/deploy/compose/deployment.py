@@ -5,17 +5,15 @@ single step, which gets a module next to this one.
 """
 
 from collections.abc import Callable, Collection, Sequence
-from dataclasses import dataclass, field
+from contextlib import AbstractAsyncContextManager
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
-from diegod.cli.definition.plans import print_plans
-from diegod.cli.terminal.asking import is_agreed
-from diegod.cli.terminal.errors import FAILED, REFUSED, CliError
-from diegod.cli.terminal.session import Session
+from diegod.deploy.caller import Caller
 from diegod.deploy.checks.cluster_support import names_obstacle
 from diegod.deploy.checks.grants import grant_obstacles
 from diegod.deploy.compose.cluster_limits import adapt_to_cluster
-from diegod.deploy.compose.differences import DifferencePrinter
+from diegod.deploy.compose.differences import DifferenceReporter
 from diegod.deploy.compose.exposed_ports import ask_images, keep_exposed, with_image_ports
 from diegod.deploy.compose.former_tasks import adopt_former_tasks
 from diegod.deploy.compose.host_mounts import adapt_host_mounts
@@ -36,16 +34,19 @@ from diegod.deploy.compose.service_mounts import complete_mounts
 from diegod.deploy.compose.settled_services import settled_guids
 from diegod.deploy.compose.start_order import DeploymentOrder, plan_order
 from diegod.deploy.compose.terminals import drop_unsupported_terminals
-from diegod.deploy.compose.unapplied_files import print_unapplied
+from diegod.deploy.compose.unapplied_files import report_unapplied
 from diegod.deploy.compose.unchanged_services import start_unchanged
 from diegod.deploy.compose.volume_steps import create_volumes, plan_volumes
-from diegod.deploy.documents.apply import stored
+from diegod.deploy.documents.apply import store_documents
 from diegod.deploy.documents.kinds import ordered, plans_of
-from diegod.deploy.documents.lrps import watched
 from diegod.deploy.documents.plan_texts import plan_lines
 from diegod.deploy.documents.volumes import store_volume
+from diegod.deploy.errors import DeployError
+from diegod.deploy.events import DeployEvent, DocumentStored
 from diegod.deploy.images.builders import BuiltImage
+from diegod.deploy.waiting.workloads import wait_for_workloads
 from diegod.models.definitions.features import SCOPED_NAMES, used_by
+from diegod.models.errors import Reason
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.admission import Work
 from diegod.specs.apply_order import Document
@@ -69,7 +70,8 @@ class DeployOptions:
     remove_orphans: bool = False
     dry_run: bool = False
     detach: bool = False
-    yes: bool = False
+    every_field: bool = False  # also report the fields that need no conversion
+    confirm: Callable[[], bool] = lambda: True  # asked after the plan, if something would change
     build: bool = True  # if False, a service with `build` uses the image that was built last
     pull_first: bool = False  # a service with `image` and `build` uses that image if it can
     build_missing: bool = False  # without `build`: build the images that were never built
@@ -98,27 +100,39 @@ class _Changes:
         return [document for document, plan in pairs if plan.changes_something]
 
 
-async def deploy_project(session: Session, project: ComposeProject, options: DeployOptions) -> int:
-    """Deploy the project, and return the exit status."""
-    differences = DifferencePrinter(session, project.log, strict=options.strict)
+@dataclass(frozen=True)
+class ProjectResult:
+    plans: Sequence[Plan]
+    lrps: Sequence[DesiredLrp] = ()
+    is_declined: bool = False  # `confirm` returned False, so nothing was stored
+
+
+async def deploy_project(
+    caller: Caller, project: ComposeProject, options: DeployOptions
+) -> ProjectResult:
+    differences = DifferenceReporter(
+        caller, project.log, strict=options.strict, every_field=options.every_field
+    )
     differences.report()
-    async with session.client() as client:
-        built = await build_images(client, await _needed_builds(session, client, project, options))
-        deployment = _Deployment(session, client, project, options, built)
+    async with caller.client() as client:
+        built = await build_images(
+            caller, client, await _needed_builds(caller, client, project, options)
+        )
+        deployment = _Deployment(caller, client, project, options, built)
         order = await plan_order(client, project, await deployment.prepare())
         changes = await deployment.check(order.documents)
         await order.report_unordered(client, changes.plans)
         differences.report()
-        deployment.print_plan(changes)
+        plans = [*changes.volume_updates, *changes.plans]
+        deployment.report_plan(changes)
         if options.dry_run:
-            return 0
+            return ProjectResult(plans)
         if not deployment.is_confirmed(changes):
-            session.say("nothing was stored")
-            return FAILED
+            return ProjectResult(plans, is_declined=True)
         lrps = await deployment.store(changes, order)
         if options.start_stopped:
             lrps = await start_unchanged(
-                session,
+                caller,
                 client,
                 lrps,
                 changes.plans,
@@ -126,27 +140,28 @@ async def deploy_project(session: Session, project: ComposeProject, options: Dep
                 options.force_recreate,
                 options.command,
             )
-        if options.detach:
-            await watched(session, client, lrps, detach=True)
-            return 0
-        settled = await settled_guids(session.patient(client), lrps, changes.plans)
-        await watched(session, client, lrps, detach=False, jobs=order.jobs(), settled=settled)
-        await print_unapplied(session, client, changes.changed)
-    return 0
+        if not options.detach:
+            settled = await settled_guids(caller.patient(client), lrps, changes.plans)
+            awaited = [each for each in lrps if each.process_guid not in settled]
+            await wait_for_workloads(caller, client, awaited, order.jobs())
+            await report_unapplied(caller, client, changes.changed)
+    return ProjectResult(plans, lrps)
 
 
 async def prepare_one_off(
-    session: Session,
+    caller: Caller,
     project: ComposeProject,
     options: DeployOptions,
     as_task: Callable[[ComposeService], TaskDefinition],
 ) -> TaskDefinition:
     """Store what the project's only service needs to run, and return a task for it."""
-    differences = DifferencePrinter(session, project.log, strict=options.strict, only_breaking=True)
+    differences = DifferenceReporter(caller, project.log, strict=options.strict, only_breaking=True)
     differences.report()
-    async with session.client() as client:
-        built = await build_images(client, await _needed_builds(session, client, project, options))
-        deployment = _Deployment(session, client, project, options, built)
+    async with caller.client() as client:
+        built = await build_images(
+            caller, client, await _needed_builds(caller, client, project, options)
+        )
+        deployment = _Deployment(caller, client, project, options, built)
         images = await deployment.complete_services()
         (service,) = project.services
         task = as_task(service)
@@ -159,10 +174,10 @@ async def prepare_one_off(
 
 
 async def _needed_builds(
-    session: Session, client: "Client", project: ComposeProject, options: DeployOptions
+    caller: Caller, client: "Client", project: ComposeProject, options: DeployOptions
 ) -> list[ImageBuild]:
     if options.pull_first:
-        await prefer_published(session, client, project)
+        await prefer_published(caller, client, project)
     if options.build:
         return project.builds
     earlier = await earlier_builds(client, project) if options.build_missing else project.builds
@@ -176,7 +191,7 @@ async def _needed_builds(
 
 @dataclass(frozen=True)
 class _Deployment:
-    session: Session
+    caller: Caller
     client: "Client"
     project: ComposeProject
     options: DeployOptions
@@ -194,10 +209,10 @@ class _Deployment:
         self.layers.update(await prepare_local_files(client, project))
         await drop_unsupported_terminals(client, project)
         await adapt_host_mounts(client, project, self.options.prefix)
-        await choose_images(self.session, client, project, self.options.newer_images)
+        await choose_images(self.caller, client, project, self.options.newer_images)
         await adapt_to_cluster(client, project)
         reader = ImageVolumeReader(
-            self.session, client, names, self.built, may_pull=not self.options.dry_run
+            self.caller, client, names, self.built, may_pull=not self.options.dry_run
         )
         await complete_mounts(client, project, reader, self.options.prefix)
         await pin_localhost_group(client, project, self.options.prefix)
@@ -219,9 +234,9 @@ class _Deployment:
         return documents
 
     async def check(self, documents: Sequence[Document]) -> _Changes:
-        """Raises CliError with every reason for which the cluster would reject the documents."""
+        """Raises DeployError with every reason for which the cluster would reject the documents."""
         client = self.client
-        plans = await plans_of(self.session, client, documents, starts=self.options.start_stopped)
+        plans = await plans_of(self.caller, client, documents, starts=self.options.start_stopped)
         obstacles = [each.refusal for each in plans if each.refusal]
         obstacles += await taken_routes(client, documents)
         obstacles += await absent_network_owners(client, documents)
@@ -233,74 +248,75 @@ class _Deployment:
         obstacles += volumes.obstacles
         obstacles += await grant_obstacles(client, documents)
         if obstacles:
-            raise CliError("nothing was stored", REFUSED, obstacles)
+            raise DeployError(Reason.RESOURCE_CONFLICT, "nothing was stored", obstacles)
         gone = await orphans(client, self.project, documents)
         return _Changes(documents, plans, volumes.missing, gone, volumes.plans)
 
-    def print_plan(self, changes: _Changes) -> None:
-        """Only a dry run prints the plan to stdout, because otherwise the records follow."""
-        session = self.session
+    def report_plan(self, changes: _Changes) -> None:
+        """The plans of a dry run are its result, and are not reported."""
+        caller = self.caller
         notes = {each.name: each.notes for each in changes.volume_plans}
         for volume in changes.volumes:
-            session.say(f"volume {volume.name}: create")
+            caller.note(f"volume {volume.name}: create")
             for note in notes.get(volume.name, ()):
-                session.say(f"  {note}")
+                caller.note(f"  {note}")
         plans = [*changes.volume_updates, *changes.plans]
         for name in self.project.secrets if self.options.dry_run else ():
-            session.say(f"secret {name}: store if its value has changed")
+            caller.note(f"secret {name}: store if its value has changed")
         hint = "not in the file; use --remove-orphans to remove it"
         for lrp in changes.orphans:
-            session.say(f"{name_of(lrp)}: {'remove' if self.options.remove_orphans else hint}")
+            caller.note(f"{name_of(lrp)}: {'remove' if self.options.remove_orphans else hint}")
         for note in closing_notes(changes.plans):
-            session.say(note)
+            caller.note(note)
         if self.options.dry_run:
-            print_plans(session, plans, self.options.command, can_name_revision=False)
             return
         for plan in plans:
             if plan.kind == "domain" and not plan.changes_something:
                 continue
             headline, *lines = plan_lines(plan)
-            session.say(headline)
+            caller.note(headline)
             for line in lines if plan.action is not Action.CREATE else ():
-                session.say(f"  {line.strip()}")
+                caller.note(f"  {line.strip()}")
 
     def is_confirmed(self, changes: _Changes) -> bool:
         removes = changes.orphans and self.options.remove_orphans
         volumes = changes.volumes or changes.volume_updates
         if removes or volumes or any(each.changes_something for each in changes.plans):
-            return is_agreed("Apply these changes?", yes=self.options.yes)
+            return self.options.confirm()
         return True
 
     async def store_resources(self, changes: _Changes) -> None:
         """Store what the workloads need."""
-        session, client, project = self.session, self.client, self.project
+        caller, client, project = self.caller, self.client, self.project
         cause = self.options.command
-        await create_volumes(session, client, project, changes.volumes, cause)
-        await set_secrets(session, client, project, cause)
-        await import_images(session, client, self.built.values(), project.name, cause)
-        await upload_layers(session, client, self.layers, changes.documents, cause)
+        await create_volumes(caller, client, project, changes.volumes, cause)
+        await set_secrets(caller, client, project, cause)
+        await import_images(caller, client, self.built.values(), project.name, cause)
+        await upload_layers(caller, client, self.layers, changes.documents, cause)
 
     async def store(self, changes: _Changes, order: DeploymentOrder) -> list[DesiredLrp]:
         """Store what the workloads need, and then the workloads. Return the LRPs."""
-        session, client, cause = self.session, self.client, self.options.command
+        caller, client, cause = self.caller, self.client, self.options.command
         for plan in changes.volume_updates:
-            await store_volume(session, client, self.project.volume_options[plan.name], cause)
+            await store_volume(caller, client, self.project.volume_options[plan.name], cause)
         await self.store_resources(changes)
         if inferred := with_image_ports(changes.changed):
-            await ask_images(session, client, inferred)
+            await ask_images(caller, client, inferred)
             await close_unpublished_ports(client, inferred)
         await order.store_jobs(client, cause)
-        lrps = await stored(session, client, order.without_existing_tasks(), cause, quiet=True)
+        lrps = await store_documents(
+            _WithoutResults(caller), client, order.without_existing_tasks(), cause
+        )
         created = {e.name for e in changes.plans if e.kind == "lrp" and e.action is Action.CREATE}
         for lrp in lrps:
             if lrp.process_guid != name_of(lrp) and name_of(lrp) in created:
-                session.say(
+                caller.note(
                     f"{name_of(lrp)} in domain {lrp.domain} has the guid {lrp.process_guid}"
                 )
-        lrps = await order.restart_dependants(session, client, lrps, changes.plans, cause)
+        lrps = await order.restart_dependants(caller, client, lrps, changes.plans, cause)
         for lrp in changes.orphans if self.options.remove_orphans else ():
             await client.lrps.remove(lrp.process_guid, cause=cause)
-            session.say(f"{name_of(lrp)} is removed; its instances are being stopped")
+            caller.note(f"{name_of(lrp)} is removed; its instances are being stopped")
         return lrps
 
     async def _has_scoped_names(self, documents: Sequence[Document]) -> bool:
@@ -312,7 +328,23 @@ class _Deployment:
         if any(SCOPED_NAMES in lrp.needs.features for lrp in deployed):
             return True  # dropping the fields now would remove the separation of its networks
         if any(SCOPED_NAMES in used_by(each) for each in documents if isinstance(each, Work)):
-            self.session.say(
+            self.caller.note(
                 f"aliases, host names, extra hosts and networks are ignored, because {why}"
             )
         return False
+
+
+class _WithoutResults(Caller):
+    """The plan has described each document, so its result needs no message."""
+
+    def __init__(self, caller: Caller) -> None:
+        self._caller, self.clock, self.environ = caller, caller.clock, caller.environ
+
+    def report(self, event: DeployEvent) -> None:
+        self._caller.report(replace(event, text="") if isinstance(event, DocumentStored) else event)
+
+    def client(self) -> AbstractAsyncContextManager["Client"]:
+        return self._caller.client()
+
+    def patient(self, client: "Client") -> "Client":
+        return self._caller.patient(client)

@@ -7,7 +7,7 @@ Those releases derived another domain from some directory names (`my.app` became
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.session import Session
+from diegod.deploy.caller import Caller
 from diegod.deploy.lookup.workloads import or_none
 from diegod.specs.compose.conversion_report import Conversion
 from diegod.specs.compose.model import ComposeModel, with_earlier_names
@@ -22,24 +22,24 @@ if TYPE_CHECKING:
 
 
 async def keep_earlier_names(
-    session: Session, options: ComposeOptions, model: ComposeModel
+    caller: Caller, options: ComposeOptions, model: ComposeModel
 ) -> ComposeModel:
     """Return the model to use. Queries the cluster only if a name that holds data differs."""
     if not model.had_other_names or model.log.of(Conversion.REFUSED):
         return model
-    earlier = with_earlier_names(model, options, session.environ)
+    earlier = with_earlier_names(model, options, caller.environ)
     old, new = _volume_names(earlier), _volume_names(model)
     if earlier.name == model.name and old == new:
         return model
-    async with session.client() as connected:
-        client = session.patient(connected)
+    async with caller.client() as connected:
+        client = caller.patient(connected)
         stored = {each.volume.name: each.volume.domain for each in await client.volumes.list()}
         if earlier.name != model.name:
             if not await _is_deployed(client, earlier, stored):
                 return model
             if await _is_deployed(client, model, stored):
                 return model
-            session.say(
+            caller.note(
                 f"the project stays in the domain {earlier.name}, where it is deployed; Docker "
                 f"would name it {model.name}. Choose either with `name:` or -p"
             )
@@ -47,7 +47,7 @@ async def keep_earlier_names(
     kept = sorted(name for name in old - new if stored.get(name) == model.name)
     if not kept or (new - old) & stored.keys():
         return model
-    session.say(
+    caller.note(
         f"${NAME_VARIABLE} stays {earlier.variables[NAME_VARIABLE]}, because the project has its "
         f"data in the volume {kept[0]}. Write the volume's `name` without the variable"
     )

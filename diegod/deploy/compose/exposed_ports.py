@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import Collection, Iterable
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.session import Session
+from diegod.deploy.caller import Caller
 from diegod.deploy.lookup.workloads import stored_lrp
 from diegod.models.definitions.image_reference import is_image
 from diegod.models.errors import DomainError
@@ -41,22 +41,22 @@ async def keep_exposed(client: "Client", services: Iterable[LrpDefinition]) -> N
             _expose(each, [port.container_port for port in stored.ports])
 
 
-async def ask_images(session: Session, client: "Client", services: Iterable[LrpDefinition]) -> None:
+async def ask_images(caller: Caller, client: "Client", services: Iterable[LrpDefinition]) -> None:
     """An image that can't be had keeps no service from being stored: that tells why."""
 
     async def ask(service: LrpDefinition) -> None:
         name = service.process_guid
-        session.say(f"{name}: pulling the image to find its exposed ports")
+        caller.note(f"{name}: pulling the image to find its exposed ports")
         try:
             exposed = await client.images.exposed_ports(service.rootfs, domain=service.domain)
             ports = exposed[:PORTS_MAX]
         except DomainError as error:
             why = one_line(error.message)
-            session.say(f"{name}: cannot read the image's ports: {why}")
+            caller.note(f"{name}: cannot read the image's ports: {why}")
             return
         _expose(service, ports)
         if ports:
-            session.say(f"{name}: the image exposes port {', '.join(map(str, ports))}")
+            caller.note(f"{name}: the image exposes port {', '.join(map(str, ports))}")
 
     await asyncio.gather(*map(ask, services))
 

@@ -8,11 +8,12 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.errors import REFUSED, CliError
-from diegod.cli.terminal.session import Session
+from diegod.deploy.caller import Caller
 from diegod.deploy.compose.cluster_limits import upgrade_obstacle
 from diegod.deploy.compose.deployed import deployed_project, is_active, service_of
+from diegod.deploy.errors import DeployError
 from diegod.models.definitions.image_reference import is_same_image
+from diegod.models.errors import Reason
 from diegod.specs.compose.conversion_report import Conversion
 from diegod.specs.compose.model import ComposeModel
 from diegod.specs.compose.parts import ComposeMap
@@ -25,7 +26,7 @@ if TYPE_CHECKING:
     from diegod.client import Client
 
 
-async def keep_tasks_during_upgrade(session: Session, model: ComposeModel) -> ComposeModel:
+async def keep_tasks_during_upgrade(caller: Caller, model: ComposeModel) -> ComposeModel:
     """Return the model to convert. Queries the cluster only if the project has such a service."""
     names = {
         name
@@ -34,7 +35,7 @@ async def keep_tasks_during_upgrade(session: Session, model: ComposeModel) -> Co
     }
     if not names or model.log.of(Conversion.REFUSED):
         return model
-    async with session.client() as client:
+    async with caller.client() as client:
         if not await upgrade_obstacle(client):
             return model
         deployed = await deployed_project(client, model.name)
@@ -47,7 +48,7 @@ async def adopt_former_tasks(
     project: ComposeProject,
     images: Mapping[ImageBuild, str],
 ) -> None:
-    """Raises CliError if such a service cannot be deployed yet."""
+    """Raises DeployError if such a service cannot be deployed yet."""
     services = [
         each
         for each in project.services
@@ -76,7 +77,7 @@ async def adopt_former_tasks(
         elif why := await upgrade_obstacle(client):
             obstacles.append(f"service {service.name} would be restarted after it exits: {why}")
     if obstacles:
-        raise CliError("nothing was stored", REFUSED, obstacles)
+        raise DeployError(Reason.RESOURCE_CONFLICT, "nothing was stored", obstacles)
 
 
 def _is_same(

@@ -4,9 +4,10 @@ import asyncio
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.errors import FAILED, CliError
-from diegod.cli.terminal.session import Session
+from diegod.deploy.caller import Caller
 from diegod.deploy.compose.deployed import deployed_project, service_of
+from diegod.deploy.errors import DeployError
+from diegod.models.errors import Reason
 from diegod.models.lifecycle.instance_health import has_crashed, passes_status_check
 from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp
 
@@ -15,10 +16,10 @@ if TYPE_CHECKING:
 
 
 async def wait_until_healthy(
-    session: Session, project: str, services: Sequence[str], timeout_s: float
+    caller: Caller, project: str, services: Sequence[str], timeout_s: float
 ) -> None:
-    """Raises CliError if a service is unhealthy or crashes, or at the timeout (0: none)."""
-    async with session.client() as client:
+    """Raises DeployError if a service is unhealthy or crashes, or at the timeout (0: none)."""
+    async with caller.client() as client:
         pending = [
             e.desired_lrp for e in (await deployed_project(client, project)).only(services).lrps
         ]
@@ -26,11 +27,11 @@ async def wait_until_healthy(
             async with asyncio.timeout(timeout_s or None):
                 while pending:
                     await _healthy(client, pending[0])
-                    session.say(f"{service_of(pending.pop(0))} is healthy")
+                    caller.note(f"{service_of(pending.pop(0))} is healthy")
         except TimeoutError:
             name = service_of(pending[0])
             why = f"{name} is not healthy after {timeout_s:g} s. See diegod compose logs {name}"
-            raise CliError(why, FAILED) from None
+            raise DeployError(Reason.FAILED, why) from None
 
 
 async def _healthy(client: "Client", lrp: DesiredLrp) -> None:
@@ -47,7 +48,7 @@ async def _healthy(client: "Client", lrp: DesiredLrp) -> None:
         current = [e for e in rows.values() if e.presence == ActualLrp.ORDINARY and not e.stopping]
         for row in current:
             if why := _failure(row):
-                raise CliError(f"{name} {why}. See diegod compose logs {name}", FAILED)
+                raise DeployError(Reason.FAILED, f"{name} {why}. See diegod compose logs {name}")
         if has_all_rows and all(map(_is_ready, current)):
             return
 

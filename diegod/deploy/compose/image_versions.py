@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterable
 from enum import Enum
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.session import Session
+from diegod.deploy.caller import Caller
 from diegod.deploy.compose.deployed import deployed_project, service_of
 from diegod.deploy.compose.jobs import last_job_image
 from diegod.deploy.lookup.workloads import stored_lrp
@@ -50,7 +50,7 @@ def has_tag(service: ComposeService) -> bool:
 
 
 async def choose_images(
-    session: Session, client: "Client", project: ComposeProject, policy: ImagePolicy
+    caller: Caller, client: "Client", project: ComposeProject, policy: ImagePolicy
 ) -> None:
     """Add a digest to the image of each service whose tag is deployed or must be resolved again.
 
@@ -60,7 +60,7 @@ async def choose_images(
     services = [each for each in project.services if has_tag(each)]
     latest = [x for x in services if policy is ImagePolicy.LATEST or pull_policy(x) == "always"]
     versions = {
-        tag: await session.patient(client).images.resolve(tag, domain=project.name)
+        tag: await caller.patient(client).images.resolve(tag, domain=project.name)
         for tag in sorted({each.definition.rootfs for each in latest})
     }
     if not services:

@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.session import Session
+from diegod.deploy.caller import Caller
 from diegod.deploy.images.builders import BuiltImage
 from diegod.models.definitions.image_reference import is_image, is_same_image
 from diegod.models.errors import DomainError, Reason
@@ -29,7 +29,7 @@ class ImageVolumes:
 
 @dataclass
 class ImageVolumeReader:
-    session: Session
+    caller: Caller
     client: "Client"
     images: Mapping[ImageBuild, str]  # the name of each build's image
     built: Mapping[ImageBuild, tuple[str, BuiltImage]]
@@ -56,7 +56,7 @@ class ImageVolumeReader:
             return ImageVolumes(is_known=False)
         async with self._pulls:
             notice = f"{service.name}: pulling the image to find its volumes"
-            timer = asyncio.get_running_loop().call_later(_QUIET_S, self.session.say, notice)
+            timer = asyncio.get_running_loop().call_later(_QUIET_S, self.caller.note, notice)
             try:
                 domain = service.definition.domain
                 return ImageVolumes(await self.client.images.volumes(image, domain=domain))

@@ -4,23 +4,23 @@
 """
 
 import stat
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.errors import FAILED, CliError
-from diegod.cli.terminal.meter import Meter
-from diegod.cli.terminal.session import Session
 from diegod.client import file_layers
 from diegod.client.file_layers import FileLayer, LayerEntry, LocalTree, PackingError
+from diegod.deploy.caller import Caller
 from diegod.deploy.checks.cluster_support import names_obstacle
 from diegod.deploy.compose.earlier_cluster import add_earlier_mounts
 from diegod.deploy.compose.selected_project import check_errors
+from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import present
 from diegod.models.definitions.features import FILE_LAYERS
 from diegod.models.definitions.file_layers import DATABASE_MARKERS, ROOT, layer_references
+from diegod.models.errors import Reason
 from diegod.models.validation.admission import Work
 from diegod.models.validation.mount_rules import place_of, volume_mounts
 from diegod.specs.apply_order import Document
@@ -37,7 +37,6 @@ from diegod.v1.record_pb2 import DesiredLrp, Volume
 if TYPE_CHECKING:
     from diegod.client import Client
 
-_MB = 1_000_000
 _SQLITE_SUFFIXES = (".db", ".sqlite", ".sqlite3")
 
 #: By digest: the local path, for messages, and its layer.
@@ -45,7 +44,7 @@ PackedLayers = dict[str, tuple[str, FileLayer]]
 
 
 async def prepare_local_files(client: "Client", project: ComposeProject) -> PackedLayers:
-    """Add the local mounts to the services' definitions. Raises CliError."""
+    """Add the local mounts to the services' definitions. Raises DeployError."""
     if not any(service.local_mounts for service in project.services):
         return {}
     lrps = await client.lrps.list(domain=project.name)
@@ -91,7 +90,7 @@ def add_local_mounts(project: ComposeProject, deployed: DeployedMounts) -> Packe
 
 
 async def upload_layers(
-    session: Session,
+    caller: Caller,
     client: "Client",
     layers: PackedLayers,
     documents: Iterable[Document],
@@ -102,21 +101,23 @@ async def upload_layers(
     used = {digest for each in workloads for _, digest in layer_references(each)}
     for name, layer in (each for digest, each in layers.items() if digest in used):
         sent: list[int] = []
-        with Meter(session) as meter:
+        with caller.uploading(name) as report:
             try:
                 await client.imported_images.add_layer(
-                    layer, cause, partial(_show_progress, meter, name, sent)
+                    layer, cause, partial(_record_progress, report, sent)
                 )
             except PackingError as error:
                 why = f"cannot upload {name}: {error}. Stop what writes to it, and deploy again"
-                raise CliError(why, FAILED) from None
+                raise DeployError(Reason.FAILED, why) from None
         if sent:
-            session.say(f"{name} uploaded ({-(-sent[0] // 1000):,} kB)")
+            caller.note(f"{name} uploaded ({-(-sent[0] // 1000):,} kB)")
 
 
-def _show_progress(meter: Meter, name: str, latest: list[int], sent: int, total: int) -> None:
+def _record_progress(
+    report: Callable[[int, int], None], latest: list[int], sent: int, total: int
+) -> None:
     latest[:] = [sent]
-    meter.show(f"{name}: {sent // _MB} of {max(1, round(total / _MB))} MB sent")
+    report(sent, total)
 
 
 async def _deployed_mounts(

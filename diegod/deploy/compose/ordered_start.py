@@ -5,15 +5,15 @@ commands `up`, `start` and `restart` order those starts themselves.
 """
 
 import asyncio
-from collections.abc import Collection, Sequence
+from collections.abc import Collection
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.errors import CliError
-from diegod.cli.terminal.session import Session
+from diegod.deploy.caller import Caller
 from diegod.deploy.compose.deployed import service_of
 from diegod.deploy.compose.service_graph import ServiceGraph
 from diegod.deploy.waiting.dependencies import DependencyWait
 from diegod.deploy.waiting.lrps import wait_until_up
+from diegod.deploy.waiting.workloads import successes
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.workload_names import name_of
 from diegod.v1.lrp_pb2 import ControlLrpRequest
@@ -26,7 +26,7 @@ _POLL_S = 0.25
 
 
 async def start_in_order(
-    session: Session,
+    caller: Caller,
     client: "Client",
     graph: ServiceGraph,
     cause: str,
@@ -39,7 +39,7 @@ async def start_in_order(
     `deploying`: a stopped service also waits for its jobs, and the caller waits for the instances.
     A service that fails holds back only those that depend on it.
     """
-    waits = DependencyWait(session, client)
+    waits = DependencyWait(caller, client)
     handled = {name_of(lrp): asyncio.Event() for lrp in graph.lrps}
 
     async def start(lrp: DesiredLrp) -> DesiredLrp:
@@ -55,12 +55,13 @@ async def start_in_order(
                 await waits.during(_met(waits, gate), name, lambda: gate)
             current = await _started(client, lrp, cause, restart=restarts)
             if not deploying:
-                await wait_until_up(session, client, current, waits)
+                await wait_until_up(caller, client, current, waits)
             return current
         finally:
             handled[name].set()
 
-    return _without_failures(await asyncio.gather(*map(start, graph.lrps), return_exceptions=True))
+    results = await asyncio.gather(*map(start, graph.lrps), return_exceptions=True)
+    return successes(results, "services failed to start")
 
 
 async def _met(waits: DependencyWait, gate: Task) -> None:
@@ -94,18 +95,3 @@ async def _retried(client: "Client", lrp: DesiredLrp, cause: str) -> DesiredLrp:
     if lrp.rollout.state == Rollout.PAUSED and lrp.rollout.reason:  # a user's pause has no reason
         return (await client.lrps.control(guid, ControlLrpRequest.RESUME, cause=cause)).desired_lrp
     return lrp
-
-
-def _without_failures(results: Sequence[DesiredLrp | BaseException]) -> list[DesiredLrp]:
-    failures = []
-    for each in results:
-        if isinstance(each, CliError):
-            failures.append(each)
-        elif isinstance(each, BaseException):
-            raise each
-    if len(failures) == 1:
-        raise failures[0]
-    if failures:
-        message = f"{len(failures)} of {len(results)} services failed to start"
-        raise CliError(message, failures[0].status, [str(each) for each in failures])
-    return [each for each in results if isinstance(each, DesiredLrp)]

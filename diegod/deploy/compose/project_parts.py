@@ -3,14 +3,13 @@
 Does not belong here: the order of these steps (`deployment.py`).
 """
 
-import tempfile
 from collections.abc import Collection, Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.session import Session
+from diegod.deploy.caller import Caller
 from diegod.deploy.images.builders import BuildExtras, BuiltImage, build_image, platform_flags
-from diegod.deploy.images.importing import import_archive
+from diegod.deploy.images.importing import import_built
 from diegod.deploy.lookup.workloads import present
 from diegod.models.definitions.image_owners import visible_names
 from diegod.models.definitions.image_reference import full_name
@@ -28,7 +27,7 @@ _DIGEST_CHARS = 12
 
 
 async def build_images(
-    client: "Client", builds: Collection[ImageBuild]
+    caller: Caller, client: "Client", builds: Collection[ImageBuild]
 ) -> dict[ImageBuild, tuple[str, BuiltImage]]:
     """Each with its name. The tag is of its content: another image is another name, and an LRP is
     replaced when there is one."""
@@ -41,14 +40,16 @@ async def build_images(
         flags = build.flags if "platform" in dict(build.flags) else (*build.flags, *of_cells)
         extras = BuildExtras(build.inline_dockerfile, flags, build.secrets, build.pulls)
         arguments = [f"{name}={value}" for name, value in build.arguments]
-        image = build_image(build.context, dockerfile, arguments, build.target, extras)
+        image = await build_image(
+            caller, build.context, dockerfile, arguments, build.target, extras
+        )
         tag = image.digest.rpartition(":")[2][:_DIGEST_CHARS]
         found[build] = f"{build.name}:{tag}", image
     return found
 
 
 async def import_images(
-    session: Session,
+    caller: Caller,
     client: "Client",
     images: Collection[tuple[str, BuiltImage]],
     domain: str,
@@ -61,23 +62,19 @@ async def import_images(
         for name in visible_names(each, [domain])
     }
     for name, image in images:
-        if full_name(name) in known:
-            continue
-        with tempfile.TemporaryDirectory(prefix="diegod-build-") as scratch:
-            archive = Path(scratch) / "image.tar"
-            image.save(archive)
-            await import_archive(session, str(archive), name, cause, domain=domain)
+        if full_name(name) not in known:
+            await import_built(caller, image, name, cause, domain)
 
 
 async def set_secrets(
-    session: Session, client: "Client", project: ComposeProject, cause: str
+    caller: Caller, client: "Client", project: ComposeProject, cause: str
 ) -> None:
     for name, value in project.secrets.items():
         reply = await client.secrets.set(
             name, {SECRET_KEY: value}, domain=project.name, cause=cause
         )
         if not reply.unchanged:
-            session.say(f"secret {name} stored as version {reply.secret.version}")
+            caller.note(f"secret {name} stored as version {reply.secret.version}")
 
 
 async def orphans(

@@ -3,7 +3,7 @@
 import re
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.session import Session
+from diegod.deploy.caller import Caller
 from diegod.deploy.compose.image_versions import earlier_builds
 from diegod.deploy.lookup.workloads import stored_lrp
 from diegod.models.definitions.image_reference import is_same_image
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 _BUILT = re.compile(r".*:[0-9a-f]{12}(@.*)?")
 
 
-async def prefer_published(session: Session, client: "Client", project: ComposeProject) -> None:
+async def prefer_published(caller: Caller, client: "Client", project: ComposeProject) -> None:
     """Drop each build whose image is available. An image that was built before is built again."""
     earlier = await earlier_builds(client, project)
     for build in project.builds:
@@ -31,23 +31,23 @@ async def prefer_published(session: Session, client: "Client", project: ComposeP
             continue
         if policy != "always" and _BUILT.fullmatch(earlier.get(build, "")):
             continue
-        if await _is_available(session, client, owner):
-            session.say(f"{owner.name}: using its image; `up --build` builds it instead")
+        if await _is_available(caller, client, owner):
+            caller.note(f"{owner.name}: using its image; `up --build` builds it instead")
             for each in services:
                 each.build = None
 
 
-async def _is_available(session: Session, client: "Client", service: ComposeService) -> bool:
+async def _is_available(caller: Caller, client: "Client", service: ComposeService) -> bool:
     """A deployed image counts, so that an outage of the registry does not start a build."""
     definition = service.definition
     found = await stored_lrp(client, definition) if isinstance(definition, LrpDefinition) else None
     if found and is_same_image(found.desired_lrp.definition.rootfs, definition.rootfs):
         return True
     try:
-        await session.patient(client).images.resolve(definition.rootfs, domain=definition.domain)
+        await caller.patient(client).images.resolve(definition.rootfs, domain=definition.domain)
     except DomainError as error:
         if error.reason is not Reason.IMAGE_NOT_AVAILABLE:
             raise
-        session.say(f"{service.name}: its image cannot be pulled, so it must be built")
+        caller.note(f"{service.name}: its image cannot be pulled, so it must be built")
         return False
     return True

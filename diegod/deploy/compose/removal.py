@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.session import Session
+from diegod.deploy.caller import Caller
 from diegod.deploy.compose.control import cancel_tasks
 from diegod.deploy.compose.deployed import (
     DeployedProject,
@@ -19,24 +19,22 @@ from diegod.models.network.workload_names import name_of
 if TYPE_CHECKING:
     from diegod.client import Client
 
-_CAUSE = "diegod compose down"
+DOWN_CAUSE = "diegod compose down"
 
 
-async def _remove(
-    session: Session, client: "Client", deployed: DeployedProject, services: Sequence[str]
+async def remove_services(
+    caller: Caller, client: "Client", deployed: DeployedProject, services: Sequence[str]
 ) -> None:
-    await cancel_tasks(session, client, deployed.tasks, _CAUSE)
+    await cancel_tasks(caller, client, deployed.tasks, DOWN_CAUSE)
     for group in reversed([*deployed.graph.groups()]):
         for lrp in group:
-            await client.lrps.remove(lrp.process_guid, cause=_CAUSE)
+            await client.lrps.remove(lrp.process_guid, cause=DOWN_CAUSE)
             for route in lrp.routes.http:
                 options = ", ".join(options_summary(route))
                 also = f", with its options: {options}" if options else ""
-                session.say(f"{name_of(lrp)}: the route for {route.hostname} is removed{also}")
-        await asyncio.gather(
-            *(wait_until_gone(session, client, lrp, removed=True) for lrp in group)
-        )
-    await forget_jobs(client, deployed.name, services, _CAUSE)
+                caller.note(f"{name_of(lrp)}: the route for {route.hostname} is removed{also}")
+        await asyncio.gather(*(wait_until_gone(caller, client, lrp, removed=True) for lrp in group))
+    await forget_jobs(client, deployed.name, services, DOWN_CAUSE)
     for task in deployed.tasks:
-        await or_none(client.tasks.delete(task.task_guid, _CAUSE))
-        session.say(f"task {name_of(task)} of service {service_of(task)} is removed")
+        await or_none(client.tasks.delete(task.task_guid, DOWN_CAUSE))
+        caller.note(f"task {name_of(task)} of service {service_of(task)} is removed")

@@ -3,9 +3,10 @@
 from collections.abc import Collection
 from dataclasses import replace
 
-from diegod.cli.terminal.errors import USAGE, CliError
-from diegod.cli.terminal.session import Session
+from diegod.deploy.caller import Caller
 from diegod.deploy.compose.earlier_names import keep_earlier_names
+from diegod.deploy.errors import DeployError
+from diegod.models.errors import Reason
 from diegod.specs.compose.configs import secret_name
 from diegod.specs.compose.conversion_report import Conversion, ConversionReport
 from diegod.specs.compose.model import ComposeModel, load_model
@@ -14,8 +15,8 @@ from diegod.specs.compose.parts import mapping
 from diegod.specs.compose.project import ComposeProject, convert_project
 
 
-async def loaded_model(session: Session, options: ComposeOptions) -> ComposeModel:
-    return await keep_earlier_names(session, options, load_model(options, session.environ))
+async def loaded_model(caller: Caller, options: ComposeOptions) -> ComposeModel:
+    return await keep_earlier_names(caller, options, load_model(options, caller.environ))
 
 
 def selected_project(model: ComposeModel, names: Collection[str] | None = None) -> ComposeProject:
@@ -47,6 +48,6 @@ def selected_project(model: ComposeModel, names: Collection[str] | None = None) 
 
 
 def check_errors(log: ConversionReport, consequence: str) -> None:
-    """Raises CliError with every error of the project."""
+    """Raises DeployError with every error of the project."""
     if errors := log.of(Conversion.REFUSED):
-        raise CliError(consequence, USAGE, [str(each) for each in errors])
+        raise DeployError(Reason.INVALID_REQUEST, consequence, [str(each) for each in errors])

@@ -58,7 +58,7 @@ class _Completion:
         while waiting:
             self._complete(next(iter(waiting)), services, waiting)
         if self._unread:
-            self.reader.session.say(
+            self.reader.caller.note(
                 "a dry run pulls no images, so the plan omits the volumes for each VOLUME in the "
                 f"images of {', '.join(self._unread)}"
             )

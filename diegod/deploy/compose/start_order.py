@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.session import Session
+from diegod.deploy.caller import Caller
 from diegod.deploy.compose.jobs import JobRun, cancel_replaced_runs, plan_jobs
 from diegod.deploy.documents.job_records import has_job_records, order_obstacle
 from diegod.deploy.waiting.jobs import DeployedJob, jobs_of
@@ -66,7 +66,7 @@ class DeploymentOrder:
 
     async def restart_dependants(
         self,
-        session: Session,
+        caller: Caller,
         client: "Client",
         lrps: Sequence[DesiredLrp],
         plans: Sequence[Plan],
@@ -86,7 +86,7 @@ class DeploymentOrder:
             )
             reply.desired_lrp.definition.CopyFrom(lrp.definition)
             rows.append(reply.desired_lrp)
-            session.say(f"{name_of(lrp)} restarts, because a dependency has changed")
+            caller.note(f"{name_of(lrp)} restarts, because a dependency has changed")
         return rows
 
     def _dependants(self, plans: Sequence[Plan]) -> set[str]:

@@ -1,4 +1,4 @@
-"""Prints the local changes that cells did not copy into volumes, after a deployment.
+"""Reports the local changes that cells did not copy into volumes, after a deployment.
 
 Only a cell knows which files containers have changed. It records them in the story of the container
 that it starts.
@@ -7,7 +7,7 @@ that it starts.
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.session import Session
+from diegod.deploy.caller import Caller
 from diegod.models.definitions.file_layers import NOT_APPLIED
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from diegod.client import Client
 
 
-async def print_unapplied(session: Session, client: "Client", changed: Iterable[Document]) -> None:
+async def report_unapplied(caller: Caller, client: "Client", changed: Iterable[Document]) -> None:
     for workload in (each for each in changed if isinstance(each, Work)):
         if not any(mount.seed_layer for mount in workload.volume_mounts):
             continue
@@ -31,11 +31,11 @@ async def print_unapplied(session: Session, client: "Client", changed: Iterable[
                 story = await client.logs(row, streams=[LogChunk.CELL]).text()
                 for line in story.splitlines():
                     if line.startswith(NOT_APPLIED):
-                        session.say(f"WARNING   {one_line(line)}")
+                        caller.warn(f"WARNING   {one_line(line)}")
         except DomainError as error:
             if error.reason is not Reason.RESOURCE_NOT_FOUND:
                 name = name_of(workload)
-                session.say(f"cannot check whether {name} has all local changes: {error.message}")
+                caller.note(f"cannot check whether {name} has all local changes: {error.message}")
 
 
 async def _containers(client: "Client", workload: Work) -> list[ActualLrp | Task]:

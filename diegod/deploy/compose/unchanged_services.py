@@ -3,7 +3,7 @@
 from collections.abc import Collection, Sequence
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.session import Session
+from diegod.deploy.caller import Caller
 from diegod.deploy.compose.ordered_start import start_in_order
 from diegod.deploy.compose.service_graph import ServiceGraph
 from diegod.specs.apply_order import Document
@@ -18,7 +18,7 @@ _NO_REPLACEMENT = (PlanStep.CREATED, PlanStep.STOPPED)
 
 
 async def start_unchanged(
-    session: Session,
+    caller: Caller,
     client: "Client",
     lrps: Sequence[DesiredLrp],
     plans: Sequence[Plan],
@@ -36,6 +36,6 @@ async def start_unchanged(
         if lrp.stopped or not is_new:
             unchanged.append(lrp)
     graph = ServiceGraph(unchanged, (e for e in documents if isinstance(e, TaskDefinition)))
-    started = await start_in_order(session, client, graph, cause, restart=recreate, deploying=True)
+    started = await start_in_order(caller, client, graph, cause, restart=recreate, deploying=True)
     current = {each.process_guid: each for each in started}
     return [current.get(each.process_guid, each) for each in lrps]

@@ -9,10 +9,10 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.errors import REFUSED, CliError
-from diegod.cli.terminal.session import Session
+from diegod.deploy.caller import Caller
 from diegod.deploy.compose.deployed import DeployedProject
 from diegod.deploy.compose.selected_project import check_errors
+from diegod.deploy.errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.specs.compose.declared_volumes import DeclaredVolumes, declared_volumes
 from diegod.specs.compose.model import ComposeModel
@@ -77,7 +77,7 @@ def _reason_to_keep(status: VolumeStatus, declared: DeclaredVolumes) -> str:
 
 
 async def remove_volumes(
-    session: Session, client: "Client", names: Sequence[str], cause: str
+    caller: Caller, client: "Client", names: Sequence[str], cause: str
 ) -> None:
     """Return when the cells have deleted the data, so that `up` can create the volumes again."""
     problems, deleted = [], []
@@ -90,15 +90,17 @@ async def remove_volumes(
                 problems.append(f"{error.message}. See diegod volume rm --help")
             elif error.reason is not Reason.RESOURCE_NOT_FOUND:
                 raise
-    deadline = session.clock.monotonic() + _DELETION_TIMEOUT_S
+    deadline = caller.clock.monotonic() + _DELETION_TIMEOUT_S
     while deleted:
         left = {each.volume.name for each in await client.volumes.list() if each.volume.removing}
         for name in [each for each in deleted if each not in left]:
             deleted.remove(name)
-            session.say(f"volume {name} is deleted")
-        if deleted and session.clock.monotonic() > deadline:
+            caller.note(f"volume {name} is deleted")
+        if deleted and caller.clock.monotonic() > deadline:
             problems += [f"volume {name} is still being deleted" for name in deleted]
             break
         await asyncio.sleep(_POLL_S if deleted else 0)
     if problems:
-        raise CliError("the services are removed, but not all volumes", REFUSED, problems)
+        raise DeployError(
+            Reason.RESOURCE_CONFLICT, "the services are removed, but not all volumes", problems
+        )

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.session import Session
+from diegod.deploy.caller import Caller
 from diegod.deploy.documents.volumes import replication_obstacles, stored_volumes
 from diegod.deploy.lookup.replica_cells import replication_warning
 from diegod.models.validation.volume_options import DEFAULT_VOLUME_MB
@@ -59,7 +59,7 @@ async def plan_volumes(client: "Client", project: ComposeProject) -> VolumePlan:
 
 
 async def create_volumes(
-    session: Session,
+    caller: Caller,
     client: "Client",
     project: ComposeProject,
     volumes: Sequence[ComposeVolume],
@@ -79,7 +79,7 @@ async def create_volumes(
             cause=cause,
         )
         if warning := await replication_warning(client, volume):
-            session.say(warning)
+            caller.warn(warning)
 
 
 def _obstacles(project: ComposeProject, known: Mapping[str, Volume]) -> Iterator[str]:

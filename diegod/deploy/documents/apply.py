@@ -1,14 +1,20 @@
 """Applies documents of any kind: checks all of them, stores them in order, and waits."""
 
-from dataclasses import replace
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.session import Session
-from diegod.deploy.documents.kinds import apply_one, refused
+from diegod.deploy.caller import Caller
+from diegod.deploy.checks.grants import grant_obstacles, require_grants
+from diegod.deploy.documents.job_records import record_jobs, without_succeeded
+from diegod.deploy.documents.kinds import apply_one, ordered, plans_of, refuse, refused
 from diegod.deploy.documents.lrps import report_progress
 from diegod.deploy.documents.volume_placement import place_volumes_together
+from diegod.deploy.documents.volumes import volume_obstacles
+from diegod.deploy.waiting.jobs import jobs_of
+from diegod.deploy.waiting.workloads import wait_for_workloads
 from diegod.models.errors import DomainError, Reason
 from diegod.specs.apply_order import Document, ref_of
+from diegod.specs.plan import Plan
 from diegod.v1.definition_pb2 import VolumeDefinition
 from diegod.v1.record_pb2 import DesiredLrp
 
@@ -25,28 +31,52 @@ _OF_THE_DOCUMENT = (
 )
 
 
-async def stored(
-    session: Session,
-    client: "Client",
-    documents: list[Document],
-    cause: str = "diegod apply",
-    *,
-    quiet: bool = False,
+async def apply_documents(
+    caller: Caller, documents: Sequence[Document], *, wait: bool = True
 ) -> list[DesiredLrp]:
-    """Store the documents in order, and return the LRPs. `quiet`: report only a failure."""
-    reporting = replace(session, quiet=True) if quiet else session
-    lrps, client = [], session.patient(client)
+    """Return the LRPs. Nothing is stored if the cluster would reject any of the documents."""
+    documents = ordered(documents)
+    async with caller.client() as client:
+        documents = await without_succeeded(caller, client, documents)
+        plans = await plans_of(caller, client, documents)
+        refuse(plans, await volume_obstacles(client, documents))
+        await require_grants(client, documents)
+        await record_jobs(client, documents, "diegod apply")
+        lrps = await store_documents(caller, client, documents)
+        if wait:
+            jobs = [each for each in jobs_of(documents) if each.must_complete]
+            await wait_for_workloads(caller, client, lrps, jobs)
+    return lrps
+
+
+async def plan_documents(
+    caller: Caller, documents: Sequence[Document]
+) -> tuple[list[Plan], list[str]]:
+    """Return what `apply_documents` would change, and why the cluster would reject it."""
+    documents = ordered(documents)
+    async with caller.client() as client:
+        documents = await without_succeeded(caller, client, documents)
+        plans = await plans_of(caller, client, documents)
+        obstacles = await grant_obstacles(client, documents)
+        return plans, obstacles + await volume_obstacles(client, documents)
+
+
+async def store_documents(
+    caller: Caller, client: "Client", documents: list[Document], cause: str = "diegod apply"
+) -> list[DesiredLrp]:
+    """Store the documents in order, and return the LRPs."""
+    lrps, client = [], caller.patient(client)
     ends = (n for n, each in enumerate(documents, 1) if isinstance(each, VolumeDefinition))
     after_volumes = max(ends, default=0)
     for number, document in enumerate(documents):
         if number == after_volumes:
             await place_volumes_together(client, documents, cause)
         try:
-            lrp = await apply_one(reporting, client, document, cause)
+            lrp = await apply_one(caller, client, document, cause)
         except DomainError as error:
             if error.reason in _OF_THE_DOCUMENT:
                 raise refused(error, document, number, len(documents)) from error
-            report_progress(session, " ".join(ref_of(document)), number, len(documents))
+            report_progress(caller, " ".join(ref_of(document)), number, len(documents))
             raise
         if lrp is not None:
             lrps.append(lrp)

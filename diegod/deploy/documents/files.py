@@ -1,8 +1,9 @@
-"""Reads definitions from spec files. Does not belong here: flags and env files (`flags.py`)."""
+"""Reads definitions from spec files."""
 
 from collections.abc import Iterator, Sequence
 
-from diegod.cli.terminal.errors import USAGE, CliError
+from diegod.deploy.errors import DeployError
+from diegod.models.errors import Reason
 from diegod.models.validation.admission import Definition
 from diegod.specs.apply_order import DocumentKey, key_of
 from diegod.specs.files import SpecFile, read_spec_file
@@ -21,26 +22,26 @@ _GIVEN_BY_NAME = ("task_guid", "name")
 
 
 def read_tasks(names: Sequence[str]) -> list[TaskDefinition]:
-    """Every task of these files. Raises CliError with all that is wrong with all of them."""
+    """Every task of these files. Raises DeployError with all that is wrong with all of them."""
     found = _read(names, "task")
     return [each for each in found if isinstance(each, TaskDefinition)]
 
 
 def read_lrps(names: Sequence[str]) -> list[LrpDefinition]:
-    """Every LRP of these files. Raises CliError with all that is wrong with all of them."""
+    """Every LRP of these files. Raises DeployError with all that is wrong with all of them."""
     found = _read(names, "lrp")
     return [each for each in found if isinstance(each, LrpDefinition)]
 
 
 def read_documents(names: Sequence[str]) -> list[Definition]:
-    """Every document of these files. Raises CliError with all that is wrong with all of them."""
+    """Every document of these files. Raises DeployError with all that is wrong with all of them."""
     files = [read_spec_file(name) for name in names]
     return _all_of(files, [*_given_twice(files)])
 
 
 def read_schedule(file: str, name: str) -> TaskScheduleDefinition:
     """The one document of a file as the schedule of this name: a task without its guid, or a whole
-    schedule. What is then still wrong is for `flags.admitted` to tell. Raises CliError."""
+    schedule. What is then still wrong is for `flags.admitted` to tell. Raises DeployError."""
     read = read_spec_file(file)
     problems = [
         f"{file}:{problem.line} {problem}"
@@ -54,7 +55,7 @@ def read_schedule(file: str, name: str) -> TaskScheduleDefinition:
     ]
     if problems or len(read.documents) != 1:
         many = [] if problems else [f"{file} has {len(read.documents)} documents, expected one"]
-        raise CliError("nothing was stored", USAGE, [*problems, *many])
+        raise DeployError(Reason.INVALID_REQUEST, "nothing was stored", [*problems, *many])
     definition = read.documents[0].definition
     if isinstance(definition, TaskDefinition):
         definition.ClearField("task_guid")  # each of its tasks gets its own
@@ -62,7 +63,9 @@ def read_schedule(file: str, name: str) -> TaskScheduleDefinition:
         return TaskScheduleDefinition(name=name, domain=definition.domain, task=definition)
     assert isinstance(definition, TaskScheduleDefinition)
     if definition.name not in ("", name):
-        raise CliError(f"{file} defines the schedule {definition.name}, not {name}", USAGE)
+        raise DeployError(
+            Reason.INVALID_REQUEST, f"{file} defines the schedule {definition.name}, not {name}"
+        )
     definition.name = name
     return definition
 
@@ -77,7 +80,7 @@ def _all_of(files: Sequence[SpecFile], others: Sequence[str]) -> list[Definition
     """What the files hold; `others`: what is wrong with them as far as this command goes."""
     problems = [*(line for file in files for line in file.problems), *others]
     if problems:
-        raise CliError("nothing was stored", USAGE, problems)
+        raise DeployError(Reason.INVALID_REQUEST, "nothing was stored", problems)
     documents = [document for file in files for document in file.documents]
     return [document.definition for document in documents if document.definition is not None]
 

@@ -4,7 +4,7 @@ import hashlib
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.session import Session
+from diegod.deploy.caller import Caller
 from diegod.deploy.waiting.jobs import jobs_of
 from diegod.models.lifecycle.dependencies import WAITING_VERSIONS, job_of
 from diegod.models.network.name_support import format_obstacle
@@ -36,7 +36,7 @@ async def order_obstacle(client: "Client") -> str:
 
 
 async def without_succeeded(
-    session: Session, client: "Client", documents: Sequence[Document]
+    caller: Caller, client: "Client", documents: Sequence[Document]
 ) -> list[Document]:
     """Omit each unchanged job that has succeeded and whose task record is gone."""
     jobs = _jobs(documents)
@@ -47,7 +47,7 @@ async def without_succeeded(
     for position, (domain, job) in jobs.items():
         recorded = job_of(domains.get(domain), job.task)
         if recorded is not None and recorded.succeeded and recorded.digest == job.digest:
-            session.say(f"task {job.task} has already succeeded")
+            caller.note(f"task {job.task} has already succeeded")
             omitted.add(position)
     return [each for position, each in enumerate(documents) if position not in omitted]
 

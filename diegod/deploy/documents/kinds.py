@@ -4,12 +4,13 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, TypeVar
 
-from diegod.cli.terminal.errors import REFUSED, USAGE, CliError
-from diegod.cli.terminal.session import Session
+from diegod.deploy.caller import Caller
 from diegod.deploy.checks.cluster_support import check_format, name_conflict
 from diegod.deploy.documents.lrp_plans import lrp_plan_of
 from diegod.deploy.documents.lrps import store
 from diegod.deploy.documents.volumes import store_volume, stored_volumes
+from diegod.deploy.errors import DeployError, as_deploy_error
+from diegod.deploy.events import DocumentStored
 from diegod.deploy.lookup.workloads import stored_task
 from diegod.models.errors import DomainError, Reason
 from diegod.models.network.allow_rules import access_change_of
@@ -42,13 +43,13 @@ _CAUSE = "diegod apply"
 
 
 def ordered(documents: Sequence[Document]) -> list[Document]:
-    """As they have to be applied; CliError if they wait for one another, or for what never ends."""
+    """Return the documents with dependencies first. Raises DeployError if that is impossible."""
     if problems := [*_waiting_for_schedules(documents)]:
-        raise CliError("nothing was stored", USAGE, problems)
+        raise DeployError(Reason.INVALID_REQUEST, "nothing was stored", problems)
     try:
         return in_apply_order(documents)
     except CycleError as error:
-        raise CliError(str(error), USAGE) from None
+        raise DeployError(Reason.INVALID_REQUEST, str(error)) from None
 
 
 def _waiting_for_schedules(documents: Sequence[Document]) -> Iterator[str]:
@@ -68,13 +69,13 @@ def _waiting_for_schedules(documents: Sequence[Document]) -> Iterator[str]:
 
 
 async def plans_of(
-    session: Session, client: "Client", documents: Sequence[Document], *, starts: bool = False
+    caller: Caller, client: "Client", documents: Sequence[Document], *, starts: bool = False
 ) -> list[Plan]:
     """The first call finds out quickly whether the cluster answers at all.
 
     `starts`: the command also starts the LRPs that are stopped.
     """
-    patient = session.patient(client)
+    patient = caller.patient(client)
     return [
         await _plan_of(patient if n else client, each, starts) for n, each in enumerate(documents)
     ]
@@ -125,21 +126,23 @@ async def _schedule(client: "Client", name: str) -> TaskSchedule | None:
 
 
 async def apply_one(
-    session: Session, client: "Client", document: Document, cause: str = _CAUSE
+    caller: Caller, client: "Client", document: Document, cause: str = _CAUSE
 ) -> DesiredLrp | None:
-    """Store it and say so; an LRP is handed back, to be seen coming up."""
+    """Store the document. Return its row if it is an LRP."""
     if isinstance(document, LrpDefinition):
-        return await store(session, client, document, at=None, cause=cause)
+        return await store(caller, client, document, at=None, cause=cause)
     if isinstance(document, TaskDefinition):
         reply = await client.tasks.desire(document, cause=cause, by_name=True)
         there = "already exists" if reply.already_there else "is stored"
-        session.say(f"task {name_of(document)} {there} ({Task.State.Name(reply.task.state)})")
+        text = f"task {name_of(document)} {there} ({Task.State.Name(reply.task.state)})"
+        caller.report(DocumentStored(text, *ref_of(document), not reply.already_there))
     elif isinstance(document, TaskScheduleDefinition):
         answer = await client.schedules.desire(document, cause=cause)
         there = "no change" if answer.already_there else "stored"
-        session.say(f"schedule {document.name}: {there}")
+        text = f"schedule {document.name}: {there}"
+        caller.report(DocumentStored(text, *ref_of(document), not answer.already_there))
     elif isinstance(document, VolumeDefinition):
-        await store_volume(session, client, document, cause)
+        await store_volume(caller, client, document, cause)
     else:
         if (access := access_change_of(document)) is not None:
             await client.domains.set_access(document.domain, access, cause)
@@ -150,7 +153,8 @@ async def apply_one(
             egress_rules=document.egress_rules,
             quota=document.quota if document.HasField("quota") else None,
         )
-        session.say(f"domain {document.domain} is fresh{_how_long(document)}")
+        text = f"domain {document.domain} is fresh{_how_long(document)}"
+        caller.report(DocumentStored(text, *ref_of(document), is_changed=True))
     return None
 
 
@@ -158,17 +162,17 @@ def _how_long(domain: DomainDefinition) -> str:
     return f" for {domain.ttl_s} s" if domain.ttl_s else " indefinitely"
 
 
-def refused(error: DomainError, document: Document, done: int, count: int) -> CliError:
+def refused(error: DomainError, document: Document, done: int, count: int) -> DeployError:
     """What is stored stays: the message says how far it got."""
     kind, name = ref_of(document)
     stored = f"{done} of {count} documents were applied"
-    details = [str(each) for each in error.problems]
+    details = as_deploy_error(error).details
     message = f"{kind} {name}: {error.message}. {stored}; fix the error and apply again"
-    return CliError(message, USAGE if error.reason is Reason.INVALID_REQUEST else REFUSED, details)
+    return DeployError(error.reason, message, details)
 
 
 def refuse(plans: Sequence[Plan], obstacles: Sequence[str] = ()) -> None:
-    """Raise CliError if apply would be rejected."""
+    """Raise DeployError if apply would be rejected."""
     refused = [each.refusal for each in plans if each.refusal] + [*obstacles]
     if refused:
-        raise CliError("apply would be rejected", REFUSED, refused)
+        raise DeployError(Reason.RESOURCE_CONFLICT, "apply would be rejected", refused)

@@ -4,11 +4,12 @@ from copy import deepcopy
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.deploy.checks.cluster_support import check_format, name_conflict
+from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import stored_lrp
 from diegod.models.definitions.image_reference import is_same_image
 from diegod.models.definitions.in_place import changed_in_place
+from diegod.models.errors import Reason
 from diegod.models.network.routes import new_route_problems
 from diegod.models.network.workload_names import distinct_name, name_of, set_identity
 from diegod.models.validation.admission import fill_defaults
@@ -34,7 +35,9 @@ async def lrp_plan_of(client: "Client", definition: LrpDefinition, *, starts: bo
     fill_defaults(new)
     routes_before = found.desired_lrp.definition.routes if found else Routes()
     if problems := [*new_route_problems("routes", new.routes, routes_before)]:
-        raise CliError(f"{name_of(new)} is not valid", USAGE, [str(each) for each in problems])
+        raise DeployError(
+            Reason.INVALID_REQUEST, f"{name_of(new)} is not valid", [str(each) for each in problems]
+        )
     if found is None:
         return replace(plan(None, (), new), refusal=await name_conflict(client, new))
     stored = found.desired_lrp.definition

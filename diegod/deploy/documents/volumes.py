@@ -3,7 +3,8 @@
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.session import Session
+from diegod.deploy.caller import Caller
+from diegod.deploy.events import DocumentStored
 from diegod.deploy.lookup.replica_cells import replication_warning
 from diegod.deploy.waiting.volume_conversion import wait_for_conversion
 from diegod.models.definitions.features import REPLICATED_VOLUMES
@@ -69,9 +70,7 @@ async def replication_obstacles(
     ]
 
 
-async def store_volume(
-    session: Session, client: "Client", new: VolumeDefinition, cause: str
-) -> None:
+async def store_volume(caller: Caller, client: "Client", new: VolumeDefinition, cause: str) -> None:
     """Wait for a conversion, so that it does not stop the instances of the following rollout."""
     current = (await stored_volumes(client)).get(new.name)
     if current is None:
@@ -95,13 +94,13 @@ async def store_volume(
             cause=cause,
         )
         if needs_conversion(volume, new):
-            await wait_for_conversion(client, new.name, session.say)
+            await wait_for_conversion(client, new.name, caller.note)
     else:
-        session.say(f"volume {new.name}: no change")
+        caller.report(DocumentStored(f"volume {new.name}: no change", "volume", new.name, False))
         return
     result = "created" if current is None else "updated"
     if volume.replicas > 1:
         result += f", with {volume.replicas} copies and a size limit of {volume.size_mb} MB"
-    session.say(f"volume {new.name}: {result}")
+    caller.report(DocumentStored(f"volume {new.name}: {result}", "volume", new.name, True))
     if warning := await replication_warning(client, volume):
-        session.say(warning)
+        caller.warn(warning)

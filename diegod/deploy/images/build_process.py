@@ -6,8 +6,12 @@ import signal
 import sys
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
+from pathlib import Path
 
-from diegod.deploy.images.builders import builder_failure
+from diegod.deploy.caller import Caller
+from diegod.deploy.errors import DeployError
+from diegod.deploy.events import BuildOutput
+from diegod.models.errors import Reason
 
 _STOP_TIMEOUT_S = 5.0
 _CHUNK_BYTES = 1 << 16
@@ -15,8 +19,10 @@ _CHUNK_BYTES = 1 << 16
 _MASKED_LINE_BYTES_MIN = 8
 
 
-async def run_builder(command: Sequence[str], secrets: Iterable[bytes] = ()) -> None:
-    """Print the output to standard error. Raises CliError. A cancellation stops the process."""
+async def run_builder(
+    caller: Caller, command: Sequence[str], secrets: Iterable[bytes] = ()
+) -> None:
+    """Report the output. Raises DeployError. A cancellation stops the process."""
     process = await asyncio.create_subprocess_exec(
         *command,
         stdin=asyncio.subprocess.DEVNULL,
@@ -26,13 +32,16 @@ async def run_builder(command: Sequence[str], secrets: Iterable[bytes] = ()) -> 
     )
     assert process.stdout is not None
     try:
-        await _copy_output(process.stdout, sorted(_masked_texts(secrets), key=len, reverse=True))
+        await _copy_output(
+            caller, process.stdout, sorted(_masked_texts(secrets), key=len, reverse=True)
+        )
         status = await process.wait()
     finally:
         if process.returncode is None:
             await _stop(process)
     if status:
-        raise builder_failure(command, status)
+        name = f"{Path(command[0]).name} {command[1]}"
+        raise DeployError(Reason.FAILED, f"{name} exited with status {status}")
 
 
 def _masked_texts(secrets: Iterable[bytes]) -> Iterator[bytes]:
@@ -41,19 +50,22 @@ def _masked_texts(secrets: Iterable[bytes]) -> Iterator[bytes]:
         yield from (x for x in lines if len(lines) == 1 or len(x) >= _MASKED_LINE_BYTES_MIN)
 
 
-async def _copy_output(output: asyncio.StreamReader, masked: Sequence[bytes]) -> None:
-    """Prints complete lines, because a chunk can end inside a secret."""
+async def _copy_output(
+    caller: Caller, output: asyncio.StreamReader, masked: Sequence[bytes]
+) -> None:
+    """Reports complete lines, because a chunk can end inside a secret."""
     rest = b""
     while chunk := await output.read(_CHUNK_BYTES):
         lines, newline, rest = (rest + chunk).rpartition(b"\n")
-        await asyncio.to_thread(_print, lines + newline, masked)
-    _print(rest, masked)
+        _report(caller, lines + newline, masked)
+    _report(caller, rest, masked)
 
 
-def _print(data: bytes, masked: Sequence[bytes]) -> None:
+def _report(caller: Caller, data: bytes, masked: Sequence[bytes]) -> None:
     for text in masked:
         data = data.replace(text, b"***")
-    print(data.decode(errors="replace"), end="", file=sys.stderr, flush=True)
+    if data:
+        caller.report(BuildOutput(data.decode(errors="replace"), is_local=True))
 
 
 async def _stop(process: asyncio.subprocess.Process) -> None:

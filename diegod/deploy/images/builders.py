@@ -10,11 +10,13 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from diegod.cli.terminal.errors import FAILED, CliError
+from diegod.deploy.caller import Caller
+from diegod.deploy.errors import DeployError
+from diegod.deploy.images.build_process import run_builder
+from diegod.models.errors import Reason
 from diegod.v1.record_pb2 import Cell
 
 _BUILDAH, _DOCKER = "buildah", "docker"
-_STDERR = 2
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 
 
@@ -24,10 +26,6 @@ class BuiltImage:
 
     builder: str  # where the program is
     digest: str  # the same build has the same one
-
-    def save(self, archive: Path) -> None:
-        """As `docker save` writes it."""
-        _run(self.save_command(archive))
 
     def save_command(self, archive: Path) -> list[str]:
         if _name_of(self.builder) == _DOCKER:
@@ -47,7 +45,9 @@ class BuiltImage:
             return sorted(config.get("Volumes") or ())
         except (ValueError, LookupError, TypeError):
             name = _name_of(self.builder)
-            raise CliError(f"{name} cannot inspect the image {self.digest}", FAILED) from None
+            raise DeployError(
+                Reason.FAILED, f"{name} cannot inspect the image {self.digest}"
+            ) from None
 
 
 @dataclass(frozen=True)
@@ -80,28 +80,28 @@ def platform_flags(cells: Iterable[Cell]) -> list[tuple[str, str]]:
     return [] if arch == own else [("platform", f"linux/{arch}")]
 
 
-def build_image(
+async def build_image(
+    caller: Caller,
     context: Path | str,
     dockerfile: Path | str | None = None,
     arguments: Sequence[str] = (),
     target: str = "",
     extras: BuildExtras = _NO_EXTRAS,
 ) -> BuiltImage:
-    """`context` may be a URL. `arguments`: NAME=VALUE. The builder prints to standard error."""
+    """`context` may be a URL. `arguments`: NAME=VALUE."""
     builder = find_builder()
     if builder is None:
-        raise CliError(
+        raise DeployError(
+            Reason.FAILED,
             f"building an image requires {_BUILDAH} or {_DOCKER}, and neither is in PATH. On "
             f"Debian: apt-get install {_BUILDAH}",
-            FAILED,
         )
     with tempfile.TemporaryDirectory(prefix="diegod-build-") as scratch:
         id_file = Path(scratch) / "id"
-        _run(
-            build_command(
-                builder, id_file, context, dockerfile, arguments, target=target, extras=extras
-            )
+        command = build_command(
+            builder, id_file, context, dockerfile, arguments, target=target, extras=extras
         )
+        await run_builder(caller, command, [value for _, value in extras.secrets])
         return BuiltImage(builder, id_file.read_text().strip())
 
 
@@ -137,14 +137,3 @@ def _extra_options(extras: BuildExtras, scratch: Path, builder: str) -> Iterator
         (file := scratch / f"secret-{number}").write_bytes(value)
         # Without the type, buildah passes an empty secret if a variable is named like the ID.
         yield f"--secret=type=file,id={name},src={file}"
-
-
-def _run(command: Sequence[str]) -> None:
-    """Its output is for people; standard output is for data."""
-    ended = subprocess.run(command, stdout=_STDERR, check=False)
-    if ended.returncode:
-        raise builder_failure(command, ended.returncode)
-
-
-def builder_failure(command: Sequence[str], status: int) -> CliError:
-    return CliError(f"{Path(command[0]).name} {command[1]} exited with status {status}", FAILED)

@@ -2,7 +2,7 @@
 
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.session import Session
+from diegod.deploy.caller import Caller
 from diegod.models.hints.printable import one_line
 from diegod.status.images import progress
 from diegod.v1.image_pb2 import PullImageReply
@@ -13,9 +13,9 @@ if TYPE_CHECKING:
 
 
 async def pull_on_cells(
-    session: Session, client: "Client", rootfs: str, *, cell: str = "", domain: str = ""
+    caller: Caller, client: "Client", rootfs: str, *, cell: str = "", domain: str = ""
 ) -> list[PullImageReply]:
-    """Print the progress, and return the last reply of each cell."""
+    """Report the progress, and return the last reply of each cell."""
     ended: list[PullImageReply] = []
     printed: dict[str, str] = {}
     async for reply in client.images.pull(rootfs, cell, domain=domain):
@@ -23,7 +23,7 @@ async def pull_on_cells(
             ended.append(reply)
         line = _line(rootfs, reply)
         if line != printed.get(reply.cell_id):
-            session.say(f"  {reply.cell_id}  {line}")
+            caller.note(f"  {reply.cell_id}  {line}")
         printed[reply.cell_id] = line
     return ended
 

@@ -3,8 +3,9 @@
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.errors import NOT_FOUND, CliError
+from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import caller_domain, or_none
+from diegod.models.errors import Reason
 from diegod.models.hints.did_you_mean import closest
 from diegod.models.network.workload_names import name_of
 from diegod.specs.apps.procfile import WEB
@@ -16,7 +17,7 @@ if TYPE_CHECKING:
 
 
 async def find_app(client: "Client", name: str) -> GetAppReply:
-    """Raises CliError with a hint."""
+    """Raises DeployError with a hint."""
     domain = caller_domain(client)
     if found := await or_none(client.apps.get(name, domain=domain)):
         return found
@@ -27,7 +28,9 @@ async def find_app(client: "Client", name: str) -> GetAppReply:
         hint = f'Did you mean "{near}"?'
     else:
         hint = "See diegod app ls"
-    raise CliError(f'app "{name}" not found in domain {domain}. {hint}', NOT_FOUND)
+    raise DeployError(
+        Reason.RESOURCE_NOT_FOUND, f'app "{name}" not found in domain {domain}. {hint}'
+    )
 
 
 def process_type(lrp: DesiredLrp) -> str:
@@ -43,9 +46,12 @@ def processes(lrps: Iterable[DesiredLrp]) -> dict[str, DesiredLrp]:
 
 
 def find_process(found: GetAppReply, name: str) -> DesiredLrp:
-    """Raises CliError."""
+    """Raises DeployError."""
     lrps = processes(found.lrps)
     if name not in lrps:
         known = ", ".join(lrps) or "none"
-        raise CliError(f"{found.app.name} has no process type {name}. It has: {known}", NOT_FOUND)
+        raise DeployError(
+            Reason.RESOURCE_NOT_FOUND,
+            f"{found.app.name} has no process type {name}. It has: {known}",
+        )
     return lrps[name]

@@ -9,7 +9,7 @@ import re
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import TypeVar
 
-from diegod.cli.terminal.errors import NOT_FOUND, USAGE, CliError
+from diegod.deploy.errors import DeployError
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.did_you_mean import closest
 from diegod.models.hints.printable import one_line
@@ -44,7 +44,7 @@ async def by_ref(
 
 
 def chosen(ref: str, guids: Iterable[str], kind: str) -> str:
-    """The one guid that is meant. Raises CliError: not found (3), or ambiguous (2)."""
+    """The one guid that is meant. Raises DeployError: not found (3), or ambiguous (2)."""
     known = sorted(set(guids))
     if ref in known:
         return ref
@@ -52,12 +52,15 @@ def chosen(ref: str, guids: Iterable[str], kind: str) -> str:
     if len(matches) == 1:
         return matches[0]
     if matches:
-        raise CliError(f'"{one_line(ref)}" matches {len(matches)} {kind}s: {_some(matches)}', USAGE)
-    raise CliError(not_found(ref, known, kind), NOT_FOUND)
+        raise DeployError(
+            Reason.INVALID_REQUEST,
+            f'"{one_line(ref)}" matches {len(matches)} {kind}s: {_some(matches)}',
+        )
+    raise DeployError(Reason.RESOURCE_NOT_FOUND, not_found(ref, known, kind))
 
 
 def named(ref: str, guids: Iterable[str], kind: str, command: str) -> str:
-    """Return the full name, which only a generated guid may abbreviate. Raises CliError (3).
+    """Return the full name, which only a generated guid may abbreviate. Raises DeployError.
 
     The suggested command contains no real name, so that pasting it cannot change the wrong record.
     """
@@ -68,11 +71,11 @@ def named(ref: str, guids: Iterable[str], kind: str, command: str) -> str:
     if len(matches) == 1 and _is_enough_of(ref, matches[0]):
         return matches[0]
     if not matches:
-        raise CliError(not_found(ref, known, kind), NOT_FOUND)
-    raise CliError(
+        raise DeployError(Reason.RESOURCE_NOT_FOUND, not_found(ref, known, kind))
+    raise DeployError(
+        Reason.RESOURCE_NOT_FOUND,
         f'{kind} "{one_line(ref)}" not found (similar: {_some(matches)}). '
         f"{command} needs the full name",
-        NOT_FOUND,
     )
 
 
@@ -105,5 +108,7 @@ def split_instance(ref: str) -> tuple[str, int | None]:
     if not slash:
         return ref, None
     if not index.isdigit() or len(index) > _INDEX_DIGITS_MAX:
-        raise CliError(f'"{one_line(ref)}" is neither NAME nor NAME/INDEX', USAGE)
+        raise DeployError(
+            Reason.INVALID_REQUEST, f'"{one_line(ref)}" is neither NAME nor NAME/INDEX'
+        )
     return process, int(index)

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from diegod.cli.terminal.errors import NOT_FOUND, USAGE, CliError
+from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.refs import chosen, not_found, split_instance
 from diegod.deploy.lookup.workloads import (
     caller_domain,
@@ -57,7 +57,7 @@ class Subject:
 
 
 async def find(client: "Client", ref: str, kinds: Sequence[str] = _KINDS) -> Subject:
-    """Raises CliError: not found (3), ambiguous (2)."""
+    """Raises DeployError: not found (3), ambiguous (2)."""
     kind, colon, rest = ref.partition(":")
     if colon and kind in kinds:
         kinds, ref = [kind], rest
@@ -69,10 +69,10 @@ async def find(client: "Client", ref: str, kinds: Sequence[str] = _KINDS) -> Sub
         found_kind, name = await _by_prefix(client, name, kinds)
         exact = await _exact(client, name, [found_kind], by_guid=True)
     if not exact:  # removed between the two lookups
-        raise CliError(f"{one_line(name)} was just removed", NOT_FOUND)
+        raise DeployError(Reason.RESOURCE_NOT_FOUND, f"{one_line(name)} was just removed")
     if len(exact) > 1:
         named = " or ".join(f"{each}:{name}" for each, _ in exact)
-        raise CliError(f'"{one_line(name)}" is ambiguous. Use {named}', USAGE)
+        raise DeployError(Reason.INVALID_REQUEST, f'"{one_line(name)}" is ambiguous. Use {named}')
     kind, record = exact[0]
     return Subject(ref, **{kind: record}, index=index)
 
@@ -116,7 +116,7 @@ async def _by_prefix(client: "Client", ref: str, kinds: Sequence[str]) -> tuple[
     known = await _known(client, ref, kinds)
     if not any(ref and word.startswith(ref) for word in known):
         what = " or ".join(_NOUNS[kind] for kind in kinds)
-        raise CliError(not_found(ref, known, what), NOT_FOUND)
+        raise DeployError(Reason.RESOURCE_NOT_FOUND, not_found(ref, known, what))
     return known[chosen(ref, known, "name")]
 
 

@@ -8,7 +8,7 @@ finds its record in any domain, as existing scripts expect.
 from collections.abc import Awaitable, Iterable
 from typing import TYPE_CHECKING, TypeVar
 
-from diegod.cli.terminal.errors import NOT_FOUND, CliError
+from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.refs import chosen, named
 from diegod.deploy.lookup.selected_domain import FlaggedDomain
 from diegod.models.arrays.elements import split_element_name
@@ -65,7 +65,7 @@ async def find_task(client: "Client", ref: str, command: str = "") -> Task:
 
 
 async def reject_missing_element(client: "Client", ref: str) -> None:
-    """Raise CliError (3) with the reason if `ref`, which has no record, belongs to a task array."""
+    """Raise DeployError with the reason if `ref`, which has no record, belongs to a task array."""
     if (parts := split_element_name(ref)) is None:
         return
     name, index = parts
@@ -81,18 +81,20 @@ async def reject_missing_element(client: "Client", ref: str) -> None:
         why = f"array {name} stopped before creating it"
     else:
         why = f"array {name} has not created it yet"
-    raise CliError(f'task "{ref}" not found: {why}. See diegod task show {name}', NOT_FOUND)
+    raise DeployError(
+        Reason.RESOURCE_NOT_FOUND, f'task "{ref}" not found: {why}. See diegod task show {name}'
+    )
 
 
 def check_domain(client: "Client", row: Row, command: str) -> None:
-    """Raise CliError (3) if `command` would change a record outside the domain of -d."""
+    """Raise DeployError if `command` would change a record outside the domain of -d."""
     is_flagged = isinstance(client.domain, FlaggedDomain)
     if command and is_flagged and client.domain not in ("", row.domain):
         kind = "task" if isinstance(row, Task) else "LRP"
-        raise CliError(
+        raise DeployError(
+            Reason.RESOURCE_NOT_FOUND,
             f'{kind} "{guid_of(row)}" not found in domain {one_line(client.domain)}. Domain '
             f"{row.domain} has one: to use that, add -d {row.domain}",
-            NOT_FOUND,
         )
 
 

@@ -9,12 +9,12 @@ from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, NoReturn, TypeVar
 
-from diegod.cli.terminal.errors import FAILED, NOT_PLACED, CliError
-from diegod.cli.terminal.session import Session
+from diegod.deploy.caller import Caller
+from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.dependencies import AwaitedDependency, DependencyReader, has_unplaced
 from diegod.deploy.texts import task_result
 from diegod.deploy.waiting.progress import PLACEMENT_PATIENCE_S, is_refused
-from diegod.models.errors import DomainError
+from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
 from diegod.models.lifecycle.dependencies import DependencyState
 from diegod.v1.lrp_pb2 import GetLrpReply
@@ -39,21 +39,21 @@ class _Obstacle:
     """Why a dependency will not be met without help. It may be an indirect dependency."""
 
     text: str
-    status: int  # the exit status
+    reason: Reason
     cause: AwaitedDependency
 
 
 class DependencyWait:
-    """Shared by the waits of one command, so that each failed job's logs are printed once."""
+    """Shared by the waits of one command, so that each failed job's logs are reported once."""
 
-    def __init__(self, session: Session, client: "Client") -> None:
-        self._session = session
+    def __init__(self, caller: Caller, client: "Client") -> None:
+        self._caller = caller
         self._client = client
         self.reader = DependencyReader(client)
-        self._printed: set[str] = set()
+        self._reported: set[str] = set()
 
     async def during(self, waiting: Awaitable[_T], name: str, row: WaitingRow) -> _T:
-        """Return the result of `waiting`. Raises CliError if a dependency of `row` fails first."""
+        """Return the result of `waiting`. Raises DeployError if a dependency fails first."""
         main = asyncio.ensure_future(waiting)
         observer = asyncio.ensure_future(self._observe(name, row))
         try:
@@ -64,23 +64,23 @@ class DependencyWait:
             observer.cancel()
             await asyncio.gather(main, observer, return_exceptions=True)
 
-    async def print_logs(self, label: str, task: Task) -> None:
-        """Print the last log lines of a failed task."""
-        if task.task_guid in self._printed or not task.cell_id:
+    async def report_logs(self, label: str, task: Task) -> None:
+        """Report the last log lines of a failed task."""
+        if task.task_guid in self._reported or not task.cell_id:
             return
-        self._printed.add(task.task_guid)
+        self._reported.add(task.task_guid)
         try:
             text = await self._client.logs(task, tail_lines=_LOG_LINES).text()
         except DomainError as error:
-            self._session.say(f"cannot read the logs of {label}: {error.message}")
+            self._caller.note(f"cannot read the logs of {label}: {error.message}")
             return
         if lines := text.splitlines()[-_LOG_LINES:]:
-            self._session.say(f"last log lines of {label}:")
+            self._caller.note(f"last log lines of {label}:")
         for line in lines:
-            self._session.say(f"  | {one_line(line[:_LOG_LINE_CHARS])}")
+            self._caller.note(f"  | {one_line(line[:_LOG_LINE_CHARS])}")
 
     async def _observe(self, name: str, current: WaitingRow) -> NoReturn:
-        clock, poll_s = self._session.clock, _POLL_FIRST_S
+        clock, poll_s = self._caller.clock, _POLL_FIRST_S
         reported: set[str] = set()
         stuck_since: float | None = None
         while True:
@@ -89,13 +89,13 @@ class DependencyWait:
             for each in unmet:
                 if each.status.state is DependencyState.PENDING and str(each) not in reported:
                     reported.add(str(each))
-                    self._session.say(f"{name} waits for {each}")
+                    self._caller.note(f"{name} waits for {each}")
             obstacle, now = await self._obstacle(unmet, set()), clock.monotonic()
             if obstacle is None or row is None:
                 stuck_since = None
             else:
                 stuck_since = now if stuck_since is None else stuck_since
-                if obstacle.status == FAILED or now - stuck_since >= PLACEMENT_PATIENCE_S:
+                if obstacle.reason == Reason.FAILED or now - stuck_since >= PLACEMENT_PATIENCE_S:
                     await self._fail(name, row, obstacle)
             await asyncio.sleep(poll_s)
             poll_s = min(poll_s * 1.2, _POLL_LAST_S)
@@ -103,12 +103,12 @@ class DependencyWait:
     async def _fail(self, name: str, row: Task | DesiredLrp, obstacle: _Obstacle) -> NoReturn:
         found = obstacle.cause.found
         if isinstance(found, Task) and found.failed:
-            await self.print_logs(obstacle.cause.label, found)
+            await self.report_logs(obstacle.cause.label, found)
         if isinstance(row, DesiredLrp) and row.HasField("waiting"):
             outcome = f"{name} stays at version {row.version}"
         else:
             outcome = f"{name} has not started"
-        raise CliError(f"{outcome}, because {obstacle.text}", obstacle.status)
+        raise DeployError(obstacle.reason, f"{outcome}, because {obstacle.text}")
 
     async def _obstacle(
         self, unmet: Iterable[AwaitedDependency], path: set[str]
@@ -117,7 +117,7 @@ class DependencyWait:
         for each in unmet:
             if each.label in path:
                 text = f"{each.label} is in a dependency cycle. Remove one of the dependencies"
-                return _Obstacle(text, NOT_PLACED, each)
+                return _Obstacle(text, Reason.NOT_PLACED, each)
             obstacle = _own_obstacle(each)
             if obstacle is None and (row := _waiting_row(each.found)) is not None:
                 obstacle = await self._obstacle(await self.reader.unmet(row), {*path, each.label})
@@ -136,21 +136,21 @@ def _waiting_row(found: Task | GetLrpReply | None) -> Task | DesiredLrp | None:
 def _own_obstacle(awaited: AwaitedDependency) -> _Obstacle | None:
     found, label, state = awaited.found, awaited.label, awaited.status.state
     if state is DependencyState.FAILED and isinstance(found, Task):
-        return _Obstacle(failure_text(label, found), FAILED, awaited)
+        return _Obstacle(failure_text(label, found), Reason.FAILED, awaited)
     if state is not DependencyState.PENDING:
         hint = f". For details: diegod explain {_guid(found)}" if found is not None else ""
-        status = FAILED if state is DependencyState.FAILED else NOT_PLACED
-        return _Obstacle(f"it waits for {awaited}{hint}", status, awaited)
+        reason = Reason.FAILED if state is DependencyState.FAILED else Reason.NOT_PLACED
+        return _Obstacle(f"it waits for {awaited}{hint}", reason, awaited)
     lrp = found.desired_lrp if isinstance(found, GetLrpReply) else None
     if lrp is not None and lrp.rollout.state in _HALTED and not lrp.HasField("waiting"):
         hint = f"For details: diegod explain {lrp.process_guid}"
-        return _Obstacle(f"the rollout of {label} is halted. {hint}", NOT_PLACED, awaited)
+        return _Obstacle(f"the rollout of {label} is halted. {hint}", Reason.NOT_PLACED, awaited)
     rows: list[Task | ActualLrp] = []
     if found is not None:
         rows += [found] if isinstance(found, Task) else found.instances
     if found is not None and (why := next((r.placement_error for r in rows if is_refused(r)), "")):
         text = f"{label} could not be placed: {why}. For details: diegod explain {_guid(found)}"
-        return _Obstacle(text, NOT_PLACED, awaited)
+        return _Obstacle(text, Reason.NOT_PLACED, awaited)
     return None
 
 

@@ -6,10 +6,12 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.errors import FAILED, NOT_PLACED, CliError
-from diegod.cli.terminal.session import Session
+from diegod.deploy.caller import Caller
+from diegod.deploy.errors import DeployError
+from diegod.deploy.events import WorkloadReady
 from diegod.deploy.waiting.dependencies import DependencyWait, failure_text
 from diegod.deploy.waiting.progress import PLACEMENT_PATIENCE_S, is_refused
+from diegod.models.errors import Reason
 from diegod.models.lifecycle.dependencies import has_completed
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
@@ -52,36 +54,37 @@ def jobs_of(documents: Sequence[Document]) -> list[DeployedJob]:
 
 
 async def wait_for_job(
-    session: Session, client: "Client", dependencies: DependencyWait, job: DeployedJob
+    caller: Caller, client: "Client", dependencies: DependencyWait, job: DeployedJob
 ) -> None:
-    """Raises CliError if the job fails or cannot start."""
+    """Raises DeployError if the job fails or cannot start."""
     awaited = await dependencies.reader.of_task(Dependency(task=job.task), job.domain)
     if not isinstance(awaited.found, Task):
         if awaited.status.is_met:
             return
-        raise CliError(f"{awaited.label} was deleted during the wait", FAILED)
-    progress = _JobProgress(session, awaited.label, awaited.found)
+        raise DeployError(Reason.FAILED, f"{awaited.label} was deleted during the wait")
+    progress = _JobProgress(caller, awaited.label, awaited.found)
     had_completed = has_completed(progress.task)
     if not had_completed:
         waiting = progress.follow(client, must_complete=job.must_complete)
         await dependencies.during(waiting, awaited.label, lambda: progress.task)
     task, label = progress.task, awaited.label
     if not has_completed(task):
-        session.say(f"{label} is still running. To wait for it: diegod task wait {task.task_guid}")
+        caller.note(f"{label} is still running. To wait for it: diegod task wait {task.task_guid}")
     elif not task.failed:
         is_earlier = had_completed and not job.is_new
-        session.say(f"{label} has already succeeded" if is_earlier else f"{label} succeeded")
+        text = f"{label} has already succeeded" if is_earlier else f"{label} succeeded"
+        caller.report(WorkloadReady(text, job.task))
     else:
-        await dependencies.print_logs(label, task)
+        await dependencies.report_logs(label, task)
         if not job.may_fail:
             logs = f". Logs: diegod task logs {task.task_guid}" if task.cell_id else ""
-            raise CliError(f"{failure_text(label, task)}{logs}", FAILED)
-        session.say(f"{failure_text(label, task)}; nothing requires its success")
+            raise DeployError(Reason.FAILED, f"{failure_text(label, task)}{logs}")
+        caller.note(f"{failure_text(label, task)}; nothing requires its success")
 
 
 @dataclass
 class _JobProgress:
-    session: Session
+    caller: Caller
     label: str
     task: Task
 
@@ -91,15 +94,15 @@ class _JobProgress:
         state, since = (Task.INVALID, False), 0.0
         try:
             while not following.done():
-                task, now = self.task, self.session.clock.monotonic()
+                task, now = self.task, self.caller.clock.monotonic()
                 if state != (task.state, is_refused(task)):
                     state, since = (task.state, is_refused(task)), now
                     if task.state == Task.RUNNING:
-                        self.session.say(f"{self.label} is running on {task.cell_id}")
+                        self.caller.note(f"{self.label} is running on {task.cell_id}")
                 if is_refused(task) and now - since >= PLACEMENT_PATIENCE_S:
                     why = f"{self.label} could not be placed: {task.placement_error}"
-                    raise CliError(
-                        f"{why}. For details: diegod explain {task.task_guid}", NOT_PLACED
+                    raise DeployError(
+                        Reason.NOT_PLACED, f"{why}. For details: diegod explain {task.task_guid}"
                     )
                 is_long = task.state == Task.RUNNING and now - since >= _UNAWAITED_JOB_S
                 if is_long and not must_complete:

@@ -1,15 +1,15 @@
-"""Waits for an LRP to start or stop, and prints its progress.
+"""Waits for an LRP to start or stop, and reports its progress.
 
 Interrupting the wait does not affect the cluster.
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Protocol
 
-from diegod.cli.terminal.errors import CliError
-from diegod.cli.terminal.session import Session
+from diegod.deploy.caller import Caller
+from diegod.deploy.events import DeployEvent, InstanceChanged, WorkloadReady
 from diegod.deploy.lookup.dependencies import has_unplaced
 from diegod.deploy.texts import instances_text
 from diegod.deploy.waiting.dependencies import DependencyWait
@@ -37,37 +37,38 @@ class LrpWatcher(Protocol):
 
 
 async def wait_until_up(
-    session: Session,
+    caller: Caller,
     client: "Client",
     desired: DesiredLrp,
     dependencies: DependencyWait | None = None,
     *,
     latest: bool = False,
 ) -> None:
-    """Show how it comes up; CliError when it doesn't.
+    """Report how its instances start. Raises DeployError if they do not.
 
     `latest`: if it has a waiting version, wait for that one instead of the current one.
     """
     guid = desired.process_guid
     awaited = desired.waiting.definition_revision if latest else 0
     if awaited:
-        session.say(f"{guid}  version {desired.version} stays until the dependencies are met")
+        caller.note(f"{guid}  version {desired.version} stays until the dependencies are met")
     else:
-        session.say(f"{guid}  {_headline(desired)}")
-    progress = RolloutProgress(desired, session.clock.monotonic(), awaited_revision=awaited)
-    with _interruption_reported(session, guid):
-        verdict = await follow_rollout(session, client, progress, dependencies)
+        caller.note(f"{guid}  {_headline(desired)}")
+    progress = RolloutProgress(desired, caller.clock.monotonic(), awaited_revision=awaited)
+    with _interruption_reported(caller, guid):
+        verdict = await follow_rollout(caller, client, progress, dependencies)
     logs = f". Logs: diegod lrp logs {guid} -f" if verdict.runs else ""
-    session.say(f"{verdict.message}{logs}")
+    text = f"{verdict.message}{logs}"
+    caller.report(WorkloadReady(text, name_of(desired)) if verdict.runs else DeployEvent(text))
 
 
 async def follow_rollout(
-    session: Session,
+    caller: Caller,
     client: "Client",
     progress: RolloutProgress,
     dependencies: DependencyWait | None = None,
 ) -> WaitResult:
-    """Print the progress, and return the result. Raises CliError if the rollout fails."""
+    """Report the progress, and return the result. Raises DeployError if the rollout fails."""
 
     def waiting_row() -> DesiredLrp | None:
         row = progress.desired
@@ -76,20 +77,20 @@ async def follow_rollout(
         return row if has_unplaced(progress.rows.values()) and progress.rows else None
 
     lrp = progress.desired
-    return await (dependencies or DependencyWait(session, client)).during(
-        _outcome(session, client, progress, lrp.process_guid), name_of(lrp), waiting_row
+    return await (dependencies or DependencyWait(caller, client)).during(
+        _outcome(caller, client, progress, lrp.process_guid), name_of(lrp), waiting_row
     )
 
 
 async def wait_until_replaced(
-    session: Session, client: "Client", desired: DesiredLrp, old: ActualLrp
+    caller: Caller, client: "Client", desired: DesiredLrp, old: ActualLrp
 ) -> None:
     """Until another one runs in its place. One that did not run has been made anew already."""
     gone = frozenset([old.instance_guid]) if was_running(old) else frozenset()
-    began_at = session.clock.monotonic()
+    began_at = caller.clock.monotonic()
     progress = InstanceReplaced(desired, began_at, must_go=gone, index=old.index)
-    verdict = await _watched(session, client, progress, desired.process_guid)
-    session.say(verdict.message)
+    verdict = await _watched(caller, client, progress, desired.process_guid)
+    caller.note(verdict.message)
 
 
 def was_running(row: ActualLrp) -> bool:
@@ -98,12 +99,12 @@ def was_running(row: ActualLrp) -> bool:
 
 
 async def wait_until_gone(
-    session: Session, client: "Client", desired: DesiredLrp, *, removed: bool
+    caller: Caller, client: "Client", desired: DesiredLrp, *, removed: bool
 ) -> None:
     """Until no instance is left; with `removed`, nor the LRP itself."""
-    ending = LrpRemoval(desired, session.clock.monotonic(), removed=removed)
-    verdict = await _watched(session, client, ending, desired.process_guid)
-    session.say(verdict.message)
+    ending = LrpRemoval(desired, caller.clock.monotonic(), removed=removed)
+    verdict = await _watched(caller, client, ending, desired.process_guid)
+    caller.note(verdict.message)
 
 
 def _headline(desired: DesiredLrp) -> str:
@@ -115,36 +116,29 @@ def _headline(desired: DesiredLrp) -> str:
     return f"{version}{wanted}  (revision {desired.definition_revision})"
 
 
-async def _watched(
-    session: Session, client: "Client", watcher: LrpWatcher, guid: str
-) -> WaitResult:
-    with _interruption_reported(session, guid):
-        return await _outcome(session, client, watcher, guid)
+async def _watched(caller: Caller, client: "Client", watcher: LrpWatcher, guid: str) -> WaitResult:
+    with _interruption_reported(caller, guid):
+        return await _outcome(caller, client, watcher, guid)
 
 
 @contextmanager
-def _interruption_reported(session: Session, guid: str) -> Iterator[None]:
+def _interruption_reported(caller: Caller, guid: str) -> Iterator[None]:
     try:
         yield
     except asyncio.CancelledError:
-        session.say(f"\nstopped waiting; the cluster continues. See diegod lrp show {guid}")
+        caller.note(f"\nstopped waiting; the cluster continues. See diegod lrp show {guid}")
         raise
 
 
-async def _outcome(
-    session: Session, client: "Client", watcher: LrpWatcher, guid: str
-) -> WaitResult:
-    verdict = await _verdict(session, client.lrps.watch(guid), watcher)
-    if verdict.status:
-        raise CliError(verdict.message, verdict.status)
+async def _outcome(caller: Caller, client: "Client", watcher: LrpWatcher, guid: str) -> WaitResult:
+    verdict = await _verdict(caller, client, watcher, guid)
+    verdict.check()
     return verdict
 
 
-async def _verdict(
-    session: Session, replies: AsyncIterator[WatchReply], watcher: LrpWatcher
-) -> WaitResult:
+async def _verdict(caller: Caller, client: "Client", watcher: LrpWatcher, guid: str) -> WaitResult:
     """Observe until there is one; also while nothing happens, at the watcher's own deadline."""
-    clock = session.clock
+    clock, replies = caller.clock, client.lrps.watch(guid)
     begun = False
     slow = SlowInstances()
     coming = asyncio.ensure_future(anext(replies))
@@ -154,13 +148,14 @@ async def _verdict(
             at = min((each for each in deadlines if each is not None), default=None)
             timeout_s = None if at is None else max(0.0, at - clock.monotonic())
             await asyncio.wait((coming,), timeout=timeout_s)
+            lines: list[str] = []
             if coming.done():
                 reply = coming.result()
                 coming = asyncio.ensure_future(anext(replies))
                 begun = begun or reply.rows_end
-                _observe(session, watcher, slow, reply)
-            for line in slow.due_lines(clock.monotonic()):
-                session.say(line)
+                lines += _observe(watcher, slow, reply, clock.monotonic())
+            for line in (*lines, *slow.due_lines(clock.monotonic())):
+                caller.report(InstanceChanged(line, guid))
             verdict = watcher.verdict(clock.monotonic())
             if begun and verdict is not None:
                 return verdict
@@ -168,8 +163,8 @@ async def _verdict(
         coming.cancel()
 
 
-def _observe(session: Session, watcher: LrpWatcher, slow: SlowInstances, reply: WatchReply) -> None:
+def _observe(
+    watcher: LrpWatcher, slow: SlowInstances, reply: WatchReply, now: float
+) -> Iterator[str]:
     for change in [*reply.rows, *reply.changes]:
-        now = session.clock.monotonic()
-        for line in (*watcher.observe(change, now), *slow.observe(change, now)):
-            session.say(line)
+        yield from (*watcher.observe(change, now), *slow.observe(change, now))

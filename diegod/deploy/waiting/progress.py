@@ -1,6 +1,6 @@
 """Tracks an LRP's instances as they start, and decides when the wait succeeds or fails. Pure.
 
-The caller passes the time. Does not belong here: watching and printing (`watch.py`).
+The caller passes the time. Does not belong here: watching and reporting (`lrps.py`).
 
 A first version is up once its instances have run for a moment, because without a health check
 even a command that fails immediately is briefly RUNNING. An update is up when the brain reports it
@@ -9,10 +9,10 @@ as done: only the brain knows how long instances must be healthy, and whether it
 
 from dataclasses import dataclass, field
 
-from diegod.cli.terminal.errors import DONE, FAILED, NOT_PLACED
 from diegod.deploy.texts import instance_ref, instance_state, port_mappings
 from diegod.deploy.waiting.canary_texts import share_text
 from diegod.deploy.waiting.result import WaitResult
+from diegod.models.errors import Reason
 from diegod.models.lifecycle.instance_health import EXITED, has_crashed
 from diegod.models.lifecycle.listening import listening_problem
 from diegod.models.lifecycle.restart import RestartAt, fails_update, restart
@@ -171,17 +171,21 @@ class RolloutProgress:
         """What has come of it; None while it may still come up."""
         guid = self.desired.process_guid
         if self.removed or self.desired.removing:
-            return WaitResult(FAILED, f"{guid} was removed during the wait")
+            return WaitResult(Reason.FAILED, f"{guid} was removed during the wait")
         if self.desired.stopped:
-            return WaitResult(DONE, f"{guid} is stopped. To start it: diegod lrp start {guid}")
+            return WaitResult(None, f"{guid} is stopped. To start it: diegod lrp start {guid}")
         if self.awaited_revision:
             if self.desired.waiting.definition_revision == self.awaited_revision:
                 return None
             by = self.desired.provenance.by
-            return WaitResult(FAILED, f"{by} replaced or discarded the waiting version of {guid}")
+            return WaitResult(
+                Reason.FAILED, f"{by} replaced or discarded the waiting version of {guid}"
+            )
         if self.desired.version > self.version and not self.desired.rollout.rolled_back:
             later, by = self.desired.version, self.desired.provenance.by
-            return WaitResult(FAILED, f"{by} updated {guid} to version {later} during the wait")
+            return WaitResult(
+                Reason.FAILED, f"{by} updated {guid} to version {later} during the wait"
+            )
         return self._rollout_verdict() or self._up_verdict(now) or self._trouble_verdict(now)
 
     def _rollout_verdict(self) -> WaitResult | None:
@@ -191,13 +195,13 @@ class RolloutProgress:
             why = f": {rollout.reason}" if rollout.reason else ""
             what = f"version {self.desired.version} is paused{why}"
             hint = f"To continue: diegod lrp resume {guid}{self._or_back()}"
-            return WaitResult(FAILED, f"{guid} {what}. {hint}")
+            return WaitResult(Reason.FAILED, f"{guid} {what}. {hint}")
         if rollout.state == Rollout.CANARIES:
             what = f"{guid}: the canaries of version {self.desired.version} are healthy"
             if share := share_text(self.desired):
                 what += f" and receive {share} of the routed requests"
             hint = f"To continue: diegod lrp promote {guid}{self._or_back()}"
-            return WaitResult(DONE, f"{what}. {hint}")
+            return WaitResult(None, f"{what}. {hint}")
         return None
 
     def _or_back(self) -> str:
@@ -222,8 +226,8 @@ class RolloutProgress:
         if self._is_rolled_back():
             what = f"{guid} version {self.version} failed: {self._reason()}"
             back = f"Rolled back: {len(up)} of {wanted} running. See diegod lrp history {guid}"
-            return WaitResult(FAILED, f"{what}. {back}")
-        return WaitResult(DONE, self._up_message(len(up), wanted) + self._warning(), runs=True)
+            return WaitResult(Reason.FAILED, f"{what}. {back}")
+        return WaitResult(None, self._up_message(len(up), wanted) + self._warning(), runs=True)
 
     def _not_listening(self) -> list[ActualLrp]:
         """Return the instances that are up and accept connections on none of their ports."""
@@ -291,7 +295,7 @@ class RolloutProgress:
         if not self._is_rolling():
             for row in sorted(self.rows.values(), key=lambda row: row.index):
                 if self._crashes_repeatedly(row):
-                    return WaitResult(FAILED, self._crash_line(row))
+                    return WaitResult(Reason.FAILED, self._crash_line(row))
         return self._placement_verdict(now)
 
     def _crashes_repeatedly(self, row: ActualLrp) -> bool:
@@ -320,7 +324,7 @@ class RolloutProgress:
                     f"{ref} could not be placed: {row.placement_error}. It starts when a cell "
                     f"can run it. For details: diegod explain {ref}{self._without_more_room()}"
                 )
-                return WaitResult(NOT_PLACED, message)
+                return WaitResult(Reason.NOT_PLACED, message)
         return None
 
     def _without_more_room(self) -> str:

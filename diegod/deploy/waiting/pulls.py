@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator, Collection, Iterator
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.session import Session
+from diegod.deploy.caller import Caller
 from diegod.models.definitions.image_reference import is_image
 from diegod.models.errors import DomainError
 from diegod.status.images import progress
@@ -18,12 +18,12 @@ _LOOK_EVERY_S = 3.0
 
 
 @asynccontextmanager
-async def pulls_told(
-    session: Session, client: "Client", rootfs: Collection[str]
+async def pulls_reported(
+    caller: Caller, client: "Client", rootfs: Collection[str]
 ) -> AsyncIterator[None]:
     """As long as this lasts. `rootfs`: as it is stored."""
     images = {each for each in rootfs if is_image(each)}
-    telling = asyncio.create_task(_keep_telling(session, client, images)) if images else None
+    telling = asyncio.create_task(_report_pulls(caller, client, images)) if images else None
     try:
         yield
     finally:
@@ -32,7 +32,7 @@ async def pulls_told(
             await asyncio.wait([telling])
 
 
-async def _keep_telling(session: Session, client: "Client", images: Collection[str]) -> None:
+async def _report_pulls(caller: Caller, client: "Client", images: Collection[str]) -> None:
     told: set[str] = set()
     while True:
         await asyncio.sleep(_LOOK_EVERY_S)
@@ -42,7 +42,7 @@ async def _keep_telling(session: Session, client: "Client", images: Collection[s
             continue  # whoever waits says so, if it lasts
         for line in _lines(cells, images):
             if line not in told:
-                session.say(line)
+                caller.note(line)
         told |= set(_lines(cells, images))
 
 

@@ -2,9 +2,9 @@
 
 from dataclasses import dataclass, field
 
-from diegod.cli.terminal.errors import DONE, FAILED
 from diegod.deploy.texts import instance_ref
 from diegod.deploy.waiting.result import WaitResult
+from diegod.models.errors import Reason
 from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp
 
 
@@ -37,11 +37,13 @@ class LrpRemoval:
         """What has come of it; None while something is left."""
         guid = self.desired.process_guid
         if not self.is_removed and self._is_wanted_again():
-            return WaitResult(FAILED, f"{guid} was started again: {self.desired.provenance.cause}")
+            return WaitResult(
+                Reason.FAILED, f"{guid} was started again: {self.desired.provenance.cause}"
+            )
         if self.rows or (self.removed and not self.is_removed):
             return None
         return WaitResult(
-            DONE, f"{guid} is fully removed" if self.removed else f"{guid} has no instances left"
+            None, f"{guid} is fully removed" if self.removed else f"{guid} has no instances left"
         )
 
     def _is_wanted_again(self) -> bool:

@@ -1,12 +1,17 @@
-"""The result of waiting for something: a message and an exit status."""
+"""The result of a wait."""
 
 from dataclasses import dataclass
+
+from diegod.deploy.errors import DeployError
+from diegod.models.errors import Reason
 
 
 @dataclass(frozen=True)
 class WaitResult:
-    """The command's exit status and the message to print."""
-
-    status: int
+    failure: Reason | None
     message: str
     runs: bool = False  # all instances are running, so there are logs to point to
+
+    def check(self) -> None:
+        if self.failure:
+            raise DeployError(self.failure, self.message)

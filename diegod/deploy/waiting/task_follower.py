@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.session import Session
+from diegod.deploy.caller import Caller
 from diegod.models.errors import DomainError
 from diegod.v1.record_pb2 import Task
 
@@ -21,9 +21,9 @@ class TaskFollower:
     """`write` receives the stream and the data of each chunk of output."""
 
     def __init__(
-        self, session: Session, client: "Client", guid: str, write: Callable[[int, bytes], None]
+        self, caller: Caller, client: "Client", guid: str, write: Callable[[int, bytes], None]
     ) -> None:
-        self._session = session
+        self._caller = caller
         self._client = client
         self._guid = guid
         self._write = write
@@ -55,23 +55,22 @@ class TaskFollower:
         if task.state == Task.PENDING and task.placement_error:
             line = f"task {self._guid} is pending: {task.placement_error}. See diegod cell ls"
             loop = asyncio.get_running_loop()
-            self._note = loop.call_later(_PLACEMENT_NOTE_S, self._session.say, line)
+            self._note = loop.call_later(_PLACEMENT_NOTE_S, self._caller.note, line)
 
     def _cancel_note(self) -> None:
         if self._note is not None:
             self._note.cancel()
 
     async def _copy(self, task: Task) -> None:
-        from diegod.cli.terminal.output import copy_output  # it imports the client
-
         try:
-            await copy_output(self._client.logs(task, follow=True), self._count_and_write)
+            logs = self._client.logs(task, follow=True)
+            async for chunk in logs:
+                if logs.has_gap and not self._chunks:
+                    self._caller.warn("diegod: earlier log output has been deleted")
+                self._write(chunk.stream, chunk.data)
+                self._chunks += 1
         except DomainError as error:
-            self._session.say(f"diegod: the output is incomplete ({error.message})")
-
-    def _count_and_write(self, stream: int, data: bytes) -> None:
-        self._write(stream, data)
-        self._chunks += 1
+            self._caller.note(f"diegod: the output is incomplete ({error.message})")
 
     async def _drain(self, output: asyncio.Task[None]) -> None:
         """Wait for the rest of the output, unless the cell never closes the stream."""
@@ -82,7 +81,7 @@ class TaskFollower:
         if output.done():
             output.result()
         else:
-            self._session.say("diegod: the output may be incomplete (the log stream timed out)")
+            self._caller.note("diegod: the output may be incomplete (the log stream timed out)")
 
 
 async def cancel_all(*tasks: asyncio.Task[object] | None) -> None:

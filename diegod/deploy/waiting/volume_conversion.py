@@ -4,8 +4,9 @@ import asyncio
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from diegod.cli.terminal.errors import FAILED, CliError
+from diegod.deploy.errors import DeployError
 from diegod.models.definitions.volume_places import intact_folders
+from diegod.models.errors import Reason
 from diegod.status.replicas import highest_lag_ms, used_mb
 from diegod.v1.record_pb2 import Volume, VolumeFolder
 from diegod.v1.volume_pb2 import VolumeStatus
@@ -23,12 +24,12 @@ def plain_directories(volume: Volume) -> list[VolumeFolder]:
 
 
 async def wait_for_conversion(client: "Client", name: str, say: Callable[[str], None]) -> Volume:
-    """Return the converted volume. Raises CliError if the conversion fails or cannot start."""
+    """Return the converted volume. Raises DeployError if the conversion fails or cannot start."""
     reported = ""
     while True:
         status = await _status(client, name)
         if status.volume.replicas < 2 or status.volume.removing:
-            raise CliError(f"the conversion of volume {name} was cancelled", FAILED)
+            raise DeployError(Reason.FAILED, f"the conversion of volume {name} was cancelled")
         plain = plain_directories(status.volume)
         if not plain:
             await _warn_of_size(client, name, say)
@@ -65,16 +66,16 @@ async def _warn_of_size(client: "Client", name: str, say: Callable[[str], None])
 def _check(status: VolumeStatus, folder: VolumeFolder) -> None:
     name = status.volume.name
     if problem := folder.replication.problem:
-        raise CliError(
+        raise DeployError(
+            Reason.FAILED,
             f"volume {name} could not be converted on {folder.cell_id}: {problem}. Its data is "
             f"unchanged. To retry: diegod volume update {name} --replicas {status.volume.replicas}",
-            FAILED,
         )
     if folder not in intact_folders(status):
-        raise CliError(
+        raise DeployError(
+            Reason.FAILED,
             f"volume {name} is not converted yet, because its data on {folder.cell_id} is "
             "unavailable. The conversion starts automatically when the data returns",
-            FAILED,
         )
 
 

@@ -9,6 +9,7 @@ from diegod.client import cluster_format
 from diegod.dashboard.replication_rows import replication_row
 from diegod.deploy.waiting import volume_conversion
 from diegod.models.definitions.features import REPLICATED_VOLUMES
+from diegod.models.errors import Reason
 from diegod.v1 import volume_pb2 as api
 from diegod.v1.cell_pb2 import CellStatus, ListCellsReply
 from diegod.v1.cluster_pb2 import GetBbsStatusReply
@@ -207,7 +208,7 @@ def test_a_drain_waits_for_a_primary_that_can_move(
         CellStatus(cell=cell), [], [], [], replicated=[replicated()], volume_targets=targets
     )
     verdict = Drain().verdict(look, NOW)
-    assert (verdict and verdict.status) == status
+    assert (verdict and int(verdict.failure is Reason.FAILED)) == status
     assert verdict is None or ("volume data" in verdict.message) == (cell_id == "c1")
 
 

@@ -209,7 +209,7 @@ def test_a_drain_that_does_not_empty_the_cell_fails(
 ) -> None:
     verdict = Drain().verdict(look(a_cell(**changes), an_instance(0)), now)
     assert verdict is not None
-    assert verdict.status == FAILED
+    assert verdict.failure == Reason.FAILED
     assert said in verdict.message
 
 
@@ -219,8 +219,8 @@ def test_what_went_with_the_deadline_was_left_at_it() -> None:
     drain.observe(look(status), NOW + 60.1)
     verdict = drain.verdict(look(status), NOW + 60.1)
     assert verdict is not None
-    assert (verdict.status, verdict.message) == (
-        FAILED,
+    assert (verdict.failure, verdict.message) == (
+        Reason.FAILED,
         "cell-1 was not empty at the drain deadline; stopped: web/0",
     )
 
@@ -236,7 +236,7 @@ def test_an_empty_cell_is_done_even_after_the_deadline() -> None:
     assert Drain().verdict(look(a_cell(**DRAINED), an_instance(0)), NOW + 59) is None
     verdict = Drain().verdict(look(a_cell(**DRAINED)), NOW + 3600)
     assert verdict is not None
-    assert verdict.status == DONE
+    assert verdict.failure is None
 
 
 def imported(*holders: str, others: tuple[str, ...] = ("cell-2",)) -> ListImportedImagesReply:

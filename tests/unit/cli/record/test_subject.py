@@ -4,9 +4,10 @@ from typing import Any
 
 import pytest
 
-from diegod.cli.terminal.errors import CliError
+from diegod.cli.terminal.errors import status_of
 from diegod.client import Client
 from diegod.client.connect import Connection
+from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.subject import Subject, find
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.cell_pb2 import GetCellReply, ListCellsReply
@@ -78,9 +79,9 @@ async def test_what_is_meant(client: Client, ref: str, kind: str, index: int | N
     ],
 )
 async def test_what_is_not(client: Client, ref: str, status: int, said: str) -> None:
-    with pytest.raises(CliError, match=said) as refused:
+    with pytest.raises(DeployError, match=said) as refused:
         await find(client, ref)
-    assert refused.value.status == status
+    assert status_of(refused.value.reason) == status
 
 
 async def test_the_instances_that_are_meant(client: Client) -> None:

@@ -28,6 +28,8 @@ REFUSALS = [
     (Reason.RESOURCE_EXHAUSTED, 4, "a line"),
     (Reason.COMPACTED, 4, "a line"),
     (Reason.IMAGE_NOT_AVAILABLE, 4, "a line"),
+    (Reason.FAILED, 1, "a line"),
+    (Reason.NOT_PLACED, 6, "a line"),
     (Reason.UNAUTHENTICATED, 5, "a line"),
     (Reason.MACHINE_REMOVED, 5, "a line"),
     (Reason.NOT_LEADER, 5, "a line"),

@@ -16,7 +16,7 @@ def chunk(data, at=0, stream=LogChunk.STDOUT):
 
 def printed(style, *chunks):
     lines = PrefixedLines("db-1", style)
-    return b"".join([*map(lines.feed, chunks), *lines.finish()])
+    return b"".join([*map(lines.feed, chunks), *(line for _, line in lines.finish())])
 
 
 def test_the_lines_of_two_streams_are_not_mixed():

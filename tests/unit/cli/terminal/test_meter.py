@@ -5,7 +5,6 @@ import io
 import pytest
 
 from diegod.cli.terminal.meter import Meter
-from diegod.cli.terminal.session import Session
 
 
 @pytest.mark.parametrize(("is_terminal", "quiet"), [(True, False), (True, True), (False, False)])
@@ -16,7 +15,7 @@ def test_only_a_person_sees_it(
     monkeypatch.setattr(written, "isatty", lambda: is_terminal)
     monkeypatch.setattr("sys.stderr", written)
     monkeypatch.setenv("COLUMNS", "8")
-    with Meter(Session(quiet=quiet)) as meter:
+    with Meter(quiet=quiet) as meter:
         for line in ("10 of 20 MB", "9 of", "9 of"):
             meter.show(line)
     seen = "\r10 of 2\r9 of   \r    \r"

@@ -2,7 +2,8 @@
 
 import pytest
 
-from diegod.cli.terminal.errors import CliError
+from diegod.cli.terminal.errors import status_of
+from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.refs import chosen, named
 
 MADE = [
@@ -19,9 +20,9 @@ def test_a_prefix_looks() -> None:
 
 
 def test_a_prefix_changes_nothing() -> None:
-    with pytest.raises(CliError) as refused:
+    with pytest.raises(DeployError) as refused:
         named("backup", ["backup-offsite"], "schedule", "diegod task schedule rm")
-    assert refused.value.status == 3
+    assert status_of(refused.value.reason) == 3
     assert refused.value.message == (
         'schedule "backup" not found (similar: backup-offsite). '
         "diegod task schedule rm needs the full name"
@@ -32,7 +33,7 @@ def test_a_prefix_changes_nothing() -> None:
 def test_a_guid_that_nobody_chose_may_be_shortened(guid: str) -> None:
     upto = guid.index("3fa912") + 6
     assert named(guid[:upto], [guid, "other"], "task", "diegod task rm") == guid
-    with pytest.raises(CliError):
+    with pytest.raises(DeployError):
         named(guid[: upto - 1], [guid, "other"], "task", "diegod task rm")
 
 
@@ -47,10 +48,10 @@ def test_a_guid_that_nobody_chose_may_be_shortened(guid: str) -> None:
     ],
 )
 def test_a_name_that_can_be_typed_stands_for_itself(ref: str, guid: str) -> None:
-    with pytest.raises(CliError):
+    with pytest.raises(DeployError):
         named(ref, [guid], "task", "diegod task cancel")
 
 
 def test_two_guids_that_begin_alike_are_not_chosen_from() -> None:
-    with pytest.raises(CliError, match="task-3fa91200beef, task-3fa912ffffff"):
+    with pytest.raises(DeployError, match="task-3fa91200beef, task-3fa912ffffff"):
         named("task-3fa912", ["task-3fa91200beef", "task-3fa912ffffff"], "task", "diegod task rm")

@@ -2,7 +2,6 @@
 
 import pytest
 
-from diegod.cli.terminal.errors import DONE, FAILED, NOT_PLACED
 from diegod.deploy.waiting.progress import (
     PLACEMENT_PATIENCE_S,
     SETTLING_S,
@@ -11,6 +10,7 @@ from diegod.deploy.waiting.progress import (
 )
 from diegod.deploy.waiting.removal import LrpRemoval
 from diegod.deploy.waiting.result import WaitResult
+from diegod.models.errors import Reason
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, PlacementObstacle, Rollout
 from tests.unit.cli.records import an_instance, an_lrp_row
@@ -32,9 +32,12 @@ def unclaimed(index: int = 0, error: str = "", **given: object) -> ActualLrp:
     return row
 
 
-def status(progress: RolloutProgress, now: float = 0.0) -> int | None:
+DONE = "done"
+
+
+def status(progress: RolloutProgress, now: float = 0.0) -> str | None:
     verdict = progress.verdict(now)
-    return None if verdict is None else verdict.status
+    return None if verdict is None else verdict.failure or DONE
 
 
 def test_it_is_up_when_every_index_runs() -> None:
@@ -106,7 +109,7 @@ def test_a_program_that_fails_as_it_starts_is_not_up() -> None:
         if crashes < 3:
             again = unclaimed(0, instance_guid=f"i{crashes + 1}", crash_count=crashes)
             seen(progress, again, now=0.2 * crashes + 0.1)
-    assert status(progress, now=0.8) == FAILED
+    assert status(progress, now=0.8) == Reason.FAILED
     assert message(progress) == "web/0 crashed 3 times, restarting in 30 s: exit 3"
 
 
@@ -121,7 +124,7 @@ def test_a_crash_that_is_kept_waiting_is_one() -> None:
     seen(progress, an_instance(0, state=ActualLrp.CRASHED, crash_count=3, crash_reason="exit 1"))
     verdict = progress.verdict(0.0)
     assert verdict is not None
-    assert verdict.status == FAILED
+    assert verdict.failure == Reason.FAILED
     assert verdict.message == "web/0 crashed 3 times, restarting in 30 s: exit 1"
 
 
@@ -148,7 +151,7 @@ def test_a_placement_error_counts_when_it_lasts() -> None:
     seen(progress, unclaimed(error="2 cells: 2 short of memory"), now=12.0)
     verdict = progress.verdict(13.0)
     assert verdict is not None
-    assert verdict.status == NOT_PLACED
+    assert verdict.failure == Reason.NOT_PLACED
     assert verdict.message.startswith("web/0 could not be placed: 2 cells: 2 short of memory.")
 
 
@@ -192,7 +195,7 @@ def test_an_lrp_that_is_removed_or_changed_meanwhile() -> None:
     progress.observe(Change(verb=Change.CHANGED, desired_lrp=scaled), 0.0)
     assert status(progress) == DONE
     progress.observe(Change(verb=Change.REMOVED, desired_lrp=scaled), 0.0)
-    assert status(progress) == FAILED
+    assert status(progress) == Reason.FAILED
 
 
 def rolling(version: int = 2, **changes: object) -> DesiredLrp:
@@ -250,7 +253,7 @@ def test_a_version_that_goes_back_by_itself_is_a_failure_with_its_reason() -> No
     back.rollout.state = Rollout.DONE
     now_is(progress, back)
     assert (status(progress), message(progress)) == (
-        FAILED,
+        Reason.FAILED,
         "web version 2 failed: web/0 crashed 3 times: exit 1. "
         "Rolled back: 2 of 2 running. See diegod lrp history web",
     )
@@ -277,7 +280,7 @@ def test_a_pause_ends_the_waiting(reason: str, said: str) -> None:
     paused = rolling()
     paused.rollout.state, paused.rollout.reason = Rollout.PAUSED, reason
     now_is(progress, paused)
-    assert status(progress) == FAILED
+    assert status(progress) == Reason.FAILED
     assert message(progress).startswith(said)
 
 
@@ -303,7 +306,7 @@ def test_another_version_that_comes_meanwhile_is_not_ours() -> None:
     progress = RolloutProgress(rolling(), began_at=0.0)
     now_is(progress, rolling(version=3))
     assert (status(progress), message(progress)) == (
-        FAILED,
+        Reason.FAILED,
         "user/alice updated web to version 3 during the wait",
     )
 
@@ -349,7 +352,7 @@ def test_the_end_of_an_lrp() -> None:
     assert ending.observe(gone, 3.0) == ["  web/0  cell-1  stopped after 2.0 s"]
     assert ending.verdict(3.0) is None, "its own row is there still"
     ending.observe(Change(verb=Change.REMOVED, desired_lrp=removing), 3.0)
-    assert ending.verdict(3.0) == WaitResult(DONE, "web is fully removed")
+    assert ending.verdict(3.0) == WaitResult(None, "web is fully removed")
 
 
 def test_a_stop_that_is_taken_back() -> None:
@@ -357,9 +360,11 @@ def test_a_stop_that_is_taken_back() -> None:
     stopped.stopped = True
     ending = LrpRemoval(stopped, began_at=0.0, removed=False)
     ending.observe(Change(desired_lrp=stopped), 0.0)
-    assert ending.verdict(0.0) == WaitResult(DONE, "web has no instances left")
+    assert ending.verdict(0.0) == WaitResult(None, "web has no instances left")
     ending.observe(Change(verb=Change.CHANGED, desired_lrp=an_lrp_row()), 0.0)
-    assert ending.verdict(0.0) == WaitResult(FAILED, "web was started again: diegod lrp apply")
+    assert ending.verdict(0.0) == WaitResult(
+        Reason.FAILED, "web was started again: diegod lrp apply"
+    )
 
 
 def test_what_is_not_ready_is_waited_for_and_says_why_once() -> None:
@@ -383,7 +388,7 @@ def test_an_update_without_room_is_not_told_to_remove_what_serves() -> None:
     seen(progress, unclaimed(error="no cell has room"))
     verdict = progress.verdict(PLACEMENT_PATIENCE_S)
     assert verdict is not None
-    assert verdict.status == NOT_PLACED
+    assert verdict.failure == Reason.NOT_PLACED
     assert "diegod lrp rollback web" in verdict.message
     assert "diegod lrp update web --order stop-first" in verdict.message
     assert "lrp rm" not in verdict.message
@@ -398,7 +403,7 @@ def test_a_retired_instance_is_waited_for_whatever_the_update_does() -> None:
     seen(progress, an_instance(1), now=9.0)
     verdict = progress.verdict(now=11.0)
     assert verdict is not None
-    assert (verdict.status, verdict.message) == (DONE, "web/1 is running again")
+    assert (verdict.failure, verdict.message) == (None, "web/1 is running again")
 
 
 @pytest.mark.parametrize(
@@ -438,7 +443,7 @@ def test_the_wait_lasts_until_the_last_old_instance_has_stopped() -> None:
     assert status(progress) == DONE
 
 
-@pytest.mark.parametrize(("versions", "expected"), [(1, DONE), (0, FAILED)])
+@pytest.mark.parametrize(("versions", "expected"), [(1, DONE), (0, Reason.FAILED)])
 def test_a_waiting_version_is_up_only_after_its_release(versions: int, expected: int) -> None:
     waiting, later = an_lrp_row(instances=1), an_lrp_row(instances=1)
     waiting.waiting.definition_revision = 77

@@ -4,12 +4,13 @@ from pathlib import Path
 
 import pytest
 
-from diegod.cli.terminal.errors import USAGE, CliError
+from diegod.cli.terminal.errors import USAGE, status_of
 from diegod.cli.terminal.session import Session
-from diegod.deploy.apps.manifest_file import ManifestFlags
+from diegod.deploy.apps.manifest_file import ManifestOptions
 from diegod.deploy.apps.naming import app_name
 from diegod.deploy.apps.preparation import prepare_push
 from diegod.deploy.apps.targets import PushTarget, push_targets
+from diegod.deploy.errors import DeployError
 from diegod.v1.app_pb2 import AppConfig
 
 TWO_APPS = "applications:\n- {name: api, path: server}\n- {name: ui, docker: {image: nginx}}"
@@ -22,7 +23,7 @@ def _source_directory(tmp_path, monkeypatch):
 
 
 def targets(name="", **flags):
-    return push_targets(Session(), Path(), name, ManifestFlags(**flags))
+    return push_targets(Session(), Path(), name, ManifestOptions(**flags))
 
 
 def prepared(builder=""):
@@ -48,7 +49,7 @@ def test_a_name_selects_one_of_several_applications():
     assert (api.directory, ui.image) == (Path("server"), "nginx")
     assert targets("ui") == [ui]
     for ambiguous in (lambda: targets("other"), lambda: app_name("")):
-        with pytest.raises(CliError, match="api, ui"):
+        with pytest.raises(DeployError, match="api, ui"):
             ambiguous()
 
 
@@ -70,9 +71,9 @@ def test_variables_come_from_files_and_flags(encoding):
 def test_an_invalid_file_of_variables_is_reported_with_its_line(text):
     Path("manifest.yml").write_text(TWO_APPS)
     Path("vars.yml").write_text(text)
-    with pytest.raises(CliError, match=r"^vars\.yml:1: ") as raised:
+    with pytest.raises(DeployError, match=r"^vars\.yml:1: ") as raised:
         targets(vars_file=[Path("vars.yml")])
-    assert raised.value.status == USAGE
+    assert status_of(raised.value.reason) == USAGE
 
 
 def test_a_dockerfile_wins_unless_a_builder_is_selected():

@@ -1,0 +1,26 @@
+"""Deploys a project for a command, and prints the result."""
+
+from dataclasses import replace
+
+from diegod.cli.definition.plans import print_plans
+from diegod.cli.lrp.group import print_changed
+from diegod.cli.terminal.errors import DONE, FAILED
+from diegod.cli.terminal.session import Output, Session
+from diegod.deploy.compose.deployment import DeployOptions, deploy_project
+from diegod.specs.compose.project import ComposeProject
+
+
+async def deploy_and_print(
+    session: Session, project: ComposeProject, options: DeployOptions
+) -> int:
+    """Return the exit status."""
+    options = replace(options, every_field=session.output is Output.WIDE)
+    result = await deploy_project(session, project, options)
+    if result.is_declined:
+        session.say("nothing was stored")
+        return FAILED
+    if options.dry_run:
+        print_plans(session, result.plans, options.command, can_name_revision=False)
+    else:
+        print_changed(session, [*result.lrps])
+    return DONE

@@ -1,0 +1,31 @@
+"""Defines a one-off task with the image and the configuration of an app's release."""
+
+from typing import TYPE_CHECKING
+
+from diegod.deploy.errors import DeployError
+from diegod.deploy.lookup.apps import find_app, find_process, processes
+from diegod.models.errors import Reason
+from diegod.specs.apps.definitions import one_off_task
+from diegod.v1.definition_pb2 import TaskDefinition
+from diegod.world import RandomIds
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+
+async def app_task(client: "Client", name: str, command: list[str], process: str) -> TaskDefinition:
+    found = await find_app(client, name)
+    if not found.app.current_release:
+        raise DeployError(
+            Reason.RESOURCE_CONFLICT,
+            f"app {name} has no successful release yet. Run diegod push first",
+        )
+    lrps = processes(found.lrps)
+    if not process:
+        process = command[0] if len(command) == 1 and command[0] in lrps else next(iter(lrps), "")
+    like = None
+    if process:
+        reply = await client.lrps.get(find_process(found, process).process_guid)
+        like = reply.desired_lrp.definition
+    guid = f"{name}-run-{RandomIds().new_id()[:8]}"
+    return one_off_task(found.current_release, command, guid=guid, like=like)

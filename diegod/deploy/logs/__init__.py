@@ -1,0 +1,1 @@
+"""Reads and follows the logs of many containers at once."""

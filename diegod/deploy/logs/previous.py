@@ -1,0 +1,35 @@
+"""Finds the instances that an LRP had before its current ones."""
+
+from typing import TYPE_CHECKING
+
+from diegod.v1.record_pb2 import ActualLrp, Transition
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+#: In these an instance had a program, and so may have output.
+_RAN = ("CLAIMED", "RUNNING", "CRASHED")
+
+
+async def previous_instances(
+    client: "Client", guid: str, present: list[ActualLrp], index: int | None
+) -> list[ActualLrp]:
+    """Of each index, or of this one, the instance whose place another one has taken."""
+    known = {row.index: row for row in present if row.presence == ActualLrp.ORDINARY}
+    found = []
+    for each in [index] if index is not None else sorted(known):
+        row = previous_of(await client.stories.of_instance(guid, each), known.get(each))
+        if row is not None:
+            row.process_guid, row.index = guid, each
+            found.append(row)
+    return found
+
+
+def previous_of(story: list[Transition], now: ActualLrp | None) -> ActualLrp | None:
+    """The instance before this one that ran at its index; None: none is known."""
+    present = now.instance_guid if now is not None and now.state != ActualLrp.CRASHED else ""
+    for line in reversed(story):
+        ran = line.state.partition(" ")[0] in _RAN
+        if ran and line.cell_id and line.instance_guid not in ("", present):
+            return ActualLrp(instance_guid=line.instance_guid, last_cell_id=line.cell_id)
+    return None
