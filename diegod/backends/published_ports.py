@@ -5,7 +5,6 @@ A range is one rule, whatever its size. Ports on IPv6 addresses need a relay ins
 
 import asyncio
 import re
-import subprocess
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 
@@ -13,6 +12,7 @@ from diegod.contracts.backend import BackendError, PublishedRange
 from diegod.models.network.published_ports import PortClaim, first_overlap, is_loopback
 from diegod.world import host_sockets
 from diegod.world.background import find_program
+from diegod.world.programs import run_program
 
 #: By a container's address.
 Published = Mapping[str, Sequence[PublishedRange]]
@@ -78,7 +78,7 @@ async def forget_udp_flows(ranges: Sequence[PublishedRange], gateway: str) -> No
     """
     udp = [each for each in ranges if each.udp]
     if udp and (conntrack := find_program("conntrack")) is not None:
-        with suppress(OSError, subprocess.TimeoutExpired):  # the flows then expire as without it
+        with suppress(OSError):  # the flows then expire as without it
             for family in ("ipv4", "ipv6"):
                 await asyncio.to_thread(_forget_flows, conntrack, family, udp, gateway)
 
@@ -90,9 +90,7 @@ def _forget_flows(
 
     def run(verb: str, *filters: str) -> str:
         command = [conntrack, verb, "-f", family, "-p", "udp", *filters]  # ports must follow -p
-        return subprocess.run(
-            command, capture_output=True, text=True, timeout=_TIMEOUT_S, check=False
-        ).stdout
+        return run_program(command, _TIMEOUT_S).text
 
     flows = filter(None, map(_FLOW.search, run("-L").splitlines()))
     for host_ip, port in sorted({(flow[1], int(flow[2])) for flow in flows}):

@@ -15,7 +15,6 @@ import asyncio
 import json
 import os
 import shutil
-import subprocess
 import tempfile
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -38,6 +37,7 @@ from diegod.contracts.exec import FileAccess, StandardStreams
 from diegod.rootfs import within
 from diegod.rootfs.busybox import build_busybox
 from diegod.rootfs.program import check_program
+from diegod.world.programs import Silence, run_program
 
 _ROOT = "root"
 _COMMAND = "sandbox.json"
@@ -176,10 +176,9 @@ def _copy(source: str, root: Path) -> None:
     aside = Path(tempfile.mkdtemp(prefix=f"{root.name}.", dir=root.parent))
     try:
         copying = ["cp", "-a", "--reflink=auto", f"{source}/.", str(aside)]
-        done = subprocess.run(copying, capture_output=True, text=True, check=False)
-        if done.returncode != 0:
-            reason = next(iter(done.stderr.splitlines()), "no message")
-            raise BackendError(f"cannot copy the root file system: {reason}")
+        done = run_program(copying, Silence())
+        if done.status:
+            raise BackendError(f"cannot copy the root file system: {done.why}")
         with suppress(OSError):  # another agent was faster
             aside.rename(root)
     finally:

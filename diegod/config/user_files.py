@@ -7,6 +7,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from diegod.world.atomic_files import write_atomically
+
 if TYPE_CHECKING:
     import pwd
 
@@ -31,18 +33,11 @@ def replace_file(path: Path, content: str, owner: "pwd.struct_passwd | None") ->
     """Replace the file atomically: a reader sees the old file or the new one."""
     made = [each for each in (path.parent, path.parent.parent) if not each.exists()]
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    aside = path.with_name(f".{path.name}.{os.getpid()}")
-    try:
-        descriptor = os.open(aside, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-        with os.fdopen(descriptor, "w", encoding="utf-8") as file:
-            file.write(content)
-            file.flush()
-            os.fsync(file.fileno())
-        for each in [*made, aside] if owner else []:
-            os.chown(each, owner.pw_uid, owner.pw_gid)  # type: ignore[union-attr]
-        aside.replace(path)
-    finally:
-        aside.unlink(missing_ok=True)
+    ids = (owner.pw_uid, owner.pw_gid) if owner else None
+    for each in made:
+        if ids is not None:
+            os.chown(each, *ids)
+    write_atomically(path, content, mode=0o600, owner=ids, sync=True, is_shared=True)
 
 
 def local_user_name(environ: Mapping[str, str]) -> str:

@@ -1,6 +1,5 @@
 """Removes the containers and other resources of stopped cells, in a separate process."""
 
-import asyncio
 import sys
 from collections.abc import Sequence
 from pathlib import Path
@@ -10,6 +9,7 @@ from diegod.config.load import load_settings
 from diegod.dev.layout import Layout, Part
 from diegod.process import folder
 from diegod.process.statuses import StartError
+from diegod.world.programs import run_program_async
 
 
 async def sweep_cells(layout: Layout, cells: Sequence[Part] | None = None) -> None:
@@ -21,10 +21,7 @@ async def sweep_cells(layout: Layout, cells: Sequence[Part] | None = None) -> No
     module = [sys.executable, "-m", "diegod.node.sweep", *(str(layout.config(p)) for p in left)]
     log = layout.log(left[0])
     with log.open("ab") as output:
-        process = await asyncio.create_subprocess_exec(
-            *module, stdin=asyncio.subprocess.DEVNULL, stdout=output, stderr=output
-        )
-        if await process.wait() != 0:
+        if (await run_program_async(module, 1800.0, stdout=output, stderr=output)).status:
             names = ", ".join(part.name for part in left)
             raise StartError(f"could not clean up the containers of {names}: see {log}")
 

@@ -15,6 +15,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from diegod.process.folder import LOCK_FILE
+from diegod.world.atomic_files import write_atomically
 
 HOST = "127.0.0.1"
 USER = "dev"
@@ -23,7 +24,7 @@ _LAYOUT_FILE = "cluster.json"
 BACKGROUND_LOG = "dev.log"
 _MADE_HERE = frozenset(
     [
-        *(_LAYOUT_FILE, f"{_LAYOUT_FILE}.new", LOCK_FILE, BACKGROUND_LOG),
+        *(_LAYOUT_FILE, f".{_LAYOUT_FILE}.new", LOCK_FILE, BACKGROUND_LOG),
         *("ca", "client", "parts", "run", "config"),
     ]
 )
@@ -130,10 +131,7 @@ def save(layout: Layout) -> None:
 
 def write_private(path: Path, text: str) -> None:
     """All of it or nothing, and for its owner only."""
-    aside = path.with_name(path.name + ".new")
-    aside.write_text(text)
-    aside.chmod(0o600)
-    aside.replace(path)
+    write_atomically(path, text, mode=0o600)
 
 
 def made_here(directory: Path) -> list[Path]:

@@ -10,6 +10,7 @@ import subprocess
 from contextlib import suppress
 
 from diegod.contracts.programs import OutsideProgram, Version
+from diegod.world.programs import run_program
 
 _VERSION_TIMEOUT_S = 10.0
 
@@ -63,15 +64,8 @@ PROGRAMS = (
 
 def read_version(program: OutsideProgram, path: str) -> Version | None:
     """Run the program at `path`. None if it can't be run, hangs, or prints no version."""
-    with suppress(OSError, subprocess.TimeoutExpired):
-        done = subprocess.run(
-            [path, *program.version_arguments],
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            env={**os.environ, "LC_ALL": "C"},
-            timeout=_VERSION_TIMEOUT_S,
-            check=False,
-        )
-        return program.version_in(done.stdout.decode(errors="replace"))
+    with suppress(OSError):
+        command, environment = [path, *program.version_arguments], {**os.environ, "LC_ALL": "C"}
+        done = run_program(command, _VERSION_TIMEOUT_S, stderr=subprocess.STDOUT, env=environment)
+        return program.version_in(done.text)
     return None

@@ -1,8 +1,8 @@
 """Detects a host shutdown, in which a stopping cell also stops its containers."""
 
-import asyncio
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import suppress
+
+from diegod.world.programs import run_program_async
 
 #: Runs a program and gives what it printed; "" if it can't be run.
 Ask = Callable[[Sequence[str]], Awaitable[str]]
@@ -22,20 +22,6 @@ async def is_shutting_down(ask: Ask | None = None) -> bool:
 
 async def _printed(argv: Sequence[str]) -> str:
     try:
-        process = await asyncio.create_subprocess_exec(
-            *argv,
-            stdin=asyncio.subprocess.DEVNULL,
-            stdout=asyncio.subprocess.PIPE,
-            stderr=asyncio.subprocess.DEVNULL,
-        )
+        return (await run_program_async(argv, _ANSWER_MAX_S)).text
     except OSError:
-        return ""
-    try:
-        async with asyncio.timeout(_ANSWER_MAX_S):
-            output, _ = await process.communicate()
-            return output.decode(errors="replace")
-    except TimeoutError:
-        with suppress(ProcessLookupError):
-            process.kill()
-        await process.wait()
         return ""

@@ -10,6 +10,7 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 from diegod.models.network.published_ports import PortClaim
+from diegod.world.atomic_files import write_atomically
 
 FILE_NAME = "open-ports.json"
 
@@ -35,10 +36,7 @@ class OpenPortsFile:
         if ports != self._written:
             with suppress(OSError):
                 self._path.parent.mkdir(parents=True, exist_ok=True)
-                temporary = self._path.with_suffix(".new")
-                temporary.touch(0o600)
-                temporary.write_text(json.dumps(asdict(ports)))
-                temporary.replace(self._path)
+                write_atomically(self._path, json.dumps(asdict(ports)), mode=0o600)
                 self._written = ports
 
     def remove(self) -> None:

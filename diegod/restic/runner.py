@@ -4,7 +4,6 @@ import asyncio
 import json
 import os
 import re
-import signal
 import tempfile
 from collections.abc import Sequence
 from contextlib import suppress
@@ -16,10 +15,10 @@ from diegod.models.backups.destinations import CLUSTER_REPOSITORY, is_directory
 from diegod.restic.errors import ResticError, ResticFault, failure_of, summary_of
 from diegod.restic.invocation import command_for, environment_for
 from diegod.v1.backup_pb2 import BackupDestination
+from diegod.world.programs import ProgramTimeoutError, Silence, run_program_async
 
 #: restic retries an unreachable server for up to 15 minutes.
 OPEN_TIMEOUT_S = 45.0
-_STOP_TIMEOUT_S = 5.0
 #: The lock of a process that died on another machine expires after 30 minutes.
 _LOCK_WAIT_S = 35 * 60.0
 _LOCK_RETRY_S_MAX = 20.0
@@ -120,39 +119,20 @@ class Restic:
     ) -> bytes:
         try:
             with tempfile.TemporaryDirectory(prefix="diegod-restic-") as private:
-                process = await asyncio.create_subprocess_exec(
-                    *command_for(self.repository, Path(private), self.cache),
-                    *arguments,
+                done = await run_program_async(
+                    [*command_for(self.repository, Path(private), self.cache), *arguments],
+                    timeout_s or Silence(),
                     env=environment_for(self.repository),
                     cwd=cwd,
-                    stdin=asyncio.subprocess.DEVNULL,
-                    stdout=asyncio.subprocess.PIPE,
-                    stderr=asyncio.subprocess.PIPE,
                     start_new_session=True,
+                    interrupts_first=True,  # before 0.17, only SIGINT makes it remove its lock
                 )
-                return await _output_of(process, arguments[0], timeout_s)
+        except ProgramTimeoutError as error:
+            why = summary_of(error.stderr) or "check the network and the server"
+            what = f"restic did not succeed within {timeout_s:.0f} s" if timeout_s else error
+            raise ResticError(f"{what}: {why}") from None
         except OSError as error:
             raise ResticError(f"cannot run restic: {error}") from None
-
-
-async def _output_of(
-    process: asyncio.subprocess.Process, command: str, timeout_s: float | None
-) -> bytes:
-    reading = asyncio.create_task(process.communicate())
-    try:
-        in_time, _ = await asyncio.wait([reading], timeout=timeout_s)
-    finally:
-        # restic removes its lock on SIGINT; before 0.17 it does not on SIGTERM.
-        for number in (signal.SIGINT, signal.SIGKILL):
-            if not reading.done():
-                with suppress(ProcessLookupError):
-                    os.killpg(process.pid, number)
-                await asyncio.wait([reading], timeout=_STOP_TIMEOUT_S)
-        reading.cancel()
-    output, errors = reading.result() if reading.done() else (b"", b"")
-    if not in_time:
-        why = summary_of(errors) or "check the network and the server"
-        raise ResticError(f"restic did not succeed within {timeout_s:.0f} s: {why}")
-    if process.returncode:
-        raise failure_of(command, process.returncode, output, errors)
-    return output
+        if done.status:
+            raise failure_of(arguments[0], done.status, done.stdout, done.stderr)
+        return done.stdout

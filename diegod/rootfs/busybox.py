@@ -2,10 +2,10 @@
 
 import os
 import shutil
-import subprocess
 from pathlib import Path
 
 from diegod.contracts.backend import BackendError
+from diegod.world.programs import run_program
 
 INDEX = "www/index.html"
 TEMPLATE = "www/.diegod-template"
@@ -80,7 +80,7 @@ def _build(root: Path, busybox: Path) -> None:
 
 def _applets(busybox: Path) -> list[str]:
     """Return the path of every applet: `bin/sh`, `usr/bin/head`, …"""
-    listed = subprocess.run([busybox, "--list-full"], capture_output=True, check=False)
-    if listed.returncode != 0:
+    listed = run_program([busybox, "--list-full"], 60.0)
+    if listed.status:
         raise BackendError(f"{busybox} is not a usable busybox: running it with --list-full failed")
-    return [line.lstrip("/") for line in listed.stdout.decode().split() if line]
+    return [line.lstrip("/") for line in listed.text.split() if line]

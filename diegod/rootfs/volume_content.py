@@ -3,13 +3,13 @@
 import os
 import shutil
 import stat
-import subprocess
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
 from diegod.contracts.backend import DEFAULT_PATH, BackendError, Mount
 from diegod.rootfs import within
+from diegod.world.programs import Silence, run_program
 
 #: Adjusts a complete copy before it is put in place.
 FinishCopy = Callable[[Path], None]
@@ -97,14 +97,11 @@ def _copy(directory: int, to: Path, path: str) -> None:
         raise BackendError(
             f"cannot mount a volume at {path}: the path exists and is not a directory"
         )
-    done = subprocess.run(
+    done = run_program(
         ["cp", "-a", f"/proc/self/fd/{directory}/.", str(to)],
-        capture_output=True,
-        check=False,
+        Silence(),
         env={"PATH": f"{os.environ.get('PATH', DEFAULT_PATH)}:{DEFAULT_PATH}", "LC_ALL": "C"},
         pass_fds=(directory,),
-        text=True,
     )
-    if done.returncode != 0:
-        why = next(iter(done.stderr.splitlines()), "no message")
-        raise BackendError(f"cannot initialize the volume at {path}: {why}")
+    if done.status:
+        raise BackendError(f"cannot initialize the volume at {path}: {done.why}")

@@ -12,6 +12,8 @@ from pathlib import Path
 from diegod.contracts.routes import ALL_OPTIONS, RouteEmitterError, RouteTable, ServicePort
 from diegod.router.emitter_settings import SettingsReader
 from diegod.router.options_json import options_json
+from diegod.world.atomic_files import write_atomically
+from diegod.world.programs import Silence, run_program_async
 
 SCHEMA: Mapping[str, object] = {
     "type": "object",
@@ -66,31 +68,18 @@ class FileEmitter:
         """Whether it is another one than before."""
         if self._path.exists() and self._path.read_text() == text:
             return False
-        aside = self._path.with_name(f"{self._path.name}.new")
-        aside.write_text(text)
-        aside.replace(self._path)
+        write_atomically(self._path, text)
         return True
 
     async def _run(self) -> None:
         words = [word.replace("{file}", str(self._path)) for word in self._command]
         try:
-            process = await asyncio.create_subprocess_exec(
-                *words,
-                stdin=asyncio.subprocess.DEVNULL,
-                stdout=asyncio.subprocess.PIPE,
-                stderr=asyncio.subprocess.STDOUT,
-            )
+            done = await run_program_async(words, Silence(), stderr=asyncio.subprocess.STDOUT)
         except OSError as error:
             raise RouteEmitterError(f"{words[0]}: {error.strerror}") from None
-        try:
-            said, _ = await process.communicate()
-        finally:
-            if process.returncode is None:  # it took too long
-                process.kill()
-                await process.wait()
-        if process.returncode:
-            last = (said.decode(errors="replace").strip().splitlines() or ["no output"])[-1]
-            raise RouteEmitterError(f"{words[0]} exited with status {process.returncode}: {last}")
+        if done.status:
+            last = (done.text.strip().splitlines() or ["no output"])[-1]
+            raise RouteEmitterError(f"{words[0]} exited with status {done.status}: {last}")
 
 
 def as_json(table: RouteTable, options: Collection[str] = ()) -> dict[str, object]:

@@ -9,10 +9,7 @@ import asyncio
 import json
 import os
 import re
-import signal
-import sys
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -20,8 +17,10 @@ from urllib.parse import urlsplit
 
 from diegod.router.dns_provider import CredentialsError, DnsProvider, without_credentials
 from diegod.world import background
+from diegod.world.programs import run_program_async
 
 PROGRAM = "lego"
+_RUN_S_MAX = 86_400.0  # each order has its own, shorter limit
 _ORDER_S = 300.0
 #: The error type of RFC 8555 for a key that has no account.
 _NO_ACCOUNT = "urn:ietf:params:acme:error:accountDoesNotExist"
@@ -56,24 +55,17 @@ class _LegoCommand:
 
     async def run(self, *arguments: str, confirmation: bytes = b"") -> str:
         """Return the output. Raises OrderError."""
-        process = await asyncio.create_subprocess_exec(
-            self.program,
-            *arguments,
+        done = await run_program_async(
+            [self.program, *arguments],
+            _RUN_S_MAX,
+            given=confirmation,
             cwd=self.directory,
             env={**self.environment, **self.credentials},
-            stdin=asyncio.subprocess.PIPE if confirmation else asyncio.subprocess.DEVNULL,
-            stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.STDOUT,
             start_new_session=True,
         )
-        try:
-            process_output, _ = await process.communicate(confirmation or None)
-        finally:
-            if process.returncode is None:
-                _kill(process)
-                await process.wait()
-        output = process_output.decode(errors="replace")
-        if process.returncode:
+        output = done.text
+        if done.status:
             reason = _reason(without_credentials(output, self.credentials))
             if _NO_PROVIDER in output:
                 reason += f". {_PROVIDER_FIX}"
@@ -183,15 +175,6 @@ class Lego:
         file = directory / f"{self.email}.key"
         file.write_bytes(account_key)
         return file
-
-
-def _kill(process: asyncio.subprocess.Process) -> None:
-    """Also kill the programs that a DNS provider has started."""
-    with suppress(ProcessLookupError):
-        if sys.platform == "win32":
-            process.kill()
-        else:
-            os.killpg(process.pid, signal.SIGKILL)
 
 
 def _reason(output: str) -> str:

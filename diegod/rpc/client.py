@@ -9,6 +9,7 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
 from typing import Any
 
+from diegod.models.backoff import backoff_s
 from diegod.models.errors import DomainError, Reason
 from diegod.rpc.assigned_member import AssignedMember
 from diegod.rpc.backoff import RetryDelays
@@ -113,7 +114,7 @@ class ClusterClient:
                 if not (in_time and self._worth_repeating(row, error)):
                     raise _judged(row, error, uncertain) from None
             await asyncio.sleep(self._ids.uniform(0.5, 1.0) * pause_s + spread_s)
-            pause_s = min(2 * pause_s, _PAUSE_S_MAX)
+            pause_s = backoff_s(1, pause_s, _PAUSE_S_MAX)
 
     async def stream(self, name: str, request: Any) -> AsyncIterator[Any]:
         """One streamed reply. Another member is tried only while nothing has been received."""

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 import structlog
 
 from diegod.internal.v1.command_pb2 import Command, TellAlerts
+from diegod.models.backoff import backoff_s
 from diegod.models.cluster.brain_lock import BRAIN_LOCK
 from diegod.models.errors import DomainError
 from diegod.scheduler.core.alerts.alerting import AlertKey, gone, kept, reviewed, signs, untold
@@ -35,7 +36,7 @@ class _Turn:
     """When an address may be told something next, by the brain's own clock."""
 
     at: float = 0.0
-    retry_s: float = _RETRY_S
+    failures: int = 0
 
 
 class AlertWatch:
@@ -95,11 +96,12 @@ class AlertWatch:
             return
         said = message(self._cluster, news)
         if why_not := await self._sender.send(address, said.title, said.text):
-            log.warning("alert.not_told", reason=why_not, again_s=turn.retry_s)
-            turn.at, turn.retry_s = elapsed + turn.retry_s, min(2 * turn.retry_s, _RETRY_S_MAX)
+            delay_s = backoff_s(turn.failures, _RETRY_S, _RETRY_S_MAX)
+            log.warning("alert.not_told", reason=why_not, again_s=delay_s)
+            turn.at, turn.failures = elapsed + delay_s, turn.failures + 1
             return
         log.info("alert.sent", count=len(news), first=news[0].name)
-        turn.at, turn.retry_s = elapsed + GATHERED_S, _RETRY_S
+        turn.at, turn.failures = elapsed + GATHERED_S, 0
         for alert in news:
             alert.told.append(address)
 

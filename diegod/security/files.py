@@ -10,6 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from diegod.security.errors import SecurityError
+from diegod.world.atomic_files import write_atomically
 
 CA_CERTIFICATE = "ca.crt"
 CA_KEY = "ca.key"
@@ -82,19 +83,13 @@ def write_new(path: Path, content: bytes, mode: int) -> None:
 def write_over(path: Path, content: bytes, mode: int, owned_as: Path | None = None) -> None:
     """`path` has this content from now on, whole at any moment; root leaves it to its owner, or to
     that of another file."""
-    aside = path.with_name(f".{path.name}.new")
     try:
-        descriptor = os.open(aside, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, mode)
-        with os.fdopen(descriptor, "wb") as file:
-            _set_mode(descriptor, mode)
-            file.write(content)
-            file.flush()
-            os.fsync(file.fileno())
+        owner = None
         if hasattr(os, "geteuid") and os.geteuid() == 0:
             like = owned_as or path
-            owner = like.stat() if like.exists() else path.parent.stat()
-            os.chown(aside, owner.st_uid, owner.st_gid)
-        aside.replace(path)
+            found = like.stat() if like.exists() else path.parent.stat()
+            owner = found.st_uid, found.st_gid
+        write_atomically(path, content, mode=mode, owner=owner, sync=True)
     except OSError as error:
         raise SecurityError(
             f"{path} cannot be written ({_why(error)}). Make it writable."

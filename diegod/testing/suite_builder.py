@@ -5,7 +5,6 @@ class TestGo(BuilderSuite):
     example = {"go.mod": "module hello\\ngo 1.25\\n"}
 """
 
-import subprocess
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 
@@ -13,6 +12,7 @@ from diegod.builders.plan_rules import plan_problems
 from diegod.contracts.builder import Builder, BuildError, BuildPlan
 from diegod.testing.capability_skips import declared
 from diegod.testing.memory_source import MemorySource
+from diegod.world.programs import run_program
 
 _DAMAGE = (b"", b"\xff\xfe\x00", b"{", b"[]", b"null", b"= 'x\n$(\"`", b"[" * 5000)
 
@@ -74,7 +74,5 @@ class BuilderSuite:
 def _check(plan: BuildPlan) -> None:
     assert list(plan_problems(plan)) == []
     for script in (plan.script, *plan.processes.values()):
-        parsed = subprocess.run(
-            ["/bin/sh", "-n"], input=script, text=True, capture_output=True, check=False
-        )
-        assert parsed.returncode == 0, parsed.stderr
+        parsed = run_program(["/bin/sh", "-n"], 60.0, given=script)
+        assert parsed.status == 0, parsed.error_text

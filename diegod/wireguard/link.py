@@ -5,13 +5,14 @@ The interface outlives the process that created it, and is found again by its na
 
 import os
 import socket
-import subprocess
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
 from diegod.wireguard.addresses import OVERHEAD_BYTES, Peer, address_of, settings
 from diegod.world import background
+from diegod.world.atomic_files import write_atomically
+from diegod.world.programs import ProgramResult, run_program
 
 TOOL, IN_USERSPACE = "wg", "wireguard-go"
 _MTU = 1500
@@ -49,10 +50,7 @@ class WireguardLink:
     def new_key(self) -> str:
         private = _run([_program(TOOL), "genkey"])
         self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        aside = self._key_file.with_suffix(".new")
-        aside.touch(mode=0o600)
-        aside.write_text(private)
-        aside.replace(self._key_file)
+        write_atomically(self._key_file, private, mode=0o600)
         return private
 
     def is_up(self) -> bool:
@@ -89,7 +87,7 @@ class WireguardLink:
 
     def _make(self) -> None:
         made = _result([_program("ip"), "link", "add", self._name, "type", "wireguard"])
-        if made.returncode == 0:
+        if made.status == 0:
             return
         if os.geteuid() != 0:
             raise WireguardError("only root can create a network interface: start diegod as root")
@@ -145,20 +143,17 @@ def _program(name: str) -> str:
     return found
 
 
-def _result(command: Sequence[str], given: str = "") -> "subprocess.CompletedProcess[str]":
+def _result(command: Sequence[str], given: str = "") -> ProgramResult:
     """`wg` waits without a limit for a wireguard-go that is frozen."""
     try:
-        return subprocess.run(
-            command, input=given, capture_output=True, text=True, timeout=_TIMEOUT_S, check=False
-        )
-    except subprocess.TimeoutExpired:
-        name = Path(command[0]).name
-        raise WireguardError(f"{name} did not finish within {_TIMEOUT_S:g} s") from None
+        return run_program(command, _TIMEOUT_S, given=given)
+    except TimeoutError as error:
+        raise WireguardError(str(error)) from None
 
 
 def _run(command: Sequence[str], given: str = "") -> str:
     done = _result(command, given)
-    if done.returncode:
-        said = " ".join(done.stderr.split()) or f"status {done.returncode}"
+    if done.status:
+        said = " ".join(done.error_text.split()) or f"status {done.status}"
         raise WireguardError(f"{Path(command[0]).name} {' '.join(command[1:3])}: {said}")
-    return done.stdout
+    return done.text

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import IO
 
 from diegod.world import linux
+from diegod.world.programs import run_program
 
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _START_S = 30.0
@@ -77,21 +78,19 @@ def begin(
         command[:0] = ("sh", "-c", f'exec "$@" {pipe[0]}<>"$0"', str(pipe[1]))
     with _output_file() as said:
         try:
-            done = subprocess.run(
+            done = run_program(
                 command,
-                stdin=subprocess.DEVNULL,
+                _START_S,
                 stdout=said,
                 stderr=subprocess.STDOUT,
                 env={"PATH": _PATH},
                 cwd="/",
                 start_new_session=True,
-                timeout=_START_S,
-                check=False,
             )
-        except (OSError, subprocess.TimeoutExpired) as error:
+        except OSError as error:
             raise BackgroundError(f"cannot run {argv[0]}: {error}") from None
         said.seek(0)
-        if done.returncode:
+        if done.status:
             raise BackgroundError(_reason(said.read(65536).decode(errors="replace"), argv[0]))
 
 

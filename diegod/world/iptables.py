@@ -4,12 +4,12 @@ A packet must pass every firewall on a host, so an accept rule in diegod's nftab
 override a drop in iptables. A host can use iptables-nft and iptables-legacy at the same time.
 """
 
-import subprocess
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from diegod.world.background import find_program
+from diegod.world.programs import run_program
 
 #: The start of the name of every chain that diegod creates.
 CHAIN_PREFIX = "DIEGOD-"
@@ -133,18 +133,9 @@ def _restore(table: IptablesTable, lines: Sequence[str]) -> None:
 
 def _run(program: str, *arguments: str, text: str = "") -> str:
     try:
-        done = subprocess.run(
-            [find_program(program) or program, *arguments],
-            input=text,
-            capture_output=True,
-            text=True,
-            errors="replace",
-            timeout=_TIMEOUT_S,
-            check=False,
-        )
-    except (OSError, subprocess.TimeoutExpired) as error:
+        done = run_program([find_program(program) or program, *arguments], _TIMEOUT_S, given=text)
+    except OSError as error:
         raise IptablesError(f"cannot run {program}: {error}") from None
-    if done.returncode:
-        reason = " ".join(done.stderr.split()) or f"exit status {done.returncode}"
-        raise IptablesError(f"{program} failed: {reason}")
-    return done.stdout
+    if done.status:  # its hints are on the later lines
+        raise IptablesError(f"{program} failed: {' '.join(done.error_text.split()) or done.why}")
+    return done.text

@@ -135,7 +135,7 @@ def test_bare_names_resolve_at_any_resolver_and_hide_no_upstream_name(
 def test_one_failing_dns_server_does_not_block_other_domains(cluster: Dev) -> None:
     cluster.run("lrp", "run", "web", "-d", "blog", "--", "sleep", "600").succeeded()
     [hosts] = cluster.directory.glob("run/services-*/dns/scope-*.hosts")
-    obstacle = hosts.with_name(f"{hosts.name}.new")
+    obstacle = hosts.with_name(f".{hosts.name}.new")
     obstacle.mkdir()  # blog's server cannot get new names
     for domain, name in (("blog", "wiki"), ("shop", "db")):
         cluster.run("lrp", "run", name, "-d", domain, "-n", "0", "--", "true").succeeded()

@@ -1,6 +1,7 @@
 """Rules for source files that no linter knows: docstrings, banned calls, names that say nothing."""
 
 import ast
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -41,6 +42,22 @@ CALLS = (
     Ban("datetime.utcnow", "a `Clock`", "diegod/world"),
     Ban("datetime.datetime.now", "a `Clock`", "diegod/world"),
 )
+
+
+#: The modules that start a process without `world/programs.py`. It outlives the call, has the
+#: user's terminal, or is supervised with its own limits.
+STARTS_PROCESSES = {
+    "diegod/world/programs.py",
+    "diegod/cellruntime/container_access/files.py",
+    "diegod/cellruntime/images/tools.py",
+    "diegod/cellruntime/volumes/offsite/freezer.py",
+    "diegod/cli/dev.py",
+    "diegod/cli/upgrade/packages.py",
+    "diegod/node/setup/init_cluster.py",
+    "diegod/node/supervisor/supervise.py",
+    "plugins/runc/diegod_runc/processes.py",
+    "plugins/windows_hcs/diegod_windows_hcs/launching.py",
+}
 
 
 def violations(source: str, name: str) -> list[str]:
@@ -103,6 +120,14 @@ def test_the_product_keeps_to_the_bans() -> None:
         for violation in violations(path.read_text(encoding="utf-8"), tree.name_of(path))
     ]
     assert found == []
+
+
+def test_programs_are_run_with_a_limit() -> None:
+    starts = re.compile(r"subprocess\.(run|Popen|call|check_\w+)[(,]|create_subprocess_exec\(")
+    found = {
+        tree.name_of(each) for each in tree.product_modules() if starts.search(each.read_text())
+    }
+    assert found == STARTS_PROCESSES
 
 
 def test_no_module_is_called_after_nothing() -> None:

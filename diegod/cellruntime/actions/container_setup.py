@@ -49,6 +49,7 @@ from diegod.models.errors import DomainError
 from diegod.models.validation.defaults import DEFAULT_STOP_SIGNAL
 from diegod.v1.definition_pb2 import DownloadAction, EgressRule
 from diegod.world import Clock
+from diegod.world.atomic_files import write_atomically
 
 FOLDER = "actions"
 UPLOADS = "uploads.json"
@@ -202,7 +203,7 @@ class ContainerActions:
         made = script(tree.action, tree.names, _download_results(tree, folder), around)
         for name in (*made.pipes, ASK):
             _make_pipe(folder / name)
-        _write(folder / _SCRIPT, made.text)
+        write_atomically(folder / _SCRIPT, made.text, mode=0o644)
         _write_uploads(spec.directory / UPLOADS, tree, work.transfer_egress)
         mounts = spec.options.mounts
         if here == _IN_CONTAINER:
@@ -320,14 +321,6 @@ def _make_pipe(path: Path) -> None:
         path.chmod(0o666)
 
 
-def _write(path: Path, text: str) -> None:
-    """Anew: a program may be reading the one before."""
-    aside = path.with_name(f"{path.name}.new")
-    aside.write_text(text, encoding="utf-8")
-    aside.chmod(0o644)
-    aside.replace(path)
-
-
 def _write_uploads(path: Path, tree: ActionTree, domain_egress: Sequence[EgressRule]) -> None:
     """For the agent, and the one after it: what a container asks for, it names by a number only."""
     uploads: list[Mapping[str, object]] = [
@@ -343,7 +336,4 @@ def _write_uploads(path: Path, tree: ActionTree, domain_egress: Sequence[EgressR
         if kind_of(action) == "upload"
     ]
     if uploads:
-        aside = path.with_suffix(".new")
-        aside.write_text(json.dumps(uploads))
-        aside.chmod(0o600)
-        aside.replace(path)
+        write_atomically(path, json.dumps(uploads), mode=0o600)

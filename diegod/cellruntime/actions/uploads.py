@@ -38,6 +38,7 @@ from diegod.http.blocking_client import (
 )
 from diegod.models.errors import DomainError
 from diegod.v1.definition_pb2 import EgressRule, SecretHeader
+from diegod.world.atomic_files import write_atomically
 
 #: Containers that began to run since the last look.
 _CHECK_EVERY_S = 0.5
@@ -126,10 +127,8 @@ class UploadService:
                 return
             why = await self._send(container, uploads[number])
             _log.info("upload.done", handle=container.handle, to=uploads[number]["to"], why=why)
-            aside = answer.with_suffix(".new")
-            aside.write_text(f"{1 if why else 0} {' '.join(why.split())}\n")
-            aside.chmod(0o444)
-            aside.replace(answer)
+            line = f"{1 if why else 0} {' '.join(why.split())}\n"
+            write_atomically(answer, line, mode=0o444)
         except FileNotFoundError:  # the container is gone
             return
         finally:

@@ -41,6 +41,7 @@ from diegod.models.definitions.built_images import built_rootfs
 from diegod.models.definitions.image_reference import with_digest
 from diegod.models.limits import IMPORTED_IMAGE_GIB_MAX
 from diegod.v1.definition_pb2 import TaskDefinition
+from diegod.world.atomic_files import write_atomically
 
 T = TypeVar("T")
 
@@ -111,8 +112,7 @@ class TaskOutputs:
             raise BackendError(error.why) from None
         architecture = (platform or self._images.platform).architecture
         rootfs = built_rootfs(task.domain, task.app, architecture, image.manifest.digest)
-        result.with_suffix(".new").write_text(json.dumps([rootfs, image.manifest.size]))
-        result.with_suffix(".new").rename(result)
+        write_atomically(result, json.dumps([rootfs, image.manifest.size]))
         if image.is_output_exact and handle in self._clones:
             try:
                 await self._add_to_cache(handle, task, image, rootfs)

@@ -9,6 +9,7 @@ from diegod.cellruntime.core.container_record import Phase
 from diegod.cellruntime.core.lifecycle import State
 from diegod.cellruntime.core.states import CellState
 from diegod.internal.v1.command_pb2 import Command
+from diegod.models.backoff import backoff_s
 from diegod.models.cluster.epochs import epoch_of
 from diegod.models.definitions.built_images import builds_image
 from diegod.models.definitions.image_reference import is_image
@@ -22,7 +23,7 @@ RESULT_BYTES_MAX = 10 * 1024
 
 
 def retry_delay_s(tries: int) -> float:
-    return min(RETRY_MAX_S, RETRY_FIRST_S * 2.0 ** min(tries, 10))
+    return backoff_s(tries, RETRY_FIRST_S, RETRY_MAX_S)
 
 
 def submit(s: CellState, container: Container, command: Command) -> None:

@@ -33,6 +33,7 @@ from diegod.cellruntime.images.manifest import DOCUMENT_BYTES_MAX, ImageManifest
 from diegod.cellruntime.images.tools import free_bytes, sync
 from diegod.cellruntime.interfaces import RunBlocking
 from diegod.world import Clock
+from diegod.world.atomic_files import write_atomically
 
 _log = structlog.get_logger("images")
 
@@ -170,8 +171,7 @@ class ImageCache:
             return
         kept.names.append(rootfs)
         path = self._folder / "ready" / _hex(image.digest) / _NAMES
-        path.with_suffix(".new").write_text("\n".join(kept.names))
-        path.with_suffix(".new").rename(path)
+        write_atomically(path, "\n".join(kept.names))
 
     def alias(self, digest: str, image: Image) -> None:
         if digest != image.digest:

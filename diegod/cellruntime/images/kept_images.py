@@ -19,7 +19,7 @@ from pathlib import Path
 
 from diegod.cellruntime.images import manifest
 from diegod.cellruntime.images.manifest import Blob, ImageManifest, InvalidImageError
-from diegod.world.fsync import sync_folder
+from diegod.world.atomic_files import sync_folder
 
 #: Each is read into memory at once, by whoever sends and whoever takes it.
 PIECE_BYTES = 1 << 20

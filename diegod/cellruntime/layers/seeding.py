@@ -11,7 +11,6 @@ import errno
 import os
 import shutil
 import stat
-import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from functools import cache, cached_property
@@ -28,8 +27,10 @@ from diegod.cellruntime.layers.unpacking import (
 from diegod.cellruntime.layers.volume_files import NO_DIRECTORY, VolumeFiles
 from diegod.contracts.backend import DEFAULT_PATH
 from diegod.models.definitions.file_layers import DATABASE_MARKERS, ROOT
-from diegod.world.fsync import sync_folder
+from diegod.world.atomic_files import sync_folder, write_atomically
+from diegod.world.programs import run_program
 
+_SYNC_TIMEOUT_S = 3600.0
 _RECORD = "seed.json"
 #: A moved volume arrives without its record, but with the extended attributes of its files.
 _ATTRIBUTE = "user.diegod.seed"
@@ -80,9 +81,9 @@ def _create(data: Path, digest: str, files: Path, index: LayerIndex) -> None:
 def sync_file_system(directory: Path) -> None:
     """One call is much faster than an fsync for each file."""
     command = [shutil.which("sync", path=DEFAULT_PATH) or "sync", "--file-system", str(directory)]
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
-    if done.returncode:
-        raise OSError(errno.EIO, done.stderr.strip())
+    done = run_program(command, _SYNC_TIMEOUT_S)
+    if done.status:
+        raise OSError(errno.EIO, done.error_text)
 
 
 def _previous_index(data: Path, digest: str, index: LayerIndex) -> LayerIndex:
@@ -100,12 +101,7 @@ def _mark(data: Path, digest: str) -> None:
 
 
 def _write_record(data: Path, digest: str, index: LayerIndex) -> None:
-    temporary = data.with_name(f"{_RECORD}.new")
-    with temporary.open("w") as file:
-        file.write(f"{digest}\n{encode_index(index)}")
-        file.flush()
-        os.fsync(file.fileno())
-    temporary.replace(data.with_name(_RECORD))
+    write_atomically(data.with_name(_RECORD), f"{digest}\n{encode_index(index)}", sync=True)
 
 
 class _Update:

@@ -12,6 +12,7 @@ from pathlib import Path
 
 from diegod.cellruntime.network.local_containers import LocalContainer, LocalContainers
 from diegod.world import Clock
+from diegod.world.atomic_files import write_atomically
 
 _SAVE_EVERY_S = 1.0
 
@@ -62,6 +63,4 @@ class ContainerLedger:
         self._held = frozenset().union(*held)
 
     def _write(self, text: str) -> None:
-        aside = self._file.with_suffix(".new")
-        aside.write_text(text)
-        aside.replace(self._file)
+        write_atomically(self._file, text)

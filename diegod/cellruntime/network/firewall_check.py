@@ -7,7 +7,6 @@ native nftables ruleset, because they remove foreign rules at each reload.
 import json
 import re
 import shlex
-import subprocess
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, NamedTuple
@@ -16,6 +15,7 @@ from diegod.cellruntime.network.host_firewall import accept_rules, drops_by_defa
 from diegod.contracts.backend import Finding
 from diegod.world import iptables
 from diegod.world.background import find_program
+from diegod.world.programs import output_of
 
 #: How the names of interfaces start: runc's bridges, Docker's bridges, and the tunnels.
 _RUNC, _DOCKER, _TUNNELS = "dg", "br-", ("dx", "diegod-")
@@ -160,12 +160,6 @@ def _nft_command(chain: Chain, listed: str, bridges: Sequence[str]) -> str:
 
 def _nft(*arguments: str) -> str:
     """Return the output, or "" if nft is missing or fails."""
-    with suppress(OSError, subprocess.SubprocessError):
-        return subprocess.run(
-            [find_program("nft") or "nft", *arguments],
-            capture_output=True,
-            text=True,
-            timeout=_TIMEOUT_S,
-            check=True,
-        ).stdout
+    with suppress(OSError):
+        return output_of([find_program("nft") or "nft", *arguments], OSError, _TIMEOUT_S)
     return ""

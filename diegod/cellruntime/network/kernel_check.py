@@ -3,11 +3,11 @@
 Each feature is tried in a temporary network namespace, so the host's network does not change.
 """
 
-import subprocess
 from collections.abc import Iterator, Sequence
 
 from diegod.contracts.backend import Finding
 from diegod.world.background import find_program
+from diegod.world.programs import run_program
 
 _TIMEOUT_S = 10.0
 #: The statements of the cell's bridge table.
@@ -46,14 +46,8 @@ def kernel_problems() -> Iterator[Finding]:
 
 
 def _succeeds(command: Sequence[str], stdin: str = "") -> bool:
+    unshare = find_program("unshare") or "unshare"
     try:
-        done = subprocess.run(
-            [find_program("unshare") or "unshare", "--net", *command],
-            input=stdin.encode(),
-            capture_output=True,
-            timeout=_TIMEOUT_S,
-            check=False,
-        )
-    except (OSError, subprocess.TimeoutExpired):
+        return not run_program([unshare, "--net", *command], _TIMEOUT_S, given=stdin).status
+    except OSError:
         return False
-    return done.returncode == 0

@@ -14,6 +14,7 @@ import structlog
 from diegod.cellruntime.network.host_view import HostView
 from diegod.contracts.backend import BackendError
 from diegod.contracts.network import SupportsClusterNetwork
+from diegod.models.backoff import backoff_s
 from diegod.models.errors import DomainError
 from diegod.v1.record_pb2 import ContainerSubnet, NetworkNode
 
@@ -117,7 +118,7 @@ class NetworkMembership:
                     async with asyncio.timeout(self._repeat_s()):
                         await self._is_due.wait()
             else:
-                await asyncio.sleep(min(_RETRY_S * 2 ** min(attempts, 10), _RETRY_MAX_S))
+                await asyncio.sleep(backoff_s(attempts, _RETRY_S, _RETRY_MAX_S))
                 attempts += 1
 
     def _repeat_s(self) -> float:

@@ -5,11 +5,12 @@ otherwise. Does not belong here: starting and killing (`spawn`, `children`).
 """
 
 import os
-import subprocess
 from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
+
+from diegod.world.programs import run_program
 
 _PROC = Path("/proc")
 
@@ -114,8 +115,6 @@ def _parse_ps(listing: str) -> dict[int, HostProcess]:
 
 def _output(*argv: str) -> str:
     try:
-        return subprocess.run(
-            argv, capture_output=True, text=True, check=False, env={**os.environ, "LC_ALL": "C"}
-        ).stdout
+        return run_program(argv, 60.0, env={**os.environ, "LC_ALL": "C"}).text
     except OSError:
         return ""

@@ -23,6 +23,7 @@ from typing import Any
 from diegod.cellruntime.process_backend import private
 from diegod.cellruntime.process_backend.given_input import StdinFifo
 from diegod.cellruntime.process_backend.processes import boot_id, find, start_time
+from diegod.world.atomic_files import sync_folder, write_atomically
 
 CONTAINERS = "containers"
 WORK = "work"
@@ -168,15 +169,5 @@ def _read(path: Path) -> dict[str, Any] | None:
 
 
 def _write(path: Path, record: Mapping[str, Any]) -> None:
-    """Aside, to the disk, and then in one step to its place."""
-    aside = path.with_suffix(".new")
-    with os.fdopen(os.open(aside, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w") as file:
-        json.dump(record, file)
-        file.flush()
-        os.fsync(file.fileno())
-    aside.rename(path)
-    folder = os.open(path.parent, os.O_RDONLY)
-    try:
-        os.fsync(folder)
-    finally:
-        os.close(folder)
+    write_atomically(path, json.dumps(record), mode=0o600, sync=True)
+    sync_folder(path.parent)

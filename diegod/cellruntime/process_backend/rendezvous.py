@@ -4,14 +4,15 @@ An agent finds the supervisor only by this socket, so it also finds one that an 
 started. Does not belong here: the protocol (`client`, `line_server`).
 """
 
-import asyncio
 import hashlib
 import os
 import sys
 from pathlib import Path
+from subprocess import DEVNULL
 
 import diegod
 from diegod.contracts.backend import BackendError
+from diegod.world.programs import run_program_async
 
 #: The longest path of a unix socket that every system takes (macOS: 104 with its final zero).
 _PATH_MAX = 100
@@ -46,18 +47,11 @@ async def launch_supervisor(cell: Path) -> None:
     socket = socket_path(cell)
     make_private(cell)
     make_private(socket.parent)
-    process = await asyncio.create_subprocess_exec(
-        *(sys.executable, "-P", "-X", "utf8", *SUPERVISOR),
-        *("--socket", str(socket), "--directory", str(cell)),
-        env=_environment(),
-        cwd=cell,
-        stdin=asyncio.subprocess.DEVNULL,
-        stdout=asyncio.subprocess.DEVNULL,
-        stderr=asyncio.subprocess.PIPE,
-    )
-    _, said = await process.communicate()
-    if process.returncode != 0:
-        last = (said.decode(errors="replace").strip().splitlines() or ["no message"])[-1]
+    command = [sys.executable, "-P", "-X", "utf8", *SUPERVISOR]
+    command += ["--socket", str(socket), "--directory", str(cell)]
+    done = await run_program_async(command, 120.0, env=_environment(), cwd=cell, stdout=DEVNULL)
+    if done.status:
+        last = (done.error_text.splitlines() or ["no message"])[-1]
         raise BackendError(f"the process supervisor did not start: {last}")
 
 

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
-from diegod.world.fsync import sync_folder
+from diegod.world.atomic_files import sync_folder, write_atomically
 
 #: So much is appended, at least, before the file is written anew.
 GROWTH_BYTES = 1 << 20
@@ -66,12 +66,8 @@ class RecordLog:
 
     def rewrite(self, values: Mapping[str, bytes]) -> None:
         """These and no others, durably. A crash leaves the old file or the new one."""
-        data, aside = _lines(values), self._path.with_suffix(".new")
-        with aside.open("wb") as file:
-            file.write(data)
-            file.flush()
-            os.fsync(file.fileno())
-        aside.replace(self._path)
+        data = _lines(values)
+        write_atomically(self._path, data, sync=True)
         self._bytes = self._rewritten_bytes = len(data)
         self._is_named_on_disk = False
         self._sync_name()

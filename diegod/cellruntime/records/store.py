@@ -16,7 +16,7 @@ from diegod.cellruntime.core.keys import TaskKey, key_of_handle
 from diegod.cellruntime.interfaces import RunBlocking
 from diegod.cellruntime.records.record_json import decode, encode
 from diegod.cellruntime.records.record_log import RecordLog
-from diegod.world.fsync import sync_folder
+from diegod.world.atomic_files import sync_folder
 
 T = TypeVar("T")
 

@@ -10,7 +10,6 @@ import re
 import signal
 import socket
 import struct
-import subprocess
 import threading
 from collections.abc import Sequence
 from contextlib import suppress
@@ -21,6 +20,8 @@ import structlog
 from diegod.cellruntime.services.dns_names import DnsNames
 from diegod.contracts.backend import DNS_QUERIES_PER_S_MAX
 from diegod.world import Clock, SystemClock, background
+from diegod.world.atomic_files import write_atomically
+from diegod.world.programs import run_program
 
 PROGRAM = "dnsmasq"
 #: How long clients may cache an answer.
@@ -60,10 +61,8 @@ def find() -> str:
 def has_subdomain_patterns() -> bool:
     """Whether the installed version supports `server=/*.NAME/`. Raises BackgroundError."""
     try:
-        output = subprocess.run(
-            [find(), "--version"], capture_output=True, timeout=_LOAD_TIMEOUT_S, check=False, env={}
-        ).stdout
-    except (OSError, subprocess.TimeoutExpired) as error:
+        output = run_program([find(), "--version"], _LOAD_TIMEOUT_S, env={}).stdout
+    except OSError as error:
         raise background.BackgroundError(f"cannot run dnsmasq: {error}") from None
     version = re.search(rb"(\d+)\.(\d+)", output)
     return version is None or (int(version[1]), int(version[2])) >= _SUBDOMAIN_PATTERNS_FROM
@@ -276,10 +275,7 @@ def _launch(argv: Sequence[str]) -> None:
 
 
 def _write(file: Path, text: str) -> None:
-    temporary = file.with_name(f"{file.name}.new")
-    temporary.write_text(text)
-    temporary.chmod(0o644)
-    temporary.replace(file)
+    write_atomically(file, text, mode=0o644)
 
 
 def _is_world_searchable(directory: Path) -> bool:

@@ -30,6 +30,7 @@ from diegod.models.network.services import NETWORK
 from diegod.rpc.service_feed import ServiceFeed
 from diegod.rpc.traffic import Counts
 from diegod.world import background
+from diegod.world.atomic_files import write_atomically
 
 #: On the host's address in the containers' network, where nothing else listens.
 PORTS = ServicePorts(str(NETWORK), proxy_port=9999, name_port=DNS_PORT)
@@ -98,9 +99,7 @@ class ServiceProxy:
     def assign_ports(self) -> None:
         """Store each service's loopback ports before a process gets one in its environment."""
         if self._slots.assign(port_name(*each) for each in self._feed.directory.ports()):
-            aside = self._directory / "slots.json.new"
-            aside.write_text(self._slots.text())
-            aside.replace(self._directory / "slots.json")
+            write_atomically(self._directory / "slots.json", self._slots.text())
 
     def loopback_place(self, service: Service, port: int) -> str:
         slot = self._slots.numbers[port_name(service, port)]

@@ -10,11 +10,12 @@ import hashlib
 import re
 import shutil
 from collections.abc import AsyncGenerator
-from contextlib import suppress
+from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import Any, Self
 
 from diegod.contracts.backend import DEFAULT_PATH
+from diegod.world.programs import ProgramTimeoutError, Silence, running_program
 
 _PIECE_BYTES = 256 * 1024
 _STDERR_BYTES_MAX = 64 * 1024
@@ -106,7 +107,10 @@ class _Program:
     """Its standard error is read all the time: tar prints a line per file when a disk is full, and
     would block on the pipe."""
 
-    def __init__(self, name: str, process: asyncio.subprocess.Process) -> None:
+    def __init__(
+        self, name: str, process: asyncio.subprocess.Process, stack: AsyncExitStack
+    ) -> None:
+        self._stack = stack
         self.process = process
         self._name = name
         self._stderr = asyncio.create_task(self._read_stderr())
@@ -116,14 +120,16 @@ class _Program:
         found = shutil.which(name) or shutil.which(name, path=DEFAULT_PATH)
         if found is None:
             raise CopyError(f"{name} is not installed on this host")
-        process = await asyncio.create_subprocess_exec(
-            *(found, *words),
+        stack, environment = AsyncExitStack(), {"PATH": DEFAULT_PATH, "LC_ALL": "C"}
+        running = running_program(
+            [found, *words],
+            Silence(),
             stderr=asyncio.subprocess.PIPE,
             start_new_session=True,
-            env={"PATH": DEFAULT_PATH, "LC_ALL": "C"},
+            env=environment,
             **streams,
         )
-        return cls(name, process)
+        return cls(name, (await stack.enter_async_context(running)).process, stack)
 
     async def run(self) -> str:
         try:
@@ -141,13 +147,13 @@ class _Program:
         return stderr
 
     async def close(self) -> None:
-        """Also drains its pipes, which would stay open with unread data."""
-        with suppress(ProcessLookupError):
-            self.process.kill()
-        if self.process.stdin is not None:
-            self.process.stdin.close()
-        await self._stderr
-        await self.process.communicate()
+        """Raises CopyError if the program was killed for its silence."""
+        try:
+            await self._stack.aclose()
+        except ProgramTimeoutError as error:
+            raise CopyError(str(error)) from None
+        finally:
+            await self._stderr
 
     async def _read_stderr(self) -> str:
         assert self.process.stderr is not None

@@ -8,7 +8,6 @@ based on the record (`manager.py`).
 """
 
 import json
-import os
 import shutil
 from collections.abc import Iterator, Mapping
 from dataclasses import asdict, dataclass, field, replace
@@ -18,7 +17,7 @@ from typing import Any
 from diegod.contracts.volume import VolumeSpec
 from diegod.v1.record_pb2 import Volume
 from diegod.world import Ids
-from diegod.world.fsync import sync_folder
+from diegod.world.atomic_files import sync_folder, write_atomically
 
 MARKER_FILE = "volume.json"
 _SENT_FILE = "sent"
@@ -89,12 +88,7 @@ class Markers:
         """Whole, and on disk, before anybody counts on it."""
         place = self._folder / folder_id
         place.mkdir(mode=0o700, parents=True, exist_ok=True)
-        aside = place / f"{MARKER_FILE}.new"
-        with aside.open("w") as file:
-            json.dump(_to_json(marker), file)
-            file.flush()
-            os.fsync(file.fileno())
-        aside.replace(place / MARKER_FILE)
+        write_atomically(place / MARKER_FILE, json.dumps(_to_json(marker)), sync=True)
         for folder in (place, self._folder, self._folder.parent):
             sync_folder(folder)
 

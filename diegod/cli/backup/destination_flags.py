@@ -1,6 +1,5 @@
 """Builds a backup destination from a repository's address and the files with its credentials."""
 
-import subprocess
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -16,6 +15,7 @@ from diegod.models.limits import BACKUP_DESTINATION_BYTES_MAX
 from diegod.security.ssh_keys import has_passphrase
 from diegod.specs.env_files import read_environment
 from diegod.v1.backup_pb2 import BackupDestination
+from diegod.world.programs import run_program
 from diegod.world.text_files import TextError, read_text
 
 RepositoryArgument = Annotated[
@@ -100,10 +100,10 @@ class DestinationFlags:
         name = server.host if server.port == 22 else f"[{server.host}]:{server.port}"
         command = ["ssh-keygen", "-F", name, "-f", str(file)]
         try:
-            found = subprocess.run(command, capture_output=True, text=True, errors="replace")
+            found = run_program(command, 60.0)
         except FileNotFoundError:
             raise CliError("ssh-keygen is not installed. Run: apt install openssh-client") from None
-        if lines := [each for each in found.stdout.splitlines() if not each.startswith("#")]:
+        if lines := [each for each in found.text.splitlines() if not each.startswith("#")]:
             return "\n".join(lines)
         raise CliError(
             f"{file} has no host key for {name}. Connect once and check the fingerprint: "

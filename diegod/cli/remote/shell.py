@@ -1,20 +1,22 @@
 """Runs a shell script as root on one machine: over SSH, or directly if it is this machine."""
 
 import asyncio
-import contextlib
 import os
 import shlex
-import subprocess
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
 from diegod.cli.terminal.errors import FAILED, NO_ANSWER, CliError
 from diegod.models.hints.printable import one_line
+from diegod.world.programs import run_program_async
 
 _SSH_FAILED = 255
 _AS_ROOT = '[ "$(id -u)" = 0 ] || exec sudo -n "$@"; exec "$@"'
 _ERROR_LINES = 20
+
+#: A step may upload a package, or install it on a slow machine.
+_TIMEOUT_S = 7200.0
 
 
 @dataclass(frozen=True)
@@ -66,15 +68,5 @@ class MachineShell:
 async def capture(command: Sequence[str], stdin: Path | None = None) -> ProcessOutput:
     """Run a command. It can still prompt on the terminal, as ssh does for a password."""
     with await asyncio.to_thread(Path(stdin or os.devnull).open, "rb") as source:
-        process = await asyncio.create_subprocess_exec(
-            *command, stdin=source, stdout=subprocess.PIPE, stderr=subprocess.PIPE
-        )
-    try:
-        stdout, stderr = await process.communicate()
-    except asyncio.CancelledError:
-        with contextlib.suppress(ProcessLookupError):  # Ctrl-C has already stopped it
-            process.terminate()
-        raise
-    return ProcessOutput(
-        await process.wait(), stdout.decode(errors="replace"), stderr.decode(errors="replace")
-    )
+        done = await run_program_async(command, _TIMEOUT_S, stdin=source, interrupts_first=True)
+    return ProcessOutput(done.status, done.text, done.stderr.decode(errors="replace"))

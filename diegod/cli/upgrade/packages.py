@@ -10,6 +10,7 @@ from pathlib import Path
 
 from diegod.cli.remote.package_files import package_for, require_package
 from diegod.cli.terminal.errors import FAILED, REFUSED, USAGE, CliError
+from diegod.world.programs import ProgramResult, run_program
 
 _SIGNAL_STATUS = 128
 
@@ -18,14 +19,14 @@ def replacement_of_this_program(packages: Sequence[Path]) -> Path | None:
     """Return the package that would replace the running program's files, if there is one."""
     if sys.prefix != "/opt/diegod":
         return None
-    architecture = _dpkg("--print-architecture").stdout.strip()
-    installed = _run("dpkg-query", "--show", "--showformat=${Version}", "diegod").stdout
+    architecture = _dpkg("--print-architecture").text.strip()
+    installed = _run("dpkg-query", "--show", "--showformat=${Version}", "diegod").text
     python = f"{sys.version_info.major}.{sys.version_info.minor}"
     best = package_for(architecture, python, packages)
     for package in sorted(packages, key=lambda each: each != best):
-        if _dpkg("--field", str(package), "Architecture").stdout.strip() == architecture:
-            version = _dpkg("--field", str(package), "Version").stdout.strip()
-            if not _dpkg("--compare-versions", version, "lt", installed).returncode:
+        if _dpkg("--field", str(package), "Architecture").text.strip() == architecture:
+            version = _dpkg("--field", str(package), "Version").text.strip()
+            if not _dpkg("--compare-versions", version, "lt", installed).status:
                 message = f"{package} has version {version}, which is older than {installed}"
                 raise CliError(f"{message}. This command does not downgrade", REFUSED)
             return package
@@ -40,8 +41,8 @@ def run_unpacked(package: Path, arguments: Sequence[str]) -> int:
     with tempfile.TemporaryDirectory(prefix="diegod-upgrade-", dir=parent) as directory:
         done = _run("dpkg-deb", "--extract", str(package), directory)
         libraries = next(Path(directory).glob("opt/diegod/lib/python3*/site-packages"), None)
-        if done.returncode or libraries is None:
-            lines = done.stderr.strip().splitlines() or ["it does not contain /opt/diegod"]
+        if done.status or libraries is None:
+            lines = done.error_text.splitlines() or ["it does not contain /opt/diegod"]
             raise CliError(f"{package} is not a diegod package ({lines[-1]})", USAGE)
         # The new version also checks the third-party plugins that are installed.
         own = [path for path in sys.path if path.endswith("site-packages")]
@@ -62,13 +63,13 @@ def _wait_for(command: Sequence[str]) -> int:
     return status if status >= 0 else _SIGNAL_STATUS - status
 
 
-def _dpkg(*arguments: str) -> "subprocess.CompletedProcess[str]":
+def _dpkg(*arguments: str) -> ProgramResult:
     return _run("dpkg", *arguments)
 
 
-def _run(*command: str) -> "subprocess.CompletedProcess[str]":
+def _run(*command: str) -> ProgramResult:
     try:
-        return subprocess.run(command, capture_output=True, text=True, errors="replace")
+        return run_program(command, 600.0)
     except FileNotFoundError:
         message = f"cannot read the Debian package: {command[0]} is not in PATH"
         raise CliError(message, FAILED) from None

@@ -1,6 +1,5 @@
 """Reads a source directory, and decides how it is built and run. It does not use the cluster."""
 
-import subprocess
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -17,6 +16,7 @@ from diegod.specs.apps.config import IMAGE_COMMAND, AppConfigError, chosen_build
 from diegod.specs.apps.definitions import DOCKERFILE_BUILDER
 from diegod.specs.apps.procfile import PROCFILE, Procfile, ProcfileError, parse_procfile
 from diegod.v1.app_pb2 import AppConfig
+from diegod.world.programs import output_of
 
 _GIT_TIMEOUT_S = 5.0
 
@@ -98,7 +98,6 @@ def _git_commit(directory: Path) -> str:
     """Return the abbreviated commit that is checked out, or "" without git or a repository."""
     command = ["git", "-C", str(directory), "rev-parse", "--short", "HEAD"]
     try:
-        done = subprocess.run(command, capture_output=True, timeout=_GIT_TIMEOUT_S, check=True)
-    except (OSError, subprocess.SubprocessError):
+        return output_of(command, OSError, _GIT_TIMEOUT_S).strip()
+    except OSError:
         return ""
-    return done.stdout.decode("ascii", "replace").strip()

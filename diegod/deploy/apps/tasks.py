@@ -21,7 +21,7 @@ def new_task_guid(app: LockedApp, kind: str) -> str:
 async def run_task(app: LockedApp, definition: TaskDefinition) -> Task:
     """Return the finished task."""
     decoders = {
-        each: getincrementaldecoder("utf-8")("replace") for each in LogChunk.Stream.values()
+        int(each): getincrementaldecoder("utf-8")("replace") for each in LogChunk.Stream.values()
     }
 
     def write(stream: int, data: bytes) -> None:

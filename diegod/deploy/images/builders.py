@@ -3,7 +3,6 @@
 import json
 import platform
 import shutil
-import subprocess
 import tempfile
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
@@ -15,6 +14,7 @@ from diegod.deploy.errors import DeployError
 from diegod.deploy.images.build_process import run_builder
 from diegod.models.errors import Reason
 from diegod.v1.record_pb2 import Cell
+from diegod.world.programs import run_program
 
 _BUILDAH, _DOCKER = "buildah", "docker"
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
@@ -36,9 +36,7 @@ class BuiltImage:
         """Return the paths that the image declares with `VOLUME`."""
         is_docker = _name_of(self.builder) == _DOCKER
         words = ["image", "inspect"] if is_docker else ["inspect", "--type", "image"]
-        ended = subprocess.run(
-            [self.builder, *words, self.digest], stdout=subprocess.PIPE, check=False
-        )
+        ended = run_program([self.builder, *words, self.digest], 120.0)
         try:
             found = json.loads(ended.stdout)
             config = found[0]["Config"] if is_docker else found["Docker"]["config"]

@@ -24,6 +24,7 @@ from diegod.telemetry.alert_addresses import shown_host
 from diegod.v1.brain_pb2 import TestAlertsReply, TestAlertsRequest
 from diegod.v1.cluster_pb2 import BbsMember, GetBbsStatusReply, GetBbsStatusRequest
 from diegod.v1.ingress_pb2 import GetIngressReply, GetIngressRequest
+from diegod.world.programs import run_program_async
 from diegod.world.text_files import TextError, pasted, read_bytes
 
 _TOLD_WITHIN_S = 60.0
@@ -71,30 +72,16 @@ def digest_of(address: str) -> str:
 async def tell(address: str, title: str, text: str) -> str:
     """By a process of its own. Why it was not told, without any secret; "" when it was."""
     asked = json.dumps({"address": address, "title": title, "text": text}).encode()
-    try:
-        process = await asyncio.create_subprocess_exec(
-            *(sys.executable, "-m", "diegod.telemetry.notifier"),
-            stdin=asyncio.subprocess.PIPE,
-            stdout=asyncio.subprocess.PIPE,
-            stderr=asyncio.subprocess.DEVNULL,  # a traceback would have the address in it
-        )
-    except OSError as error:  # no memory, say: the brain has other work, too
-        return f"cannot start the notifier process ({error.strerror})"
-    try:
-        async with asyncio.timeout(_TOLD_WITHIN_S):
-            said, _ = await process.communicate(asked)
+    command = [sys.executable, "-m", "diegod.telemetry.notifier"]
+    try:  # its errors are dropped, because a traceback would contain the address
+        done = await run_program_async(command, _TOLD_WITHIN_S, given=asked)
     except TimeoutError:
         return f"no response within {_TOLD_WITHIN_S:g} s"
-    finally:
-        if process.returncode is None:
-            process.kill()
-            await process.wait()
-    if process.returncode == 0:
+    except OSError as error:  # such as a lack of memory; the brain has other work too
+        return f"cannot start the notifier process ({error.strerror})"
+    if not done.status:
         return ""
-    return (
-        said.decode(errors="replace").strip()
-        or f"the notifier exited with status {process.returncode}"
-    )
+    return done.text.strip() or f"the notifier exited with status {done.status}"
 
 
 class NamedAddresses:

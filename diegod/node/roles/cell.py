@@ -78,6 +78,7 @@ from diegod.security.identity import Role
 from diegod.telemetry.health import Health
 from diegod.v1.record_pb2 import Cell, HostFolder, Resources
 from diegod.world import Clock, Ids
+from diegod.world.atomic_files import write_atomically
 
 _log = structlog.get_logger("cell")
 
@@ -351,11 +352,8 @@ def owner_of(settings: Settings, ids: Ids) -> Owner:
     """
     path = data_folder(settings) / _OWNER_FILE
     if not path.exists():
-        aside = path.with_name(path.name + ".new")
-        aside.write_text(ids.new_id())
-        with aside.open("r+") as written:  # a lost id would make strangers of its own containers
-            os.fsync(written.fileno())
-        aside.replace(path)
+        # With another id, the cell would not recognize its own containers.
+        write_atomically(path, ids.new_id(), sync=True)
     return Owner(path.read_text().strip(), settings.node.id)
 
 

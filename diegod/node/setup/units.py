@@ -1,7 +1,6 @@
 """Installs, enables and starts this machine's systemd units, if systemd is running."""
 
 import re
-import subprocess
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -9,6 +8,7 @@ from pathlib import Path
 
 from diegod.config.default_file import DEFAULT_FILE
 from diegod.process.statuses import FAILED, StartError
+from diegod.world.programs import run_program
 
 _RUNS = Path("/run/systemd/system")
 _OWN = Path("/etc/systemd/system")
@@ -56,7 +56,7 @@ def stopped(roles: Sequence[str]) -> Iterator[list[str]]:
 
 
 def _systemctl(command: Sequence[str], unit: str) -> None:
-    done = subprocess.run(["systemctl", *command], capture_output=True, text=True)
-    if done.returncode:
-        lines = done.stderr.strip().splitlines() or ["failed without a message"]
+    done = run_program(["systemctl", *command], 1800.0)  # a unit has its own limits
+    if done.status:
+        lines = done.error_text.splitlines() or ["failed without a message"]
         raise StartError(f"systemctl {command[0]}: {lines[-1]}. See journalctl -u {unit}", FAILED)

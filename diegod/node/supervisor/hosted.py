@@ -12,6 +12,7 @@ from typing import Any
 
 import structlog
 
+from diegod.models.backoff import backoff_s
 from diegod.node.supervisor.supervise import BACKOFF_S, BACKOFF_S_MAX, FINAL
 from diegod.process.statuses import FAILED, StartError
 from diegod.telemetry.health import Health
@@ -57,17 +58,17 @@ class HostedRole:
         return self._keeping
 
     async def _keep(self) -> None:
-        backoff_s = BACKOFF_S
+        failures = 0
         while True:
             self.last_exit = await self._run()
             if self.last_exit in FINAL:
                 return
             if self.ready.is_set():
-                backoff_s = BACKOFF_S
+                failures = 0
             self.ready.clear()
-            await asyncio.sleep(backoff_s)
+            await asyncio.sleep(backoff_s(failures, BACKOFF_S, BACKOFF_S_MAX))
             self.restarts += 1
-            backoff_s = min(2 * backoff_s, BACKOFF_S_MAX)
+            failures += 1
 
     async def _run(self) -> int:
         """One life; the exit status that a process would have."""

@@ -14,6 +14,7 @@ from pathlib import Path
 
 import structlog
 
+from diegod.models.backoff import backoff_s
 from diegod.process import notify, parent
 from diegod.process.notify import ReadySocket
 from diegod.process.statuses import HOST_FAULT, NOT_CURABLE, REPLACED, WRONG_USAGE
@@ -160,7 +161,7 @@ class Supervisor:
             await asyncio.wait(late)
 
     async def _keep(self, child: RoleProcess) -> None:
-        backoff_s = BACKOFF_S
+        failures = 0
         while not child.held:
             began = asyncio.get_running_loop().time()
             child.last_exit = await self._run(child)
@@ -174,13 +175,14 @@ class Supervisor:
                 child.restarts += 1
                 continue
             if asyncio.get_running_loop().time() - began > _FORGIVEN_AFTER_S:
-                backoff_s = BACKOFF_S
-            _log.warning("child.exited", name=child.name, status=child.last_exit, again_s=backoff_s)
+                failures = 0
+            delay_s = backoff_s(failures, BACKOFF_S, BACKOFF_S_MAX)
+            _log.warning("child.exited", name=child.name, status=child.last_exit, again_s=delay_s)
             try:
-                await asyncio.wait_for(child.let_go.wait(), backoff_s)
+                await asyncio.wait_for(child.let_go.wait(), delay_s)
             except TimeoutError:
                 child.restarts += 1
-            backoff_s = min(2 * backoff_s, BACKOFF_S_MAX)
+            failures += 1
 
     async def _run(self, child: RoleProcess) -> int:
         """One life of a child: its exit status, negative for a signal."""

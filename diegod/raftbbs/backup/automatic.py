@@ -5,7 +5,6 @@ is measured from the latest existing backup, so a restart does not cause an extr
 """
 
 import shutil
-import subprocess
 import tempfile
 import threading
 from collections.abc import Callable, Sequence
@@ -15,7 +14,6 @@ import structlog
 
 from diegod.config.schema import BackupSettings, BbsSettings
 from diegod.process.encryption_keys import KeyFiles, lacking
-from diegod.process.finished import finished, never
 from diegod.process.live_value import LiveValue
 from diegod.raftbbs.api.cluster.backup import SAVE_FOLDER
 from diegod.raftbbs.backup import file
@@ -30,6 +28,7 @@ from diegod.raftbbs.raft.store_compaction import SHRINKING_FOLDER
 from diegod.raftbbs.store.environment import DATA_FILE, Environment, StoreFailed
 from diegod.raftbbs.store.identity import StoreIdentity
 from diegod.world import Clock
+from diegod.world.programs import never, run_program
 
 ALARM = "backup"
 COPY_FOLDER = "backup"
@@ -216,15 +215,14 @@ def run_after(argv: Sequence[str], path: Path, gives_up: Callable[[], bool] = ne
         return
     command = [word.replace(_FILE_WORD, str(path)) for word in argv]
     try:
-        done = finished(command, AFTER_TIMEOUT_S, gives_up)
-    except (OSError, subprocess.TimeoutExpired) as error:
+        done = run_program(command, AFTER_TIMEOUT_S, is_cancelled=gives_up)
+    except OSError as error:
         raise BackupFailed(f"{path} was created, but the `after` command failed: {error}") from None
-    if done.returncode:
-        said = done.stderr.decode(errors="replace").strip().splitlines()
+    if done.status:
+        said = done.error_text.splitlines()
         detail = f": {said[-1]}" if said else ""
         raise BackupFailed(
-            f"{path} was created, but the `after` command exited with status "
-            f"{done.returncode}{detail}"
+            f"{path} was created, but the `after` command exited with status {done.status}{detail}"
         )
 
 

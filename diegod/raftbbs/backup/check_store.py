@@ -6,7 +6,6 @@ result is printed as one line of JSON.
 """
 
 import json
-import subprocess
 import sys
 from collections.abc import Callable
 from dataclasses import asdict
@@ -15,11 +14,11 @@ from pathlib import Path
 from types import MappingProxyType
 
 from diegod.process.encryption_keys import KeyFiles, keyring_from
-from diegod.process.finished import finished, never
 from diegod.process.statuses import DONE, FAILED, WRONG_USAGE
 from diegod.raftbbs.backup.checking import Checked, check_folder
 from diegod.raftbbs.backup.file import Manifest
 from diegod.security.at_rest import KeysUnusable
+from diegod.world.programs import ProgramResult, never, run_program
 
 _TIMEOUT_S = 3600.0
 NO_FILES: KeyFiles = MappingProxyType({})
@@ -35,8 +34,8 @@ def checked_apart(
     command = [sys.executable, "-m", "diegod.raftbbs.backup.check_store", str(folder)]
     command += chain.from_iterable(key_files.items())
     try:
-        done = finished(command, _TIMEOUT_S, gives_up)
-    except subprocess.TimeoutExpired:
+        done = run_program(command, _TIMEOUT_S, is_cancelled=gives_up)
+    except TimeoutError:
         return Checked(problems=["the check timed out before it had read the whole store"])
     checked = _told(done)
     if manifest is not None and not checked.problems:
@@ -44,11 +43,11 @@ def checked_apart(
     return checked
 
 
-def _told(done: "subprocess.CompletedProcess[bytes]") -> Checked:
+def _told(done: ProgramResult) -> Checked:
     try:
         told = json.loads(done.stdout.splitlines()[-1])
     except (ValueError, IndexError):
-        how = f"signal {-done.returncode}" if done.returncode < 0 else f"status {done.returncode}"
+        how = f"signal {-done.status}" if done.status < 0 else f"status {done.status}"
         return Checked(problems=[f"its pages are damaged: the process that read it died ({how})"])
     return Checked(told["counts"], told["problems"])
 

@@ -4,6 +4,7 @@ import itertools
 
 import structlog
 
+from diegod.models.backoff import backoff_s
 from diegod.raftbbs.offsite.access import RepositoryAccess
 from diegod.raftbbs.offsite.errors import BACKUP_ERRORS, reason_of
 from diegod.raftbbs.offsite.images import ImageBackups
@@ -26,7 +27,7 @@ class ImageRefill:
         self._clock = clock
         self._due_at: dict[str, float] = {}
         self._turns = itertools.count()
-        self._retry_s = _RETRY_S
+        self._failures = 0
         self.failure = ""
 
     async def check(self) -> None:
@@ -40,7 +41,7 @@ class ImageRefill:
             if present.isdisjoint(each.cell_ids)
         }
         if not self._due_at:
-            self.failure, self._retry_s = "", _RETRY_S
+            self.failure, self._failures = "", 0
         due = {digest for digest, due_at in self._due_at.items() if due_at <= now}
         cells = [c for c in cells if "docker" in c.rootfs_providers and not c.HasField("drain")]
         if due and cells:
@@ -60,8 +61,8 @@ class ImageRefill:
             failed, self.failure = digests, reason_of(error)
         _log.info("images.refilled", cell_id=cell.cell_id, failed=len(failed), why=self.failure)
         self._postpone(digests, _RETRY_S_MAX)  # restored, or not in the repository
-        self._postpone(failed, self._retry_s)
-        self._retry_s = min(2 * self._retry_s, _RETRY_S_MAX)
+        self._postpone(failed, backoff_s(self._failures, _RETRY_S, _RETRY_S_MAX))
+        self._failures += 1
 
     def _postpone(self, digests: set[str], by_s: float) -> None:
         self._due_at |= dict.fromkeys(digests, self._clock.monotonic() + by_s)

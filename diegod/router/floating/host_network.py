@@ -1,13 +1,13 @@
 """Reads and changes the host's addresses for a floating address. Blocking."""
 
 import json
-import subprocess
 from collections.abc import Mapping, Sequence
 from ipaddress import ip_address, ip_network
 from typing import Any
 
 from diegod.models.network.floating import is_floating
 from diegod.world.background import find_program
+from diegod.world.programs import output_of
 
 _TIMEOUT_S = 10.0
 _PACKAGES = {"ip": "iproute2", "nft": "nftables", "keepalived": "keepalived"}
@@ -33,21 +33,7 @@ def require_program(name: str) -> str:
 
 def run_program(name: str, *arguments: str, text: str = "") -> str:
     """Return the output. Raises FloatingError."""
-    try:
-        done = subprocess.run(
-            [require_program(name), *arguments],
-            input=text,
-            capture_output=True,
-            errors="replace",
-            timeout=_TIMEOUT_S,
-            check=False,
-        )
-    except (OSError, subprocess.TimeoutExpired) as error:
-        raise FloatingError(f"cannot run {name}: {error}") from None
-    if done.returncode:
-        why = done.stderr.strip().partition("\n")[0] or f"exit status {done.returncode}"
-        raise FloatingError(f"{name} failed: {why}")
-    return done.stdout
+    return output_of([require_program(name), *arguments], FloatingError, _TIMEOUT_S, given=text)
 
 
 def assignments(address: str) -> dict[str, bool]:

@@ -11,6 +11,7 @@ from diegod.router.floating import host_network
 from diegod.router.floating.configuration import check_scripts, keepalived_configuration
 from diegod.router.floating.host_network import FloatingError
 from diegod.world import background
+from diegod.world.atomic_files import write_atomically
 
 PROGRAM = "keepalived"
 #: keepalived's configuration has no reliable quoting.
@@ -71,7 +72,5 @@ class Keepalived:
 def _update(file: Path, text: str) -> bool:
     if file.exists() and file.read_text() == text:
         return False
-    temporary = file.with_suffix(".new")
-    temporary.write_text(text)
-    temporary.replace(file)
+    write_atomically(file, text)
     return True

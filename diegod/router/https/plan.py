@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from math import inf
 
+from diegod.models.backoff import backoff_s
 from diegod.models.network.certificate_states import alarm_time, wildcard_for
 from diegod.router.https.needs import HostNames
 from diegod.router.https.stored import StoredOrder, order_for
@@ -80,7 +81,7 @@ def retry_delay_s(order: StoredOrder) -> float:
     longest_s = _RETRY_S_MAX
     if order.facts is not None:
         longest_s = min(longest_s, max(_RETRY_S_MIN, order.facts.lifetime_s / 24))
-    return min(longest_s, _FIRST_RETRY_S * 2.0 ** min(order.failures, 10))
+    return backoff_s(order.failures, _FIRST_RETRY_S, longest_s)
 
 
 def _certificate_names(

@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Any
 
 from diegod.contracts.backend import BackendError, RootfsNotFound
+from diegod.world.programs import Silence, running_program
 
 from diegod_docker.added_files import added_paths
 from diegod_docker.engine import DockerEngine
@@ -165,30 +166,25 @@ async def _archive(folder: Path, only: Sequence[str] | None = None) -> AsyncIter
         )
     options = ("--numeric-owner", "--xattrs", "--xattrs-include=*", "--sort=name")
     selection = ["."] if only is None else ["--no-recursion", "--null", "--files-from=-"]
-    with tempfile.TemporaryFile() as names:
-        names.writelines(os.fsencode(path) + b"\0" for path in only or ())
+    command = [tar, "--create", *options, "--directory", str(folder), *selection]
+    with tempfile.TemporaryFile() as names, tempfile.TemporaryFile() as errors:
+        names.writelines(os.fsencode(path) + b"\x00" for path in only or ())
         names.seek(0)
-        making = await asyncio.create_subprocess_exec(
-            *(tar, "--create", *options, "--directory", str(folder), *selection),
-            stdin=names,
-            stdout=asyncio.subprocess.PIPE,
-            stderr=asyncio.subprocess.PIPE,
-        )
-    assert making.stdout is not None
-    assert making.stderr is not None
-    complaints = asyncio.ensure_future(making.stderr.read())
-    try:
-        while piece := await making.stdout.read(_PIECE_BYTES):
-            yield piece
+        streams: dict[str, Any] = {
+            "stdin": names,
+            "stdout": asyncio.subprocess.PIPE,
+            "stderr": errors,
+        }
+        async with running_program(command, Silence(), **streams) as program:
+            assert program.process.stdout is not None
+            while piece := await program.process.stdout.read(_PIECE_BYTES):
+                yield piece
+            status = await program.process.wait()
         # Status 1 means that a file changed. In an image, only its link count can, by a clone.
-        if await making.wait() not in ((0, 1) if _is_cached_image(folder) else (0,)):
-            said = (await complaints).decode(errors="replace").strip().rpartition("\n")[2]
-            raise BackendError(f"cannot archive {folder} for Docker: {said}")
-    finally:
-        if making.returncode is None:
-            making.kill()
-            await making.wait()
-        complaints.cancel()
+        if status not in ((0, 1) if _is_cached_image(folder) else (0,)):
+            errors.seek(0)
+            why = errors.read().decode(errors="replace").strip().rpartition("\n")[2]
+            raise BackendError(f"cannot archive {folder} for Docker: {why}")
 
 
 def _quoted(text: str) -> str:

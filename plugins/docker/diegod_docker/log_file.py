@@ -7,10 +7,12 @@ which the next agent must resume.
 
 import json
 import os
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 from diegod.contracts.log_format import FULL, encode, fields_of
+from diegod.world.atomic_files import write_atomically
 
 from diegod_docker.own_log import STREAMS, OwnLogPlace
 
@@ -70,12 +72,8 @@ class LogFile:
             "places": self.places,
             "is_complete": self.is_complete,
         }
-        aside = self._beside.with_name(f"{self._beside.name}.new")
-        try:
-            aside.write_text(json.dumps(told))
-            aside.replace(self._beside)
-        except FileNotFoundError:  # destroyed meanwhile
-            pass
+        with suppress(FileNotFoundError):  # destroyed meanwhile
+            write_atomically(self._beside, json.dumps(told))
 
     def close(self) -> None:
         os.close(self._file)

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from diegod.contracts.backend import BackendError, Exit
+from diegod.world.atomic_files import write_atomically
 
 #: An earlier release cannot read a record that has these.
 _OMITTED_IF_EMPTY = ("is_off_bridge", "long_ranges", "udp_ranges")
@@ -70,11 +71,8 @@ class DockerRecords:
 
     def save(self, record: DockerRecord) -> None:
         """Whole or not at all."""
-        path = self._path(record.handle)
-        aside = path.with_name(f"new{path.name}")
         fields = {k: v for k, v in asdict(record).items() if v or k not in _OMITTED_IF_EMPTY}
-        aside.write_text(json.dumps(fields))
-        aside.replace(path)
+        write_atomically(self._path(record.handle), json.dumps(fields))
 
     def forget(self, handle: str) -> None:
         self._path(handle).unlink(missing_ok=True)

@@ -2,11 +2,11 @@
 
 import hashlib
 import shutil
-import subprocess
 from collections.abc import Mapping
 from pathlib import Path
 
 from diegod.contracts.backend import BackendError
+from diegod.world.programs import Silence, run_program
 
 from diegod_runc import host
 from diegod_runc.processes import TOOL_ENVIRONMENT
@@ -43,15 +43,10 @@ def _extract(name: str, archive: Path, into: Path) -> None:
     if tar is None:
         raise BackendError("tar not found in PATH. On Debian: apt-get install tar")
     command = [tar, "--extract", "--numeric-owner", "--same-owner", "--preserve-permissions"]
-    done = subprocess.run(
-        [*command, "--directory", str(into), "--file", str(archive)],
-        capture_output=True,
-        check=False,
-        env=TOOL_ENVIRONMENT,
-        text=True,
-    )
-    if done.returncode != 0:
-        said = next(iter(done.stderr.splitlines()), "no message").removeprefix(f"{tar}: ")
+    command += ["--directory", str(into), "--file", str(archive)]
+    done = run_program(command, Silence(), env=TOOL_ENVIRONMENT)
+    if done.status:
+        said = done.why.removeprefix(f"{tar}: ")
         raise BackendError(f"cannot unpack preloaded:{name} from {archive}: {said}")
     if not any(into.iterdir()):
         raise BackendError(f"preloaded:{name}: the archive {archive} is empty")

@@ -8,6 +8,7 @@ from ipaddress import IPv4Network
 from pathlib import Path
 
 from diegod.models.network.container_ipv6 import ipv6_of
+from diegod.world.atomic_files import write_atomically
 
 from diegod_runc import addresses, netlink
 from diegod_runc.addresses import Subnet
@@ -25,9 +26,7 @@ def kept_subnet(file: Path) -> IPv4Network | None:
 
 
 def keep_subnet(file: Path, subnet: IPv4Network) -> None:
-    aside = file.with_suffix(".new")
-    aside.write_text(json.dumps({"subnet": str(subnet)}))
-    aside.rename(file)
+    write_atomically(file, json.dumps({"subnet": str(subnet)}))
 
 
 def free_subnet(names: Names, servers: Sequence[str]) -> IPv4Network:

@@ -5,13 +5,13 @@
 
 import json
 import os
-import subprocess
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
 from diegod.contracts.backend import Finding
 from diegod.contracts.programs import Version, version_text
+from diegod.world.programs import output_of
 
 from diegod_runc import etc, host, runtime_choice, uplinks
 from diegod_runc.cgroups import Cgroups
@@ -222,14 +222,6 @@ def _can_filter_bridges() -> bool:
 
 def _ran(argv: Sequence[str]) -> str | None:
     """Return what a tool prints, or None if it fails or hangs."""
-    with suppress(OSError, subprocess.TimeoutExpired):
-        told = subprocess.run(
-            argv,
-            capture_output=True,
-            check=False,
-            env=TOOL_ENVIRONMENT,
-            text=True,
-            timeout=_TIMEOUT_S,
-        )
-        return told.stdout if told.returncode == 0 else None
+    with suppress(OSError):
+        return output_of(argv, OSError, _TIMEOUT_S, env=TOOL_ENVIRONMENT)
     return None

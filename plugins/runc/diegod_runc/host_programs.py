@@ -8,13 +8,13 @@ import hashlib
 import os
 import re
 import shutil
-import subprocess
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
 from diegod.contracts.backend import BackendError
 from diegod.rootfs.busybox import build_busybox
+from diegod.world.programs import run_program
 
 from diegod_runc import host
 from diegod_runc.processes import TOOL_ENVIRONMENT
@@ -91,9 +91,6 @@ def _libraries(program: Path) -> Iterator[Path]:
     ldd = host.find("ldd")
     if ldd is None:
         return
-    told = subprocess.run(
-        [ldd, str(program)], capture_output=True, check=False, env=TOOL_ENVIRONMENT, text=True
-    )
-    for line in told.stdout.splitlines():
+    for line in run_program([ldd, program], 60.0, env=TOOL_ENVIRONMENT).text.splitlines():
         if found := _LIBRARY.match(line):
             yield Path(found[1])

@@ -29,6 +29,7 @@ from diegod.contracts.backend import (
 from diegod.contracts.network import BridgeNetwork, ClusterNetwork
 from diegod.models.network.container_ipv6 import ipv6_of
 from diegod.models.network.published_ports import fixed_claims
+from diegod.world.atomic_files import write_atomically
 
 from diegod_runc import bridge, host, namespaces, nat, processes, uplinks
 from diegod_runc.addresses import Subnet
@@ -172,9 +173,9 @@ class Network:
 
     async def join(self, cluster: ClusterNetwork) -> None:
         """Connections that the previous rules have redirected continue through conntrack."""
-        temporary = self._cluster_file.with_suffix(".new")
-        temporary.write_text(json.dumps({**asdict(cluster), "interfaces": [*cluster.interfaces]}))
-        temporary.replace(self._cluster_file)
+        write_atomically(
+            self._cluster_file, json.dumps({**asdict(cluster), "interfaces": [*cluster.interfaces]})
+        )
         self._datagrams_file.unlink(missing_ok=True)
         self._services_file.unlink(missing_ok=True)
         self._cluster, self._services, self._datagrams = cluster, None, ()
@@ -195,9 +196,7 @@ class Network:
         """Written down: while an agent begins, connections must not go elsewhere."""
         if services == self._services:
             return
-        aside = self._services_file.with_suffix(".new")
-        aside.write_text(json.dumps(asdict(services) if services else None))
-        aside.replace(self._services_file)
+        write_atomically(self._services_file, json.dumps(asdict(services) if services else None))
         self._services = services
         if services is not None:
             self._cluster = None
@@ -208,9 +207,7 @@ class Network:
         """Written down, too."""
         if tuple(ports) == tuple(self._datagrams):
             return
-        aside = self._datagrams_file.with_suffix(".new")
-        aside.write_text(json.dumps([asdict(port) for port in ports]))
-        aside.replace(self._datagrams_file)
+        write_atomically(self._datagrams_file, json.dumps([asdict(port) for port in ports]))
         gone = _targets(self._datagrams) - _targets(ports)
         self._datagrams = tuple(ports)
         await self._ports.change(self._rules())

@@ -1,10 +1,10 @@
 """Identifies the OCI runtime that the setting `runtime` selects, and checks that it can run."""
 
-import subprocess
 from contextlib import suppress
 from pathlib import Path
 
 from diegod.contracts.backend import Finding
+from diegod.world.programs import run_program
 
 from diegod_runc import host
 from diegod_runc.processes import TOOL_ENVIRONMENT
@@ -19,15 +19,8 @@ def kind_of(runtime: str) -> str:
     """Return "runc" or "crun", or "" if the program at a path is neither. Blocking."""
     if runtime in RUNTIMES:
         return runtime
-    with suppress(OSError, subprocess.TimeoutExpired):
-        output = subprocess.run(
-            [runtime, "--version"],
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            check=False,
-            env=TOOL_ENVIRONMENT,
-            timeout=_TIMEOUT_S,
-        ).stdout.decode(errors="replace")
+    with suppress(OSError):
+        output = run_program([runtime, "--version"], _TIMEOUT_S, env=TOOL_ENVIRONMENT).text
         return next((kind for kind in RUNTIMES if output.startswith(f"{kind} version ")), "")
     return ""
 

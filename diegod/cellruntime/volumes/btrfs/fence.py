@@ -14,6 +14,7 @@ import structlog
 from diegod.cellruntime.volumes.btrfs.programs import run
 from diegod.cellruntime.volumes.replication.interfaces import STORAGE_ERRORS, PoolError
 from diegod.world import Clock, volume_fence
+from diegod.world.atomic_files import write_atomically
 from diegod.world.volume_fence import FENCED, LEASE, LOCK, OPEN, FenceLease
 
 _POLL_S, _CHECK_EVERY_S = 0.05, 0.5
@@ -45,10 +46,9 @@ class ProcessFence:
         return lease.until if lease else 0.0
 
     def set_lease(self, folder_id: str, until: float) -> None:
-        lease, new = FenceLease(str(self._live_of(folder_id)), until), self._file(folder_id, ".new")
+        lease = FenceLease(str(self._live_of(folder_id)), until)
         self._directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-        new.write_text(json.dumps(lease._asdict()))
-        new.replace(self._file(folder_id, LEASE))
+        write_atomically(self._file(folder_id, LEASE), json.dumps(lease._asdict()))
         self._leases[folder_id] = lease
         self._has_leases.set()
 

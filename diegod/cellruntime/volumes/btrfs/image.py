@@ -12,7 +12,7 @@ from pathlib import Path
 
 from diegod.cellruntime.volumes.btrfs.programs import run
 from diegod.cellruntime.volumes.replication.interfaces import PoolError, PoolFullError
-from diegod.world.fsync import sync_folder
+from diegod.world.atomic_files import sync_folder
 
 _MOUNT_OPTIONS = "loop,nodiscard,noatime,nodev"
 _STEP_BYTES = 128 << 20

@@ -4,13 +4,15 @@ import asyncio
 import os
 from asyncio.subprocess import DEVNULL, PIPE, Process
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from pathlib import Path
+from typing import Any
 
 import structlog
 
 from diegod.cellruntime.volumes.btrfs.support import find_program
 from diegod.cellruntime.volumes.replication.interfaces import PoolError
+from diegod.world.programs import ProgramTimeoutError, Silence, running_program
 
 PART_BYTES = 1 << 20
 _ERROR_BYTES_MAX = 4096
@@ -34,29 +36,21 @@ async def running(
     if path is None:
         raise PoolError(f"{program} is not installed")
     environment = {**os.environ, "LC_ALL": "C"}
-    process = await asyncio.create_subprocess_exec(
-        path, *arguments, stdin=stdin, stdout=stdout, stderr=PIPE, env=environment, limit=PART_BYTES
-    )
-    assert process.stderr is not None
-    errors = asyncio.create_task(_last_bytes(process.stderr))
+    streams: dict[str, Any] = {"stdin": stdin, "stdout": stdout, "stderr": PIPE}
+    errors = None
     try:
-        yield process
-        await process.wait()
-    except BaseException:
-        with suppress(ProcessLookupError):
-            process.kill()
-        if process.stdin is not None:
-            process.stdin.close()
-        if process.stdout is not None:
-            await process.stdout.read()  # asyncio reports the exit only after the end of the pipes
-        await process.wait()
-        raise
+        async with running_program(
+            [path, *arguments], Silence(), env=environment, buffer_bytes=PART_BYTES, **streams
+        ) as started:
+            process = started.process
+            assert process.stderr is not None
+            errors = asyncio.create_task(_last_bytes(process.stderr))
+            yield process
+            await process.wait()
+    except ProgramTimeoutError as error:
+        raise PoolError(str(error)) from None
     finally:
-        if process.stdin is not None:
-            process.stdin.close()
-            with suppress(ConnectionError):  # otherwise asyncio logs it
-                await process.stdin.wait_closed()
-        output = (await errors).decode(errors="replace").strip()
+        output = (await errors).decode(errors="replace").strip() if errors else ""
     if process.returncode:
         name = f"btrfs {arguments[0]}" if program == "btrfs" else program
         _log.warning("pool.command_failed", command=name, output=output)

@@ -30,7 +30,7 @@ from diegod.cellruntime.volumes.replication.history import SnapshotId
 from diegod.cellruntime.volumes.replication.interfaces import CopyContents, PoolError
 from diegod.cellruntime.volumes.replication.record import CopyRecord
 from diegod.contracts.volume import VolumeError
-from diegod.world.fsync import sync_folder
+from diegod.world.atomic_files import sync_folder, write_atomically
 
 _SNAPSHOT = re.compile(r"([0-9]+)-([0-9]+)")
 _SET_ASIDE = re.compile(r"aside-([0-9]+-[\w-]+)")
@@ -236,15 +236,11 @@ class BtrfsCopy:
 
     def _write_record(self) -> None:
         with self._saving:
-            text, new = self._wanted, self._record.with_suffix(".new")
+            text = self._wanted
             if text == self._saved:
                 return
             self._saved = ""
-            with new.open("w") as file:
-                file.write(text)
-                file.flush()
-                os.fsync(file.fileno())
-            new.replace(self._record)
+            write_atomically(self._record, text, sync=True)
             sync_folder(self._directory)
             self._saved = text
 

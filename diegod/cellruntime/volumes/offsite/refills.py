@@ -20,6 +20,7 @@ from diegod.cellruntime.volumes.markers import Marker
 from diegod.cellruntime.volumes.users import DirectoryKey, DirectoryUsers
 from diegod.contracts.backend import BackendError
 from diegod.internal.v1.command_pb2 import ReportRefill
+from diegod.models.backoff import backoff_s
 from diegod.models.backups.volumes import OffsiteVolumeError
 from diegod.models.definitions.volume_places import recover_command
 from diegod.models.errors import DomainError
@@ -134,7 +135,7 @@ class VolumeRefills:
         }
 
     async def _refill(self, volume: Volume, folder: VolumeFolder) -> None:
-        retry_s, reported = _RETRY_FIRST_S, folder.refill.problem
+        failures, reported = 0, folder.refill.problem
         while True:
             try:
                 try:
@@ -145,8 +146,8 @@ class VolumeRefills:
                         _log.warning("volume.refill_failed", volume=volume.name, why=problem)
                         await self._report(volume, folder, problem=problem)
                     reported = problem
-                    await asyncio.sleep(retry_s)
-                    retry_s = min(2 * retry_s, _RETRY_MAX_S)
+                    await asyncio.sleep(backoff_s(failures, _RETRY_FIRST_S, _RETRY_MAX_S))
+                    failures += 1
                 else:
                     _log.info("volume.refilled", volume=volume.name, index=folder.index)
                     return

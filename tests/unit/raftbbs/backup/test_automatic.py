@@ -24,7 +24,6 @@ from diegod.config.schema import (
 from diegod.models.cluster.epochs import first_revision
 from diegod.process import folder
 from diegod.process.encryption_keys import keyring_from, keyring_of
-from diegod.process.finished import finished
 from diegod.process.statuses import StartError
 from diegod.raftbbs.backup import automatic, check_store, file
 from diegod.raftbbs.backup.automatic import (
@@ -45,6 +44,7 @@ from diegod.raftbbs.store import identity
 from diegod.raftbbs.store.environment import DATA_FILE, Environment
 from diegod.raftbbs.store.key_registry import read_registry, unlock
 from diegod.world.ids import SeededIds
+from diegod.world.programs import run_program
 from tests.unit.raftbbs.backup.stores import BIRTH, COMMANDS, a_store
 from tests.unit.raftbbs.bbs import running
 
@@ -367,11 +367,11 @@ def test_no_key_is_told_to_a_child(
 ) -> None:
     told: list[str] = []
 
-    def look(command: Sequence[str], *rest: Any) -> Any:
+    def look(command: Sequence[str], *rest: Any, **options: Any) -> Any:
         told.extend([*command, *os.environ.values()])
-        return finished(command, *rest)
+        return run_program(command, *rest, **options)
 
-    monkeypatch.setattr(check_store, "finished", look)
+    monkeypatch.setattr(check_store, "run_program", look)
     assert problems_of(sealed, keys) == []
     assert keys["old"] in told
     secret = Path(keys["old"]).read_text()

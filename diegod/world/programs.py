@@ -1,0 +1,247 @@
+"""Runs other programs, always with a limit: on their duration, or on their silence.
+
+A copy or a backup may take hours, so it gets a limit on silence. Daemons are in `background.py`.
+"""
+
+import asyncio
+import errno
+import os
+import signal
+import subprocess
+import sys
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+Command = Sequence[str | Path]
+
+_CHECK_EVERY_S = 0.2
+_STOP_TIMEOUT_S = 5.0
+#: Less is not progress: an idle program also wakes up, and may send keepalives.
+_PROGRESS_BYTES = 256 << 10
+_PROGRESS_CPU_SHARE = 0.01
+#: Where the kernel does not report a program's I/O, silence cannot be told from work.
+_UNOBSERVED_FACTOR = 48
+
+
+@dataclass(frozen=True)
+class Silence:
+    """Limits how long a program may neither transfer data nor compute."""
+
+    seconds: float = 1800.0
+
+
+@dataclass(frozen=True)
+class ProgramResult:
+    status: int
+    stdout: bytes
+    stderr: bytes
+
+    @property
+    def text(self) -> str:
+        return self.stdout.decode(errors="replace")
+
+    @property
+    def error_text(self) -> str:
+        return self.stderr.decode(errors="replace").strip()
+
+    @property
+    def why(self) -> str:
+        """The first line of its errors, or else its exit status."""
+        return self.error_text.partition("\n")[0] or f"exit status {self.status}"
+
+
+class ProgramTimeoutError(TimeoutError):
+    """The program was killed at its limit. Like a failure to start it, this is an OSError."""
+
+    def __init__(self, command: Command, limit: float | Silence) -> None:
+        if isinstance(limit, Silence):
+            what = f"made no progress for {limit.seconds:g} s"
+        else:
+            what = f"did not finish within {limit:g} s"
+        super().__init__(errno.ETIMEDOUT, f"{Path(command[0]).name} {what}")
+        self.stderr = b""
+
+    def __str__(self) -> str:
+        return str(self.strerror)
+
+
+def never() -> bool:
+    return False
+
+
+def run_program(
+    command: Command,
+    limit: float | Silence,
+    *,
+    given: bytes | str = b"",
+    is_cancelled: Callable[[], bool] = never,
+    **options: Any,
+) -> ProgramResult:
+    """Run it with `given` as its input. `options` are those of Popen. Blocks. Raises OSError."""
+    data = given.encode() if isinstance(given, str) else given
+    with subprocess.Popen(command, **_with_streams(options, data)) as process:
+        watch = _Watch(process.pid, limit)
+        # After a timeout, `communicate` does not send the rest of its input.
+        step_s = watch.limit_s if data else min(watch.limit_s, _CHECK_EVERY_S)
+        try:
+            while True:
+                with suppress(subprocess.TimeoutExpired):
+                    stdout, stderr = process.communicate(data or None, step_s)
+                    return ProgramResult(process.returncode, stdout or b"", stderr or b"")
+                if data or watch.is_over(step_s) or is_cancelled():
+                    raise ProgramTimeoutError(command, limit)
+        finally:
+            if process.returncode is None:
+                _kill(process, options)
+
+
+def output_of(
+    command: Command, failure: Callable[[str], Exception], limit: float = 60.0, **options: Any
+) -> str:
+    """Return the output of a program that must succeed, or raise `failure` with the cause."""
+    name = Path(command[0]).name
+    try:
+        result = run_program(command, limit, **options)
+    except OSError as error:
+        raise failure(f"cannot run {name}: {error}") from None
+    if result.status:
+        raise failure(f"{name} failed: {result.why}")
+    return result.text
+
+
+async def run_program_async(
+    command: Command, limit: float | Silence, *, given: bytes = b"", **options: Any
+) -> ProgramResult:
+    """As `run_program`, without a thread. A cancellation stops the program."""
+    stderr = b""
+    try:
+        async with running_program(command, limit, **_with_streams(options, given)) as program:
+            stdout, stderr = await program.process.communicate(given or None)
+            return ProgramResult(await program.process.wait(), stdout or b"", stderr or b"")
+    except ProgramTimeoutError as error:
+        error.stderr = stderr or b""
+        raise
+
+
+@dataclass(frozen=True)
+class RunningProgram:
+    process: asyncio.subprocess.Process
+    #: Call this after output, if the work is done by other processes.
+    note_progress: Callable[[], None]
+
+
+@asynccontextmanager
+async def running_program(
+    command: Command, limit: float | Silence, *, interrupts_first: bool = False, **options: Any
+) -> AsyncIterator[RunningProgram]:
+    """Start a program whose streams the caller uses. It is killed at the end of the block.
+
+    `interrupts_first`: it gets Ctrl-C and a few seconds to clean up. Raises OSError.
+    """
+    options.setdefault("stdin", subprocess.DEVNULL)
+    if "buffer_bytes" in options:
+        options["limit"] = options.pop("buffer_bytes")
+    process = await asyncio.create_subprocess_exec(*command, **options)
+    watch, is_late = _Watch(process.pid, limit), False
+    step_s = max(min(watch.limit_s, _CHECK_EVERY_S), watch.limit_s / 100)
+
+    async def stop() -> None:
+        if interrupts_first and sys.platform != "win32" and process.returncode is None:
+            with suppress(ProcessLookupError, TimeoutError):
+                (os.killpg if options.get("start_new_session") else os.kill)(
+                    process.pid, signal.SIGINT
+                )
+                await asyncio.wait_for(process.wait(), _STOP_TIMEOUT_S)
+            _kill(process, options)  # its children may remain
+        elif process.returncode is None:
+            _kill(process, options)
+
+    async def enforce() -> None:
+        nonlocal is_late
+        while not is_late:
+            await asyncio.sleep(step_s)
+            is_late = process.returncode is None and watch.is_over(step_s)
+        await stop()
+
+    enforcing = asyncio.create_task(enforce())
+    try:
+        yield RunningProgram(process, watch.reset)
+    except Exception:
+        if not is_late:  # otherwise it is a consequence of the kill
+            raise
+    finally:
+        enforcing.cancel()
+        try:
+            await stop()
+        finally:
+            if process.returncode is None:
+                _kill(process, options)
+            await _reap(process)
+    if is_late:
+        raise ProgramTimeoutError(command, limit)
+
+
+async def _reap(process: asyncio.subprocess.Process) -> None:
+    """asyncio reports the exit only at the end of the pipes, which a grandchild may hold open."""
+    if process.stdin is not None:
+        process.stdin.close()
+    with suppress(TimeoutError, ConnectionError):
+        async with asyncio.timeout(_STOP_TIMEOUT_S):
+            while process.stdout is not None and await process.stdout.read(1 << 20):
+                pass
+            await process.wait()
+            if process.stdin is not None:
+                await process.stdin.wait_closed()  # otherwise asyncio logs a broken pipe
+
+
+def _with_streams(options: dict[str, Any], given: bytes) -> dict[str, Any]:
+    stdin = subprocess.PIPE if given else subprocess.DEVNULL
+    return {"stdin": stdin, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE, **options}
+
+
+def _kill(
+    process: "subprocess.Popen[bytes] | asyncio.subprocess.Process", options: dict[str, Any]
+) -> None:
+    with suppress(ProcessLookupError, PermissionError):
+        if options.get("start_new_session") and sys.platform != "win32":
+            os.killpg(process.pid, signal.SIGKILL)
+        else:
+            process.kill()
+
+
+class _Watch:
+    """Adds up the waits instead of reading a clock, so that a suspended machine kills nothing."""
+
+    def __init__(self, pid: int, limit: float | Silence) -> None:
+        self._pid = pid
+        self._is_silence = isinstance(limit, Silence)
+        self.limit_s = limit.seconds if isinstance(limit, Silence) else limit
+        self._waited_s = 0.0
+        self._bytes, self._cpu_s = 0, 0.0
+
+    def reset(self) -> None:
+        self._waited_s = 0.0
+
+    def is_over(self, waited_s: float) -> bool:
+        self._waited_s += waited_s
+        if not self._is_silence:
+            return self._waited_s >= self.limit_s
+        try:
+            io_bytes, cpu_s = _work_of(self._pid)
+        except (OSError, ValueError):
+            return self._waited_s >= _UNOBSERVED_FACTOR * self.limit_s
+        has_computed = cpu_s - self._cpu_s >= _PROGRESS_CPU_SHARE * self.limit_s
+        if has_computed or io_bytes - self._bytes >= _PROGRESS_BYTES:
+            self._bytes, self._cpu_s, self._waited_s = io_bytes, cpu_s, 0.0
+        return self._waited_s >= self.limit_s
+
+
+def _work_of(pid: int) -> tuple[int, float]:
+    """Return the bytes that a process has read and written, and its CPU time."""
+    counts = dict(line.split(": ") for line in Path(f"/proc/{pid}/io").read_text().splitlines())
+    names = ("rchar", "wchar", "read_bytes", "write_bytes")
+    ticks = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()[11:15]
+    return sum(int(counts.get(each, 0)) for each in names), sum(map(int, ticks)) / 100
