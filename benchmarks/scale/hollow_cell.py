@@ -11,6 +11,7 @@ from benchmarks.scale.hollow_network import HollowServices
 from diegod.cellruntime.agent import Agent
 from diegod.cellruntime.bbs_link.ping import CellPingService
 from diegod.cellruntime.images import image_copies
+from diegod.cellruntime.parts import AgentHost, CellParts
 from diegod.cellruntime.volumes import copies
 from diegod.contracts.backend import Owner
 from diegod.models.errors import DomainError
@@ -70,8 +71,18 @@ class HollowCell:
         cell.address = f"127.0.0.1:{await self._listen()}"
         bbs, owner = RingClient(client), Owner(cell.cell_id, cell.cell_id)
         self.services = HollowServices(cell, bbs, self._counts, stores_rows=stores_rows)
-        parts = FakeBackend(owner, self.host), {}, _NoRecords(), _CLOCK, _IDS, NoDirectories()
-        agent = Agent(cell, owner, bbs, *parts, range(40000, 41000), services=self.services)
+        host = AgentHost(
+            owner=owner,
+            checks={},
+            records=_NoRecords(),
+            clock=_CLOCK,
+            ids=_IDS,
+            directories=NoDirectories(),
+            host_ports=range(40000, 41000),
+        )
+        agent = Agent(
+            cell, bbs, FakeBackend(owner, self.host), host, CellParts(services=self.services)
+        )
         for loop in (
             agent.run(),
             keep_endpoints(client, self._directory),

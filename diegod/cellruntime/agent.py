@@ -17,7 +17,6 @@ from functools import partial
 
 import structlog
 
-from diegod.cellruntime.actions.container_setup import ContainerActions
 from diegod.cellruntime.backends import Backends
 from diegod.cellruntime.bbs_link.capacity_report import CapacityReport
 from diegod.cellruntime.bbs_link.cell_row import CellRow
@@ -38,38 +37,29 @@ from diegod.cellruntime.core.machine import CellMachine
 from diegod.cellruntime.core.states import CellFacts
 from diegod.cellruntime.counters import ContainerCounters
 from diegod.cellruntime.disk.disk_watch import DiskWatch
-from diegod.cellruntime.executor import Executor
+from diegod.cellruntime.executor import AgentLink, Executor
 from diegod.cellruntime.interfaces import (
-    Builds,
     CellBbs,
-    ContainerRecords,
-    ContainerSockets,
-    Directories,
-    GrantedPaths,
-    Images,
 )
-from diegod.cellruntime.layers.store import LayerStore
 from diegod.cellruntime.logs.rotation import LogRotation
 from diegod.cellruntime.logs.story import Story
 from diegod.cellruntime.memory_ceiling import limit_total_memory
 from diegod.cellruntime.network.local_containers import LocalContainer, local_container
+from diegod.cellruntime.parts import NO_PARTS, AgentHost, CellParts
 from diegod.cellruntime.records.writer import RecordInstruction, RecordWriter
 from diegod.cellruntime.self_test import try_container
 from diegod.cellruntime.services.service import CellServices
 from diegod.cellruntime.volumes.fence import VolumeFence
-from diegod.cellruntime.volumes.manager import CellVolumes
 from diegod.cellruntime.volumes.replication.manager import VolumeReplication
 from diegod.cellruntime.volumes.replication.standby_images import StandbyImages
 from diegod.cellruntime.volumes.upkeep import Loop, VolumeUpkeep
 from diegod.cellruntime.volumes.users import DirectoryUsers
 from diegod.contracts.adapters import as_host_repair
-from diegod.contracts.backend import BackendError, ContainerBackend, Owner, ReopensLog
+from diegod.contracts.backend import BackendError, ContainerBackend, ReopensLog
 from diegod.models.definitions.features import CACHE_MOUNTS, OUTPUT_IMAGES
 from diegod.models.network.host_port import host_of
 from diegod.models.network.network_modes import uses_host_network
-from diegod.plugins.types import CheckFactory
 from diegod.v1.record_pb2 import Cell, Resources
-from diegod.world import Clock, Ids
 
 CLEAN_EVERY_S = 600.0
 #: How long a host that is being shut down waits for the BBS.
@@ -106,111 +96,53 @@ class Agent:
     def __init__(
         self,
         cell: Cell,
-        owner: Owner,
         bbs: CellBbs,
         backend: ContainerBackend | Mapping[str, ContainerBackend],
-        checks: Mapping[str, CheckFactory],
-        records: ContainerRecords,
-        clock: Clock,
-        ids: Ids,
-        directories: Directories,
-        host_ports: range,
-        busy_ports: Callable[[], frozenset[int]] | None = None,
-        boot_id: str = "",
-        images: Images | None = None,
-        volumes: CellVolumes | None = None,
-        actions: ContainerActions | None = None,
-        services: CellServices | None = None,
-        host_guard: HostGuard | None = None,
-        layers: LayerStore | None = None,
-        host_paths: GrantedPaths | None = None,
-        sockets: ContainerSockets | None = None,
-        builds: Builds | None = None,
+        host: AgentHost,
+        parts: CellParts = NO_PARTS,
     ) -> None:
-        """`backend`: the one, or several by name, in order of preference.
-
-        `busy_ports`: those of `host_ports` that programs of the host listen on now.
-
-        `images`: None where this cell fetches none; `volumes`: None where it keeps none;
-        `actions`: None where it runs programs only; `services`: None where it leads to none.
-
-        `boot_id`: what tells this life of the host from every other; empty: not known.
-        """
+        """`backend`: the only one, or several by name, in order of preference."""
         self._cell = Cell()
         self._cell.CopyFrom(cell)
-        self._owner = owner
         self._backends = Backends(backend if isinstance(backend, Mapping) else {"": backend})
-        self._records = records
-        self._bbs = bbs
-        self._clock = clock
-        self._ids = ids
-        self._directories = directories
-        self._busy_ports = busy_ports
-        own_networks = {
-            name: one.capabilities.network_namespace for name, one in self._backends.all().items()
-        }
-        facts = CellFacts(
-            cell_id=cell.cell_id,
-            address=host_of(cell.address),
-            network_namespace=next(iter(own_networks.values())),
-            boot_id=boot_id,
-            network_namespaces=own_networks,
-            host_folders=tuple(cell.host_folders),
-            reads_sockets=sockets is not None,
-        )
-        self.machine = CellMachine(facts, cell.capacity, host_ports)
-        self._registration = Registration(self._cell, bbs, clock, ids, self._emit)
-        self.row = CellRow(self._cell, clock, self._registration.renounce)
+        self._bbs, self._host, self._parts, self._clock = bbs, host, parts, host.clock
+        facts = _facts(cell, self._backends, host, parts)
+        self.machine = CellMachine(facts, cell.capacity, host.host_ports)
+        self._registration = Registration(self._cell, bbs, host.clock, host.ids, self._emit)
+        self.row = CellRow(self._cell, host.clock, self._registration.renounce)
         self._outbox = Outbox(bbs, self._registration, self._emit, self._is_busy)
-        self._record_writer = RecordWriter(records, self._emit)
-        self._watcher = RowWatcher(cell.cell_id, bbs, ids, self._emit)
-        self._executor = Executor(
-            backends=self._backends,
-            checks=checks,
-            directories=directories,
+        self._record_writer = RecordWriter(host.records, self._emit)
+        self._watcher = RowWatcher(cell.cell_id, bbs, host.ids, self._emit)
+        self._story = Story(host.directories)
+        link = AgentLink(
             lease=self._registration,
-            clock=clock,
-            owner=owner,
-            facts=facts,
-            images=images,
             secrets=ContainerSecrets(bbs),
-            volumes=volumes,
             containers=self,
-            actions=actions,
-            services=services,
             volume_users=self.volumes_in_use,
-            check_host_access=partial((host_guard or HostGuard()).check, self._cell),
-            host_paths=host_paths,
+            check_host_access=partial((parts.host_guard or HostGuard()).check, self._cell),
             emit=self._emit,
-            layers=layers,
-            sockets=sockets,
-            builds=builds,
-            note=lambda note: self._story.put(note, clock.wall()),
+            note=lambda note: self._story.put(note, host.clock.wall()),
         )
-        self._layers = layers
-        self._builds = builds
-        self._services = services
-        self._volumes = volumes
+        self._executor = Executor(self._backends, facts, host, parts, link)
         self.replication: VolumeReplication | None = None
         self.directory_users = DirectoryUsers(
             self.machine, self._backends.of, self._executor.pauses, self._emit
         )
-        self._upkeep = (
-            None
-            if volumes is None
-            else VolumeUpkeep(
-                volumes, self.volumes_in_use, self.row, self._registration.registered, clock
+        self._upkeep: VolumeUpkeep | None = None
+        if parts.volumes is not None:
+            self._upkeep = VolumeUpkeep(
+                parts.volumes,
+                self.volumes_in_use,
+                self.row,
+                self._registration.registered,
+                host.clock,
             )
-        )
-        self._images = images
-        self._actions = actions
         self._secret_renewal = SecretRenewal(
             self.machine, bbs, self._registration, self._backends.of
         )
-        self._story = Story(directories)
         self._log = _log.bind()  # once: else for each line, also one that is left out
         self._counters = ContainerCounters()
-        self._rotation = LogRotation(directories, self._writer_of)
+        self._rotation = LogRotation(host.directories, self._writer_of)
         self._events: deque[e.Event] = deque()
         self._something = asyncio.Event()
         #: Instructions that are being carried out, in order: a dict, since a set has none.
@@ -229,21 +161,21 @@ class Agent:
             await self._backends.open()
             capacity_mb = self.machine.state.allocations.memory_capacity_mb
             await limit_total_memory(self._backends.all(), capacity_mb)
-            if self._services is not None:
-                self.row.note(await self._services.open(self._backends.all()))
-            if self._images is not None:
-                await self._images.open()
+            if self._parts.services is not None:
+                self.row.note(await self._parts.services.open(self._backends.all()))
+            if self._parts.images is not None:
+                await self._parts.images.open()
             for one in self._backends.all().values():
-                trial = f"trial-{self._ids.new_id()}"
-                await try_container(one, self._owner, self._directories, trial)
+                trial = f"trial-{self._host.ids.new_id()}"
+                await try_container(one, self._host.owner, self._host.directories, trial)
             await self._describe_cell()
             await self._recover()
             await self._run_loops(early)
         finally:
             await self._cancel_tasks([*early, *self._performing])
             await self._story.flush()
-            if self._images is not None:
-                await self._images.close()
+            if self._parts.images is not None:
+                await self._parts.images.close()
             await self._backends.close()
             self._stopped.set()
 
@@ -284,10 +216,10 @@ class Agent:
         try:
             handles = await self._backends.handles()
             await self._backends.sweep()
-            records = [record.handle for record in await self._records.load()]
+            records = [record.handle for record in await self._host.records.load()]
             for handle in sorted({*handles, *records}):
-                await self._directories.discard(handle)
-                await self._records.change({handle: None})
+                await self._host.directories.discard(handle)
+                await self._host.records.change({handle: None})
         finally:
             await self._backends.close()
 
@@ -373,30 +305,30 @@ class Agent:
 
     async def _describe_cell(self) -> None:
         """What the backend can do is known only now that it is open."""
-        has_images = self._images is not None and self._backends.run_images
-        fetched = self._images.schemes() if self._images and has_images else ()
+        has_images = self._parts.images is not None and self._backends.run_images
+        fetched = self._parts.images.schemes() if self._parts.images and has_images else ()
         providers = [*self._backends.rootfs_providers(), *fetched]
         self.row.offer(providers, self._backends.isolation, self._backends.exec_rootfs_providers())
         self.row.allow_capabilities(self._backends.allowed_capabilities())
-        if self._builds is None or not self._backends.support_mounts:
+        if self._parts.builds is None or not self._backends.support_mounts:
             self.row.withdraw((OUTPUT_IMAGES, CACHE_MOUNTS))
-        elif self._images is not None and not fetched:
+        elif self._parts.images is not None and not fetched:
             self.row.withdraw((OUTPUT_IMAGES,))
-        if self._services is not None:
-            self.row.withdraw(self._services.missing_features)
+        if self._parts.services is not None:
+            self.row.withdraw(self._parts.services.missing_features)
         if self._upkeep is not None:
             await self._upkeep.begin()
 
     async def _recover(self) -> None:
-        records = tuple(await self._records.load())
+        records = tuple(await self._host.records.load())
         self._backends.recover((record.handle, record.backend) for record in records)
         handles = tuple(await self._backends.handles())
-        if self._images is not None:
-            self._images.release_others({*handles, *(record.handle for record in records)})
-        if self._layers is not None:
-            await self._layers.open({*handles, *(record.handle for record in records)})
-        if self._builds is not None:
-            self._builds.open({*handles, *(record.handle for record in records)})
+        if self._parts.images is not None:
+            self._parts.images.release_others({*handles, *(record.handle for record in records)})
+        if self._parts.layers is not None:
+            await self._parts.layers.open({*handles, *(record.handle for record in records)})
+        if self._parts.builds is not None:
+            self._parts.builds.open({*handles, *(record.handle for record in records)})
         self._emit(e.Recovered(records, handles, self._clock.boottime()))
 
     def _local_containers(self) -> dict[str, LocalContainer | None] | None:
@@ -435,14 +367,19 @@ class Agent:
         yield "watch", self._keep_watching()
         yield "tidy", self._keep_cleaning()
         yield "story", self._story.keep_writing()
-        if self._layers is not None:
-            yield "layers", self._layers.keep_trimming()
+        if self._parts.layers is not None:
+            yield "layers", self._parts.layers.keep_trimming()
         yield "room", CapacityReport(machine, self._bbs, registration).keep_reporting()
         yield "secrets", self._secret_renewal.keep_renewing()
         yield "stop", self._until_stopped()
         yield "inputs", StdinTimeout(machine, backend_of, self._clock).keep_watching()
-        yield "disks", DiskWatch(machine, backend_of, self._emit, self._builds).keep_watching()
-        fetchers = [each for each in (self._images, self._actions, self._executor) if each]
+        yield (
+            "disks",
+            DiskWatch(machine, backend_of, self._emit, self._parts.builds).keep_watching(),
+        )
+        fetchers = [
+            each for each in (self._parts.images, self._parts.actions, self._executor) if each
+        ]
         yield "pulls", PullReport(fetchers, self._bbs, registration).keep_reporting()
         backends = self._backends.all().values()
         if any(isinstance(backend, ReopensLog) for backend in backends):
@@ -450,19 +387,19 @@ class Agent:
         for backend in backends:
             if (repair := as_host_repair(backend)) is not None:
                 yield "guard", repair.repair_host(self.row.report_notice)
-        if self._services is not None:
-            yield "services", self._keep_services(self._services)
-        if self._busy_ports is not None:
-            yield "ports", self._avoid_ports(self._busy_ports)
-        if self._volumes is not None:
-            is_cut_off, shared = registration.is_cut_off, self._volumes.shared
+        if self._parts.services is not None:
+            yield "services", self._keep_services(self._parts.services)
+        if self._host.busy_ports is not None:
+            yield "ports", self._avoid_ports(self._host.busy_ports)
+        if self._parts.volumes is not None:
+            is_cut_off, shared = registration.is_cut_off, self._parts.volumes.shared
             fence = VolumeFence(machine, backend_of, is_cut_off, shared, self._emit)
             yield "fence", fence.keep_watching()
-        if self.replication is not None and self._images is not None:
+        if self.replication is not None and self._parts.images is not None:
             needs_pull, wanted = self._backends.needs_pull, self.replication.standby_rootfs
             yield (
                 "standby",
-                StandbyImages(self._images, lambda: filter(needs_pull, wanted())).keep(),
+                StandbyImages(self._parts.images, lambda: filter(needs_pull, wanted())).keep(),
             )
         if self._upkeep is not None:
             yield from self._upkeep.loops()
@@ -491,7 +428,7 @@ class Agent:
     async def _keep_cleaning(self) -> None:
         """Periodically removes old logs and containers that have no record."""
         while True:
-            await self._directories.prune(self._clock.wall(), self._watcher.recorded)
+            await self._host.directories.prune(self._clock.wall(), self._watcher.recorded)
             await asyncio.sleep(CLEAN_EVERY_S)
             try:
                 self._emit(e.HandlesFound(tuple(await self._backends.handles())))
@@ -524,8 +461,8 @@ class Agent:
     def _handle(self, event: e.Event) -> None:
         instructions = self.machine.handle(event, self._clock.monotonic())
         self._log_story(event)
-        if self._services is not None and isinstance(event, e.Destroyed | e.RowsListed):
-            self._services.note_containers_changed()
+        if self._parts.services is not None and isinstance(event, e.Destroyed | e.RowsListed):
+            self._parts.services.note_containers_changed()
         for instruction in instructions:
             if isinstance(instruction, i.Submit):
                 self._outbox.put(instruction)
@@ -566,3 +503,18 @@ class Agent:
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
+
+
+def _facts(cell: Cell, backends: Backends, host: AgentHost, parts: CellParts) -> CellFacts:
+    own_networks = {
+        name: one.capabilities.network_namespace for name, one in backends.all().items()
+    }
+    return CellFacts(
+        cell_id=cell.cell_id,
+        address=host_of(cell.address),
+        network_namespace=next(iter(own_networks.values())),
+        boot_id=host.boot_id,
+        network_namespaces=own_networks,
+        host_folders=tuple(cell.host_folders),
+        reads_sockets=parts.sockets is not None,
+    )

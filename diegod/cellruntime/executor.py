@@ -8,11 +8,10 @@ commands for the BBS (`bbs_link/outbox.py`) and writing records (`records/writer
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext, suppress
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, TypeVar
 
-from diegod.cellruntime.actions.container_setup import ContainerActions
 from diegod.cellruntime.actions.tree import is_plain
 from diegod.cellruntime.backends import Backends
 from diegod.cellruntime.concurrency.priority_semaphore import PrioritySemaphore
@@ -33,29 +32,20 @@ from diegod.cellruntime.images.image import Image, Pull, require_domain
 from diegod.cellruntime.interfaces import (
     Builds,
     CellLease,
-    ContainerSockets,
-    Directories,
-    GrantedPaths,
-    Images,
 )
-from diegod.cellruntime.layers.store import LayerStore
+from diegod.cellruntime.parts import AgentHost, CellParts
 from diegod.cellruntime.prober import Prober
-from diegod.cellruntime.services.service import CellServices
 from diegod.cellruntime.volumes import backup_tasks
 from diegod.cellruntime.volumes.folders import VolumeDirectory
-from diegod.cellruntime.volumes.manager import CellVolumes
 from diegod.contracts.backend import (
     BackendError,
     ContainerSpec,
     Mount,
     NetworkMode,
-    Owner,
     ProgramNotFound,
 )
 from diegod.models.definitions.built_images import builds_image
 from diegod.models.definitions.file_layers import layer_references
-from diegod.plugins.types import CheckFactory
-from diegod.world import Clock
 
 #: Containers that a cell creates concurrently. It destroys as many concurrently; each operation
 #: starts processes.
@@ -66,54 +56,33 @@ READ_MAX_S = 30.0
 T = TypeVar("T")
 
 
+@dataclass(frozen=True, kw_only=True)
+class AgentLink:
+    """What the executor asks of its agent, and reports to it."""
+
+    lease: CellLease
+    secrets: ContainerSecrets = field(default_factory=lambda: ContainerSecrets(None))
+    containers: ReachableContainers | None = None
+    volume_users: backup_tasks.VolumeUsers = lambda: None
+    check_host_access: Callable[[ContainerWork], None] = lambda work: None
+    emit: Callable[[e.Event], None] = lambda event: None
+    note: Callable[[Note], None] = lambda note: None
+
+
 class Executor:
     def __init__(
         self,
-        *,
         backends: Backends,
-        checks: Mapping[str, CheckFactory],
-        directories: Directories,
-        lease: CellLease,
-        clock: Clock,
-        owner: Owner,
         facts: CellFacts,
-        images: Images | None = None,
-        secrets: ContainerSecrets | None = None,
+        host: AgentHost,
+        parts: CellParts,
+        agent: AgentLink,
         heavy_max: int = HEAVY_MAX,
-        volumes: CellVolumes | None = None,
-        containers: ReachableContainers | None = None,
-        actions: ContainerActions | None = None,
-        services: CellServices | None = None,
-        volume_users: backup_tasks.VolumeUsers = lambda: None,
-        check_host_access: Callable[[ContainerWork], None] = lambda work: None,
-        host_paths: GrantedPaths | None = None,
-        emit: Callable[[e.Event], None] = lambda event: None,
-        layers: LayerStore | None = None,
-        note: Callable[[Note], None] = lambda note: None,
-        sockets: ContainerSockets | None = None,
-        builds: Builds | None = None,
     ) -> None:
-        self._builds = builds
-        self._layers = layers
-        self._note = note
-        self._emit = emit
-        self._volume_users = volume_users
-        self._check_host_access = check_host_access
-        self._host_paths = host_paths
-        self._services = services
-        self._backends = backends
-        self._prober = Prober(backends, checks, facts, sockets)
+        self._backends, self._facts = backends, facts
+        self._host, self._parts, self._agent = host, parts, agent
+        self._prober = Prober(backends, host.checks, facts, parts.sockets)
         self.pauses = self._prober.pauses
-        self._directories = directories
-        self._lease = lease
-        self._clock = clock
-        self._owner = owner
-        self._facts = facts
-        self._images = images
-        self._secrets = secrets or ContainerSecrets(None)
-        self._volumes = volumes
-        self._containers = containers
-        self._actions = actions
         #: Of each container that was prepared: its folders of volumes.
         self._given: dict[str, Mapping[str, VolumeDirectory]] = {}
         self._created_directories: dict[str, Path] = {}
@@ -156,8 +125,8 @@ class Executor:
 
     async def _read_sockets(self, instruction: i.ReadSockets) -> e.Event:
         """A drain must not finish while the previous agent's rules still route to the instance."""
-        if instruction.with_connections and self._services is not None:
-            await self._services.await_own_rules()
+        if instruction.with_connections and self._parts.services is not None:
+            await self._parts.services.await_own_rules()
         return await self._prober.read_sockets(instruction)
 
     @property
@@ -170,7 +139,7 @@ class Executor:
 
     @contextmanager
     def _track_preparation(self, work: ContainerWork) -> Iterator[None]:
-        self._preparing[work.handle] = Pull("", self._clock.wall(), work_guid=work.key.guid)
+        self._preparing[work.handle] = Pull("", self._host.clock.wall(), work_guid=work.key.guid)
         try:
             yield
         finally:
@@ -178,25 +147,29 @@ class Executor:
 
     async def _prepare(self, instruction: i.Prepare) -> e.Event:
         handle, work = instruction.handle, instruction.work
-        self._check_host_access(work)
+        self._agent.check_host_access(work)
         name = self._backends.choose(handle, work.definition.rootfs)
         image = await self._image(work)  # not among what is made at a time: it may take minutes
         work = replace(work, image=image.config) if image else work
         await self._directory(handle)  # before its turn, so that many are made together
         await self._download(work)
-        await self._secrets.fetch(work, self._backends.of(handle).capabilities.secrets)
-        if self._services is not None:
-            await self._services.await_backend(name)
+        await self._agent.secrets.fetch(work, self._backends.of(handle).capabilities.secrets)
+        if self._parts.services is not None:
+            await self._parts.services.await_backend(name)
         has_volumes = any(mount.HasField("volume") for mount in work.definition.volume_mounts)
         # Those with volumes one after the other: the first that uses one makes it. They hold up
         # nothing else, and who waits for them is told, too.
         with self._track_preparation(work) if has_volumes else nullcontext():
             in_turn = self._beginning if has_volumes else nullcontext()
-            on_its_subnet = self._services.preparing() if self._services else nullcontext()
+            on_its_subnet = (
+                self._parts.services.preparing() if self._parts.services else nullcontext()
+            )
             async with on_its_subnet, in_turn, self._making.hold(2):
                 prepared = await self._prepare_backend(work, image, name)
-        if self._services is not None:
-            await self._services.admit(handle, name, prepared.address, work.definition, work.ports)
+        if self._parts.services is not None:
+            await self._parts.services.admit(
+                handle, name, prepared.address, work.definition, work.ports
+            )
         return prepared
 
     async def _prepare_backend(
@@ -208,35 +181,37 @@ class Executor:
             backend = self._backends.of(handle)
             require_supported(spec, backend.capabilities)
             await backend.prepare(spec)
-            if self._volumes is not None:
-                await self._volumes.begin(self._given.get(handle, {}))
+            if self._parts.volumes is not None:
+                await self._parts.volumes.begin(self._given.get(handle, {}))
             return e.Prepared(handle, await self._own_address(handle), name, work.image)
 
     async def _directory(self, handle: str) -> Path:
         if handle not in self._created_directories:
-            self._created_directories[handle] = await self._directories.make(handle)
+            self._created_directories[handle] = await self._host.directories.make(handle)
         return self._created_directories[handle]
 
     async def _image(self, work: ContainerWork) -> Image | None:
         """Fetched, if the backend does not do that itself. Asked again, it is here already."""
         rootfs = work.definition.rootfs
-        if self._images is None or self._backends.fetches(work.handle, rootfs):
+        if self._parts.images is None or self._backends.fetches(work.handle, rootfs):
             return None
-        image = await self._fetch(work.handle, self._images.provide(rootfs, work.handle), rootfs)
+        image = await self._fetch(
+            work.handle, self._parts.images.provide(rootfs, work.handle), rootfs
+        )
         require_domain(image, rootfs, work.definition.domain)
         return image
 
     async def _download(self, work: ContainerWork) -> None:
         """Fetches the files of its download actions and layers before the container is created."""
-        if self._layers is not None and any(layer_references(work.definition)):
+        if self._parts.layers is not None and any(layer_references(work.definition)):
             with self._track_preparation(work):
-                await self._fetch(work.handle, self._layers.fetch(work), "uploaded files")
+                await self._fetch(work.handle, self._parts.layers.fetch(work), "uploaded files")
         if _uses_builds(work):
             with self._track_preparation(work):
                 await self._fetch(work.handle, self._require_builds().prepare(work), "a base image")
-        if self._actions is not None and not is_plain(work.definition):
+        if self._parts.actions is not None and not is_plain(work.definition):
             directory = await self._directory(work.handle)
-            await self._fetch(work.handle, self._actions.fetch(work, directory), "a file")
+            await self._fetch(work.handle, self._parts.actions.fetch(work, directory), "a file")
 
     async def _fetch(self, handle: str, fetch: Coroutine[Any, Any, T], what: str) -> T:
         """Awaits an image or a download. Raises BackendError if it is abandoned."""
@@ -266,21 +241,21 @@ class Executor:
 
     async def _create(self, instruction: i.Create) -> e.Event:
         await self._run_before(instruction.work)
-        if self._volumes is not None and (given := self._given.get(instruction.handle)):
-            await self._volumes.snapshot_for_backup(instruction.work, given)
+        if self._parts.volumes is not None and (given := self._given.get(instruction.handle)):
+            await self._parts.volumes.snapshot_for_backup(instruction.work, given)
         async with self._making.hold(1):
             spec = await self._spec(instruction.work, await self._image(instruction.work))
             await self._backends.of(instruction.handle).create(spec)
-            self._secrets.forget(instruction.handle)
+            self._agent.secrets.forget(instruction.handle)
             return e.Created(instruction.handle)
 
     async def _run_before(self, work: ContainerWork) -> None:
         """Runs the `run_before` command outside the concurrency limit, because it may take long."""
         task = task_with_command(work)
-        if task is None or self._containers is None:
+        if task is None or self._agent.containers is None:
             return
-        self._check_host_access(as_if_in(work, self._containers))
-        running = asyncio.ensure_future(run_before(task, self._containers))
+        self._agent.check_host_access(as_if_in(work, self._agent.containers))
+        running = asyncio.ensure_future(run_before(task, self._agent.containers))
         self._commands[work.handle] = running
         try:
             await running
@@ -301,10 +276,12 @@ class Executor:
     async def _start(self, instruction: i.Start) -> e.Event:
         async with self._making.hold(0):
             # The last moment at which it can be left undone.
-            if instruction.under_lease and not self._lease.held():
+            if instruction.under_lease and not self._agent.lease.held():
                 return e.GrantExpired(instruction.handle)
             status = await self._backends.of(instruction.handle).start(instruction.handle)
-            return e.Started(instruction.handle, status.address, self._clock.boottime(), status.pid)
+            return e.Started(
+                instruction.handle, status.address, self._host.clock.boottime(), status.pid
+            )
 
     async def _inspect(self, instruction: i.Inspect) -> e.Event:
         handle = instruction.handle
@@ -318,9 +295,9 @@ class Executor:
             status = await self._backends.of(instruction.handle).wait(instruction.handle)
             if status.exit is not None:
                 self._exited.add(instruction.handle)
-            self._emit(e.Exited(instruction.handle))
+            self._agent.emit(e.Exited(instruction.handle))
             failed = status.exit is not None and status.exit.status != 0
-            said = await self._directories.last_lines(instruction.handle) if failed else ""
+            said = await self._host.directories.last_lines(instruction.handle) if failed else ""
             return e.Ended(instruction.handle, status.exit, said)
         finally:
             self._waiting.pop(instruction.handle, None)
@@ -340,9 +317,9 @@ class Executor:
         return e.ResultRead(instruction.handle, content)
 
     def _require_builds(self) -> Builds:
-        if self._builds is None:
+        if self._parts.builds is None:
             raise BackendError("this cell does not support output_image and cache mounts")
-        return self._builds
+        return self._parts.builds
 
     async def _store_image(self, instruction: i.StoreImage) -> e.Event:
         handle, task = instruction.handle, asyncio.current_task()
@@ -358,39 +335,39 @@ class Executor:
         if storing := self._storing.get(handle):
             storing.cancel()
             await asyncio.wait([storing])
-        if self._builds is not None and handle in self._exited:
+        if self._parts.builds is not None and handle in self._exited:
             with suppress(OSError):  # a full disk must not prevent the removal of the container
-                self._builds.release_caches(handle)  # early, because the removal can be slow
+                self._parts.builds.release_caches(handle)  # early, because the removal can be slow
         self._created_directories.pop(handle, None)
-        await self._directories.keep_log(handle)
+        await self._host.directories.keep_log(handle)
         await self.pauses.wait(handle)
         async with self._destroying:
             await self._backends.of(handle).destroy(handle)
-        await self._directories.discard(handle)
-        if self._builds is not None:
-            await self._builds.release(handle)
-        if self._images is not None:
-            self._images.release(handle)
-        if self._layers is not None:
-            self._layers.release(handle)
+        await self._host.directories.discard(handle)
+        if self._parts.builds is not None:
+            await self._parts.builds.release(handle)
+        if self._parts.images is not None:
+            self._parts.images.release(handle)
+        if self._parts.layers is not None:
+            self._parts.layers.release(handle)
         self._given.pop(handle, None)
         self._exited.discard(handle)
-        if self._host_paths is not None:
-            self._host_paths.release(handle)
+        if self._parts.host_paths is not None:
+            self._parts.host_paths.release(handle)
         self._backends.forget(handle)
         self._prober.forget(handle)
-        self._secrets.forget(handle)
+        self._agent.secrets.forget(handle)
         if waiting := self._waiting.get(handle):
             waiting.cancel()  # its end is of no interest any more
         return e.Destroyed(handle)
 
     async def _spec(self, work: ContainerWork, image: Image | None) -> ContainerSpec:
         directory = await self._directory(work.handle)
-        if self._volumes is not None and work.handle not in self._given:
-            self._given[work.handle] = await self._volumes.provide(work)
+        if self._parts.volumes is not None and work.handle not in self._given:
+            self._given[work.handle] = await self._parts.volumes.provide(work)
         given = self._given.get(work.handle)
-        if self._layers is not None and any(layer_references(work.definition)):
-            given = await self._layers.provide(work, given or {}, self._note)
+        if self._parts.layers is not None and any(layer_references(work.definition)):
+            given = await self._parts.layers.provide(work, given or {}, self._agent.note)
         if _uses_builds(work):
             given = {**(given or {}), **self._require_builds().directories(work)}
         facts = self._facts_of(work.handle)
@@ -398,20 +375,20 @@ class Executor:
             await create_domain_directories(work.definition, facts.host_folders)
         work = backup_tasks.upgraded_work(work, facts)
         host_paths = await self._open_host_paths(work)
-        spec = container_spec(work, facts, self._owner, directory, given, host_paths)
+        spec = container_spec(work, facts, self._host.owner, directory, given, host_paths)
         spec = with_network(spec, work)
-        spec = backup_tasks.with_identity(spec, work, facts, given or {}, self._volume_users)
+        spec = backup_tasks.with_identity(spec, work, facts, given or {}, self._agent.volume_users)
         has_names = spec.options.network_mode in (NetworkMode.BRIDGE, NetworkMode.SHARED)
-        if self._services is not None and has_names:  # what a definition says counts more
+        if self._parts.services is not None and has_names:  # what a definition says counts more
             has_network = self._facts_of(work.handle).network_namespace
-            found = await self._services.variables(work.definition.domain, has_network)
+            found = await self._parts.services.variables(work.definition.domain, has_network)
             spec = replace(spec, env={**found, **spec.env}) if found else spec
-        spec = self._secrets.given_to(spec)
+        spec = self._agent.secrets.given_to(spec)
         if not is_plain(work.definition):
-            if self._actions is None:
+            if self._parts.actions is None:
                 raise BackendError("this cell supports only the run action")
             can = self._backends.of(work.handle).capabilities
-            spec = await self._actions.set_up(spec, work, can)
+            spec = await self._parts.actions.set_up(spec, work, can)
         if image is None:
             return spec
         if not spec.argv:
@@ -423,9 +400,11 @@ class Executor:
 
     async def _open_host_paths(self, work: ContainerWork) -> Mapping[str, Mount | None]:
         mounts = work.definition.volume_mounts
-        if self._host_paths is None or not any(each.host_folder.startswith("/") for each in mounts):
+        if self._parts.host_paths is None or not any(
+            each.host_folder.startswith("/") for each in mounts
+        ):
             return {}
-        return await self._host_paths.provide(work)
+        return await self._parts.host_paths.provide(work)
 
     def _facts_of(self, handle: str) -> CellFacts:
         return self._facts.of_backend(self._backends.name_of(handle))

@@ -16,7 +16,7 @@ from diegod.config.load import load_settings
 from diegod.config.schema import Settings
 from diegod.internal.v1.ring_pb2 import RenewRequest
 from diegod.models.errors import DomainError
-from diegod.node.roles.cell import data_folder
+from diegod.node.cell_parts.description import data_folder
 from diegod.process import identity
 from diegod.process.endpoints import known_endpoints
 from diegod.process.statuses import DONE, FAILED, StartError

@@ -14,10 +14,10 @@ from pathlib import Path
 from diegod.config.errors import ConfigError
 from diegod.config.load import load_settings
 from diegod.contracts.backend import BackendError
+from diegod.node.cell_parts.description import data_folder, make_backends, owner_of
 from diegod.node.cell_parts.replication import stop_replication
 from diegod.node.cell_parts.services import remove_services
 from diegod.node.roles import mesh, router
-from diegod.node.roles.cell import data_folder, make_backends, owner_of
 from diegod.process import folder
 from diegod.process.statuses import DONE, FAILED, WRONG_USAGE, StartError
 from diegod.world import RandomIds

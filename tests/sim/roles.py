@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 from diegod.cellruntime.agent import Agent
 from diegod.cellruntime.bbs_link.ping import CellPingService
 from diegod.cellruntime.checks.command import make_command_check
+from diegod.cellruntime.parts import AgentHost, CellParts
 from diegod.cellruntime.volumes.drivers import VolumeDrivers
 from diegod.cellruntime.volumes.manager import CellVolumes
 from diegod.cellruntime.volumes.offsite.refills import RestoreBackup, VolumeRefills
@@ -437,19 +438,23 @@ class SimCell(SimRole):
         volumes = self._volumes(records)
         self.agent = Agent(
             cell,
-            self.owner,
             bbs,
             SimBackend(self.owner, self.host),
-            checks,
-            DiskRecords(self.disk, self.ring.chance("disks")),
-            self.machine,
-            self.ids(),
-            DiskDirectories(self.disk),
-            range(20_000, 20_100),
-            volumes=volumes,
-            host_paths=SimHostPaths(),
-            sockets=self.ring.sockets,
-            builds=self.builds,
+            AgentHost(
+                owner=self.owner,
+                checks=checks,
+                records=DiskRecords(self.disk, self.ring.chance("disks")),
+                clock=self.machine,
+                ids=self.ids(),
+                directories=DiskDirectories(self.disk),
+                host_ports=range(20_000, 20_100),
+            ),
+            CellParts(
+                volumes=volumes,
+                host_paths=SimHostPaths(),
+                sockets=self.ring.sockets,
+                builds=self.builds,
+            ),
         )
         self.extend_agent(process, volumes, records)
         process.main(self.agent.run())

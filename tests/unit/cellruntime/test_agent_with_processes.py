@@ -12,6 +12,7 @@ from diegod.cellruntime.agent import Agent
 from diegod.cellruntime.checks.tcp import make_tcp_check
 from diegod.cellruntime.disk.directories import FileDirectories
 from diegod.cellruntime.logs.service import LogService
+from diegod.cellruntime.parts import AgentHost
 from diegod.cellruntime.process_backend.backend import ExecBackend
 from diegod.cellruntime.records.store import FileRecords
 from diegod.contracts.backend import Owner
@@ -44,15 +45,17 @@ class Host:
         self.backend = ExecBackend(self.owner, self.data / "exec", {})
         self.agent = Agent(
             Cell(cell_id=ME, address="127.0.0.1:1801", capacity=CAPACITY),
-            self.owner,
             InMemoryBbsClient(self.board, Points()),
             self.backend,
-            {"tcp": make_tcp_check},
-            FileRecords(self.data / "records", in_thread),
-            SystemClock(),
-            RandomIds(),
-            self.directories,
-            range(62000, 62010),
+            AgentHost(
+                owner=self.owner,
+                checks={"tcp": make_tcp_check},
+                records=FileRecords(self.data / "records", in_thread),
+                clock=SystemClock(),
+                ids=RandomIds(),
+                directories=self.directories,
+                host_ports=range(62000, 62010),
+            ),
         )
         self.logs = LogService(ME, self.agent, self.directories, in_thread)
         self._running = asyncio.create_task(self.agent.run())

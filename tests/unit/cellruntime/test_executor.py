@@ -11,7 +11,8 @@ from diegod.cellruntime.core import instructions as i
 from diegod.cellruntime.core.keys import TaskKey
 from diegod.cellruntime.core.states import CellFacts
 from diegod.cellruntime.core.work import ContainerWork
-from diegod.cellruntime.executor import Executor
+from diegod.cellruntime.executor import AgentLink, Executor
+from diegod.cellruntime.parts import AgentHost, CellParts
 from diegod.contracts.backend import ContainerSpec, ExecResult, PortSpec
 from diegod.contracts.check import Target, Unhealthy
 from diegod.testing.fake_backend import FakeBackend, FakeHost, Script
@@ -24,6 +25,7 @@ from diegod.v1.definition_pb2 import (
     TaskDefinition,
 )
 from diegod.world import SystemClock
+from diegod.world.ids import SeededIds
 from tests.unit.cellruntime.worlds import OWNER, NoDirectories
 
 T = "t-job-7"
@@ -44,15 +46,22 @@ class Cell:
         self.host = FakeHost(lambda spec: script or Script())
         self.lease = Lease()
         self.check: object = None
-        self.executor = Executor(
-            backends=Backends({"": FakeBackend(OWNER, self.host)}),
-            checks=dict.fromkeys(["command", "banner"], lambda check: self.check),  # type: ignore[dict-item,return-value]
-            directories=NoDirectories(),
-            lease=self.lease,
-            clock=SystemClock(),
+        host = AgentHost(
             owner=OWNER,
-            facts=CellFacts("cell-1", "192.0.2.17", network_namespace=False),
-            heavy_max=heavy_max,
+            clock=SystemClock(),
+            ids=SeededIds(1),
+            directories=NoDirectories(),
+            records=None,
+            checks=dict.fromkeys(["command", "banner"], lambda check: self.check),
+            host_ports=range(0),
+        )
+        self.executor = Executor(
+            Backends({"": FakeBackend(OWNER, self.host)}),
+            CellFacts("cell-1", "192.0.2.17", network_namespace=False),
+            host,
+            CellParts(),
+            AgentLink(lease=self.lease),
+            heavy_max,
         )
 
     async def perform(self, *instructions: i.Instruction) -> e.Event | None:

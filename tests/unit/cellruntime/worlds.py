@@ -14,6 +14,7 @@ from typing import Any
 from diegod.cellruntime.agent import Agent
 from diegod.cellruntime.core.container_record import ContainerRecord
 from diegod.cellruntime.core.invariants import violations
+from diegod.cellruntime.parts import AgentHost
 from diegod.contracts.backend import ContainerBackend, ContainerSpec, ContainerStatus, Owner
 from diegod.contracts.check import HealthCheck, Target, Unhealthy
 from diegod.internal.v1.command_pb2 import Command, Outcome
@@ -218,15 +219,17 @@ class CellWorld:
         factory: Callable[[Check], HealthCheck] = lambda check: self.check  # noqa: E731
         self.agent = Agent(
             Cell(cell_id=ME, address="10.0.0.1:1801", capacity=CAPACITY),
-            OWNER,
             self.bbs,
             {"": PointedBackend(self.host, self.points, self.create_s), **self.more_backends},
-            checks if checks is not None else {"tcp": factory},
-            MemoryRecords(self.disk, self.points),
-            self.clock,
-            SeededIds(self.lives),
-            NoDirectories(),
-            range(61000, 61010),
+            AgentHost(
+                owner=OWNER,
+                checks=checks if checks is not None else {"tcp": factory},
+                records=MemoryRecords(self.disk, self.points),
+                clock=self.clock,
+                ids=SeededIds(self.lives),
+                directories=NoDirectories(),
+                host_ports=range(61000, 61010),
+            ),
         )
         self._running = asyncio.create_task(self.agent.run())
         return self.agent

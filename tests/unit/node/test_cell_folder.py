@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from diegod.config.load import load_settings
-from diegod.node.roles.cell import data_folder
+from diegod.node.cell_parts.description import data_folder
 from diegod.raftbbs.store.environment import STORE_FOLDER
 
 

@@ -79,7 +79,7 @@ async def test_what_keeps_the_task_from_its_start(
 
 async def test_a_task_that_is_cancelled_ends_it() -> None:
     cell, programs = Cell(), Programs(takes_s=60)
-    cell.executor._containers = programs
+    cell.executor._agent = replace(cell.executor._agent, containers=programs)
     definition = TaskDefinition(domain="shop", run_before=CommandBefore(lrp="db", path="dump"))
     definition.MergeFrom(WORK.definition)  # type: ignore[arg-type]
     work = replace(WORK, definition=definition)

@@ -1,0 +1,258 @@
+"""Creates the parts of a cell and connects them. `roles/cell.py` runs them."""
+
+import asyncio
+import os
+import sys
+from collections.abc import Callable, Coroutine, Mapping
+from functools import partial
+from pathlib import Path
+from typing import Any, TypeVar
+
+from diegod.cellruntime.agent import Agent
+from diegod.cellruntime.bbs_link.ping import CellPingService
+from diegod.cellruntime.builds.service import CellBuilds
+from diegod.cellruntime.container_access.service import ContainerService
+from diegod.cellruntime.container_access.usage import UsageService
+from diegod.cellruntime.containers.host_access import HostGuard
+from diegod.cellruntime.containers.host_paths import HostPaths
+from diegod.cellruntime.containers.socket_table import KernelSockets
+from diegod.cellruntime.disk.directories import FileDirectories
+from diegod.cellruntime.disk.disk_gc import DiskCleaner
+from diegod.cellruntime.images.image_copies import ImageCopies
+from diegod.cellruntime.images.imported import ImportService
+from diegod.cellruntime.images.peers import PeerCells
+from diegod.cellruntime.images.service import ImageService
+from diegod.cellruntime.images.store import ImageStore
+from diegod.cellruntime.images.tools import free_bytes
+from diegod.cellruntime.layers.store import LayerStore
+from diegod.cellruntime.logs.service import LogService
+from diegod.cellruntime.parts import AgentHost, CellParts
+from diegod.cellruntime.process_backend.processes import boot_id
+from diegod.cellruntime.records.store import FileRecords
+from diegod.cellruntime.volumes.copies import VolumeCopies
+from diegod.cellruntime.volumes.manager import CellVolumes
+from diegod.cellruntime.volumes.replication.service import VolumeReplicaService
+from diegod.config.schema import Settings
+from diegod.contracts.backend import BackendError, ContainerBackend
+from diegod.node.cell_parts.actions import make_actions, make_uploads
+from diegod.node.cell_parts.description import data_folder, described_cell, make_backends, owner_of
+from diegod.node.cell_parts.images import logins_of, make_images
+from diegod.node.cell_parts.imported_images import KeptByBbs, open_kept_images
+from diegod.node.cell_parts.offsite_volumes import make_offsite_volumes
+from diegod.node.cell_parts.own_paths import own_paths
+from diegod.node.cell_parts.replication import make_replication
+from diegod.node.cell_parts.services import make_services
+from diegod.node.cell_parts.volume_drivers import make_volume_drivers
+from diegod.node.cell_parts.volumes import VolumesOfBbs
+from diegod.node.metrics.cell_metrics import CellFigures
+from diegod.node.plugins import load_all_plugins
+from diegod.node.roles import host_faults
+from diegod.node.roles.mesh import make_mesh
+from diegod.process import identity
+from diegod.process.endpoints import known_endpoints
+from diegod.process.live_value import LiveValue
+from diegod.process.ports import listened_to
+from diegod.process.statuses import NOT_CURABLE, StartError
+from diegod.rpc.client import ClusterClient
+from diegod.rpc.methods import served_by
+from diegod.rpc.node_alarms import NodeAlarms
+from diegod.rpc.revocation import CallerRules
+from diegod.rpc.ring import RingClient
+from diegod.rpc.server import Server
+from diegod.rpc.traffic import TrafficReports
+from diegod.world import Clock, Ids
+
+_MIB = 1024 * 1024
+_ALL_PORTS = range(1, 65_536)
+#: Through these every other directory can be reached.
+_KERNEL_DIRECTORIES = ("/proc", "/sys", "/dev")
+_CONTAINER_PROGRAMS = ("skopeo", "umoci", "dnsmasq", "ip")
+
+T = TypeVar("T")
+
+
+class AssembledCell:
+    """Each step uses the parts of the earlier ones. Nothing runs yet."""
+
+    def __init__(
+        self, live: LiveValue[Settings], clock: Clock, ids: Ids, who: identity.RoleIdentity
+    ) -> None:
+        self.settings = settings = live.current
+        self.clock, self.ids, self.who = clock, ids, who
+        self.cell_id, self.data = settings.node.id, data_folder(settings)
+        self.owner = owner_of(settings, ids)
+        try:
+            backends = make_backends(settings, self.owner)
+        except BackendError as error:  # their settings are invalid
+            raise StartError(f"{error}. Run diegod doctor", NOT_CURABLE) from None
+        self.dialer = who.dialer()
+        endpoints = known_endpoints(settings.cluster.endpoints, self.data)
+        self.client = ClusterClient(self.dialer, endpoints, clock, ids)
+        self.bbs = RingClient(self.client)
+        self._add_images(live)
+        self._add_volumes()
+        self._add_agent(backends)
+        self._add_server()
+        self._add_alarms()
+
+    def _add_images(self, live: LiveValue[Settings]) -> None:
+        data, clock = self.data, self.clock
+        self._imported = open_kept_images(data)
+        records = KeptByBbs(self.client, self.bbs, self._incarnation)
+        self._image_copies = copies = ImageCopies(
+            self.cell_id, self._imported, records, self.dialer, clock, _in_thread, self._image_store
+        )
+        peers = PeerCells(self.cell_id, records.list, self.dialer, _in_thread)
+        self._images: ImageStore = make_images(
+            self.settings, data, clock, _in_thread, logins_of(self.bbs), copies, peers, live
+        )
+        self._layers = LayerStore(data / "layers", copies, clock, _in_thread, boot_id())
+        self._builds = CellBuilds(data / "builds", self._images, self._imported, clock, _in_thread)
+
+    def _add_volumes(self) -> None:
+        self._volume_records = records = VolumesOfBbs(self.client, self.bbs, self._incarnation)
+        drivers = make_volume_drivers(self.settings.cell.volumes.drivers, self.data)
+        self._volumes = CellVolumes(
+            self.data / "volumes", records, self.ids, _in_thread, drivers, self.cell_id
+        )
+
+    def _add_agent(self, backends: Mapping[str, ContainerBackend]) -> None:
+        settings, data, clock = self.settings, self.data, self.clock
+        kept_bytes = settings.cell.kept_output_mb * _MIB
+        self._directories = FileDirectories(data, _in_thread, total_bytes_max=kept_bytes)
+        self._actions = make_actions(settings, data, clock, _in_thread, self.bbs)
+        self.mesh = make_mesh(settings, self.bbs)
+        self.services = make_services(settings, self.owner, data, self.bbs, self.mesh, clock)
+        self._traffic = TrafficReports(self.bbs, self.services.requests, from_outside=False)
+        self._described, protected = described_cell(settings), own_paths(settings)
+        ports = range(settings.cell.host_ports.first, settings.cell.host_ports.last + 1)
+        host = AgentHost(
+            owner=self.owner,
+            clock=clock,
+            ids=self.ids,
+            directories=self._directories,
+            records=FileRecords(data / "records", _in_thread),
+            checks={name: record.factory for name, record in load_all_plugins().checks.items()},
+            host_ports=ports,
+            busy_ports=partial(listened_to, ports),
+            boot_id=boot_id(),
+        )
+        guarded = [*protected, *map(Path, _KERNEL_DIRECTORIES)]
+        parts = CellParts(
+            images=self._images,
+            layers=self._layers,
+            builds=self._builds,
+            volumes=self._volumes,
+            actions=self._actions,
+            services=self.services,
+            sockets=KernelSockets(self.services.is_container) if sys.platform == "linux" else None,
+            host_paths=HostPaths(self._described, protected),
+            host_guard=HostGuard(guarded, partial(listened_to, _ALL_PORTS)),
+        )
+        self.agent: Agent = Agent(self._described, self.bbs, backends, host, parts)
+
+    def _add_server(self) -> None:
+        settings, cell_id, agent, clock = self.settings, self.cell_id, self.agent, self.clock
+        volumes, records, images = self._volumes, self._volume_records, self._images
+        self.caller_rules = CallerRules()
+        self.server = Server(
+            self.who.server(),
+            settings.cluster.name,
+            clock,
+            by_members_only=lambda: agent.has_users,
+            caller_rules=self.caller_rules,
+            identity=self.who.source,
+        )
+        self.sessions = ContainerService(cell_id, agent)
+        users = agent.directory_users.by_directory
+        self._volume_copies = VolumeCopies(
+            cell_id, volumes, records, self.dialer, users, _in_thread
+        )
+        self._backups, self._refills = make_offsite_volumes(
+            settings, self.data, agent, volumes, records, clock
+        )
+        self._replication = make_replication(
+            settings, self.data, agent, volumes, records, self.dialer, clock, self.ids
+        )
+        services = (
+            self.sessions,
+            UsageService(cell_id, agent, clock),
+            LogService(cell_id, agent, self._directories, _in_thread),
+            ImageService(cell_id, images),
+            ImportService(
+                cell_id, self._imported, images.free_space, _in_thread, images.shared_blob
+            ),
+            self._volume_copies,
+            CellPingService(self._described, clock),
+            self._backups,
+            VolumeReplicaService(self._replication),
+        )
+        handlers = {name: call for each in services for name, call in each.handlers().items()}
+        self.server.add(served_by("cell"), handlers)
+
+    def _add_alarms(self) -> None:
+        data, stores = (
+            self.data,
+            (self._builds, self._images, self._layers, self._actions, self._directories),
+        )
+        self._cleaner = cleaner = DiskCleaner(
+            partial(free_bytes, data),
+            self.settings.cell.min_free_disk_mb,
+            [each.free_space for each in stores],
+            self.agent.row.report_disk_problem,
+            lambda: asyncio.to_thread(host_faults.write_error, data),
+        )
+        self.alarms = alarms = NodeAlarms(self.bbs)
+        alarms.add_source(lambda: host_faults.disk_alarms(data, cleaner.problem, cleaner.is_short))
+        if sys.platform == "linux" and os.geteuid() == 0:  # others cannot configure the network
+            alarms.add_source(self.services.alarms)
+        alarms.add_source(_program_watch(self.settings).alarms)
+        for source in (self._replication, self._volumes, self._image_copies):
+            alarms.add_source(source.alarms)
+
+    def figures(self) -> CellFigures:
+        return CellFigures(
+            self.data,
+            self.agent,
+            self._images,
+            self._directories,
+            _in_thread,
+            lambda: self._traffic.counts,
+            self._replication.measurements,
+        )
+
+    def upkeep(self) -> list[Callable[[], Coroutine[Any, Any, None]]]:
+        """Return the loops that run while the cell is registered."""
+        uploads = make_uploads(self.settings, self.data, self.agent, self.bbs)
+        return [
+            *(self._image_copies.keep, self._volume_copies.keep, uploads.keep),
+            *(self._cleaner.keep_watching, self._traffic.keep, self._builds.keep_cleaning),
+            *(self._backups.keep, self._refills.keep),
+        ]
+
+    async def close(self) -> None:
+        await self.sessions.close()
+        await asyncio.gather(self.server.stop(0.5), self.bbs.close())
+        await self.dialer.close()
+
+    # The agent and the images need parts that call them later.
+
+    def _incarnation(self) -> int:
+        return self.agent.status().incarnation
+
+    def _image_store(self) -> ImageStore:
+        return self._images
+
+
+def _program_watch(settings: Settings) -> host_faults.ProgramWatch:
+    backends = (load_all_plugins().backends[name] for name in settings.cell.backends)
+    of_backends = [
+        program
+        for backend in backends
+        for program in backend.configured(settings.backends).programs
+    ]
+    return host_faults.ProgramWatch(_CONTAINER_PROGRAMS if of_backends else (), of_backends)
+
+
+async def _in_thread(function: Callable[[], T]) -> T:
+    return await asyncio.to_thread(function)

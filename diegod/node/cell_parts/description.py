@@ -1,0 +1,97 @@
+"""Derives a cell's directory, identity, backends and capacity from its settings and its host."""
+
+import platform
+from dataclasses import asdict
+from pathlib import Path
+
+from diegod.cellruntime.disk.capacity import usable_disk_mb
+from diegod.cellruntime.network.host_view import machine_id
+from diegod.cellruntime.process_backend.processes import boot_id
+from diegod.config.schema import Settings
+from diegod.contracts.backend import ContainerBackend, Owner
+from diegod.models.network.host_port import join_host_port
+from diegod.node.plugins import backend_settings, load_all_plugins
+from diegod.process.host_memory import host_memory_mb
+from diegod.process.statuses import NOT_CURABLE, StartError
+from diegod.v1.record_pb2 import Cell, HostFolder, Resources
+from diegod.world import Ids
+from diegod.world.atomic_files import write_atomically
+
+#: The names that images have for them.
+_ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
+#: The share of memory and disk that `auto` leaves to the host.
+_HOST_SHARE = 0.1
+_OWNER_FILE = "owner-id"
+_STORE = "store"  # of a BBS member, as `raftbbs` calls it, which a cell does not load
+
+
+def data_folder(settings: Settings) -> Path:
+    """Beside a BBS member of the same settings the cell has a folder of its own below `data_dir`:
+    each of them locks its own. A cell that has lived in `data_dir` itself stays there. Where the
+    settings name no roles, the member shows by its store, which is made before it ever runs."""
+    data = Path(settings.node.data_dir)
+    has_member = "bbs" in settings.roles or (not settings.roles and (data / _STORE).exists())
+    return data / "cell" if has_member and not (data / _OWNER_FILE).exists() else data
+
+
+def owner_of(settings: Settings, ids: Ids) -> Owner:
+    """Whose containers these are: an id of this data folder, made once.
+
+    Two cells of one host differ in it even where they bear the same name in clusters of the same
+    name, so neither ever touches the other's containers.
+    """
+    path = data_folder(settings) / _OWNER_FILE
+    if not path.exists():
+        # With another id, the cell would not recognize its own containers.
+        write_atomically(path, ids.new_id(), sync=True)
+    return Owner(path.read_text().strip(), settings.node.id)
+
+
+def make_backends(settings: Settings, owner: Owner) -> dict[str, ContainerBackend]:
+    """All that the settings name, in their order. Whether they work is seen when they open."""
+    return {name: _make_backend(name, settings, owner) for name in settings.cell.backends}
+
+
+def _make_backend(name: str, settings: Settings, owner: Owner) -> ContainerBackend:
+    plugins = load_all_plugins()
+    record = plugins.backends.get(name)
+    if record is None:
+        raise StartError(plugins.why_not("backend", name) + ".", NOT_CURABLE)
+    return record.factory(owner, data_folder(settings) / name, backend_settings(name, settings))
+
+
+def described_cell(settings: Settings) -> Cell:
+    """What its backends offer is added when they are open."""
+    cell = settings.cell
+    host = settings.node.advertise or settings.node.bind
+    data = data_folder(settings)
+    return Cell(
+        cell_id=settings.node.id,
+        zone=settings.node.zone,
+        address=join_host_port(host, cell.port),
+        capacity=Resources(
+            memory_mb=cell.memory_mb or _of_host(host_memory_mb()),
+            disk_mb=cell.disk_mb or _of_host(usable_disk_mb(data)),
+            containers=cell.max_containers,
+            cpu_percent=cell.cpu_percent,
+            pids=cell.max_pids,
+        ),
+        placement_tags=cell.placement_tags,
+        optional_placement_tags=cell.optional_placement_tags,
+        backend=", ".join(cell.backends),
+        os=platform.system().lower(),
+        os_version=platform.release(),
+        arch=_ARCHITECTURES.get(machine := platform.machine().lower(), machine),
+        host_folders=[
+            HostFolder(name=name, **asdict(folder)) for name, folder in cell.volumes.host.items()
+        ],
+        rootfs_paths=[
+            HostFolder(name=name, **asdict(folder)) for name, folder in cell.rootfs_paths.items()
+        ],
+        exec_domains=cell.exec_domains,
+        machine_id=machine_id(boot_id()),
+    )
+
+
+def _of_host(amount: int) -> int:
+    return int(amount * (1 - _HOST_SHARE))
