@@ -1,0 +1,128 @@
+"""Runs commands in containers, and reads their files, logs and usage."""
+
+import asyncio
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
+
+from diegod.contracts.backend import (
+    BackendError,
+    ExecResult,
+    SecretFile,
+)
+from diegod.contracts.exec import ExecOverrides, FileAccess, StandardStreams, Usage
+from diegod.contracts.log_format import LOG_FILE
+from diegod.rootfs import within
+
+from diegod_runc import (
+    config_file,
+    exec_process,
+    execution,
+    private,
+    rootfs,
+    standard_input,
+    usage,
+)
+from diegod_runc.conmon import Files
+from diegod_runc.file_access import open_access
+from diegod_runc.record import bundle_of
+from diegod_runc.runc import ContainerPausedError
+from diegod_runc.state import POLL_S, RuncState
+
+
+class RuncAccess(RuncState):
+    async def exec(
+        self, handle: str, argv: Sequence[str], env: Mapping[str, str], timeout_s: float
+    ) -> ExecResult:
+        folder = await self._running_bundle(handle)
+        runtime, loop = self._ready.runtimes.of(handle), asyncio.get_running_loop()
+        deadline = loop.time() + timeout_s
+        while True:
+            with suppress(ContainerPausedError):
+                return await execution.execute(
+                    runtime, handle, folder, argv, env, deadline - loop.time()
+                )
+            async with asyncio.timeout_at(deadline):
+                await self._wait_while_paused(handle)
+
+    async def _wait_while_paused(self, handle: str) -> None:
+        """A backup pauses containers for a limited time, and crun rejects commands meanwhile."""
+        cgroup = self._names.container_cgroup(handle)
+        while self._ready.cgroups.is_frozen(cgroup):  # noqa: ASYNC110 (cgroup v1 has no event)
+            await asyncio.sleep(POLL_S)
+
+    async def start_exec(
+        self, handle: str, argv: Sequence[str], env: Mapping[str, str], streams: StandardStreams
+    ) -> exec_process.RuncExecProcess:
+        return await self.start_exec_as(handle, argv, env, streams, ExecOverrides())
+
+    async def start_exec_as(
+        self,
+        handle: str,
+        argv: Sequence[str],
+        env: Mapping[str, str],
+        streams: StandardStreams,
+        overrides: ExecOverrides,
+    ) -> exec_process.RuncExecProcess:
+        ready, folder = self._ready, await self._running_bundle(handle)
+        cgroup = self._names.container_cgroup(handle)
+        runtime = ready.runtimes.of(handle)
+        where = exec_process.Surroundings(runtime, ready.cgroups, handle, folder, cgroup)
+        while True:
+            await self._wait_while_paused(handle)
+            with suppress(ContainerPausedError):
+                async with self._tools_at_once:
+                    return await exec_process.begin(where, argv, env, streams, overrides)
+
+    async def attach(self, handle: str, streams: StandardStreams) -> standard_input.Attached:
+        folder, process = await self._running_bundle(handle), self._process(handle)
+        if process is None:
+            raise BackendError(f"container {handle} has just exited")
+        address = self._names.sockets / self._names.socket(handle) / "attach"
+        return await standard_input.attach(self._ready.conmon, folder, process, address, streams)
+
+    async def awaits_input(self, handle: str) -> bool:
+        directory = self._records.directory(handle)
+        return directory is not None and standard_input.is_waiting(bundle_of(directory))
+
+    async def open_files(self, handle: str) -> FileAccess:
+        folder = await self._running_bundle(handle)
+        process = self._process(handle)
+        program = config_file.process(folder)
+        access = open_access(process, program) if process is not None else None
+        if access is None:
+            raise BackendError(f"container {handle} has just exited")
+        return access
+
+    async def read_file(self, handle: str, path: str, bytes_max: int) -> bytes | None:
+        """What the container has mounted inside (/dev, /proc) is not part of its root."""
+        directory = self._records.directory(handle)
+        root = rootfs.rootfs_of(bundle_of(directory)) if directory else None
+        if root is None or not root.is_mount():
+            raise BackendError(
+                f"cannot read {path}: container {handle} has no root file system on this cell"
+            )
+        try:
+            return await asyncio.to_thread(within.read_beginning, root, path, bytes_max)
+        except OSError as error:
+            raise BackendError(f"cannot read {path}: {error.strerror}") from None
+
+    async def renew_secrets(self, handle: str, files: Sequence[SecretFile]) -> bool:
+        directory = self._records.directory(handle)
+        return directory is not None and private.renew(bundle_of(directory), files)
+
+    async def reopen_log(self, handle: str) -> None:
+        directory = self._records.directory(handle)
+        if directory is not None:
+            await self._ready.conmon.reopen_log(Files(bundle_of(directory)), directory / LOG_FILE)
+
+    async def usage(self, handles: Collection[str]) -> Mapping[str, Usage]:
+        found = {}
+        for handle in handles:
+            cgroup = self._names.container_cgroup(handle)
+            if measured := usage.of_container(self._ready.cgroups, cgroup):
+                found[handle] = measured
+        return found
+
+    async def written_mb(self, handle: str) -> int:
+        directory = self._records.directory(handle)
+        return await usage.written_mb(bundle_of(directory)) if directory is not None else 0

@@ -1,0 +1,131 @@
+"""Creates, starts, signals and destroys containers."""
+
+import asyncio
+from dataclasses import replace
+from pathlib import Path
+
+from diegod.contracts.backend import (
+    BackendError,
+    ContainerSpec,
+    ContainerState,
+    ContainerStatus,
+)
+from diegod.contracts.log_format import LOG_FILE
+from diegod.rootfs.program import check_program
+
+from diegod_runc import (
+    bundle,
+    config_file,
+    network_modes,
+    private,
+    rootfs,
+    signalling,
+    standard_input,
+    userns,
+)
+from diegod_runc.conmon import Files
+from diegod_runc.ending import end_cgroup, end_known, end_makers
+from diegod_runc.record import Record, bundle_of
+from diegod_runc.state import POLL_S, RuncState
+
+
+class RuncLifecycle(RuncState):
+    async def create(self, spec: ContainerSpec) -> None:
+        ready, folder = self._ready, bundle_of(spec.directory)
+        record = self._records.load(spec.handle)
+        if record is None:
+            raise BackendError(f"container {spec.handle} has not been prepared")
+        process = record.process(ready.boot_id)
+        if process is not None and (process.alive() or record.start_called):
+            return
+        files, log = Files(folder), spec.directory / LOG_FILE
+        if files.begun:  # by an agent that died before it could write down what came of it
+            await self._end(spec.handle, folder, record)
+        config_file.tell_environment(folder, spec.env)
+        check_program(rootfs.rootfs_of(folder), spec.argv, spec.env, spec.working_dir)
+        async with self._tools_at_once:
+            socket = self._names.socket(spec.handle)
+            streams = standard_input.options_of(spec.options)
+            if spec.options.standard_input:
+                standard_input.begin_to_wait(folder)
+            process = await ready.conmon.create(spec, files, log, socket, streams)
+        if max_pids := bundle.max_pids(spec, ready.host):
+            cgroup = self._names.container_cgroup(spec.handle)
+            ready.cgroups.limit_processes(cgroup, max_pids)
+        rootfs.fill_in_index(rootfs.rootfs_of(folder), spec, process.pid)
+        conmon = files.conmon()
+        if conmon is not None:  # in a thread: the kernel waits for all processors before a move
+            await asyncio.to_thread(ready.cgroups.take_in, self._names.conmon_cgroup, conmon.pid)
+        self._records.save(record.created(process, conmon))
+
+    async def start(self, handle: str) -> ContainerStatus:
+        ready = self._ready
+        record = self._records.load(handle)
+        directory = self._records.directory(handle)
+        if record is None or directory is None or not record.pid:
+            raise BackendError(f"container {handle} has not been created")
+        if record.start_called:
+            raise BackendError(
+                f"container {handle} has already been started and cannot start twice"
+            )
+        process = record.process(ready.boot_id)
+        if process is None:
+            raise BackendError(
+                f"cannot start container {handle}: the host rebooted after it was created"
+            )
+        record = replace(record, start_called=True)
+        self._records.save(record)
+        await ready.runtimes.of(handle).start(handle, process, Files(bundle_of(directory)).runc_log)
+        return await self._status(record, directory)
+
+    async def wait(self, handle: str) -> ContainerStatus:
+        while True:
+            status = await self.inspect(handle)
+            if status is None:
+                return ContainerStatus(handle, ContainerState.LOST)
+            if status.state in (ContainerState.EXITED, ContainerState.LOST):
+                return status
+            process = self._process(handle)
+            if status.state is ContainerState.RUNNING and process is not None:
+                await process.gone()
+            else:
+                await asyncio.sleep(POLL_S)
+
+    async def signal(self, handle: str, signal: str) -> None:
+        number = signalling.signal_number(signal)
+        process, directory = self._process(handle), self._records.directory(handle)
+        if process is not None and directory is not None:
+            await signalling.send(process, bundle_of(directory), number)
+
+    async def destroy(self, handle: str) -> None:
+        directory = self._records.directory(handle)
+        if directory is not None:
+            folder: Path | None = bundle_of(directory)
+        elif handle in await self.handles():  # its record was lost, the container was not
+            folder = await self._ready.runtimes.of(handle).bundle(handle)
+        else:
+            return
+        await self._end(handle, folder, self._records.load(handle))
+        if network_modes.is_any_joined(self._names.joined_network()):
+            await self._network.disconnect(handle)
+        await self._network.release(handle)
+        network_modes.leave(self._names.joined_network(handle))
+        private.remove(self._names.private(handle))
+        userns.remove(self._names.own_ids(handle))
+        if folder is not None:
+            await asyncio.to_thread(rootfs.take_down, folder)
+        self._records.forget(handle)
+
+    async def _end(self, handle: str, folder: Path | None, record: Record | None) -> None:
+        """End every process of a container, and remove what runc and the kernel keep of it."""
+        ready = self._ready
+        if record is not None and record.pid:
+            await end_known(record.process(ready.boot_id), record.conmon(ready.boot_id))
+        elif folder is not None and Files(folder).begun:
+            await end_makers(folder)
+        async with self._deleting.setdefault(handle, asyncio.Lock()), self._tools_at_once:
+            runtime = ready.runtimes.of(handle)
+            if runtime.knows(handle):
+                await runtime.delete(handle, self._names.run_dir / "runc.log")
+        await end_cgroup(ready.cgroups, self._names.container_cgroup(handle))
+        ready.conmon.remove_socket(self._names.socket(handle))

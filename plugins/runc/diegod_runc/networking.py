@@ -1,0 +1,86 @@
+"""Connects containers to the cluster's network and name servers, and repairs the host's network."""
+
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import replace
+
+from diegod.contracts.backend import (
+    ServiceNetwork,
+    ServicePorts,
+    UdpPort,
+)
+from diegod.contracts.network import BridgeNetwork, ClusterNetwork
+
+from diegod_runc import (
+    etc,
+    host,
+    rootfs,
+    safe_paths,
+)
+from diegod_runc.guard import guard
+from diegod_runc.record import bundle_of
+from diegod_runc.state import RuncState
+
+_SERVICES = "internal"  # the domain of their names: `db` is `db.internal`
+
+
+class RuncNetworking(RuncState):
+    def service_network(self) -> ServiceNetwork:
+        return ServiceNetwork(self._network.gateway, self._settings.name_servers)
+
+    async def configure_service_routing(self, ports: ServicePorts | None) -> None:
+        await self._network.routing.configure_service_routing(ports)
+        self._asks_here = ports is not None
+        self._update_resolver()
+
+    async def set_udp_forwarding(self, ports: Sequence[UdpPort]) -> None:
+        await self._network.routing.set_udp_forwarding(ports)
+
+    def bridge_network(self) -> BridgeNetwork:
+        return self._network.bridge_network()
+
+    async def move_to_subnet(self, subnet: str) -> bool:
+        if await self.handles():
+            return False
+        try:
+            return await self._network.move_to_subnet(subnet)
+        finally:
+            self._update_resolver()
+
+    async def join_cluster_network(self, network: ClusterNetwork) -> None:
+        await self._network.routing.join(network)
+        self._asks_here = False
+        self._update_resolver()
+
+    def avoid_addresses(self, is_held: Callable[[str], bool]) -> None:
+        self._network.slots.avoid_addresses(is_held)
+
+    async def repair_host(self, report: Callable[[str], None]) -> None:
+        network = self._network
+        restores = [network.restore_bridge, network.restore_forwarding, network.restore_ports]
+        updates = [network.follow_uplinks, network.follow_mtu, self._renew_name_servers]
+        await guard([*restores, network.restore_ipv6, *updates], report)
+
+    def _update_resolver(self) -> None:
+        self._opened = replace(self._ready, resolv_conf=self._resolver())
+
+    def _resolver(self) -> str:
+        """The resolv.conf of containers."""
+        found = host.resolver(self._settings.name_servers)
+        if not (self._asks_here or self._network.routing.resolves_names):
+            return found
+        return etc.with_search(etc.with_servers(found, [self._network.gateway]), _SERVICES)
+
+    async def _renew_name_servers(self) -> str:
+        """The host has moved to another network, say. A file that a program has changed stays."""
+        before, now = self._ready.resolv_conf, self._resolver()
+        if now == before:
+            return ""
+        self._opened = replace(self._ready, resolv_conf=now)
+        for directory in map(self._records.directory, self._records.handles()):
+            root = rootfs.rootfs_of(bundle_of(directory)) if directory else None
+            if root is None or safe_paths.read_text(root, "etc/resolv.conf") != before:
+                continue
+            with suppress(OSError):  # it is just being taken down
+                safe_paths.replace_text(root, "etc/resolv.conf", now)
+        return "the host's DNS servers changed; updated resolv.conf in the containers"
