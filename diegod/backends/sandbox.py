@@ -16,7 +16,7 @@ import json
 import os
 import shutil
 import tempfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -64,10 +64,24 @@ class SandboxBackend(ExecBackend):
     def sandbox(self, spec: ContainerSpec, root: str) -> Sequence[str]:
         """Return the command prefix that runs a process in the container's root directory `root`.
 
-        The container's command is appended to it. The sandbox command must pass its environment on,
-        and exit with the exit status of the process that it runs.
+        It is called when the container is created. The container's command is appended to it, and
+        so is each later exec. The sandbox command must:
+
+        - pass its environment on. If it clears it, override `pass_variables`;
+        - run the command as its first child process, which receives the container's signals;
+        - exit with that command's exit status;
+        - leave all of `root` visible, including /tmp, because files are read and written there;
+        - allow several instances over the same `root` at a time.
         """
         raise NotImplementedError(f"{type(self).__name__} has no method `sandbox`")
+
+    def pass_variables(self, names: Sequence[str]) -> Sequence[str]:
+        """Return options that make the sandbox command pass these variables on to the process.
+
+        They follow the name of the program. It is called for the container and for each exec. The
+        values are in the sandbox command's environment, because arguments are not secret.
+        """
+        return ()
 
     @property
     def capabilities(self) -> Capabilities:
@@ -135,7 +149,8 @@ class SandboxBackend(ExecBackend):
         return FileAccess(root, "/", 0)
 
     def _launch(self, spec: ContainerSpec) -> Launch:
-        whole = replace(spec, argv=[*self._command(spec), *spec.argv], working_dir="/", user="")
+        command = self._with_variables(self._command(spec), {*_environment(spec), *spec.env})
+        whole = replace(spec, argv=[*command, *spec.argv], working_dir="/", user="")
         return replace(super()._launch(whole), env=_environment(spec), sandboxed=True)
 
     def _command(self, spec: ContainerSpec) -> list[str]:
@@ -148,7 +163,10 @@ class SandboxBackend(ExecBackend):
             raise BackendError(f"cannot run a command in container {handle}: it does not exist")
         check_program(self._root(handle), argv, {**launch.env, **env}, "/")
         command: list[str] = json.loads((self._link(handle) / _COMMAND).read_text())
-        return [*command, *argv]
+        return [*self._with_variables(command, {*launch.env, *launch.secrets, *env}), *argv]
+
+    def _with_variables(self, command: Sequence[str], names: Iterable[str]) -> list[str]:
+        return [command[0], *self.pass_variables(sorted(names)), *command[1:]]
 
     def _root(self, handle: str) -> Path:
         root = (self._link(handle) / _ROOT).resolve()

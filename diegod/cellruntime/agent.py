@@ -290,6 +290,12 @@ class Agent:
         prefix = task_handle_prefix(task_guid)
         return [handle for handle in self.machine.containers if handle.startswith(prefix)]
 
+    async def until_started(self, task_guid: str) -> None:
+        """Return when no container of the task is on its way to running."""
+        containers, starting = self.machine.containers, (*NOT_STARTED, State.STARTING)
+        while any(containers[each].state in starting for each in self.handles_of_task(task_guid)):
+            await self.await_change(1.0)
+
     async def write_stories(self) -> None:
         await asyncio.shield(self._story.flush())  # a reader that leaves takes no line along
 
@@ -308,7 +314,9 @@ class Agent:
         has_images = self._parts.images is not None and self._backends.run_images
         fetched = self._parts.images.schemes() if self._parts.images and has_images else ()
         providers = [*self._backends.rootfs_providers(), *fetched]
-        self.row.offer(providers, self._backends.isolation, self._backends.exec_rootfs_providers())
+        self.row.offer(
+            providers, self._backends.isolation, self._backends.capabilities_by_provider()
+        )
         self.row.allow_capabilities(self._backends.allowed_capabilities())
         if self._parts.builds is None or not self._backends.support_mounts:
             self.row.withdraw((OUTPUT_IMAGES, CACHE_MOUNTS))

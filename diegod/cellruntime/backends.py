@@ -6,7 +6,7 @@ Its record names the backend, so the next agent finds it. Does not belong here: 
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from diegod.contracts.backend import BackendError, ContainerBackend
+from diegod.contracts.backend import BackendError, Capabilities, ContainerBackend
 from diegod.models.definitions.image_reference import is_image
 from diegod.models.definitions.rows import rootfs_provider
 
@@ -52,13 +52,13 @@ class Backends:
         backends = self._backends.values()
         return {name for each in backends for name in each.capabilities.allowed_capabilities}
 
-    def exec_rootfs_providers(self) -> list[str]:
-        """Those that go to a backend whose programs run in the host's own file system."""
-        chosen: dict[str, str] = {}
+    def capabilities_by_provider(self) -> dict[str, Capabilities]:
+        """Return the capabilities of the backend that runs each of its root file systems."""
+        chosen: dict[str, Capabilities] = {}
         for name, offered in self._providers.items():
             for provider in offered:
-                chosen.setdefault(provider, name)
-        return [one for one, name in chosen.items() if not self._backends[name].capabilities.rootfs]
+                chosen.setdefault(provider, self._backends[name].capabilities)
+        return chosen
 
     @property
     def run_images(self) -> bool:

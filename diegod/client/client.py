@@ -2,6 +2,7 @@
 
 import os
 from collections.abc import AsyncIterator, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from types import TracebackType
 from typing import Self
@@ -20,7 +21,7 @@ from diegod.client.images import ClusterImages
 from diegod.client.imported_images import ImportedImages
 from diegod.client.ingress import Ingress
 from diegod.client.interfaces import begun_within
-from diegod.client.logs import Logs
+from diegod.client.logs import ArrayLogs, Logs
 from diegod.client.lrps import Lrps
 from diegod.client.machines import Machines
 from diegod.client.members import Members
@@ -142,8 +143,12 @@ class Client:
 
         With `follow`, stream them until the container exits. `tail_lines` limits them to the last
         lines. `streams` selects the streams; the default is stdout and stderr. LogChunk.CELL
-        contains the cell's own messages about the container.
+        contains the cell's own messages about the container. The logs of a task array are those of
+        its elements, in order of their indexes.
         """
+        if isinstance(of, record_pb2.Task) and of.HasField("array"):
+            logs_of = partial(self.logs, follow=follow, tail_lines=tail_lines, streams=streams)
+            return ArrayLogs(partial(self.tasks.elements, of, follow=follow), logs_of)
         request = stream_pb2.ReadLogsRequest(follow=follow, tail_lines=tail_lines, streams=streams)
         if isinstance(of, record_pb2.Task):
             request.task_guid = of.task_guid
@@ -162,19 +167,34 @@ class Client:
         terminal: tuple[int, int] | None = None,
         user: str = "",
         working_dir: str = "",
+        detach: bool = False,
     ) -> RemoteProgram:
         """Run a command in a running container. It starts when you iterate over the result.
 
         `environment` adds variables. `terminal` is the (columns, rows) of a terminal to allocate;
         without it, the process's standard streams are pipes. `user` and `working_dir` replace those
-        of the main process; a cell without the feature `exec-overrides` ignores them.
+        of the main process; a cell needs the feature `exec-overrides` for them. With `detach`, the
+        result ends once the command has started, and the command continues.
         """
         begin = ExecBeginning(
-            command=command, environment=environment or {}, user=user, working_dir=working_dir
+            command=command,
+            environment=environment or {},
+            user=user,
+            working_dir=working_dir,
+            detach=detach,
         )
         if terminal is not None:
             begin.terminal.columns, begin.terminal.rows = terminal
         return self._remote_program(of, begin)
+
+    def follow_detached(
+        self, of: record_pb2.Task | record_pb2.ActualLrp, exec_id: str
+    ) -> RemoteProgram:
+        """Receive the recent output and the exit status of a detached command, or signal it.
+
+        `exec_id` is the `id` of the result of `exec`. Leaving does not stop the command.
+        """
+        return self._remote_program(of, ExecBeginning(follow=exec_id))
 
     def attach(
         self, task: record_pb2.Task, *, terminal: tuple[int, int] | None = None
@@ -192,6 +212,10 @@ class Client:
     def read_files(self, of: record_pb2.Task | record_pb2.ActualLrp, path: str) -> RemoteProgram:
         """Copy a file or directory out of a running container. The output is a tar stream."""
         return self._remote_program(of, ExecBeginning(files=FileTransfer(path=path)))
+
+    def read_file(self, of: record_pb2.Task | record_pb2.ActualLrp, path: str) -> RemoteProgram:
+        """Read one regular file of a running container. `end.error_code` names a failure."""
+        return self._remote_program(of, ExecBeginning(files=FileTransfer(path=path, content=True)))
 
     def write_files(self, of: record_pb2.Task | record_pb2.ActualLrp, path: str) -> RemoteProgram:
         """Copy files into a running container. Send a tar stream as the result's input.

@@ -6,10 +6,11 @@ are always the same and in the same order. Cells of the first release send no po
 """
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 
 from diegod.client.interfaces import Cluster, NoResponseError, begun_within
 from diegod.models.errors import DomainError, Reason
+from diegod.v1.record_pb2 import Task
 from diegod.v1.stream_pb2 import LogChunk, ReadLogsReply, ReadLogsRequest
 
 _METHOD = "diegod.v1.LogService/Read"
@@ -80,6 +81,32 @@ class Logs:
     async def text(self) -> str:
         """Return the whole log decoded as UTF-8, with invalid bytes replaced."""
         return (await self.bytes()).decode("utf-8", "replace")
+
+
+class ArrayLogs(Logs):
+    """The logs of the elements of a task array, one after another."""
+
+    def __init__(
+        self, elements: Callable[[], AsyncIterator[Task]], logs_of: Callable[[Task], Logs]
+    ) -> None:
+        self._elements = elements
+        self._logs_of = logs_of
+        self.has_gap = False
+
+    async def __aiter__(self) -> AsyncIterator[LogChunk]:
+        """Yield the chunks of each element that has started. `has_gap` reports deleted logs."""
+        async for element in self._elements():
+            if not element.cell_id:
+                continue
+            logs = self._logs_of(element)
+            try:
+                async for chunk in logs:
+                    yield chunk
+            except DomainError as error:
+                if error.reason is not Reason.RESOURCE_NOT_FOUND:
+                    raise
+                self.has_gap = True
+            self.has_gap = self.has_gap or logs.has_gap
 
 
 class _Reading:

@@ -3,8 +3,9 @@
 from collections.abc import AsyncIterator
 from typing import Any
 
+from diegod.client.cluster_format import require_format
 from diegod.client.interfaces import Cluster, begun_within, time_to_desire
-from diegod.client.route_support import require_route_support
+from diegod.models.definitions.field_formats import newer_fields
 from diegod.models.errors import DomainError, Reason
 from diegod.v1 import definition_pb2, lrp_pb2, record_pb2
 from diegod.v1.event_pb2 import WatchReply, WatchRequest
@@ -39,9 +40,10 @@ class Lrps:
         """Create an LRP or replace its definition. The reply has `already_there` if it is equal.
 
         With `by_name`, `process_guid` is a name in the definition's domain. If another domain uses
-        it as a guid, the LRP gets a generated guid, which the reply contains.
+        it as a guid, the LRP gets a generated guid, which the reply contains. Removing a route
+        that the LRP received with `move_routes` requires `expected_revision`.
         """
-        await require_route_support(self._cluster, definition.routes, self._timeout_s)
+        await require_format(self._cluster, newer_fields(definition), self._timeout_s)
         request = lrp_pb2.DesireLrpRequest(
             request_id=self._ids.new_id(),
             definition=definition,

@@ -42,6 +42,11 @@ class RemoteProgram:
         self._is_left = False
         self.end: ExecEnd | None = None
 
+    @property
+    def id(self) -> str:
+        """The identifier of the session, by which a detached command can be followed."""
+        return self._begin.conversation_id
+
     async def write_input(self, data: bytes) -> None:
         """Send data to the process's stdin. Wait while the input buffer is full."""
         for at in range(0, len(data), _PIECE_BYTES):

@@ -6,11 +6,12 @@ from itertools import groupby
 from typing import Any
 
 from diegod.client.bulk import in_bulk
-from diegod.client.cluster_format import require_format_4
+from diegod.client.cluster_format import require_format
 from diegod.client.interfaces import Cluster, begun_within, time_to_desire
-from diegod.models.arrays.elements import submittable_definition
-from diegod.models.arrays.indexes import format_indexes
+from diegod.models.arrays.elements import element_name, submittable_definition
+from diegod.models.arrays.indexes import format_indexes, parse_indexes
 from diegod.models.arrays.outcomes import unsuccessful_indexes
+from diegod.models.definitions.field_formats import NewerFields, newer_fields
 from diegod.models.errors import DomainError, Reason
 from diegod.v1 import definition_pb2, record_pb2, task_pb2
 from diegod.v1.event_pb2 import WatchRequest
@@ -139,8 +140,7 @@ class Tasks:
         as a guid, the task gets a generated guid, which the reply contains. If `app_lock_token` is
         not 0, the task is rejected unless the lock of its app has that token.
         """
-        if definition.HasField("array"):
-            await self._require_arrays()
+        await require_format(self._cluster, newer_fields(definition), self._timeout_s)
         request = task_pb2.DesireTaskRequest(
             request_id=self._ids.new_id(),
             definition=definition,
@@ -166,23 +166,20 @@ class Tasks:
         DomainError with UNKNOWN_OUTCOME if that makes no progress within the client's timeout.
         `by_name` is as in `desire`, but a task is rejected if a concurrent one takes its guid.
         """
-        # The stream restarts once, at the first array, after a check that the BBS supports arrays.
-        seen_array = False
+        # The stream restarts after a check, at the first definition that needs a newer format.
+        highest: NewerFields | None = None
 
-        def from_first_array(definition: definition_pb2.TaskDefinition) -> bool:
-            nonlocal seen_array
-            seen_array = seen_array or definition.HasField("array")
-            return seen_array
+        def needed_so_far(definition: definition_pb2.TaskDefinition) -> NewerFields | None:
+            nonlocal highest
+            newer = newer_fields(definition)
+            if newer and (highest is None or newer.cluster_format > highest.cluster_format):
+                highest = newer
+            return highest
 
-        for has_arrays, group in groupby(definitions, from_first_array):
-            if has_arrays:
-                await self._require_arrays()
+        for needed, group in groupby(definitions, needed_so_far):
+            await require_format(self._cluster, needed, self._timeout_s)
             async for reply in self._desire_bulk(group, cause, by_name):
                 yield reply
-
-    async def _require_arrays(self) -> None:
-        """A BBS of an earlier release would ignore `array`, and run the task once."""
-        await require_format_4(self._cluster, "task arrays", self._timeout_s)
 
     def _desire_bulk(
         self, definitions: Iterable[definition_pb2.TaskDefinition], cause: str, by_name: bool
@@ -250,6 +247,35 @@ class Tasks:
         return [
             task async for reply in begun_within(replies, self._timeout_s) for task in reply.tasks
         ]
+
+    async def elements(
+        self, array: record_pb2.Task, *, follow: bool = False
+    ) -> AsyncIterator[record_pb2.Task]:
+        """Yield the elements of an array in order of their indexes. Deleted ones are skipped.
+
+        With `follow`, wait until each one is created and is no longer pending.
+        """
+        if not follow:
+            for each in await self.list(array_guid=array.task_guid):
+                yield each
+            return
+        if not array.definition.array.indexes:  # lists and watches omit definitions
+            array = await self.get(array.task_guid)
+        for position, index in enumerate(parse_indexes(array.definition.array.indexes)):
+            while position >= array.array.created:
+                if array.state in ENDED:
+                    return
+                await asyncio.sleep(_ARRAY_POLL_S)
+                array = await self.get(array.task_guid)
+            guid = element_name(array.task_guid, index)
+            try:
+                while (element := await self.get(guid)).state == record_pb2.Task.PENDING:  # noqa: ASYNC110
+                    await asyncio.sleep(_ARRAY_POLL_S)
+            except DomainError as error:
+                if error.reason is not Reason.RESOURCE_NOT_FOUND:
+                    raise
+            else:
+                yield element
 
     async def cancel(self, guid: str, cause: str = "") -> record_pb2.Task:
         """Cancel a task and return its updated record."""

@@ -3,8 +3,9 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from diegod.client.cluster_format import require_format_4
+from diegod.client.cluster_format import require_format
 from diegod.client.interfaces import Cluster
+from diegod.models.definitions.field_formats import NewerFields
 from diegod.models.errors import DomainError, Reason
 from diegod.v1 import record_pb2, volume_pb2
 from diegod.world import Ids
@@ -47,7 +48,9 @@ class Volumes:
         of writes (default: 30 s).
         """
         if replicas > 1:
-            await require_format_4(self._cluster, "replicated volumes", self._timeout_s)
+            await require_format(
+                self._cluster, NewerFields(4, "replicated volumes"), self._timeout_s
+            )
         request = volume_pb2.CreateVolumeRequest(
             request_id=self._ids.new_id(),
             name=name,

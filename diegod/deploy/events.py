@@ -35,7 +35,7 @@ class DocumentStored(DeployEvent):
 
 
 @dataclass(frozen=True)
-class InstanceChanged(DeployEvent):
+class InstanceProgress(DeployEvent):
     """An instance has started, crashed or stopped, or is slow to do so."""
 
     lrp: str

@@ -9,7 +9,7 @@ from diegod.config.load import load_settings
 from diegod.dev.layout import Layout, Part
 from diegod.process import folder
 from diegod.process.statuses import StartError
-from diegod.world.programs import run_program_async
+from diegod.world.async_programs import run_program_async
 
 
 async def sweep_cells(layout: Layout, cells: Sequence[Part] | None = None) -> None:

@@ -2,7 +2,7 @@
 
 from collections.abc import Awaitable, Callable, Sequence
 
-from diegod.world.programs import run_program_async
+from diegod.world.async_programs import run_program_async
 
 #: Runs a program and gives what it printed; "" if it can't be run.
 Ask = Callable[[Sequence[str]], Awaitable[str]]

@@ -15,7 +15,8 @@ from diegod.models.backups.destinations import CLUSTER_REPOSITORY, is_directory
 from diegod.restic.errors import ResticError, ResticFault, failure_of, summary_of
 from diegod.restic.invocation import command_for, environment_for
 from diegod.v1.backup_pb2 import BackupDestination
-from diegod.world.programs import ProgramTimeoutError, Silence, run_program_async
+from diegod.world.async_programs import run_program_async
+from diegod.world.programs import ProgramTimeoutError, Silence
 
 #: restic retries an unreachable server for up to 15 minutes.
 OPEN_TIMEOUT_S = 45.0

@@ -12,8 +12,9 @@ from pathlib import Path
 from diegod.contracts.routes import ALL_OPTIONS, RouteEmitterError, RouteTable, ServicePort
 from diegod.router.emitter_settings import SettingsReader
 from diegod.router.options_json import options_json
+from diegod.world.async_programs import run_program_async
 from diegod.world.atomic_files import write_atomically
-from diegod.world.programs import Silence, run_program_async
+from diegod.world.programs import Silence
 
 SCHEMA: Mapping[str, object] = {
     "type": "object",

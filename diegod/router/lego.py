@@ -17,7 +17,7 @@ from urllib.parse import urlsplit
 
 from diegod.router.dns_provider import CredentialsError, DnsProvider, without_credentials
 from diegod.world import background
-from diegod.world.programs import run_program_async
+from diegod.world.async_programs import run_program_async
 
 PROGRAM = "lego"
 _RUN_S_MAX = 86_400.0  # each order has its own, shorter limit

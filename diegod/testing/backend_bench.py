@@ -5,6 +5,7 @@ Does not belong here: the tests (`backend_suite` and the `suite_*` modules).
 
 import asyncio
 import os
+import shlex
 from collections.abc import Awaitable, Callable, Coroutine, Generator, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
@@ -34,6 +35,7 @@ OWNER = Owner(f"suite-{os.getpid()}", "cell-1")
 NEIGHBOUR = Owner(f"suite-{os.getpid()}", "cell-2")
 
 _NUMBERS = count(1)
+_DESCRIBED_MAX, _QUOTED_BYTES = 3, 500
 
 #: The command of the at-most-once tests. It prints "started" once, and then "alive" repeatedly.
 WITNESS = ("/bin/sh", "-c", "echo started; while :; do sleep 0.1; echo alive; done")
@@ -50,6 +52,7 @@ class Bench:
         self._patience_s = patience_s
         self._agents: list[ContainerBackend] = []
         self._owners: list[Owner] = []
+        self._specs: dict[str, ContainerSpec] = {}
 
     async def agent(self, owner: Owner = OWNER) -> ContainerBackend:
         """Open and return a new backend object, as an agent that restarts after a crash does.
@@ -83,11 +86,24 @@ class Bench:
             "limits": Limits(memory_mb=64, cpu_weight=50, max_pids=128, disk_mb=64),
             "labels": {"kind": "task", "guid": "suite"},
         }
-        return ContainerSpec(**{**fields, **changes})
+        return self._noted(ContainerSpec(**{**fields, **changes}))
 
     def with_changes(self, spec: ContainerSpec, **changes: Any) -> ContainerSpec:
         """Return a spec for the same container with some fields replaced."""
-        return replace(spec, **changes)
+        return self._noted(replace(spec, **changes))
+
+    def _noted(self, spec: ContainerSpec) -> ContainerSpec:
+        self._specs[spec.handle] = spec
+        return spec
+
+    def description(self) -> str:
+        """Return the command, the variables and the output of the test's last containers."""
+        lines = []
+        for spec in [*self._specs.values()][-_DESCRIBED_MAX:]:
+            lines += [f"{spec.handle}: {shlex.join(spec.argv)[:_QUOTED_BYTES]}"]
+            lines += [f"  {name}={value[:_QUOTED_BYTES]}" for name, value in spec.env.items()]
+            lines += [f"  {e}: {output(spec, e)[-_QUOTED_BYTES:]!r}" for e in ("stdout", "stderr")]
+        return "\n".join(lines)
 
     async def start(self, backend: ContainerBackend, spec: ContainerSpec) -> ContainerStatus:
         """Prepare, create and start a container. Return the status from `start`."""

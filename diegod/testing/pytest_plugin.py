@@ -5,6 +5,7 @@ environment with diegod loads this module, so it imports nothing heavy. Without 
 it does nothing.
 """
 
+import inspect
 import json
 import warnings
 from collections import Counter
@@ -101,11 +102,21 @@ def pytest_configure(config: pytest.Config) -> None:
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) -> Iterator[None]:
-    """Mark each test that was skipped because the plugin does not support its feature."""
+    """Mark each test that was skipped because the plugin does not support its feature, and
+    add to a failure the rule that it breaks and the output of its containers.
+    """
     outcome: Any = yield
     report: pytest.TestReport = outcome.get_result()
     if call.excinfo is not None and type(call.excinfo.value).__name__ == "NotDeclaredError":
         report.user_properties.append((_PROPERTY, True))
+    function = getattr(item, "function", None)
+    if report.failed and function is not None and function.__module__.startswith(__package__):
+        name = function.__name__.removeprefix("test_").replace("_", " ")
+        report.sections.append(
+            ("diegod: the rule", inspect.getdoc(function) or f"{name.capitalize()}.")
+        )
+        if bench := getattr(item, "funcargs", {}).get("bench"):
+            report.sections.append(("diegod: the test's containers", bench.description()))
 
 
 def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:

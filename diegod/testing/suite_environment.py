@@ -48,7 +48,7 @@ class EnvironmentSuite(SuiteFixtures):
         await backend.start(spec.handle)
         await bench.wait_for_output(spec, b"42 192.0.2.17 yes\n")
         beside = await backend.exec(spec.handle, ["/bin/sh", "-c", "echo $TOKEN"], {}, 10.0)
-        assert beside.output == b"42\n"
+        assert beside.output == b"42\n", "an exec must get the variables of the main process"
 
     async def test_the_agents_environment_is_not_passed(
         self, bench: Bench, backend: ContainerBackend, monkeypatch: pytest.MonkeyPatch

@@ -30,8 +30,13 @@ class FileSuite(SuiteFixtures):
         path = self.file_of(spec)
         spec = bench.with_changes(spec, env={"F": path})
         try:
-            assert (await bench.run(backend, spec)).exit is not None
-            return await bench.in_time(backend.read_file(spec.handle, path, bytes_max))
+            assert (await bench.run(backend, spec)).exit is not None, "the container was lost"
+            content = await bench.in_time(backend.read_file(spec.handle, path, bytes_max))
+            assert content is not None or "> $F" not in script, (
+                f"read_file did not find {path}, which the container has written. A backend must "
+                "pass the variables on, and must not hide /tmp below a mount of its own"
+            )
+            return content
         finally:
             _remove(path, backend)
 

@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from diegod.v1 import image_pb2 as diegod_dot_v1_dot_image__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19\x64iegod/v1/container.proto\x12\tdiegod.v1\x1a\x15\x64iegod/v1/image.proto\"\xd5\x01\n\x0b\x45xecRequest\x12\'\n\x05\x62\x65gin\x18\x01 \x01(\x0b\x32\x18.diegod.v1.ExecBeginning\x12\x10\n\x08received\x18\x02 \x01(\x04\x12\x0e\n\x06number\x18\x03 \x01(\x04\x12\x0f\n\x05input\x18\x04 \x01(\x0cH\x00\x12\x14\n\ninput_ends\x18\x05 \x01(\x08H\x00\x12)\n\x06resize\x18\x06 \x01(\x0b\x32\x17.diegod.v1.TerminalSizeH\x00\x12\x10\n\x06signal\x18\x07 \x01(\tH\x00\x12\x0f\n\x05leave\x18\x08 \x01(\x08H\x00\x42\x06\n\x04step\"\xb2\x03\n\rExecBeginning\x12\x13\n\ttask_guid\x18\x01 \x01(\tH\x00\x12\x17\n\rinstance_guid\x18\x02 \x01(\tH\x00\x12\x0f\n\x07\x63\x65ll_id\x18\x03 \x01(\t\x12\x17\n\x0f\x63onversation_id\x18\x04 \x01(\t\x12\x0f\n\x07goes_on\x18\x05 \x01(\x08\x12\x0f\n\x07\x63ommand\x18\x06 \x03(\t\x12>\n\x0b\x65nvironment\x18\x07 \x03(\x0b\x32).diegod.v1.ExecBeginning.EnvironmentEntry\x12)\n\x08terminal\x18\x08 \x01(\x0b\x32\x17.diegod.v1.TerminalSize\x12&\n\x05\x66iles\x18\t \x01(\x0b\x32\x17.diegod.v1.FileTransfer\x12\x0e\n\x06\x61ttach\x18\n \x01(\x08\x12\x0c\n\x04user\x18\x0b \x01(\t\x12\x13\n\x0bworking_dir\x18\x0c \x01(\t\x12\'\n\x07\x66orward\x18\r \x01(\x0b\x32\x16.diegod.v1.PortForward\x1a\x32\n\x10\x45nvironmentEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x42\x04\n\x02of\"C\n\x0bPortForward\x12\x0c\n\x04port\x18\x01 \x01(\r\x12\x12\n\ncheck_only\x18\x02 \x01(\x08\x12\x12\n\nforward_id\x18\x03 \x01(\t\"+\n\x0c\x46ileTransfer\x12\x0c\n\x04path\x18\x01 \x01(\t\x12\r\n\x05write\x18\x02 \x01(\x08\"-\n\x0cTerminalSize\x12\x0f\n\x07\x63olumns\x18\x01 \x01(\r\x12\x0c\n\x04rows\x18\x02 \x01(\r\"\x93\x01\n\tExecReply\x12\x10\n\x08received\x18\x01 \x01(\x04\x12\x0e\n\x06number\x18\x02 \x01(\x04\x12\x10\n\x06output\x18\x03 \x01(\x0cH\x00\x12\x10\n\x06\x65rrors\x18\x04 \x01(\x0cH\x00\x12!\n\x03\x65nd\x18\x05 \x01(\x0b\x32\x12.diegod.v1.ExecEndH\x00\x12\x15\n\x0boutput_ends\x18\x06 \x01(\x08H\x00\x42\x06\n\x04step\"/\n\x07\x45xecEnd\x12\x13\n\x0b\x65xit_status\x18\x01 \x01(\r\x12\x0f\n\x07\x66\x61ilure\x18\x02 \x01(\t\":\n\x0fGetUsageRequest\x12\x0f\n\x07\x63\x65ll_id\x18\x01 \x01(\t\x12\x16\n\x0einstance_guids\x18\x02 \x03(\t\"]\n\rGetUsageReply\x12#\n\x05\x63\x65lls\x18\x01 \x03(\x0b\x32\x14.diegod.v1.CellUsage\x12\'\n\x07unheard\x18\x02 \x03(\x0b\x32\x16.diegod.v1.UnheardCell\"\x88\x01\n\tCellUsage\x12\x0f\n\x07\x63\x65ll_id\x18\x01 \x01(\t\x12\r\n\x05\x61t_ns\x18\x02 \x01(\x04\x12\x0c\n\x04\x63pus\x18\x03 \x01(\r\x12\x1e\n\x04host\x18\x04 \x01(\x0b\x32\x10.diegod.v1.Usage\x12-\n\ncontainers\x18\x05 \x03(\x0b\x32\x19.diegod.v1.ContainerUsage\"\x9f\x01\n\x0e\x43ontainerUsage\x12\x13\n\ttask_guid\x18\x01 \x01(\tH\x00\x12\x17\n\rinstance_guid\x18\x02 \x01(\tH\x00\x12\x14\n\x0cprocess_guid\x18\x03 \x01(\t\x12\r\n\x05index\x18\x04 \x01(\r\x12\x13\n\x0b\x63rash_count\x18\x05 \x01(\r\x12\x1f\n\x05usage\x18\x06 \x01(\x0b\x32\x10.diegod.v1.UsageB\x04\n\x02of\"\xb0\x01\n\x05Usage\x12\x14\n\x0cmemory_bytes\x18\x01 \x01(\x04\x12\x18\n\x10memory_bytes_max\x18\x02 \x01(\x04\x12\x0e\n\x06\x63pu_ns\x18\x03 \x01(\x04\x12\x11\n\tprocesses\x18\x04 \x01(\r\x12\x17\n\nread_bytes\x18\x05 \x01(\x04H\x00\x88\x01\x01\x12\x1a\n\rwritten_bytes\x18\x06 \x01(\x04H\x01\x88\x01\x01\x42\r\n\x0b_read_bytesB\x10\n\x0e_written_bytes2\x8e\x01\n\x10\x43ontainerService\x12\x38\n\x04\x45xec\x12\x16.diegod.v1.ExecRequest\x1a\x14.diegod.v1.ExecReply(\x01\x30\x01\x12@\n\x08GetUsage\x12\x1a.diegod.v1.GetUsageRequest\x1a\x18.diegod.v1.GetUsageReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19\x64iegod/v1/container.proto\x12\tdiegod.v1\x1a\x15\x64iegod/v1/image.proto\"\xd5\x01\n\x0b\x45xecRequest\x12\'\n\x05\x62\x65gin\x18\x01 \x01(\x0b\x32\x18.diegod.v1.ExecBeginning\x12\x10\n\x08received\x18\x02 \x01(\x04\x12\x0e\n\x06number\x18\x03 \x01(\x04\x12\x0f\n\x05input\x18\x04 \x01(\x0cH\x00\x12\x14\n\ninput_ends\x18\x05 \x01(\x08H\x00\x12)\n\x06resize\x18\x06 \x01(\x0b\x32\x17.diegod.v1.TerminalSizeH\x00\x12\x10\n\x06signal\x18\x07 \x01(\tH\x00\x12\x0f\n\x05leave\x18\x08 \x01(\x08H\x00\x42\x06\n\x04step\"\xd2\x03\n\rExecBeginning\x12\x13\n\ttask_guid\x18\x01 \x01(\tH\x00\x12\x17\n\rinstance_guid\x18\x02 \x01(\tH\x00\x12\x0f\n\x07\x63\x65ll_id\x18\x03 \x01(\t\x12\x17\n\x0f\x63onversation_id\x18\x04 \x01(\t\x12\x0f\n\x07goes_on\x18\x05 \x01(\x08\x12\x0f\n\x07\x63ommand\x18\x06 \x03(\t\x12>\n\x0b\x65nvironment\x18\x07 \x03(\x0b\x32).diegod.v1.ExecBeginning.EnvironmentEntry\x12)\n\x08terminal\x18\x08 \x01(\x0b\x32\x17.diegod.v1.TerminalSize\x12&\n\x05\x66iles\x18\t \x01(\x0b\x32\x17.diegod.v1.FileTransfer\x12\x0e\n\x06\x61ttach\x18\n \x01(\x08\x12\x0c\n\x04user\x18\x0b \x01(\t\x12\x13\n\x0bworking_dir\x18\x0c \x01(\t\x12\'\n\x07\x66orward\x18\r \x01(\x0b\x32\x16.diegod.v1.PortForward\x12\x0e\n\x06\x64\x65tach\x18\x0e \x01(\x08\x12\x0e\n\x06\x66ollow\x18\x0f \x01(\t\x1a\x32\n\x10\x45nvironmentEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x42\x04\n\x02of\"C\n\x0bPortForward\x12\x0c\n\x04port\x18\x01 \x01(\r\x12\x12\n\ncheck_only\x18\x02 \x01(\x08\x12\x12\n\nforward_id\x18\x03 \x01(\t\"<\n\x0c\x46ileTransfer\x12\x0c\n\x04path\x18\x01 \x01(\t\x12\r\n\x05write\x18\x02 \x01(\x08\x12\x0f\n\x07\x63ontent\x18\x03 \x01(\x08\"-\n\x0cTerminalSize\x12\x0f\n\x07\x63olumns\x18\x01 \x01(\r\x12\x0c\n\x04rows\x18\x02 \x01(\r\"\x93\x01\n\tExecReply\x12\x10\n\x08received\x18\x01 \x01(\x04\x12\x0e\n\x06number\x18\x02 \x01(\x04\x12\x10\n\x06output\x18\x03 \x01(\x0cH\x00\x12\x10\n\x06\x65rrors\x18\x04 \x01(\x0cH\x00\x12!\n\x03\x65nd\x18\x05 \x01(\x0b\x32\x12.diegod.v1.ExecEndH\x00\x12\x15\n\x0boutput_ends\x18\x06 \x01(\x08H\x00\x42\x06\n\x04step\"C\n\x07\x45xecEnd\x12\x13\n\x0b\x65xit_status\x18\x01 \x01(\r\x12\x0f\n\x07\x66\x61ilure\x18\x02 \x01(\t\x12\x12\n\nerror_code\x18\x03 \x01(\t\":\n\x0fGetUsageRequest\x12\x0f\n\x07\x63\x65ll_id\x18\x01 \x01(\t\x12\x16\n\x0einstance_guids\x18\x02 \x03(\t\"]\n\rGetUsageReply\x12#\n\x05\x63\x65lls\x18\x01 \x03(\x0b\x32\x14.diegod.v1.CellUsage\x12\'\n\x07unheard\x18\x02 \x03(\x0b\x32\x16.diegod.v1.UnheardCell\"\x88\x01\n\tCellUsage\x12\x0f\n\x07\x63\x65ll_id\x18\x01 \x01(\t\x12\r\n\x05\x61t_ns\x18\x02 \x01(\x04\x12\x0c\n\x04\x63pus\x18\x03 \x01(\r\x12\x1e\n\x04host\x18\x04 \x01(\x0b\x32\x10.diegod.v1.Usage\x12-\n\ncontainers\x18\x05 \x03(\x0b\x32\x19.diegod.v1.ContainerUsage\"\x9f\x01\n\x0e\x43ontainerUsage\x12\x13\n\ttask_guid\x18\x01 \x01(\tH\x00\x12\x17\n\rinstance_guid\x18\x02 \x01(\tH\x00\x12\x14\n\x0cprocess_guid\x18\x03 \x01(\t\x12\r\n\x05index\x18\x04 \x01(\r\x12\x13\n\x0b\x63rash_count\x18\x05 \x01(\r\x12\x1f\n\x05usage\x18\x06 \x01(\x0b\x32\x10.diegod.v1.UsageB\x04\n\x02of\"\xb0\x01\n\x05Usage\x12\x14\n\x0cmemory_bytes\x18\x01 \x01(\x04\x12\x18\n\x10memory_bytes_max\x18\x02 \x01(\x04\x12\x0e\n\x06\x63pu_ns\x18\x03 \x01(\x04\x12\x11\n\tprocesses\x18\x04 \x01(\r\x12\x17\n\nread_bytes\x18\x05 \x01(\x04H\x00\x88\x01\x01\x12\x1a\n\rwritten_bytes\x18\x06 \x01(\x04H\x01\x88\x01\x01\x42\r\n\x0b_read_bytesB\x10\n\x0e_written_bytes2\x8e\x01\n\x10\x43ontainerService\x12\x38\n\x04\x45xec\x12\x16.diegod.v1.ExecRequest\x1a\x14.diegod.v1.ExecReply(\x01\x30\x01\x12@\n\x08GetUsage\x12\x1a.diegod.v1.GetUsageRequest\x1a\x18.diegod.v1.GetUsageReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -38,29 +38,29 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_EXECREQUEST']._serialized_start=64
   _globals['_EXECREQUEST']._serialized_end=277
   _globals['_EXECBEGINNING']._serialized_start=280
-  _globals['_EXECBEGINNING']._serialized_end=714
-  _globals['_EXECBEGINNING_ENVIRONMENTENTRY']._serialized_start=658
-  _globals['_EXECBEGINNING_ENVIRONMENTENTRY']._serialized_end=708
-  _globals['_PORTFORWARD']._serialized_start=716
-  _globals['_PORTFORWARD']._serialized_end=783
-  _globals['_FILETRANSFER']._serialized_start=785
-  _globals['_FILETRANSFER']._serialized_end=828
-  _globals['_TERMINALSIZE']._serialized_start=830
-  _globals['_TERMINALSIZE']._serialized_end=875
-  _globals['_EXECREPLY']._serialized_start=878
-  _globals['_EXECREPLY']._serialized_end=1025
-  _globals['_EXECEND']._serialized_start=1027
-  _globals['_EXECEND']._serialized_end=1074
-  _globals['_GETUSAGEREQUEST']._serialized_start=1076
-  _globals['_GETUSAGEREQUEST']._serialized_end=1134
-  _globals['_GETUSAGEREPLY']._serialized_start=1136
-  _globals['_GETUSAGEREPLY']._serialized_end=1229
-  _globals['_CELLUSAGE']._serialized_start=1232
-  _globals['_CELLUSAGE']._serialized_end=1368
-  _globals['_CONTAINERUSAGE']._serialized_start=1371
-  _globals['_CONTAINERUSAGE']._serialized_end=1530
-  _globals['_USAGE']._serialized_start=1533
-  _globals['_USAGE']._serialized_end=1709
-  _globals['_CONTAINERSERVICE']._serialized_start=1712
-  _globals['_CONTAINERSERVICE']._serialized_end=1854
+  _globals['_EXECBEGINNING']._serialized_end=746
+  _globals['_EXECBEGINNING_ENVIRONMENTENTRY']._serialized_start=690
+  _globals['_EXECBEGINNING_ENVIRONMENTENTRY']._serialized_end=740
+  _globals['_PORTFORWARD']._serialized_start=748
+  _globals['_PORTFORWARD']._serialized_end=815
+  _globals['_FILETRANSFER']._serialized_start=817
+  _globals['_FILETRANSFER']._serialized_end=877
+  _globals['_TERMINALSIZE']._serialized_start=879
+  _globals['_TERMINALSIZE']._serialized_end=924
+  _globals['_EXECREPLY']._serialized_start=927
+  _globals['_EXECREPLY']._serialized_end=1074
+  _globals['_EXECEND']._serialized_start=1076
+  _globals['_EXECEND']._serialized_end=1143
+  _globals['_GETUSAGEREQUEST']._serialized_start=1145
+  _globals['_GETUSAGEREQUEST']._serialized_end=1203
+  _globals['_GETUSAGEREPLY']._serialized_start=1205
+  _globals['_GETUSAGEREPLY']._serialized_end=1298
+  _globals['_CELLUSAGE']._serialized_start=1301
+  _globals['_CELLUSAGE']._serialized_end=1437
+  _globals['_CONTAINERUSAGE']._serialized_start=1440
+  _globals['_CONTAINERUSAGE']._serialized_end=1599
+  _globals['_USAGE']._serialized_start=1602
+  _globals['_USAGE']._serialized_end=1778
+  _globals['_CONTAINERSERVICE']._serialized_start=1781
+  _globals['_CONTAINERSERVICE']._serialized_end=1923
 # @@protoc_insertion_point(module_scope)

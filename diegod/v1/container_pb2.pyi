@@ -107,6 +107,8 @@ class ExecBeginning(_message.Message):
     USER_FIELD_NUMBER: _builtins.int
     WORKING_DIR_FIELD_NUMBER: _builtins.int
     FORWARD_FIELD_NUMBER: _builtins.int
+    DETACH_FIELD_NUMBER: _builtins.int
+    FOLLOW_FIELD_NUMBER: _builtins.int
     task_guid: _builtins.str
     instance_guid: _builtins.str
     cell_id: _builtins.str
@@ -121,6 +123,14 @@ class ExecBeginning(_message.Message):
     """Run the command as NAME or UID, optionally followed by :GROUP or :GID. It needs the cell feature exec-overrides"""
     working_dir: _builtins.str
     """Run the command in this absolute directory. It needs the same feature"""
+    detach: _builtins.bool
+    """End the session once the command has started. The command runs until it exits, its container stops or the cell's
+    agent restarts. It needs the cell feature detached-exec.
+    """
+    follow: _builtins.str
+    """Instead of running a command, follow the one that was detached with this `conversation_id`: receive the last 64 KiB
+    of its output, then new output and its exit status. Signals reach it, and leaving does not stop it.
+    """
     @_builtins.property
     def command(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
     @_builtins.property
@@ -155,10 +165,12 @@ class ExecBeginning(_message.Message):
         user: _builtins.str = ...,
         working_dir: _builtins.str = ...,
         forward: Global___PortForward | None = ...,
+        detach: _builtins.bool = ...,
+        follow: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["files", b"files", "forward", b"forward", "instance_guid", b"instance_guid", "of", b"of", "task_guid", b"task_guid", "terminal", b"terminal"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["attach", b"attach", "cell_id", b"cell_id", "command", b"command", "conversation_id", b"conversation_id", "environment", b"environment", "files", b"files", "forward", b"forward", "goes_on", b"goes_on", "instance_guid", b"instance_guid", "of", b"of", "task_guid", b"task_guid", "terminal", b"terminal", "user", b"user", "working_dir", b"working_dir"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["attach", b"attach", "cell_id", b"cell_id", "command", b"command", "conversation_id", b"conversation_id", "detach", b"detach", "environment", b"environment", "files", b"files", "follow", b"follow", "forward", b"forward", "goes_on", b"goes_on", "instance_guid", b"instance_guid", "of", b"of", "task_guid", b"task_guid", "terminal", b"terminal", "user", b"user", "working_dir", b"working_dir"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType_of: _TypeAlias = _typing.Literal["task_guid", "instance_guid"]  # noqa: Y015
     _WhichOneofArgType_of: _TypeAlias = _typing.Literal["of", b"of"]  # noqa: Y015
@@ -203,18 +215,22 @@ class FileTransfer(_message.Message):
 
     PATH_FIELD_NUMBER: _builtins.int
     WRITE_FIELD_NUMBER: _builtins.int
+    CONTENT_FIELD_NUMBER: _builtins.int
     path: _builtins.str
     """Absolute in the container, or relative to its working directory"""
     write: _builtins.bool
+    content: _builtins.bool
+    """Read the bytes of one regular file, instead of a tar stream. It needs the cell feature file-content"""
     def __init__(
         self,
         *,
         path: _builtins.str = ...,
         write: _builtins.bool = ...,
+        content: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["path", b"path", "write", b"write"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["content", b"content", "path", b"path", "write", b"write"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -291,19 +307,23 @@ class ExecEnd(_message.Message):
 
     EXIT_STATUS_FIELD_NUMBER: _builtins.int
     FAILURE_FIELD_NUMBER: _builtins.int
+    ERROR_CODE_FIELD_NUMBER: _builtins.int
     exit_status: _builtins.int
     """0–255; 128+n for signal n"""
     failure: _builtins.str
     """Why the command could not run. The status is then 125, 126 or 127"""
+    error_code: _builtins.str
+    """Why a file transfer failed, as a POSIX name such as ENOENT, EISDIR or EACCES. Empty: another cause"""
     def __init__(
         self,
         *,
         exit_status: _builtins.int = ...,
         failure: _builtins.str = ...,
+        error_code: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["exit_status", b"exit_status", "failure", b"failure"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["error_code", b"error_code", "exit_status", b"exit_status", "failure", b"failure"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -126,7 +126,9 @@ class DesireLrpRequest(_message.Message):
     APP_LOCK_TOKEN_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     expected_revision: _builtins.int
-    """If not 0, the request is rejected unless the row is at this revision"""
+    """If not 0, the request is rejected unless the row is at this revision. From cluster format 5, a definition that removes
+    a route which the LRP received with MoveRoutes needs this field or `app_lock_token`.
+    """
     cause: _builtins.str
     by_name: _builtins.bool
     """Treat `process_guid` as a name in the definition's domain. If another domain uses it as a guid, the LRP gets a generated guid.

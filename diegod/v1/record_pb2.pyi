@@ -2411,6 +2411,7 @@ class Cell(_message.Message):
     FEATURES_FIELD_NUMBER: _builtins.int
     ROOTFS_PATHS_FIELD_NUMBER: _builtins.int
     EXEC_ROOTFS_PROVIDERS_FIELD_NUMBER: _builtins.int
+    UNLIMITED_ROOTFS_PROVIDERS_FIELD_NUMBER: _builtins.int
     EXEC_DOMAINS_FIELD_NUMBER: _builtins.int
     BLOCKED_BY_ISOLATION_FIELD_NUMBER: _builtins.int
     ALLOWED_CAPABILITIES_FIELD_NUMBER: _builtins.int
@@ -2492,6 +2493,10 @@ class Cell(_message.Message):
         """The rootfs_providers that run without a container"""
 
     @_builtins.property
+    def unlimited_rootfs_providers(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The rootfs_providers whose backend enforces no resource limits"""
+
+    @_builtins.property
     def exec_domains(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The domains that may use exec_rootfs_providers. "*": all"""
 
@@ -2531,6 +2536,7 @@ class Cell(_message.Message):
         features: _abc.Iterable[_builtins.str] | None = ...,
         rootfs_paths: _abc.Iterable[Global___HostFolder] | None = ...,
         exec_rootfs_providers: _abc.Iterable[_builtins.str] | None = ...,
+        unlimited_rootfs_providers: _abc.Iterable[_builtins.str] | None = ...,
         exec_domains: _abc.Iterable[_builtins.str] | None = ...,
         blocked_by_isolation: _builtins.bool = ...,
         allowed_capabilities: _abc.Iterable[_builtins.str] | None = ...,
@@ -2538,7 +2544,7 @@ class Cell(_message.Message):
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["capacity", b"capacity", "drain", b"drain", "leaving", b"leaving", "provenance", b"provenance", "since", b"since"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "allowed_capabilities", b"allowed_capabilities", "arch", b"arch", "backend", b"backend", "blocked_by_isolation", b"blocked_by_isolation", "capacity", b"capacity", "cell_id", b"cell_id", "cordoned", b"cordoned", "drain", b"drain", "exec_domains", b"exec_domains", "exec_rootfs_providers", b"exec_rootfs_providers", "features", b"features", "host_folders", b"host_folders", "incarnation", b"incarnation", "isolation", b"isolation", "leaving", b"leaving", "loss_accepted", b"loss_accepted", "machine_id", b"machine_id", "notices", b"notices", "optional_placement_tags", b"optional_placement_tags", "os", b"os", "os_version", b"os_version", "placement_tags", b"placement_tags", "provenance", b"provenance", "pulls", b"pulls", "rootfs_paths", b"rootfs_paths", "rootfs_providers", b"rootfs_providers", "short_of_disk", b"short_of_disk", "since", b"since", "state", b"state", "unhealthy_reason", b"unhealthy_reason", "volume_drivers", b"volume_drivers", "zone", b"zone"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "allowed_capabilities", b"allowed_capabilities", "arch", b"arch", "backend", b"backend", "blocked_by_isolation", b"blocked_by_isolation", "capacity", b"capacity", "cell_id", b"cell_id", "cordoned", b"cordoned", "drain", b"drain", "exec_domains", b"exec_domains", "exec_rootfs_providers", b"exec_rootfs_providers", "features", b"features", "host_folders", b"host_folders", "incarnation", b"incarnation", "isolation", b"isolation", "leaving", b"leaving", "loss_accepted", b"loss_accepted", "machine_id", b"machine_id", "notices", b"notices", "optional_placement_tags", b"optional_placement_tags", "os", b"os", "os_version", b"os_version", "placement_tags", b"placement_tags", "provenance", b"provenance", "pulls", b"pulls", "rootfs_paths", b"rootfs_paths", "rootfs_providers", b"rootfs_providers", "short_of_disk", b"short_of_disk", "since", b"since", "state", b"state", "unhealthy_reason", b"unhealthy_reason", "unlimited_rootfs_providers", b"unlimited_rootfs_providers", "volume_drivers", b"volume_drivers", "zone", b"zone"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -23,6 +23,10 @@ _RIGHTS = 0o777
 class TreeError(Exception):
     """It can't be packed or unpacked; the message is for a person."""
 
+    def __init__(self, message: str, number: int | None = None) -> None:
+        super().__init__(message)
+        self.errno = number
+
 
 class CutOffError(TreeError):
     """The stream is no archive, or not all of one."""
@@ -164,10 +168,10 @@ class _Unpacking:
         if is_folder:
             return
         if self._target.endswith("/") and not member.isdir():
-            raise TreeError(f"directory {self._target} does not exist")
+            raise TreeError(f"directory {self._target} does not exist", errno.ENOENT)
         above = os.path.dirname(self._target.rstrip("/")) or "."
         if not os.path.isdir(above):
-            raise TreeError(f"directory {above} does not exist")
+            raise TreeError(f"directory {above} does not exist", errno.ENOENT)
         if not parts:
             self._make(self._target)
         else:
@@ -181,7 +185,7 @@ class _Unpacking:
         folder, name = self._folder(parts[:-1]), self._name(parts)
         path = os.path.join(folder, name)
         if os.path.isdir(path) and not os.path.islink(path):
-            raise TreeError(f"cannot overwrite directory {path} with a file")
+            raise TreeError(f"cannot overwrite directory {path} with a file", errno.EISDIR)
         descriptor, aside = tempfile.mkstemp(prefix=".diegod-", dir=folder)
         try:
             with open(descriptor, "wb") as file:
@@ -207,7 +211,7 @@ class _Unpacking:
         path = os.path.join(self._folder(parts[:-1]), self._name(parts))
         if os.path.lexists(path):
             if os.path.isdir(path) and not os.path.islink(path):
-                raise TreeError(f"cannot overwrite directory {path} with a link")
+                raise TreeError(f"cannot overwrite directory {path} with a link", errno.EISDIR)
             os.unlink(path)
         return path
 
@@ -239,7 +243,7 @@ class _Unpacking:
                 os.unlink(path)  # an earlier archive may have brought it
                 self._make(path)
             elif not stat.S_ISLNK(mode) and not stat.S_ISDIR(mode):
-                raise TreeError(f"cannot overwrite file {path} with a directory")
+                raise TreeError(f"cannot overwrite file {path} with a directory", errno.ENOTDIR)
         return path
 
 

@@ -9,16 +9,15 @@ import os
 import signal
 import subprocess
 import sys
-from collections.abc import AsyncIterator, Callable, Sequence
-from contextlib import asynccontextmanager, suppress
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 Command = Sequence[str | Path]
 
-_CHECK_EVERY_S = 0.2
-_STOP_TIMEOUT_S = 5.0
+CHECK_EVERY_S = 0.2
 #: Less is not progress: an idle program also wakes up, and may send keepalives.
 _PROGRESS_BYTES = 256 << 10
 _PROGRESS_CPU_SHARE = 0.01
@@ -82,10 +81,10 @@ def run_program(
 ) -> ProgramResult:
     """Run it with `given` as its input. `options` are those of Popen. Blocks. Raises OSError."""
     data = given.encode() if isinstance(given, str) else given
-    with subprocess.Popen(command, **_with_streams(options, data)) as process:
-        watch = _Watch(process.pid, limit)
+    with subprocess.Popen(command, **with_streams(options, data)) as process:
+        watch = LimitWatch(process.pid, limit)
         # After a timeout, `communicate` does not send the rest of its input.
-        step_s = watch.limit_s if data else min(watch.limit_s, _CHECK_EVERY_S)
+        step_s = watch.limit_s if data else min(watch.limit_s, CHECK_EVERY_S)
         try:
             while True:
                 with suppress(subprocess.TimeoutExpired):
@@ -95,7 +94,7 @@ def run_program(
                     raise ProgramTimeoutError(command, limit)
         finally:
             if process.returncode is None:
-                _kill(process, options)
+                kill_program(process, options)
 
 
 def output_of(
@@ -112,97 +111,12 @@ def output_of(
     return result.text
 
 
-async def run_program_async(
-    command: Command, limit: float | Silence, *, given: bytes = b"", **options: Any
-) -> ProgramResult:
-    """As `run_program`, without a thread. A cancellation stops the program."""
-    stderr = b""
-    try:
-        async with running_program(command, limit, **_with_streams(options, given)) as program:
-            stdout, stderr = await program.process.communicate(given or None)
-            return ProgramResult(await program.process.wait(), stdout or b"", stderr or b"")
-    except ProgramTimeoutError as error:
-        error.stderr = stderr or b""
-        raise
-
-
-@dataclass(frozen=True)
-class RunningProgram:
-    process: asyncio.subprocess.Process
-    #: Call this after output, if the work is done by other processes.
-    note_progress: Callable[[], None]
-
-
-@asynccontextmanager
-async def running_program(
-    command: Command, limit: float | Silence, *, interrupts_first: bool = False, **options: Any
-) -> AsyncIterator[RunningProgram]:
-    """Start a program whose streams the caller uses. It is killed at the end of the block.
-
-    `interrupts_first`: it gets Ctrl-C and a few seconds to clean up. Raises OSError.
-    """
-    options.setdefault("stdin", subprocess.DEVNULL)
-    if "buffer_bytes" in options:
-        options["limit"] = options.pop("buffer_bytes")
-    process = await asyncio.create_subprocess_exec(*command, **options)
-    watch, is_late = _Watch(process.pid, limit), False
-    step_s = max(min(watch.limit_s, _CHECK_EVERY_S), watch.limit_s / 100)
-
-    async def stop() -> None:
-        if interrupts_first and sys.platform != "win32" and process.returncode is None:
-            with suppress(ProcessLookupError, TimeoutError):
-                (os.killpg if options.get("start_new_session") else os.kill)(
-                    process.pid, signal.SIGINT
-                )
-                await asyncio.wait_for(process.wait(), _STOP_TIMEOUT_S)
-            _kill(process, options)  # its children may remain
-        elif process.returncode is None:
-            _kill(process, options)
-
-    async def enforce() -> None:
-        nonlocal is_late
-        while not is_late:
-            await asyncio.sleep(step_s)
-            is_late = process.returncode is None and watch.is_over(step_s)
-        await stop()
-
-    enforcing = asyncio.create_task(enforce())
-    try:
-        yield RunningProgram(process, watch.reset)
-    except Exception:
-        if not is_late:  # otherwise it is a consequence of the kill
-            raise
-    finally:
-        enforcing.cancel()
-        try:
-            await stop()
-        finally:
-            if process.returncode is None:
-                _kill(process, options)
-            await _reap(process)
-    if is_late:
-        raise ProgramTimeoutError(command, limit)
-
-
-async def _reap(process: asyncio.subprocess.Process) -> None:
-    """asyncio reports the exit only at the end of the pipes, which a grandchild may hold open."""
-    if process.stdin is not None:
-        process.stdin.close()
-    with suppress(TimeoutError, ConnectionError):
-        async with asyncio.timeout(_STOP_TIMEOUT_S):
-            while process.stdout is not None and await process.stdout.read(1 << 20):
-                pass
-            await process.wait()
-            if process.stdin is not None:
-                await process.stdin.wait_closed()  # otherwise asyncio logs a broken pipe
-
-
-def _with_streams(options: dict[str, Any], given: bytes) -> dict[str, Any]:
+def with_streams(options: dict[str, Any], given: bytes) -> dict[str, Any]:
     stdin = subprocess.PIPE if given else subprocess.DEVNULL
     return {"stdin": stdin, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE, **options}
 
 
-def _kill(
+def kill_program(
     process: "subprocess.Popen[bytes] | asyncio.subprocess.Process", options: dict[str, Any]
 ) -> None:
     with suppress(ProcessLookupError, PermissionError):
@@ -212,7 +126,7 @@ def _kill(
             process.kill()
 
 
-class _Watch:
+class LimitWatch:
     """Adds up the waits instead of reading a clock, so that a suspended machine kills nothing."""
 
     def __init__(self, pid: int, limit: float | Silence) -> None:

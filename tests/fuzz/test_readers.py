@@ -17,11 +17,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from diegod.cli.definition.flags import environment
+from diegod.cli.terminal.errors import CliError
 from diegod.client import image_archives
 from diegod.config.contexts import read_contexts
 from diegod.config.errors import ConfigError, ContextError
 from diegod.config.load import load_settings
-from diegod.deploy.errors import DeployError
 from diegod.models.definitions import image_reference
 from diegod.models.schedules import cron
 from diegod.models.validation import field_rules
@@ -170,7 +170,7 @@ def problems_of(read: Callable[[], object]) -> Sequence[str]:
     """What a refusal lists; [] where there was none. Any other exception is a defect."""
     try:
         read()
-    except DeployError as refused:
+    except CliError as refused:
         return refused.details or [""]
     except (ConfigError, ContextError) as refused:
         return refused.problems or [""]

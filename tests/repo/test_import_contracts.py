@@ -20,6 +20,8 @@ VIOLATIONS = (
         "import diegod.testing",
         "The product does not need its test kit",
     ),
+    ("diegod/deploy/__init__.py", "import sys", "Deployment reports events"),
+    ("diegod/cli/__init__.py", "import diegod.builders", "The CLI does not build"),
     ("diegod/cellruntime/core/__init__.py", "import time", "A core decides"),
     ("plugins/runc/diegod_runc/__init__.py", "import diegod.node", "Plugins import the interfaces"),
     ("plugins/docker/diegod_docker/__init__.py", "import diegod_runc", "diegod does not know"),

@@ -48,6 +48,7 @@ CALLS = (
 #: user's terminal, or is supervised with its own limits.
 STARTS_PROCESSES = {
     "diegod/world/programs.py",
+    "diegod/world/async_programs.py",
     "diegod/cellruntime/container_access/files.py",
     "diegod/cellruntime/images/tools.py",
     "diegod/cellruntime/volumes/offsite/freezer.py",

@@ -37,6 +37,7 @@ from diegod.http.blocking_client import (
     send,
 )
 from diegod.models.errors import DomainError
+from diegod.v1.container_pb2 import FileTransfer
 from diegod.v1.definition_pb2 import EgressRule, SecretHeader
 from diegod.world.atomic_files import write_atomically
 
@@ -173,7 +174,7 @@ class UploadService:
         nothing = os.open(os.devnull, os.O_RDONLY)
         try:
             streams = StandardStreams(nothing, writing, complaining)
-            archiver = await start_archiver(files, upload["from"], streams, write=False)
+            archiver = await start_archiver(files, FileTransfer(path=upload["from"]), streams)
         finally:
             for each in (nothing, writing, complaining):
                 os.close(each)

@@ -4,11 +4,12 @@ The row is written when the cell registers. A later change makes the cell regist
 rare.
 """
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Mapping
 
 import structlog
 
 from diegod.cellruntime.volumes.manager import CellVolumes
+from diegod.contracts.backend import Capabilities
 from diegod.models.definitions.features import CELL_FEATURES
 from diegod.models.timestamps import NS_PER_S, stamp
 from diegod.v1.record_pb2 import Cell, HostNotice
@@ -28,11 +29,12 @@ class CellRow:
         self._host_features: set[str] = set()
 
     def offer(
-        self, rootfs_providers: Iterable[str], isolation: str, exec_providers: Iterable[str]
+        self, rootfs_providers: Iterable[str], isolation: str, can: Mapping[str, Capabilities]
     ) -> None:
-        """What the settings say wins. `exec_providers`: those that run without a container."""
+        """What the settings say wins. `can`: what the backend of each provider supports."""
         self._cell.features[:] = sorted(CELL_FEATURES | self._host_features)
-        self._cell.exec_rootfs_providers[:] = exec_providers
+        self._cell.exec_rootfs_providers[:] = [each for each in can if not can[each].rootfs]
+        self._cell.unlimited_rootfs_providers[:] = [each for each in can if not can[each].limits]
         if not self._cell.rootfs_providers:
             self._cell.rootfs_providers.extend(dict.fromkeys(rootfs_providers))
         self._cell.isolation = self._cell.isolation or isolation

@@ -4,14 +4,16 @@
 
 It changes its root to the container's, so no link can escape from there. Nothing is imported after
 that, because the container's files are untrusted. The tar stream is on standard input or output;
-the last line of standard error is the error message.
+the last line of standard error is the error message. The exit status is the errno, or else 1.
 """
 
 import bz2  # noqa: F401 - of archives that are compressed: too late to import later
 import ctypes
+import errno
 import json
 import lzma  # noqa: F401
 import os
+import stat
 import struct
 import sys
 import zlib  # noqa: F401
@@ -31,16 +33,18 @@ def main(argument: str) -> int:
         _enter(request)
         if request["write"]:
             tally = file_trees.unpack(sys.stdin.buffer, request["path"], follows_links=True)
+        elif request["content"]:
+            tally = _copy_content(request["path"])
         else:
             tally = file_trees.pack(request["path"], sys.stdout.buffer)
             sys.stdout.buffer.flush()
     except file_trees.TreeError as error:
-        return _fail(str(error))
+        return _fail(str(error), error.errno)
     except BrokenPipeError:  # nobody wants it any more
         os._exit(_FAILED)
     except OSError as error:
         why = (error.strerror or str(error)).lower()
-        return _fail(f"{error.filename}: {why}" if error.filename else why)
+        return _fail(f"{error.filename}: {why}" if error.filename else why, error.errno)
     for each in tally.skipped:
         print(f"skipped (not a regular file): {each}", file=sys.stderr)
     return 0
@@ -79,9 +83,23 @@ def _done(result: int) -> None:
         raise OSError(number, os.strerror(number))
 
 
-def _fail(why: str) -> int:
+def _copy_content(path: str) -> file_trees.Tally:
+    """Opening a named pipe must not block."""
+    descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_NOCTTY)
+    mode = os.fstat(descriptor).st_mode
+    if stat.S_ISDIR(mode):
+        raise OSError(errno.EISDIR, "is a directory", path)
+    if not stat.S_ISREG(mode):
+        raise OSError(errno.EINVAL, "is not a regular file", path)
+    while data := os.read(descriptor, 1 << 18):
+        sys.stdout.buffer.write(data)
+    sys.stdout.buffer.flush()
+    return file_trees.Tally()
+
+
+def _fail(why: str, number: int | None) -> int:
     print(why, file=sys.stderr)
-    return _FAILED
+    return errno.EACCES if number == errno.EPERM else number or _FAILED  # EPERM is 1 too
 
 
 if __name__ == "__main__":

@@ -1,6 +1,7 @@
 """Starts the archiver process, which streams a container's files as tar with its permissions."""
 
 import asyncio
+import errno
 import json
 import os
 import signal
@@ -10,6 +11,7 @@ from pathlib import Path
 
 import diegod
 from diegod.contracts.exec import FileAccess, StandardStreams
+from diegod.v1.container_pb2 import FileTransfer
 
 _ARCHIVER = "diegod.cellruntime.container_access.archiver"
 
@@ -19,10 +21,12 @@ class Archiver:
 
     def __init__(self, process: asyncio.subprocess.Process) -> None:
         self._process = process
+        self.error_code = ""  # after `wait`, such as "ENOENT"
 
     async def wait(self) -> int:
         status = await self._process.wait()
-        return 128 - status if status < 0 else status
+        self.error_code = errno.errorcode.get(status, "") if status > 1 else ""
+        return 128 - status if status < 0 else min(status, 1)
 
     async def signal(self, signal: str) -> None:
         """Whatever it is, it means that nobody wants it any more."""
@@ -37,12 +41,13 @@ class Archiver:
 
 
 async def start_archiver(
-    files: FileAccess, path: str, streams: StandardStreams, *, write: bool
+    files: FileAccess, transfer: FileTransfer, streams: StandardStreams
 ) -> Archiver:
     """Starts the archiver, and closes the descriptors in `files`."""
     request = {
-        "path": path,
-        "write": write,
+        "path": transfer.path,
+        "write": transfer.write,
+        "content": transfer.content,
         "root": files.root,
         "working_dir": files.working_dir,
         "uid": files.uid,

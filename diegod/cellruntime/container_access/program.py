@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
+from diegod.cellruntime.container_access.files import Archiver
 from diegod.cellruntime.container_access.flow import RateLimiter
 from diegod.cellruntime.container_access.session import ResumableSession
 from diegod.cellruntime.container_access.streams import Streams
@@ -46,12 +47,8 @@ class ExecSession(ResumableSession):
     async def _serve(self) -> ExecEnd:
         try:
             return await self._run_process(self._streams)
-        except ProgramNotFound as error:
-            return ExecEnd(exit_status=_NO_SUCH_PROGRAM, failure=str(error))
-        except ProgramNotExecutable as error:
-            return ExecEnd(exit_status=_NOT_EXECUTABLE, failure=str(error))
         except (BackendError, OSError) as error:
-            return ExecEnd(exit_status=_COULD_NOT_RUN, failure=str(error))
+            return failure_of(error)
         finally:
             self._has_started.set()
             self._streams.close()
@@ -65,7 +62,7 @@ class ExecSession(ResumableSession):
             async with asyncio.TaskGroup() as group:
                 group.create_task(self._pass_on(streams.read_output, _output))
                 group.create_task(self._pass_on(streams.read_errors, _errors))
-                ending = group.create_task(_wait_for_exit(program))
+                ending = group.create_task(wait_for_exit(program))
             return ending.result()
         finally:
             feeding.cancel()
@@ -82,9 +79,21 @@ def _errors(data: bytes) -> ExecReply:
     return ExecReply(errors=data)
 
 
-async def _wait_for_exit(program: ExecProcess) -> ExecEnd:
+async def wait_for_exit(program: ExecProcess) -> ExecEnd:
     try:
-        return ExecEnd(exit_status=await program.wait())
+        status = await program.wait()
     except BackendError as error:
         await program.kill()  # else its output might never end
-        return ExecEnd(exit_status=_COULD_NOT_RUN, failure=str(error))
+        return failure_of(error)
+    return ExecEnd(
+        exit_status=status, error_code=program.error_code if isinstance(program, Archiver) else ""
+    )
+
+
+def failure_of(error: BackendError | OSError) -> ExecEnd:
+    status = _COULD_NOT_RUN
+    if isinstance(error, ProgramNotFound):
+        status = _NO_SUCH_PROGRAM
+    elif isinstance(error, ProgramNotExecutable):
+        status = _NOT_EXECUTABLE
+    return ExecEnd(exit_status=status, failure=str(error))

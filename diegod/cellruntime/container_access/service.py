@@ -6,12 +6,13 @@ the user who started a session can reconnect to it.
 
 import asyncio
 import re
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import dataclass
 from typing import Any
 
 import structlog
 
+from diegod.cellruntime.container_access.detached import DetachedCommands, DetachedSession
 from diegod.cellruntime.container_access.files import start_archiver
 from diegod.cellruntime.container_access.flow import RateLimiter
 from diegod.cellruntime.container_access.port_session import PortSession
@@ -64,11 +65,15 @@ class ContainerService:
         cell_id: str,
         containers: ReachableContainers,
         reconnect_timeout_s: float = RECONNECT_TIMEOUT_S,
+        until_started: Callable[[str], Awaitable[None]] | None = None,
     ) -> None:
+        """`until_started` returns when the container of a task is no longer being started."""
+        self._until_started = until_started
         self._cell_id = cell_id
         self._containers = containers
         self._reconnect_timeout_s = reconnect_timeout_s
         self._pace = RateLimiter()
+        self._detached = DetachedCommands(cell_id, self._pace)
         self._conversations: dict[str, _OwnedSession] = {}
 
     def handlers(self) -> dict[str, Callable[..., Any]]:
@@ -80,12 +85,18 @@ class ContainerService:
             each.program.end()
         for each in list(self._conversations.values()):
             await each.program.over
+        await self._detached.close()
 
     async def exec(
         self, requests: AsyncIterator[ExecRequest], caller: Principal
     ) -> AsyncIterator[ExecReply]:
         first = await anext(requests, ExecRequest())
-        program = self._program(first.begin, caller)
+        begin = first.begin
+        if self._until_started and begin.task_guid and not (begin.goes_on or begin.attach):
+            await self._until_started(
+                begin.task_guid
+            )  # a task is RUNNING once its start is granted
+        program = self._program(begin, caller)
 
         async def all_requests() -> AsyncIterator[ExecRequest]:
             yield first
@@ -135,15 +146,17 @@ class ContainerService:
             _log.info("port.forwarded", handle=container.handle, port=forward.port, by=str(caller))
         return PortSession(container, forward, self._pace, self._reconnect_timeout_s)
 
-    def _start_session(self, begin: ExecBeginning, caller: Principal) -> ExecSession:
+    def _start_session(self, begin: ExecBeginning, caller: Principal) -> ResumableSession:
         if "\0" in "".join([*begin.command, begin.files.path, begin.user, begin.working_dir]):
             raise _invalid("begin: a path or an argument contains a NUL character")
-        if self._count(ExecSession) >= PROGRAMS_MAX:
+        if self._count(ExecSession) + self._count(DetachedSession) >= PROGRAMS_MAX:
             raise DomainError(
                 Reason.RESOURCE_EXHAUSTED,
                 f"cell {self._cell_id} has reached its limit of {PROGRAMS_MAX} exec sessions: "
                 "try again later",
             )
+        if begin.detach or begin.follow:
+            return self._detached_session(begin, caller)
         if begin.attach:
             start, handle = self._attachment(begin), begin.task_guid
         else:
@@ -153,6 +166,23 @@ class ContainerService:
         program = ExecSession(begin, start, self._pace, self._reconnect_timeout_s)
         _log.info("exec.started", handle=handle, what=_describe(begin), by=str(caller))
         return program
+
+    def _detached_session(self, begin: ExecBeginning, caller: Principal) -> DetachedSession:
+        if begin.attach or begin.HasField("files") or begin.HasField("terminal"):
+            raise _invalid("begin: a detached command has no terminal, input or files")
+        container = self._container(begin)
+        handle = container.handle
+        if begin.follow:
+            command = self._detached.find(begin.follow, handle)
+        else:
+            start = _after_pause(container, self._command(container, begin))
+            command = self._detached.start(
+                begin.conversation_id, handle, start, self._containers.running()
+            )
+            _log.info("exec.detached", handle=handle, what=_describe(begin), by=str(caller))
+        return DetachedSession(
+            command, self._pace, self._reconnect_timeout_s, follows=bool(begin.follow)
+        )
 
     def _command(self, container: ReachableContainer, begin: ExecBeginning) -> Start:
         backend, argv, env = container.backend, list(begin.command), dict(begin.environment)
@@ -194,8 +224,10 @@ class ContainerService:
     def _transfer(self, container: ReachableContainer, begin: ExecBeginning) -> Start | None:
         if not begin.HasField("files"):
             return None
-        path, write, backend = begin.files.path, begin.files.write, container.backend
-        if not path:
+        backend = container.backend
+        if begin.files.content and begin.files.write:
+            raise _invalid("begin.files.content: is only for reading")
+        if not begin.files.path:
             raise _invalid("begin.files.path: a file or directory is required")
         if not isinstance(backend, SupportsFileAccess):
             raise self._unsupported_error(container, "access files in containers")
@@ -203,7 +235,7 @@ class ContainerService:
 
         async def start(streams: StandardStreams) -> ExecProcess:
             files = await able.open_files(container.handle)
-            return await start_archiver(files, path, streams, write=write)
+            return await start_archiver(files, begin.files, streams)
 
         return start
 

@@ -6,7 +6,8 @@ from subprocess import DEVNULL
 
 from diegod.contracts.backend import DEFAULT_PATH
 from diegod.contracts.volume import VolumeError
-from diegod.world.programs import Silence, run_program_async
+from diegod.world.async_programs import run_program_async
+from diegod.world.programs import Silence
 
 
 async def used_mb(folder: Path) -> int:

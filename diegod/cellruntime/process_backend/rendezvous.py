@@ -12,7 +12,7 @@ from subprocess import DEVNULL
 
 import diegod
 from diegod.contracts.backend import BackendError
-from diegod.world.programs import run_program_async
+from diegod.world.async_programs import run_program_async
 
 #: The longest path of a unix socket that every system takes (macOS: 104 with its final zero).
 _PATH_MAX = 100

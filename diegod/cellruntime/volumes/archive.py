@@ -15,7 +15,8 @@ from pathlib import Path
 from typing import Any, Self
 
 from diegod.contracts.backend import DEFAULT_PATH
-from diegod.world.programs import ProgramTimeoutError, Silence, running_program
+from diegod.world.async_programs import running_program
+from diegod.world.programs import ProgramTimeoutError, Silence
 
 _PIECE_BYTES = 256 * 1024
 _STDERR_BYTES_MAX = 64 * 1024

@@ -22,6 +22,7 @@ from diegod.cli.terminal.signals import handle_signals
 from diegod.client import Client, RemoteProgram
 from diegod.models.definitions import features
 from diegod.models.hints.printable import one_line
+from diegod.v1.container_pb2 import ExecBeginning
 from diegod.v1.record_pb2 import ActualLrp, Task
 
 #: Passed on to the program. With a terminal of its own, it gets keys instead.
@@ -37,6 +38,7 @@ async def run_attached(
     *,
     interactive: bool,
     tty: bool,
+    detach: bool = False,
     environment: Mapping[str, str] | None = None,
     user: str = "",
     working_dir: str = "",
@@ -45,10 +47,17 @@ async def run_attached(
     size = terminal_size() if tty else None
     variables = {"TERM": os.environ.get("TERM", "xterm")} if tty else {}
     variables.update(environment or {})
-    if user or working_dir:
-        await _check_cell(client, container.cell_id)
+    asked = ExecBeginning(user=user, working_dir=working_dir, detach=detach)
+    if needed := features.used_by_exec(asked):
+        await _check_cell(client, container.cell_id, needed)
     program = client.exec(
-        container, argv, environment=variables, terminal=size, user=user, working_dir=working_dir
+        container,
+        argv,
+        environment=variables,
+        terminal=size,
+        user=user,
+        working_dir=working_dir,
+        detach=detach,
     )
     async with program:
         with raw_keys(tty and interactive), _signals(program, tty):
@@ -63,12 +72,11 @@ async def run_attached(
     return program.end.exit_status
 
 
-async def _check_cell(client: Client, cell_id: str) -> None:
-    """A cell of an earlier release would silently run the command as the container's user."""
-    for status in await client.cells.list():
-        if status.cell.cell_id == cell_id and features.EXEC_OVERRIDES not in status.cell.features:
-            why = f"cell {cell_id} runs a version of diegod without --user and --workdir"
-            raise CliError(f"{why}: upgrade it", REFUSED)
+async def _check_cell(client: Client, cell_id: str, needed: Sequence[str]) -> None:
+    """A BBS of an earlier release does not check this, and such a cell would ignore the options."""
+    for cell in (status.cell for status in await client.cells.list()):
+        if cell.cell_id == cell_id and (why := features.lacking(cell.features, needed)):
+            raise CliError(f"cell {cell_id} {why}", REFUSED)
 
 
 async def _converse(program: RemoteProgram, interactive: bool) -> None:

@@ -1,8 +1,10 @@
-"""`diegod cp`: parses the source and the destination. `copying.py` transfers the files."""
+"""`diegod cp`: parses the source and the destination. `deploy/copying.py` transfers them."""
 
 import os
+import sys
 from dataclasses import dataclass
-from typing import Annotated
+from functools import partial
+from typing import IO, Annotated
 
 import typer
 
@@ -12,11 +14,13 @@ from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import single, verb
 from diegod.models.hints.printable import one_line
 from diegod.models.quantities import amount
+from diegod.world import file_trees
 
 app = single()
 
 _KINDS = ("task:", "lrp:")
 STREAM = "-"
+_READ_BYTES = 64 * 1024
 
 
 @dataclass(frozen=True)
@@ -79,17 +83,32 @@ async def cp(
         )
     if not there.ref and there.path != STREAM:
         os.stat(there.path)  # fail before connecting to the cluster
-    from diegod.cli.container_access import copying
+    from diegod.deploy.copying import copy_in, copy_out
 
     async with session.client() as client:
         container = await find_running(client, there.ref or to.ref, "diegod cp")
         if there.ref:
-            tally = await copying.out_of(client.read_files(container, there.path), to.path)
+            unpack = _to_stdout if to.path == STREAM else partial(file_trees.unpack, target=to.path)
+            tally = await copy_out(session, client.read_files(container, there.path), unpack)
         else:
-            tally = await copying.into(client.write_files(container, to.path), there.path)
+            pack = _from_stdin if there.path == STREAM else partial(file_trees.pack, there.path)
+            tally = await copy_in(session, client.write_files(container, to.path), pack)
     for each in tally.skipped:
         session.say(f"skipped special file: {one_line(each)}")
     if STREAM not in (source, target):
         session.say(
             f"copied {tally.files} {'file' if tally.files == 1 else 'files'}, {amount(tally.size)}"
         )
+
+
+def _to_stdout(archive: IO[bytes]) -> file_trees.Tally:
+    while piece := archive.read(_READ_BYTES):
+        sys.stdout.buffer.write(piece)
+    sys.stdout.buffer.flush()
+    return file_trees.Tally()
+
+
+def _from_stdin(archive: IO[bytes]) -> file_trees.Tally:
+    while piece := os.read(0, _READ_BYTES):
+        archive.write(piece)
+    return file_trees.Tally()

@@ -35,11 +35,15 @@ async def exec_(
     tty: Annotated[
         bool, typer.Option("-t", "--tty", help="Allocate a terminal. Use -it for a shell.")
     ] = False,
+    detach: Annotated[
+        bool, typer.Option("--detach", help="Start the command in the background, and exit.")
+    ] = False,
 ) -> int:
     """Run a command in a running container.
 
     By default, the command has the user, capabilities and environment of the container's main
-    process. Any background processes that it starts are stopped when it exits.
+    process. Any background processes that it starts are stopped when it exits. With --detach, the
+    command runs until it exits, its container stops, or the agent of its cell restarts.
 
     diegod exits with the command's status. Its own failures use these exit statuses: 125 (could
     not run, or the outcome is unknown), 126 (the command is not executable) and 127 (the command
@@ -51,6 +55,9 @@ async def exec_(
 
         # Run a single command
         diegod exec web/0 cat /etc/hosts
+
+        # Start a server that later commands can call
+        diegod exec --detach task:box httpd -f -p 8000
     """
     session.invocation.passes_status = True
     argv = command[1:] if command[0] == "--" else command
@@ -58,8 +65,12 @@ async def exec_(
         raise CliError("no command to run. Specify a COMMAND", USAGE)
     if argv[0].startswith("-"):
         raise CliError(f"{argv[0]} is not a command. Put options before {ref}", USAGE)
+    if detach and (interactive or tty):
+        raise CliError("--detach cannot be used with -i or -t", USAGE)
     if tty and not sys.stdin.isatty():
         raise CliError("standard input is not a terminal. Remove -t", USAGE)
     async with session.client() as client:
         container = await find_running(client, ref, "diegod exec")
-        return await flags.run(session, client, container, argv, interactive=interactive, tty=tty)
+        return await flags.run(
+            session, client, container, argv, interactive=interactive, tty=tty, detach=detach
+        )

@@ -62,6 +62,7 @@ class ExecFlags:
         *,
         interactive: bool,
         tty: bool,
+        detach: bool = False,
     ) -> int:
         from diegod.cli.container_access.attached import run_attached
 
@@ -71,6 +72,7 @@ class ExecFlags:
             argv,
             interactive=interactive,
             tty=tty,
+            detach=detach,
             environment=self.variables(session),
             user=self.user,
             working_dir=self.workdir,

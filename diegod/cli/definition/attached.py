@@ -8,7 +8,7 @@ import asyncio
 import signal
 import sys
 
-from diegod.cli.definition.program_status import failure_line, program_status
+from diegod.cli.definition.program_status import program_status
 from diegod.cli.terminal.errors import as_cli_error
 from diegod.cli.terminal.given_input import is_given
 from diegod.cli.terminal.keyboard import (
@@ -25,6 +25,7 @@ from diegod.deploy.checks.cluster_support import check_format
 from diegod.deploy.checks.grants import require_grants
 from diegod.deploy.waiting.pulls import pulls_reported
 from diegod.deploy.waiting.task_follower import TaskFollower, cancel_all
+from diegod.deploy.waiting.task_status import failure_line
 from diegod.models.errors import DomainError
 from diegod.models.hints.printable import one_line
 from diegod.models.network.workload_names import set_identity

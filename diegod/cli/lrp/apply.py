@@ -18,7 +18,6 @@ from diegod.cli.terminal.verbs import WorkDomainOption, verb
 from diegod.deploy.checks.definitions import admitted
 from diegod.deploy.checks.grants import grant_obstacles, require_grants
 from diegod.deploy.checks.route_warnings import lost_options
-from diegod.deploy.checks.traffic import require_stable_instance
 from diegod.deploy.documents.files import read_lrps
 from diegod.deploy.documents.kinds import refuse
 from diegod.deploy.documents.lrp_plans import lrp_plan_of
@@ -26,6 +25,7 @@ from diegod.deploy.documents.lrps import store, store_each
 from diegod.deploy.lookup.workloads import find_lrp, stored_lrp
 from diegod.models.lifecycle.dependencies import latest_instances
 from diegod.models.network.routes import route_name
+from diegod.models.network.traffic_rules import no_stable_instance
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import DesiredLrp
 
@@ -180,8 +180,8 @@ async def update(
         if not removals.port_rm:  # otherwise this could add the removed port again
             await lead_to_exposed_port(session, new)
         admitted(new)
-        if flags.update_policy.canary_percent:
-            require_stable_instance(new)
+        if flags.update_policy.canary_percent and (why := no_stable_instance(new)):
+            raise CliError(f"--canary-percent: {why}", USAGE)
         await require_grants(client, [new])
         revision = before.provenance.revision
         stored = await store(

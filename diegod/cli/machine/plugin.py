@@ -122,7 +122,9 @@ async def check(
 
     plugins = _installed()
     entry = _one(plugins, name, kind)
-    async for what, wrong in steps(plugins, entry.kind, entry.name, _settings(setting or [])):
+    async for what, wrong in steps(
+        plugins, entry.kind, entry.name, _settings(setting or []), session.say
+    ):
         session.say(f"{'✗' if wrong else '✓'} {what}" + (f": {wrong}" if wrong else ""))
         if wrong:
             return FAILED

@@ -20,7 +20,11 @@ _OWNER = Owner("diegod-plugin-check", "trial")
 
 
 async def steps(
-    plugins: Plugins, kind: str, name: str, settings: Mapping[str, object]
+    plugins: Plugins,
+    kind: str,
+    name: str,
+    settings: Mapping[str, object],
+    note: Callable[[str], None],
 ) -> AsyncIterator[tuple[str, str]]:
     """Yield each step with its error, or "" if it passed. Stop at the first step that fails."""
     why = "" if plugins.is_ready(kind, name) else plugins.why_not(kind, name)
@@ -36,14 +40,16 @@ async def steps(
     if lacking:
         return
     yield "check the host's requirements", ""
-    yield "run a test container", await _trial(record, settings)
+    yield "run a test container", await _trial(record, settings, note)
 
 
 async def _in_thread(function: Callable[[], T]) -> T:
     return await asyncio.to_thread(function)
 
 
-async def _trial(record: BackendPlugin, settings: Mapping[str, object]) -> str:
+async def _trial(
+    record: BackendPlugin, settings: Mapping[str, object], note: Callable[[str], None]
+) -> str:
     """Run the self-test that a cell runs at startup, in a temporary directory."""
     with tempfile.TemporaryDirectory(prefix="diegod-plugin-") as folder:
         data = Path(folder)
@@ -52,6 +58,8 @@ async def _trial(record: BackendPlugin, settings: Mapping[str, object]) -> str:
             async with asyncio.timeout(_TRIAL_S):
                 backend = record.factory(_OWNER, data / record.name, settings)
                 await backend.open()
+                if not backend.capabilities.limits:
+                    note("note: this backend does not enforce limits on memory, CPU or processes")
                 try:
                     await try_container(backend, _OWNER, directories, "trial")
                 finally:

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from diegod.cli.terminal.errors import FAILED, NO_ANSWER, CliError
 from diegod.models.hints.printable import one_line
-from diegod.world.programs import run_program_async
+from diegod.world.async_programs import run_program_async
 
 _SSH_FAILED = 255
 _AS_ROOT = '[ "$(id -u)" = 0 ] || exec sudo -n "$@"; exec "$@"'

@@ -1,7 +1,5 @@
 """`diegod route set`: changes the options of one HTTP route."""
 
-from collections.abc import Sequence
-
 from diegod.cli.definition.route_option_flags import RouteOptionFlags
 from diegod.cli.record.routes import RouteArgument, route_in
 from diegod.cli.route.group import app
@@ -14,13 +12,12 @@ from diegod.deploy.checks.definitions import admitted
 from diegod.deploy.checks.route_warnings import warn_about_routes
 from diegod.deploy.lookup.workloads import check_domain
 from diegod.models.lifecycle.dependencies import latest_instances
-from diegod.models.network.route_option_rules import redirect_loop
 from diegod.models.network.route_option_text import options_summary
 from diegod.models.network.route_options import same_route
 from diegod.models.network.routes import route_name
+from diegod.models.network.traffic_rules import redirect_loop_with
 from diegod.models.network.workload_names import name_of
 from diegod.v1.definition_pb2 import LrpDefinition
-from diegod.v1.record_pb2 import DesiredLrp
 
 _COMMAND = "diegod route set"
 
@@ -58,7 +55,8 @@ async def set_options(session: Session, ref: RouteArgument, flags: RouteOptionFl
             )
         flags.apply(new.routes, [route])
         admitted(new)
-        _reject_loops(new, lrps)
+        if why := redirect_loop_with(new, lrps):
+            raise CliError(f"nothing was stored: {why}", USAGE)
         await check_format(client, [new])
         reply = await client.lrps.desire(
             new, expected_revision=before.provenance.revision, cause=_COMMAND
@@ -68,12 +66,3 @@ async def set_options(session: Session, ref: RouteArgument, flags: RouteOptionFl
         await warn_about_routes(session, client, before, reply.desired_lrp)
     if session.output not in (Output.TABLE, Output.WIDE):
         print_route(session, reply.desired_lrp, route)
-
-
-def _reject_loops(new: LrpDefinition, lrps: Sequence[DesiredLrp]) -> None:
-    """Validation finds only the loops within one LRP."""
-    others = [lrp for lrp in lrps if lrp.process_guid != new.process_guid]
-    routes = [*new.routes.http, *(route for lrp in others for route in lrp.routes.http)]
-    for route in new.routes.http:
-        if loop := redirect_loop(route, routes):
-            raise CliError(f"nothing was stored: redirect loop {' → '.join(loop)}", USAGE)

@@ -1,7 +1,7 @@
 """Prints records to stdout as a table, JSON, YAML or a list of names.
 
 Table cells are plain text and never truncated, so `| grep` finds every value. Colour is used only
-on terminals. Does not belong here: the columns of each kind of record (`record/views.py`).
+on terminals. Does not belong here: the columns of each kind of record (`views/records.py`).
 """
 
 import json

@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from diegod.cli.definition.attached import run_attached
-from diegod.cli.definition.program_status import failure_line
 from diegod.cli.terminal.errors import FAILED, REFUSED, USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.deploy.checks.definitions import admitted
+from diegod.deploy.waiting.task_status import failure_line
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
 from diegod.models.limits import NAME_BYTES_MAX

@@ -9,6 +9,7 @@ from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.progress import ReleaseProgress
 from diegod.deploy.checks.route_warnings import warn_about_routes
 from diegod.deploy.errors import DeployError
+from diegod.deploy.events import WorkloadReady
 from diegod.deploy.texts import instance_ref
 from diegod.deploy.waiting.lrps import follow_rollout
 from diegod.deploy.waiting.pulls import pulls_reported
@@ -71,7 +72,7 @@ async def _wait(app: LockedApp, lrp: DesiredLrp) -> None:
     except DeployError as error:
         log = await _log_lines(app, progress.failed_instances())
         raise DeployError(error.reason, error.message, log) from None
-    app.caller.note(f"  {one_line(result.message)}")
+    app.caller.report(WorkloadReady(f"  {one_line(result.message)}", name_of(lrp)))
 
 
 async def _log_lines(app: LockedApp, instances: Iterable[ActualLrp]) -> list[str]:

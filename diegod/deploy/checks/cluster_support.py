@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import or_none
-from diegod.models.definitions.format_4_fields import format_4_fields
+from diegod.models.definitions.field_formats import newer_fields
 from diegod.models.errors import DomainError, Reason
-from diegod.models.network.exposure import EXPOSURE_FORMAT, TOO_EARLY, asks_for_privacy
+from diegod.models.network.exposure import EXPOSURE_FORMAT
 from diegod.models.network.name_support import cell_obstacle, format_obstacle
 from diegod.models.network.workload_names import guid_of
 from diegod.models.validation.admission import Definition, Work
@@ -28,13 +28,9 @@ async def names_obstacle(client: "Client") -> str:
 
 async def check_format(client: "Client", definitions: Collection[Definition]) -> None:
     """Raise DeployError if the BBS would ignore a field of these definitions."""
-    fields = next(filter(None, map(format_4_fields, definitions)), "")
-    if fields and (why := format_obstacle((await client.bbs_status()).cluster_format)):
-        raise DeployError(
-            Reason.RESOURCE_CONFLICT, f"{fields} are not available yet, because {why}"
-        )
-    if any(map(asks_for_privacy, definitions)) and not await has_exposure(client):
-        raise DeployError(Reason.RESOURCE_CONFLICT, f"{TOO_EARLY}: upgrade every BBS member first")
+    newer = max(filter(None, map(newer_fields, definitions)), default=None)
+    if newer and (await client.bbs_status()).cluster_format < newer.cluster_format:
+        raise DeployError(Reason.RESOURCE_CONFLICT, str(newer))
 
 
 async def has_exposure(client: "Client") -> bool:

@@ -6,15 +6,15 @@ from typing import TYPE_CHECKING
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.cluster_support import check_format
 from diegod.deploy.checks.route_warnings import warn_about_routes
-from diegod.deploy.checks.traffic import require_moved_routes
 from diegod.deploy.errors import DeployError
 from diegod.deploy.events import DocumentStored
 from diegod.deploy.lookup.workloads import stored_lrp
 from diegod.deploy.texts import instances_text
 from diegod.models.errors import DomainError, Reason
+from diegod.models.network.traffic_rules import lost_moved_routes
 from diegod.models.network.workload_names import name_of
 from diegod.v1.definition_pb2 import LrpDefinition
-from diegod.v1.lrp_pb2 import GetLrpReply
+from diegod.v1.lrp_pb2 import DesireLrpReply, GetLrpReply
 from diegod.v1.record_pb2 import DesiredLrp
 
 if TYPE_CHECKING:
@@ -37,21 +37,19 @@ async def store(
     guid = name_of(definition)
     await check_format(client, [definition])
     found = await stored_lrp(client, definition)
-    if at is None or at == 0:
-        revision = found.desired_lrp.provenance.revision if found else 0
-        if at == 0 and revision:
-            raise DeployError(
-                Reason.RESOURCE_CONFLICT,
-                f"{guid} already exists at revision {revision}, but --at 0 requires a new LRP. "
-                "Run diegod lrp plan again",
-            )
+    revision = found.desired_lrp.provenance.revision if found else 0
+    if at == 0 and revision:
+        why = f"{guid} already exists at revision {revision}, but --at 0 requires a new LRP"
+        raise DeployError(Reason.RESOURCE_CONFLICT, f"{why}. Run diegod lrp plan again")
+    lost = found and not removes_routes and lost_moved_routes(found.desired_lrp, definition.routes)
+    if lost:
+        raise DeployError(Reason.RESOURCE_CONFLICT, lost)
+    if at:
+        reply = await client.lrps.desire(
+            definition, expected_revision=at, cause=cause, by_name=True
+        )
     else:
-        revision = at
-    if found and not removes_routes:
-        require_moved_routes(found.desired_lrp, definition)
-    reply = await client.lrps.desire(
-        definition, expected_revision=revision, cause=cause, by_name=True
-    )
+        reply = await _desire_after(client, definition, found, cause)
     stored, text = reply.desired_lrp, ""
     if reply.already_there:
         text = f"{guid}: no change"
@@ -61,6 +59,28 @@ async def store(
     _note_ignored_instances(caller, definition, reply.desired_lrp, found)
     await warn_about_routes(caller, client, found.desired_lrp if found else None, reply.desired_lrp)
     return reply.desired_lrp
+
+
+async def _desire_after(
+    client: "Client", definition: LrpDefinition, found: GetLrpReply | None, cause: str
+) -> DesireLrpReply:
+    """The progress of a rollout also changes the revision, but is no conflict."""
+    while True:
+        before = found.desired_lrp if found else DesiredLrp()
+        try:
+            return await client.lrps.desire(
+                definition, expected_revision=before.provenance.revision, cause=cause, by_name=True
+            )
+        except DomainError as error:
+            if found is None or error.reason is not Reason.RESOURCE_CONFLICT:
+                raise
+            found = await stored_lrp(client, definition)
+            now = found.desired_lrp if found else before
+            if (
+                now.provenance.revision == before.provenance.revision
+                or now.definition != before.definition
+            ):
+                raise
 
 
 def _note_ignored_instances(

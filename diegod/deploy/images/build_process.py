@@ -8,7 +8,8 @@ from diegod.deploy.caller import Caller
 from diegod.deploy.errors import DeployError
 from diegod.deploy.events import BuildOutput
 from diegod.models.errors import Reason
-from diegod.world.programs import ProgramTimeoutError, RunningProgram, Silence, running_program
+from diegod.world.async_programs import StartedProgram, running_program
+from diegod.world.programs import ProgramTimeoutError, Silence
 
 _LIMIT = Silence(3600.0)
 _CHUNK_BYTES = 1 << 16
@@ -45,7 +46,7 @@ def _masked_texts(secrets: Iterable[bytes]) -> Iterator[bytes]:
         yield from (x for x in lines if len(lines) == 1 or len(x) >= _MASKED_LINE_BYTES_MIN)
 
 
-async def _copy_output(caller: Caller, program: RunningProgram, masked: Sequence[bytes]) -> None:
+async def _copy_output(caller: Caller, program: StartedProgram, masked: Sequence[bytes]) -> None:
     """Reports complete lines, because a chunk can end inside a secret."""
     rest, output = b"", program.process.stdout
     assert output is not None

@@ -9,7 +9,8 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, Protocol
 
 from diegod.deploy.caller import Caller
-from diegod.deploy.events import DeployEvent, InstanceChanged, WorkloadReady
+from diegod.deploy.checks.limits import warn_of_unenforced_limit
+from diegod.deploy.events import DeployEvent, InstanceProgress, WorkloadReady
 from diegod.deploy.lookup.dependencies import has_unplaced
 from diegod.deploy.texts import instances_text
 from diegod.deploy.waiting.dependencies import DependencyWait
@@ -57,6 +58,8 @@ async def wait_until_up(
     progress = RolloutProgress(desired, caller.clock.monotonic(), awaited_revision=awaited)
     with _interruption_reported(caller, guid):
         verdict = await follow_rollout(caller, client, progress, dependencies)
+    cell_id = next((row.cell_id for row in progress.rows.values() if row.cell_id), "")
+    await warn_of_unenforced_limit(caller, client, guid, desired.needs, cell_id)
     logs = f". Logs: diegod lrp logs {guid} -f" if verdict.runs else ""
     text = f"{verdict.message}{logs}"
     caller.report(WorkloadReady(text, name_of(desired)) if verdict.runs else DeployEvent(text))
@@ -155,7 +158,7 @@ async def _verdict(caller: Caller, client: "Client", watcher: LrpWatcher, guid: 
                 begun = begun or reply.rows_end
                 lines += _observe(watcher, slow, reply, clock.monotonic())
             for line in (*lines, *slow.due_lines(clock.monotonic())):
-                caller.report(InstanceChanged(line, guid))
+                caller.report(InstanceProgress(line, guid))
             verdict = watcher.verdict(clock.monotonic())
             if begun and verdict is not None:
                 return verdict

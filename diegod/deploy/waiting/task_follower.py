@@ -5,6 +5,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
+from diegod.deploy.checks.limits import warn_of_unenforced_limit
 from diegod.models.errors import DomainError
 from diegod.v1.record_pb2 import Task
 
@@ -29,6 +30,7 @@ class TaskFollower:
         self._write = write
         self._note: asyncio.TimerHandle | None = None
         self._chunks = 0
+        self.is_incomplete = False  # some output is missing
 
     async def follow(self, on_start: Callable[[Task], None] = lambda task: None) -> Task:
         """Return the finished task. `on_start` is called whenever a cell attempts to start it."""
@@ -42,6 +44,9 @@ class TaskFollower:
                     await cancel_all(output)
                     output = asyncio.create_task(self._copy(last))
                     on_start(last)
+                    await warn_of_unenforced_limit(
+                        self._caller, self._client, f"task {self._guid}", last.needs, last.cell_id
+                    )
             if output is not None:
                 await self._drain(output)
             return last
@@ -69,7 +74,9 @@ class TaskFollower:
                     self._caller.warn("diegod: earlier log output has been deleted")
                 self._write(chunk.stream, chunk.data)
                 self._chunks += 1
+            self.is_incomplete = logs.has_gap
         except DomainError as error:
+            self.is_incomplete = True
             self._caller.note(f"diegod: the output is incomplete ({error.message})")
 
     async def _drain(self, output: asyncio.Task[None]) -> None:
@@ -81,6 +88,7 @@ class TaskFollower:
         if output.done():
             output.result()
         else:
+            self.is_incomplete = True
             self._caller.note("diegod: the output may be incomplete (the log stream timed out)")
 
 

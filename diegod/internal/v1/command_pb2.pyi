@@ -904,11 +904,14 @@ class DesireLrp(_message.Message):
     DEFINITION_FIELD_NUMBER: _builtins.int
     EXPECTED_REVISION_FIELD_NUMBER: _builtins.int
     IN_PLACE_OF_FIELD_NUMBER: _builtins.int
+    KEEPS_MOVED_ROUTES_FIELD_NUMBER: _builtins.int
     definition: _builtins.bytes
     """A serialized LrpDefinition"""
     expected_revision: _builtins.int
     in_place_of: _builtins.int
     """Instances of this definition revision need no replacement. 0: none"""
+    keeps_moved_routes: _builtins.bool
+    """Reject it if it lacks a route that the LRP received in a move. From format 5"""
     @_builtins.property
     def desired_lrp(self) -> _record_pb2.DesiredLrp: ...
     def __init__(
@@ -918,10 +921,11 @@ class DesireLrp(_message.Message):
         definition: _builtins.bytes = ...,
         expected_revision: _builtins.int = ...,
         in_place_of: _builtins.int = ...,
+        keeps_moved_routes: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["desired_lrp", b"desired_lrp"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["definition", b"definition", "desired_lrp", b"desired_lrp", "expected_revision", b"expected_revision", "in_place_of", b"in_place_of"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["definition", b"definition", "desired_lrp", b"desired_lrp", "expected_revision", b"expected_revision", "in_place_of", b"in_place_of", "keeps_moved_routes", b"keeps_moved_routes"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -8,6 +8,7 @@ feature that it lacks. A new field that a cell or a router must act on gets a ro
 from collections.abc import Callable, Collection, Iterable, Mapping
 
 from diegod.models.network.workload_names import distinct_name
+from diegod.v1.container_pb2 import ExecBeginning
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
 from diegod.v1.record_pb2 import Cell
 
@@ -17,6 +18,10 @@ Definition = TaskDefinition | LrpDefinition
 HOST_ACCESS = "host-access"
 #: The cell applies the user and the working directory of an exec request.
 EXEC_OVERRIDES = "exec-overrides"
+#: The cell applies `detach` and `follow` of an exec request.
+DETACHED_EXEC = "detached-exec"
+#: The cell applies `content` of a file transfer.
+FILE_CONTENT = "file-content"
 #: The cell connects an exec request to a port of the container.
 PORT_FORWARD = "port-forward"
 #: In a request for the service feed: the cell needs the cluster network, not only a proxy's rows.
@@ -197,6 +202,7 @@ CELL_FEATURES = frozenset(
         VOLUME_REFILLS,
         *_OF_CONTENT,
         *(EXEC_OVERRIDES, PORT_FORWARD, HOST_ACCESS, GRANTS, ROUTE_OPTIONS, PORT_FILTER),
+        *(DETACHED_EXEC, FILE_CONTENT),
     }
 )
 ROUTER_FEATURES = frozenset({*_OF_ROUTE_FIELD.values(), CANARY_SHARE})
@@ -217,6 +223,17 @@ def used_by(definition: Definition) -> list[str]:
     used = {_OF_FIELD[name] for name in names if name in _OF_FIELD}
     used.update(feature for feature, is_used in _OF_CONTENT.items() if is_used(definition))
     return sorted(used)
+
+
+def used_by_exec(begin: ExecBeginning) -> list[str]:
+    """Return the features that a cell needs to serve this request as it is meant."""
+    used = {
+        PORT_FORWARD: begin.HasField("forward"),
+        EXEC_OVERRIDES: begin.user or begin.working_dir,
+        DETACHED_EXEC: begin.detach or begin.follow,
+        FILE_CONTENT: begin.files.content,
+    }
+    return [feature for feature, is_used in used.items() if is_used]
 
 
 def of_cell(cell: Cell) -> frozenset[str]:

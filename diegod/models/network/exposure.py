@@ -16,7 +16,6 @@ from diegod.v1.ingress_pb2 import IngressRouter
 from diegod.v1.record_pb2 import DesiredLrp
 
 EXPOSURE_FORMAT = 5
-TOO_EARLY = "`public: false` and `automatic_hostname: false` need cluster format 5"
 
 #: The internet routes none of these. `ipaddress` also lists the ranges for documentation.
 _PRIVATE_NETWORKS = tuple(

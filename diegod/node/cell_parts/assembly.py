@@ -163,7 +163,7 @@ class AssembledCell:
             caller_rules=self.caller_rules,
             identity=self.who.source,
         )
-        self.sessions = ContainerService(cell_id, agent)
+        self.sessions = ContainerService(cell_id, agent, until_started=agent.until_started)
         users = agent.directory_users.by_directory
         self._volume_copies = VolumeCopies(
             cell_id, volumes, records, self.dialer, users, _in_thread

@@ -24,7 +24,7 @@ from diegod.telemetry.alert_addresses import shown_host
 from diegod.v1.brain_pb2 import TestAlertsReply, TestAlertsRequest
 from diegod.v1.cluster_pb2 import BbsMember, GetBbsStatusReply, GetBbsStatusRequest
 from diegod.v1.ingress_pb2 import GetIngressReply, GetIngressRequest
-from diegod.world.programs import run_program_async
+from diegod.world.async_programs import run_program_async
 from diegod.world.text_files import TextError, pasted, read_bytes
 
 _TOLD_WITHIN_S = 60.0

@@ -11,10 +11,10 @@ from typing import Any, Generic, TypeVar
 from google.protobuf.message import Message
 
 from diegod.internal.v1.command_pb2 import Command, Outcome
+from diegod.models.definitions.field_formats import newer_fields
 from diegod.models.definitions.file_layers import layer_references
-from diegod.models.definitions.format_4_fields import format_4_fields
 from diegod.models.errors import DomainError, Problem, Reason
-from diegod.models.network.exposure import TOO_EARLY, asks_for_privacy, remove_exposure
+from diegod.models.network.exposure import remove_exposure
 from diegod.models.validation import admission
 from diegod.models.validation.constraint_rules import asks_of_cells
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
@@ -31,7 +31,7 @@ from diegod.raftbbs.api.resources.secret_references import (
 from diegod.raftbbs.api.workloads.quota_admission import QuotaAdmission
 from diegod.raftbbs.core import FROM_FORMAT, RULES
 from diegod.raftbbs.core.cluster.load_limits import NEW_WORK, QUEUE_DELAY_S_MAX, RETRY_AFTER_S
-from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4, FORMAT_5
+from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_5
 from diegod.raftbbs.core.record_kind import KEY_BYTES_MAX
 from diegod.raftbbs.member import Member
 from diegod.raftbbs.store.envelope import EnvelopeError
@@ -137,13 +137,10 @@ class MemberHandle:
         """Raises InvalidRequest with every problem at once, also of secrets that are not there."""
         found = admission.problems(definition)
         found += self._too_new(definition)
-        if (fields := format_4_fields(definition)) and not self.has_format(FORMAT_4):
-            why = f"{fields} need cluster format 4: upgrade every BBS member first"
-            found.append(Problem("", why))
+        if (newer := newer_fields(definition)) and not self.has_format(newer.cluster_format):
+            found.append(Problem("", str(newer)))
         # Every LRP waits for an imminent format 5. Otherwise a new cluster would count as upgraded.
         if isinstance(definition, LrpDefinition) and not self.has_format(FORMAT_5):
-            if asks_for_privacy(definition):
-                found.append(Problem("", f"{TOO_EARLY}: upgrade every BBS member first"))
             remove_exposure(definition)  # everything is public until then
         if has_secrets(definition) and [*self._unresolved(definition)]:
             await self.read(stale=False)  # one of them may have been set a moment ago

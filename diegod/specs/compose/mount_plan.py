@@ -1,6 +1,6 @@
 """Turns a project's local mounts into mounts of volumes and file layers, and lists what to upload.
 
-Does not belong here: reading and sending the files (`cli/compose/local_files.py`).
+Does not belong here: reading and sending the files (`deploy/compose/local_files.py`).
 """
 
 import os

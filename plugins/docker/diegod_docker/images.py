@@ -19,7 +19,8 @@ from pathlib import Path
 from typing import Any
 
 from diegod.contracts.backend import BackendError, RootfsNotFound
-from diegod.world.programs import Silence, running_program
+from diegod.world.async_programs import running_program
+from diegod.world.programs import Silence
 
 from diegod_docker.added_files import added_paths
 from diegod_docker.engine import DockerEngine

@@ -46,7 +46,7 @@ def _extract(name: str, archive: Path, into: Path) -> None:
     command += ["--directory", str(into), "--file", str(archive)]
     done = run_program(command, Silence(), env=TOOL_ENVIRONMENT)
     if done.status:
-        said = done.why.removeprefix(f"{tar}: ")
+        said = done.error_text.partition("\n")[0].removeprefix(f"{tar}: ") or "no message"
         raise BackendError(f"cannot unpack preloaded:{name} from {archive}: {said}")
     if not any(into.iterdir()):
         raise BackendError(f"preloaded:{name}: the archive {archive} is empty")

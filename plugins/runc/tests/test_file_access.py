@@ -10,6 +10,7 @@ from diegod.cellruntime.container_access.files import start_archiver
 from diegod.contracts.backend import ContainerOptions, Mount
 from diegod.contracts.exec import StandardStreams
 from diegod.testing.backend_bench import WITNESS, Bench
+from diegod.v1.container_pb2 import FileTransfer
 
 from diegod_runc.file_access import mask_of
 
@@ -48,7 +49,7 @@ async def test_it_may_write_where_the_program_may(
     files = await agent.open_files(spec.handle)
     with given.open("rb") as stdin, said.open("wb") as out:
         streams = StandardStreams(stdin.fileno(), out.fileno(), out.fileno())
-        archiver = await start_archiver(files, "/shared", streams, write=True)
+        archiver = await start_archiver(files, FileTransfer(path="/shared", write=True), streams)
         status = await archiver.wait()
     assert (status, said.read_text().strip().rpartition(": ")[2]) == expected
     if expected == WRITTEN:

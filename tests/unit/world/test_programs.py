@@ -7,14 +7,8 @@ from subprocess import PIPE
 
 import pytest
 
-from diegod.world.programs import (
-    ProgramTimeoutError,
-    Silence,
-    output_of,
-    run_program,
-    run_program_async,
-    running_program,
-)
+from diegod.world.async_programs import run_program_async, running_program
+from diegod.world.programs import ProgramTimeoutError, Silence, output_of, run_program
 
 #: Transfers data for 1.5 s, and prints nothing.
 BUSY = "for i in range(30): open('/dev/zero', 'rb').read(1 << 20); __import__('time').sleep(0.05)"

@@ -12,7 +12,8 @@ import structlog
 
 from diegod.cellruntime.volumes.btrfs.support import find_program
 from diegod.cellruntime.volumes.replication.interfaces import PoolError
-from diegod.world.programs import ProgramTimeoutError, Silence, running_program
+from diegod.world.async_programs import running_program
+from diegod.world.programs import ProgramTimeoutError, Silence
 
 PART_BYTES = 1 << 20
 _ERROR_BYTES_MAX = 4096

@@ -28,6 +28,9 @@ def locate_container(handle: MemberHandle, request: NamesContainer, lack: str) -
     with handle.state() as state:
         if request.task_guid:
             what, row = f"task {request.task_guid}", state.task(request.task_guid)
+            if row is not None and row.HasField("array"):
+                why = f"{what} is an array, and has no container: specify an element, as NAME_INDEX"
+                raise DomainError(Reason.RESOURCE_NOT_FOUND, why)
             cell_id = row.cell_id if row is not None else ""
         else:
             what = f"instance {request.instance_guid}"

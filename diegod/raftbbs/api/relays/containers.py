@@ -14,7 +14,6 @@ from diegod.rpc.handlers import Handlers
 from diegod.rpc.methods import method
 from diegod.security.identity import Principal
 from diegod.v1.container_pb2 import ExecBeginning, ExecReply, ExecRequest
-from diegod.v1.record_pb2 import Cell
 
 EXEC = "diegod.v1.ContainerService/Exec"
 _FORWARD_ID_CHARS_MAX = 128
@@ -41,8 +40,10 @@ class ContainerRelay:
         if not first.begin.goes_on:
             with self._handle.state() as state:
                 check_exec(state, caller, first.begin, cell)
+            if why := features.lacking(features.of_cell(cell), features.used_by_exec(first.begin)):
+                raise DomainError(Reason.UNIMPLEMENTED, f"cell {cell.cell_id} {why}")
             if first.begin.HasField("forward"):
-                _check_forward(first.begin, cell)
+                _check_forward(first.begin)
                 await self._audit.record(first.begin, caller)
 
         async def heard() -> AsyncIterator[ExecRequest]:
@@ -55,9 +56,7 @@ class ContainerRelay:
             yield reply
 
 
-def _check_forward(begin: ExecBeginning, cell: Cell) -> None:
+def _check_forward(begin: ExecBeginning) -> None:
     if len(begin.forward.forward_id) > _FORWARD_ID_CHARS_MAX:
         message = f"begin.forward.forward_id: is longer than {_FORWARD_ID_CHARS_MAX} characters"
         raise DomainError(Reason.INVALID_REQUEST, message)
-    if why := features.lacking(features.of_cell(cell), [features.PORT_FORWARD]):
-        raise DomainError(Reason.UNIMPLEMENTED, f"cell {cell.cell_id} {why}")

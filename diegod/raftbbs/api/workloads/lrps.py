@@ -31,15 +31,15 @@ from diegod.raftbbs.api.workloads.brain_support import check_brain_support
 from diegod.raftbbs.api.workloads.instance_queries import candidate_instances
 from diegod.raftbbs.api.workloads.naming import check_support, desire_by_name
 from diegod.raftbbs.api.workloads.restrictions import restrict
-from diegod.raftbbs.api.workloads.route_admission import route_change_problems
-from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4
+from diegod.raftbbs.api.workloads.route_admission import route_change_problems, traffic_problems
+from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4, FORMAT_5
 from diegod.raftbbs.core.lrps.versions import history
 from diegod.raftbbs.core.resources.scoped_names import lrp_in
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
 from diegod.security.identity import Principal
 from diegod.v1 import lrp_pb2 as api
-from diegod.v1.definition_pb2 import LrpDefinition, Routes
+from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp
 
 _SERVICE = "diegod.v1.LrpService"
@@ -98,6 +98,9 @@ class LrpService:
             expected_revision=request.expected_revision,
             in_place_of=revision if in_place is not None else 0,
         )
+        # A client that names a revision, or has locked the app, knows the current routes.
+        is_informed = request.expected_revision or request.app_lock_token
+        desire.keeps_moved_routes = not is_informed and self._handle.has_format(FORMAT_5)
         self._fit_to_format(desire)
         command = c.Command(desire_lrp=desire)
         outcome = await self._handle.write(caller, request, command, digest)
@@ -261,11 +264,14 @@ class LrpService:
         routes = request.definition.routes
         with self._handle.state() as state:
             row = state.desired_lrp(present.process_guid) if present.process_guid else None
-            before = _latest_definition(state, row).routes if row and not row.removing else Routes()
-            if problems := [*route_change_problems(state, routes, before)]:
+            before = _latest_definition(state, row) if row and not row.removing else LrpDefinition()
+            problems = [*route_change_problems(state, routes, before.routes)]
+            if state.cluster_format() >= FORMAT_5:
+                problems += traffic_problems(state, request.definition, before)
+            if problems:
                 raise invalid(problems)
         if not request.replace_route_options:
-            keep_options(routes, before)
+            keep_options(routes, before.routes)
 
     def _check_lrp_limit(self) -> None:
         """The limit is below the number of virtual IPs, because the last ones are slow to find."""

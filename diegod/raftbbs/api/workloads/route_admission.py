@@ -6,9 +6,10 @@ from diegod.models.definitions import features
 from diegod.models.errors import Problem
 from diegod.models.network.route_options import is_protected
 from diegod.models.network.routes import new_route_problems
+from diegod.models.network.traffic_rules import no_stable_instance, redirect_loop_with
 from diegod.raftbbs.store.state import StateView
-from diegod.v1.definition_pb2 import Routes
-from diegod.v1.record_pb2 import Cell
+from diegod.v1.definition_pb2 import LrpDefinition, Routes
+from diegod.v1.record_pb2 import Cell, DesiredLrp
 
 
 def route_change_problems(state: StateView, routes: Routes, before: Routes) -> Iterator[Problem]:
@@ -28,3 +29,20 @@ def _earlier_cell(state: StateView) -> Iterator[Problem]:
                 f"{cell.cell_id} runs an earlier release: upgrade or remove it",
             )
             return
+
+
+def traffic_problems(
+    state: StateView, new: LrpDefinition, before: LrpDefinition
+) -> Iterator[Problem]:
+    """Only changes are checked, so that a stored definition can always be stored again."""
+    if _redirects(new) - _redirects(before) and (
+        why := redirect_loop_with(new, state.scan(DesiredLrp))
+    ):
+        yield Problem("routes", why)
+    has_new_share = new.update.canary_percent not in (0, before.update.canary_percent)
+    if before.process_guid and has_new_share and (why := no_stable_instance(new)):
+        yield Problem("update.canary_percent", why)
+
+
+def _redirects(lrp: LrpDefinition) -> set[tuple[str, str, str]]:
+    return {(e.hostname, e.path, e.redirect_to) for e in lrp.routes.http if e.redirect_to}

@@ -10,6 +10,7 @@ from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
 from diegod.models.lifecycle.autoscaling import bounds_text, instances_after_desire, within_bounds
 from diegod.models.network.moved_routes import carry_moves, record_move
+from diegod.models.network.traffic_rules import lost_moved_routes
 from diegod.models.timestamps import nanoseconds, set_stamp
 from diegod.raftbbs.core.apps.membership import check_lrp_app
 from diegod.raftbbs.core.decision import Decision, Refused, Unchanged, changed, created, removed
@@ -40,6 +41,8 @@ def desire(view: View, command: c.DesireLrp, context: CommandContext) -> Decisio
         return _created(view, new, command.definition, context)
     if old.removing:
         return _in_its_place(view, old, new, command.definition, context)
+    if command.keeps_moved_routes and (why := lost_moved_routes(old, new.routes)):
+        return Refused(Reason.RESOURCE_CONFLICT, why)
     same = view.lrp_definition(old.process_guid, old.definition_revision) == command.definition
     is_in_place = not same and command.in_place_of == old.definition_revision
     if old.domain != new.domain:

@@ -8,8 +8,9 @@ from functools import partial
 import pytest
 
 from diegod.cli.definition import attached
-from diegod.cli.definition.program_status import failure_line, program_status
+from diegod.cli.definition.program_status import program_status
 from diegod.deploy.waiting import task_follower
+from diegod.deploy.waiting.task_status import failure_line
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.event_pb2 import WatchReply
 from diegod.v1.record_pb2 import Change, PlacementNeeds, Resources, Task

@@ -5,7 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from diegod.models import limits
-from diegod.models.definitions.format_4_fields import format_4_fields
+from diegod.models.definitions.field_formats import newer_fields
 from diegod.models.network.host_names import ascii_hostname, hostname_problems, split_route
 from diegod.models.network.route_option_rules import network_problem, option_problems
 from diegod.models.network.route_option_text import OPTION_NAMES, duration_text, option_texts
@@ -28,8 +28,8 @@ def test_every_option_is_valid_has_a_name_and_needs_format_4():
     assert {name for name, _ in option_texts(route)} == set(OPTION_NAMES.values())
     assert {*OPTION_NAMES, "hostname", "path", "port"} == set(HttpRoute.DESCRIPTOR.fields_by_name)
     assert "hush" not in str([*option_texts(route)])
-    assert format_4_fields(LrpDefinition(routes={"http": [{"https_redirect": False}]}))
-    assert not format_4_fields(LrpDefinition(routes={"http": [{"hostname": "a.test"}]}))
+    assert newer_fields(LrpDefinition(routes={"http": [{"https_redirect": False}]}))
+    assert not newer_fields(LrpDefinition(routes={"http": [{"hostname": "a.test"}]}))
 
 
 @pytest.mark.parametrize(

@@ -3,7 +3,7 @@
 import pytest
 
 from diegod.models.definitions.built_images import built_reference, built_rootfs
-from diegod.models.definitions.format_4_fields import format_4_fields
+from diegod.models.definitions.field_formats import newer_fields
 from diegod.models.validation.admission import lrp_row, problems, task_row
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition, TaskScheduleDefinition
 
@@ -51,8 +51,8 @@ def test_a_build_needs_new_cells_and_members():
     definition = task(volume_mounts=[CACHE])
     assert problems(definition) == []
     assert task_row(definition).needs.features == ["cache-mounts", "mounts", "output-images"]
-    assert format_4_fields(task())
-    assert format_4_fields(TaskDefinition(volume_mounts=[CACHE]))
+    assert newer_fields(task())
+    assert newer_fields(TaskDefinition(volume_mounts=[CACHE]))
 
 
 @pytest.mark.parametrize("name", ["shop", "", "My_.App-", "x" * 300])

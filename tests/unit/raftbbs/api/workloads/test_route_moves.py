@@ -209,9 +209,37 @@ async def test_the_old_spec_of_the_source_is_rejected_with_the_command_that_move
     assert await routes_of(teams, "green") == []
 
 
+async def test_the_old_spec_of_the_target_does_not_remove_a_moved_route(teams):
+    await move(teams, "green", SITE)
+    error = await refused(teams.lrp(SHOP, service("green", "shop")))
+    assert error.reason is Reason.RESOURCE_CONFLICT
+    assert await routes_of(teams, "green") == [SITE]
+    await teams.lrp(SHOP, service("green", "shop", "shop.test"))
+
+
+async def test_a_redirect_loop_through_two_lrps_is_rejected(teams):
+    first, second = service("one", "shop", "a.test"), service("two", "shop", "b.test")
+    first.routes.http[0].redirect_to, second.routes.http[0].redirect_to = "b.test", "a.test"
+    await teams.lrp(SHOP, first)
+    error = await refused(teams.lrp(SHOP, second))
+    assert [each.path for each in error.problems] == ["routes"]
+
+
+async def test_a_share_for_canaries_needs_another_instance(teams):
+    green = service("green", "shop")
+    green.update.canaries, green.update.canary_percent, green.instances = 1, 5, 1
+    error = await refused(teams.lrp(SHOP, green))
+    assert [each.path for each in error.problems] == ["update.canary_percent"]
+    green.instances = 2
+    await teams.lrp(SHOP, green)
+
+
 async def test_a_moved_route_can_be_removed_and_then_added_to_its_first_lrp(teams):
     await move(teams, "green", SITE)
-    assert not (await teams.lrp(SHOP, service("green", "shop"))).routes_moved_in
+    revision = (await get(teams, "green")).provenance.revision
+    fields = {"definition": service("green", "shop"), "expected_revision": revision}
+    reply = await teams.call(SHOP, "LrpService/Desire", **fields)
+    assert not reply.desired_lrp.routes_moved_in
     assert await routes_of(teams, "green") == []
     assert not (await teams.lrp(SHOP, blue())).routes_moved_out
     assert SITE in await routes_of(teams, "blue")

@@ -1,7 +1,7 @@
 """The fields that are rejected while the cluster has format 3."""
 
 from diegod.models.definitions import features
-from diegod.models.definitions.format_4_fields import FIELDS_OF_FEATURE
+from diegod.models.definitions.field_formats import FIELDS_OF_FEATURE
 from diegod.v1.record_pb2 import Cell
 
 
@@ -9,4 +9,5 @@ def test_every_feature_that_a_cell_of_format_3_lacks_is_listed() -> None:
     newer = features.CELL_FEATURES - features.of_cell(Cell(os="linux"))
     without_fields = {features.EXEC_OVERRIDES, features.HOST_ACCESS, features.GRANTS}
     without_fields |= {features.PORT_FORWARD, features.VOLUME_REFILLS, features.PORT_FILTER}
+    without_fields |= {features.ROUTE_OPTIONS, features.DETACHED_EXEC, features.FILE_CONTENT}
     assert FIELDS_OF_FEATURE.keys() == newer - without_fields

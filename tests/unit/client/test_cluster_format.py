@@ -1,4 +1,4 @@
-"""The client sends no route options to a cluster that would ignore them."""
+"""The client sends no field to a cluster that would ignore it."""
 
 import pytest
 
@@ -39,3 +39,22 @@ async def test_it_waits_for_a_new_cluster_and_checks_only_if_needed(formats, opt
     cluster = cluster_with(*formats)
     await a_client(cluster).lrps.desire(lrp(**options))
     assert len(cluster.asked("LrpService/Desire")) == 1
+
+
+@pytest.mark.parametrize(
+    ("known", "definition"),
+    [
+        (3, LrpDefinition(container={"privileged": True})),
+        (3, LrpDefinition(autoscale={})),
+        (4, LrpDefinition(ports=[{"container_port": 80, "public": False}])),
+    ],
+)
+async def test_every_newer_field_is_checked(known, definition) -> None:
+    with pytest.raises(DomainError, match=f"need cluster format {known + 1}"):
+        await a_client(cluster_with(known, known)).lrps.desire(definition)
+
+
+async def test_a_connection_asks_once() -> None:
+    client = a_client(cluster_with(4))
+    for _ in range(2):
+        await client.lrps.desire(lrp(sticky=True))

@@ -1,0 +1,28 @@
+"""Warns if a workload runs on a backend that does not enforce its memory limit."""
+
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from diegod.deploy.caller import Caller
+from diegod.models.errors import DomainError
+from diegod.models.validation.defaults import DEFAULT_MEMORY_MB
+from diegod.v1.record_pb2 import PlacementNeeds
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+
+async def warn_of_unenforced_limit(
+    caller: Caller, client: "Client", name: str, needs: PlacementNeeds, cell_id: str
+) -> None:
+    """The default limit is not reported, because the user has not asked for it."""
+    memory_mb = needs.resources.memory_mb
+    if not cell_id or memory_mb in (0, DEFAULT_MEMORY_MB) or needs.may_exceed_memory:
+        return
+    with suppress(DomainError):  # the workload runs either way
+        cell = (await client.cells.get(cell_id)).cell
+        if needs.rootfs_provider in cell.unlimited_rootfs_providers:
+            caller.warn(
+                f"warning: the memory limit of {name} ({memory_mb} MB) is not enforced, because "
+                f"its backend on cell {cell_id} has no resource limits"
+            )

@@ -1,0 +1,51 @@
+"""Run containers and deploy services from Python. See docs/python-sdk.md.
+
+    with diegod.sdk.connect() as cluster:
+        print(cluster.run("python:3.13", ["python", "-c", "print(1)"], check=True).stdout)
+
+`connect_async` returns the same API for asyncio. For everything else, use `diegod.client`.
+"""
+
+from diegod.client import ContextError, DomainError, Reason, SecurityError
+from diegod.deploy import events
+from diegod.deploy.apps.result import DeployedApp
+from diegod.deploy.errors import DeployError
+from diegod.sdk.blocking import SyncCluster, SyncProcess, SyncSandbox, connect
+from diegod.sdk.cluster import AsyncCluster, connect_async
+from diegod.sdk.deployments import DeployedService
+from diegod.sdk.errors import (
+    CellLostError,
+    CommandFailedError,
+    NotStartedError,
+    StoppedError,
+    TimedOutError,
+    UnknownOutcomeError,
+)
+from diegod.sdk.results import CommandResult
+from diegod.sdk.sandbox import AsyncProcess, AsyncSandbox
+
+__all__ = [
+    "AsyncCluster",
+    "AsyncProcess",
+    "AsyncSandbox",
+    "CellLostError",
+    "CommandFailedError",
+    "CommandResult",
+    "ContextError",
+    "DeployError",
+    "DeployedApp",
+    "DeployedService",
+    "DomainError",
+    "NotStartedError",
+    "Reason",
+    "SecurityError",
+    "StoppedError",
+    "SyncCluster",
+    "SyncProcess",
+    "SyncSandbox",
+    "TimedOutError",
+    "UnknownOutcomeError",
+    "connect",
+    "connect_async",
+    "events",
+]

@@ -1,0 +1,212 @@
+"""The SDK's methods for spec files, Compose projects, apps and their logs."""
+
+import os
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from diegod.deploy.apps.changes import roll_back
+from diegod.deploy.apps.manifest_file import ManifestOptions
+from diegod.deploy.apps.pushing import PushOptions, push_app
+from diegod.deploy.apps.result import DeployedApp
+from diegod.deploy.apps.targets import push_targets
+from diegod.deploy.compose.deployed import active_part, find_project, model_of
+from diegod.deploy.compose.deployment import DeployOptions, deploy_project
+from diegod.deploy.compose.former_tasks import keep_tasks_during_upgrade
+from diegod.deploy.compose.health_wait import wait_until_healthy
+from diegod.deploy.compose.image_versions import ImagePolicy
+from diegod.deploy.compose.removal import remove_services
+from diegod.deploy.compose.selected_project import loaded_model, selected_project
+from diegod.deploy.compose.volume_removal import VolumeRemoval, remove_volumes, volume_removal
+from diegod.deploy.documents.apply import apply_documents
+from diegod.deploy.documents.files import read_documents
+from diegod.deploy.errors import DeployError
+from diegod.deploy.logs.follower import LogFollower
+from diegod.deploy.logs.scopes import LrpScope
+from diegod.deploy.lookup.workloads import find_lrp
+from diegod.deploy.texts import instance_ref
+from diegod.deploy.waiting.workloads import wait_for_workloads
+from diegod.models.errors import Reason
+from diegod.models.network.routes import convert_to_ascii
+from diegod.models.network.workload_names import name_of
+from diegod.sdk.connection import ProgramCaller
+from diegod.sdk.definitions import Duration, megabytes, milliseconds
+from diegod.sdk.tasks import CAUSE
+from diegod.specs import route_syntax
+from diegod.specs.apps.procfile import WEB
+from diegod.specs.compose.options import ComposeOptions
+from diegod.v1.app_pb2 import AppConfig, AppProcess
+from diegod.v1.record_pb2 import DesiredLrp
+from diegod.v1.stream_pb2 import LogChunk
+
+File = str | os.PathLike[str]
+
+
+@dataclass(frozen=True)
+class DeployedService:
+    """An LRP (replicated service)."""
+
+    name: str
+    domain: str
+    version: int
+    instances: int
+
+
+class Deployments:
+    """Each method raises `DomainError`. A `DeployError` lists the causes in `details`."""
+
+    _caller: ProgramCaller
+
+    async def apply(self, *files: File, wait: bool = True) -> list[DeployedService]:
+        """Store the documents of spec files, as `diegod apply` does, and wait until they run."""
+        documents = read_documents([os.fspath(each) for each in files])
+        return _services(await apply_documents(self._caller, documents, wait=wait))
+
+    async def wait(self, service: str) -> DeployedService:
+        """Wait until the latest version of an LRP is running."""
+        client = self._caller.connected
+        lrp = (await find_lrp(client, service, "wait")).desired_lrp
+        await wait_for_workloads(self._caller, client, [lrp])
+        return _services([lrp])[0]
+
+    async def compose_up(
+        self,
+        *files: File,
+        name: str = "",
+        services: Sequence[str] = (),
+        profiles: Sequence[str] = (),
+        remove_orphans: bool = False,
+        strict: bool = True,
+    ) -> list[DeployedService]:
+        """Deploy a Compose project, as `diegod compose up --wait` does.
+
+        `files`: Compose files, or one directory. The default is the current directory.
+        """
+        options = DeployOptions(
+            command=CAUSE,
+            strict=strict,
+            remove_orphans=remove_orphans,
+            pull_first=True,
+            newer_images=ImagePolicy.PULLED,
+            start_stopped=True,
+        )
+        with self._caller.deploying() as caller:
+            model = await loaded_model(caller, _project(files, name, profiles, services))
+            project = selected_project(await keep_tasks_during_upgrade(caller, model))
+            result = await deploy_project(caller, project, options)
+            await wait_until_healthy(caller, model.name, model.selected, 0)
+        return _services(result.lrps)
+
+    async def compose_down(
+        self,
+        *files: File,
+        name: str = "",
+        profiles: Sequence[str] = (),
+        delete_volumes: bool = False,
+    ) -> None:
+        """Remove a project's services, as `diegod compose down` does. It asks no confirmation."""
+        caller, client = self._caller, self._caller.connected
+        model = await model_of(caller, _project(files, name, profiles))
+        removed = active_part(caller, await find_project(caller, client, model, None), model)
+        data = (
+            await volume_removal(client, model, removed, ()) if delete_volumes else VolumeRemoval()
+        )
+        await remove_services(caller, client, removed, ())
+        await remove_volumes(caller, client, data.volumes, CAUSE)
+
+    async def push(
+        self,
+        directory: File = ".",
+        *,
+        name: str = "",
+        env: Mapping[str, str] | None = None,
+        secrets: Mapping[str, str] | None = None,
+        routes: Sequence[str] = (),
+        instances: int | None = None,
+        memory: int | str | None = None,
+        expires: Duration | None = None,
+        configure: Callable[[AppConfig], None] | None = None,
+    ) -> DeployedApp:
+        """Build and deploy an app, as `diegod push` does. Omitted settings stay as they are."""
+        if expires is not None and not name:
+            raise ValueError("expires requires name, so that it cannot remove the wrong app")
+        config = AppConfig(environment_variables=env)
+        for variable, source in (secrets or {}).items():
+            secret, _, key = source.partition("/")
+            config.secrets.add(name=secret, key=key, environment_variable=variable)
+        for route in routes:
+            config.routes.http.append(route_syntax.route(route))
+        convert_to_ascii(config.routes)
+        if instances is not None or memory is not None:
+            memory_mb = None if memory is None else megabytes("memory", memory)
+            config.processes.append(AppProcess(type=WEB, instances=instances, memory_mb=memory_mb))
+        if configure is not None:
+            configure(config)
+        expires_in_ms = None if expires is None else milliseconds("expires", expires)
+        with self._caller.deploying() as caller:
+            target, *others = push_targets(caller, Path(directory), name, ManifestOptions())
+            if others:
+                names = ", ".join(each.name for each in (target, *others))
+                why = f"the manifest has several applications. Specify one as `name`: {names}"
+                raise DeployError(Reason.INVALID_REQUEST, why)
+            options = PushOptions(flags=config, expires_in_ms=expires_in_ms)
+            return await push_app(caller, caller.connected, target, options)
+
+    async def rollback(self, app: str, *, to: int | None = None) -> DeployedApp:
+        """Deploy an earlier release of an app again. The default is the one that served last."""
+        return await roll_back(self._caller, self._caller.connected, app, to)
+
+    async def logs(
+        self,
+        service: str,
+        write: Callable[[str, bytes], None],
+        *,
+        follow: bool = False,
+        tail: int | None = None,
+    ) -> None:
+        """Pass the logs of an LRP to `write`, in pieces, each with the name of its instance.
+
+        `follow` continues across restarts and updates, until the LRP is removed.
+        """
+        client = self._caller.connected
+        found = await find_lrp(client, service, "logs")
+        follower = LogFollower(self._caller, client, lambda name: _Writer(name, write), tail)
+        if follow:
+            await follower.follow([LrpScope(found.desired_lrp.process_guid)])
+            return
+        await follower.read([(instance_ref(row), row) for row in found.instances])
+        if follower.incomplete:
+            why = f"the logs of {follower.incomplete} instances are incomplete"
+            raise DeployError(Reason.UNAVAILABLE, why)
+
+
+@dataclass(frozen=True)
+class _Writer:
+    name: str
+    callback: Callable[[str, bytes], None]
+
+    def write(self, chunk: LogChunk) -> None:
+        self.callback(self.name, chunk.data)
+
+    def close(self) -> None:
+        pass
+
+
+def _project(
+    files: Sequence[File], name: str, profiles: Sequence[str], services: Sequence[str] = ()
+) -> ComposeOptions:
+    paths = [os.fspath(each) for each in files]
+    directory = paths.pop() if len(paths) == 1 and os.path.isdir(paths[0]) else ""
+    return ComposeOptions(
+        files=paths,
+        project_directory=directory,
+        project_name=name,
+        profiles=profiles,
+        services=services,
+    )
+
+
+def _services(lrps: Iterable[DesiredLrp]) -> list[DeployedService]:
+    return [
+        DeployedService(name_of(each), each.domain, each.version, each.instances) for each in lrps
+    ]

@@ -1,0 +1,327 @@
+"""`diegod.sdk` against a cluster with real containers."""
+
+import asyncio
+import concurrent.futures
+import hashlib
+import io
+import json
+import os
+import random
+import re
+import signal
+import subprocess
+import sys
+import tracemalloc
+
+import pytest
+
+from diegod import sdk
+from diegod.sdk import events
+from diegod.v1.definition_pb2 import Action, RunAction, TaskDefinition
+from diegod.v1.record_pb2 import Task
+from tests.cluster.dev import dev_cluster
+from tests.cluster.pushed_app import SERVE, busybox_archive, install_plugin
+from tests.cluster.terminal import new_terminal
+from tests.cluster.waiting import until
+from tests.repo import tree
+
+pytestmark = pytest.mark.root
+
+IMAGE = "shell:1"
+NOISE = random.Random(48).randbytes(1 << 20)
+FETCH = "until wget -qO- 127.0.0.1:8000; do sleep 0.1; done"
+
+
+@pytest.fixture(scope="module")
+def dev(tmp_path_factory):
+    directory = tmp_path_factory.mktemp("sdk")
+    with dev_cluster(new_terminal(directory / "home"), "runc") as dev:
+        archive = str(busybox_archive(directory))
+        dev.run("image", "import", archive, "--name", IMAGE, "--cmd", "sh", "--wait").succeeded()
+        with pytest.MonkeyPatch.context() as patch:
+            for name in [each for each in os.environ if each.startswith(("DIEGOD_", "XDG_"))]:
+                patch.delenv(name)
+            for name, value in dev.terminal.environ.items():
+                patch.setenv(name, value)
+            yield dev
+
+
+@pytest.fixture
+def reported():
+    return []
+
+
+@pytest.fixture
+def cluster(dev, reported):
+    with sdk.connect(on_event=reported.append) as cluster:
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def box(dev):
+    with sdk.connect() as cluster, cluster.sandbox(IMAGE, env={"OWN": "own"}) as box:
+        yield box
+
+
+def active_tasks(dev):
+    tasks = dev.run("task", "ls", "-o", "json").succeeded().records
+    return {each["task_guid"] for each in tasks if each["state"] in ("PENDING", "RUNNING")}
+
+
+def test_run_returns_the_status_and_both_streams(cluster):
+    result = cluster.run(IMAGE, "echo $A; printf '\\377' >&2; exit 3", env={"A": "é"})
+    assert (result.exit_status, result.stdout, result.stderr_bytes) == (3, "é\n", b"\xff")
+    assert cluster.run(IMAGE, ["no-such-program"]).exit_status == 127
+    with pytest.raises(sdk.CommandFailedError, match=r"status 4: why$"):
+        cluster.run("preloaded:busybox", ["sh", "-c", "echo why >&2; exit 4"], check=True)
+
+
+@pytest.mark.long
+def test_a_timeout_has_the_output_so_far(cluster):
+    with pytest.raises(sdk.TimedOutError) as raised:
+        cluster.run(IMAGE, "echo started; exec sleep 600", timeout=10)
+    assert raised.value.result.stdout == "started\n"
+
+
+def test_map_limits_the_running_jobs_and_works_with_futures(cluster):
+    commands = [
+        f"echo {n} $(cut -d' ' -f1 /proc/uptime); sleep 0.3; cut -d' ' -f1 /proc/uptime"
+        for n in range(5)
+    ]
+    jobs = cluster.map(IMAGE, commands, max_running=2)
+    assert len(list(concurrent.futures.as_completed(jobs, 100))) == 5
+    runs = [[float(word) for word in job.result().stdout.split()] for job in jobs]
+    assert [number for number, _, _ in runs] == [0, 1, 2, 3, 4]
+    assert max(sum(start <= at < end for _, start, end in runs) for _, at, _ in runs) <= 2
+
+
+@pytest.mark.long
+def test_a_cancelled_job_and_a_failed_block_cancel_their_tasks(dev):
+    before = active_tasks(dev)
+    with pytest.raises(KeyError), sdk.connect() as cluster:  # noqa: PT012
+        jobs = cluster.map(IMAGE, ["exec sleep 600"] * 4, max_running=2)
+        until("two tasks", lambda: len(active_tasks(dev) - before) == 2, 60)
+        assert jobs[0].cancel()
+        assert concurrent.futures.wait(jobs[:1], 60).done
+        raise KeyError
+    assert active_tasks(dev) == before
+    assert all(job.cancelled() for job in jobs)
+
+
+def test_commands_share_the_files_of_a_sandbox(box):
+    box.write("/app/deep/run.sh", 'echo "$OWN $X $(pwd)"; cat >/app/out', mode=0o755)
+    result = box.exec("/app/deep/run.sh", stdin=NOISE, env={"X": "x"}, workdir="/app", check=True)
+    assert (result.stdout, box.read("/app/out")) == ("own x /app\n", NOISE)
+    box.write("relative", b"")
+    assert box.read("/relative") == b""
+    assert box.read("/proc/version").startswith(b"Linux")
+
+
+def test_file_errors_are_typed(box, tmp_path):
+    box.exec("mkdir /d; touch /d/file; mkfifo /d/pipe", check=True)
+    for call, expected in [
+        (lambda: box.read("/missing"), FileNotFoundError),
+        (lambda: box.read("/d"), IsADirectoryError),
+        (lambda: box.read("/d/file/below"), NotADirectoryError),
+        (lambda: box.read("/d/pipe"), OSError),
+        (lambda: box.write("/d", NOISE), IsADirectoryError),
+        (lambda: box.write("/d/file/below", NOISE * 4), NotADirectoryError),
+        (lambda: box.download("/missing", tmp_path), FileNotFoundError),
+        (lambda: box.upload(tmp_path, "/missing/below"), FileNotFoundError),
+    ]:
+        with pytest.raises(OSError) as raised:  # noqa: PT011
+            call()
+        assert raised.type is expected
+
+
+def test_a_started_command_outlives_the_call(box):
+    box.write("/www/index.html", "served")
+    server = box.start("echo listening; exec httpd -f -p 8000 -h /www")
+    assert box.exec(FETCH, timeout=60).stdout == "served"
+    with pytest.raises(sdk.TimedOutError):
+        server.wait(0.5)
+    result = server.stop(timeout=60)
+    assert (result.exit_status, result.stdout) == (128 + signal.SIGTERM, "listening\n")
+    assert box.exec("wget -qO- 127.0.0.1:8000").exit_status
+    with pytest.raises(sdk.CommandFailedError, match="status 127"):
+        box.start(["no-such-program"])
+
+
+def test_a_started_command_is_not_blocked_by_its_output(box):
+    result = box.start("head -c 3000000 /dev/zero; echo end; exit 5").wait(60)
+    assert (result.exit_status, result.stdout[-4:]) == (5, "end\n")
+
+
+def test_a_command_that_times_out_is_killed_and_its_sandbox_continues(box):
+    with pytest.raises(sdk.TimedOutError):
+        box.exec("exec sleep 4242", timeout=1)
+    until("its end", lambda: "4242" not in box.exec(["ps"]).stdout, 60)
+
+
+def test_the_cli_starts_a_detached_command(dev, box):
+    dev.run("exec", "--detach", box.name, "sh", "-c", "sleep 0.5; echo done >/late").succeeded()
+    assert box.exec("until cat /late; do sleep 0.1; done", timeout=60).stdout == "done\n"
+
+
+@pytest.mark.long
+def test_large_output_and_files_need_little_memory(box, tmp_path):
+    (tmp_path / "in").mkdir()
+    (tmp_path / "in/big").write_bytes(NOISE * 64)
+    digest = hashlib.sha256(NOISE * 64).digest()
+    tracemalloc.start()
+    try:
+        box.upload(tmp_path / "in", "/large")
+        box.download("/large/big", tmp_path / "copy")
+        with (tmp_path / "printed").open("wb") as printed, (tmp_path / "copy").open("rb") as given:
+            box.exec(["cat"], stdin=given, stdout=printed, check=True)
+        assert tracemalloc.get_traced_memory()[1] < len(NOISE) * 32  # half of the file
+    finally:
+        tracemalloc.stop()
+    assert hashlib.sha256((tmp_path / "printed").read_bytes()).digest() == digest
+    result = box.exec(["cat", "/large/big"])
+    assert (result.is_truncated, result.stdout_bytes) == (True, NOISE * 16)
+
+
+@pytest.mark.long
+def test_a_sandbox_ends_when_its_time_is_up(cluster):
+    with cluster.sandbox(IMAGE, timeout=15) as box:
+        with pytest.raises(sdk.TimedOutError):
+            box.exec(["sleep", "600"])
+        with pytest.raises(sdk.TimedOutError):
+            box.read("/bin/busybox")
+
+
+@pytest.mark.long
+def test_a_sandbox_ends_after_its_client_was_killed(dev):
+    program = f"""
+import os, diegod.sdk
+with diegod.sdk.connect() as cluster, cluster.sandbox({IMAGE!r}, timeout=15) as box:
+    print(box.name, flush=True)
+    os.kill(os.getpid(), 9)
+"""
+    name = subprocess.run(
+        [sys.executable, "-c", program], capture_output=True, text=True
+    ).stdout.strip()
+    assert name.startswith("sandbox-")
+    until("its end", lambda: name not in active_tasks(dev), 60)
+
+
+def test_a_closed_sandbox_has_no_record(dev, cluster):
+    with cluster.sandbox(IMAGE) as box:
+        assert box.name in active_tasks(dev)
+    assert dev.run("task", "show", box.name).status == 3
+    with pytest.raises(sdk.StoppedError):
+        box.exec("true")
+
+
+@pytest.mark.long
+def test_a_sandbox_that_no_cell_can_run_reports_why(cluster):
+    failure = pytest.raises(sdk.NotStartedError, match="memory")
+    with failure, cluster.sandbox(IMAGE, memory="900g", start_timeout=2):
+        pass
+
+
+async def test_asyncio_has_the_same_api(dev):
+    async with sdk.connect_async() as cluster, cluster.sandbox(IMAGE) as box:
+        await box.write("/x", "1")
+        results = await asyncio.gather(box.exec("cat /x"), *cluster.map(IMAGE, ["printf 2"]))
+    assert [each.stdout for each in results] == ["1", "2"]
+
+
+async def test_exec_waits_for_the_container_of_a_running_task(dev):
+    async with dev.client() as client:
+        action = Action(run=RunAction(path="sleep", args=["60"]))
+        await client.tasks.desire(
+            TaskDefinition(task_guid="early", rootfs="preloaded:busybox", action=action)
+        )
+        async for task in client.tasks.follow("early"):
+            if task.state == Task.RUNNING:
+                async with client.exec(task, ["echo", "hi"]) as program:
+                    assert [reply.output async for reply in program] == [b"hi\n"]
+                await client.tasks.cancel("early")
+
+
+async def test_the_logs_of_an_array_are_those_of_its_elements(dev):
+    async with dev.client() as client:
+        argv = ["sh", "-c", "echo $DIEGOD_ARRAY_INDEX"]
+        array = await client.tasks.run(rootfs="preloaded:busybox", argv=argv, array=range(2))
+        for follow in (False, True):
+            assert await client.logs(array, follow=follow).text() == "0\n1\n"
+
+
+def test_apply_reports_events_and_raises_with_details(dev, cluster, reported, tmp_path):
+    spec = tmp_path / "talker.yaml"
+    run = "{run: {path: sh, args: [-c, 'echo hello; exec sleep 600']}}"
+    spec.write_text(f"kind: lrp\nprocess_guid: talker\nrootfs: preloaded:busybox\naction: {run}\n")
+    try:
+        assert cluster.apply(spec) == [sdk.DeployedService("talker", "default", 1, 1)]
+        assert cluster.wait("talker").version == 1
+        lines = []
+        cluster.logs("talker", lambda name, data: lines.append((name, data)))
+    finally:
+        dev.run("lrp", "rm", "talker", "-y")
+    assert lines == [("talker/0", b"hello\n")]
+    assert reported[0] == events.DocumentStored("", "lrp", "talker", is_changed=True)
+    assert {events.InstanceProgress, events.WorkloadReady} <= set(map(type, reported))
+    spec.write_text("kind: lrp\nproces_guid: talker\n")
+    with pytest.raises(sdk.DomainError, match=r"talker\.yaml:2") as raised:
+        cluster.apply(spec)
+    assert raised.value.reason is sdk.Reason.INVALID_REQUEST
+
+
+@pytest.mark.long
+def test_a_compose_project_is_deployed_and_removed(dev, cluster, tmp_path, capfd):
+    idle = {"image": IMAGE, "init": True, "command": "sleep 600", "volumes": ["data:/data"]}
+    project = {"name": "blog", "services": {"idle": idle}, "volumes": {"data": {}}}
+    (tmp_path / "compose.yaml").write_text(json.dumps(project))
+    assert [(each.name, each.domain) for each in cluster.compose_up(tmp_path)] == [("idle", "blog")]
+    cluster.compose_down(tmp_path, delete_volumes=True)
+    for kind in ("lrp", "volume"):
+        assert not dev.run(kind, "ls", "-o", "json").succeeded().records
+    assert capfd.readouterr() == ("", "")
+
+
+@pytest.mark.ci
+def test_the_manual_runs(dev, tmp_path):
+    """The page's image is replaced, because this cluster has no registry."""
+    page = (tree.ROOT / "docs/python-sdk.md").read_text()
+    examples = re.findall(r"```python\n(.*?)^```\n\n```text\n(.*?)^```", page, re.S | re.M)
+    assert len(examples) == page.count("```text")
+    install_plugin(tmp_path / "plugins")
+    (tmp_path / "shop").mkdir()
+    (tmp_path / "shop/build.sh").write_text("echo one >built\n")
+    (tmp_path / "shop/serve").write_text(f"#!/bin/sh\n{SERVE}\n")
+    (tmp_path / "shop/serve").chmod(0o755)
+    environ = os.environ | {"PYTHONPATH": str(tmp_path / "plugins")}
+    try:
+        for program, expected in examples:
+            command = [sys.executable, "-W", "error", "-c", program.replace("busybox:1.37", IMAGE)]
+            done = subprocess.run(
+                command, cwd=tmp_path, env=environ, capture_output=True, text=True
+            )
+            assert (re.sub(r":\d+$", ":8080", done.stdout, flags=re.M), done.stderr) == (
+                expected,
+                "",
+            )
+    finally:
+        dev.run("app", "rm", "shop", "--force", "--yes")
+
+
+@pytest.mark.long
+def test_a_lost_cell_and_a_restarted_agent_are_distinct(dev, cluster):
+    def cell_of(box):
+        return dev.run("task", "show", box.name, "-o", "json").succeeded().record["cell_id"]
+
+    with cluster.sandbox(IMAGE) as box, concurrent.futures.ThreadPoolExecutor() as pool:
+        cell = cell_of(box)
+        for expected in (sdk.UnknownOutcomeError, sdk.CellLostError):
+            output = io.BytesIO()
+            command = pool.submit(box.exec, "echo started; exec sleep 600", stdout=output)
+            until("its start", output.getvalue, 60)
+            dev.run("dev", "kill", cell).succeeded()
+            if expected is sdk.UnknownOutcomeError:
+                dev.run("dev", "start", cell).succeeded()
+            try:
+                assert type(command.exception(100)) is expected
+            finally:
+                dev.run("dev", "start", cell)
