@@ -146,7 +146,10 @@ class StateView:
         return stories.read(self.tables, self.transaction, row)
 
     def has_lrps(self) -> bool:
-        return next(iter(self.tables.desired_lrps.scan(self.transaction)), None) is not None
+        return next(self.desired_lrps(), None) is not None
+
+    def desired_lrps(self) -> Iterator[DesiredLrp]:
+        return (row for _, row in self.tables.desired_lrps.scan(self.transaction))
 
     def desired_lrp(self, process_guid: str) -> DesiredLrp | None:
         return self.tables.desired_lrps.get(self.transaction, process_guid)

@@ -9,7 +9,7 @@ from diegod.models.network.routes import new_route_problems
 from diegod.models.network.traffic_rules import no_stable_instance, redirect_loop_with
 from diegod.raftbbs.store.state import StateView
 from diegod.v1.definition_pb2 import LrpDefinition, Routes
-from diegod.v1.record_pb2 import Cell, DesiredLrp
+from diegod.v1.record_pb2 import Cell
 
 
 def route_change_problems(state: StateView, routes: Routes, before: Routes) -> Iterator[Problem]:
@@ -36,7 +36,7 @@ def traffic_problems(
 ) -> Iterator[Problem]:
     """Only changes are checked, so that a stored definition can always be stored again."""
     if _redirects(new) - _redirects(before) and (
-        why := redirect_loop_with(new, state.scan(DesiredLrp))
+        why := redirect_loop_with(new, state.desired_lrps())
     ):
         yield Problem("routes", why)
     has_new_share = new.update.canary_percent not in (0, before.update.canary_percent)
