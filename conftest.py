@@ -2,5 +2,9 @@
 
 import sys
 
+# pytest also loads this file for a plugin's conformance suite, if diegod runs from a checkout.
+_IS_CONFORMANCE_RUN = any(argument.startswith("--diegod-") for argument in sys.argv)
+
 # On Windows, only the tests of the Windows backend run.
-pytest_plugins = [] if sys.platform == "win32" else ["tests.run_plugin", "tests.suite_plugin"]
+if sys.platform != "win32" and not _IS_CONFORMANCE_RUN:
+    pytest_plugins = ["tests.run_plugin", "tests.suite_plugin"]

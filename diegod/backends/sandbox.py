@@ -69,7 +69,7 @@ class SandboxBackend(ExecBackend):
 
         - pass its environment on. If it clears it, override `pass_variables`;
         - run the command as its first child process, which receives the container's signals;
-        - exit with that command's exit status;
+        - exit with that command's exit status, or with 128+n if signal n ended it;
         - leave all of `root` visible, including /tmp, because files are read and written there;
         - allow several instances over the same `root` at a time.
         """

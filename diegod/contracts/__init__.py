@@ -18,4 +18,5 @@ INTERFACE_VERSION = 1
 #: Version 1.5 added `HttpRoute.options`.
 #: Version 1.6 added `builder`.
 #: Version 1.7 added `RouteTarget.host_port`.
-INTERFACE_MINOR = 7
+#: Version 1.8 added `SandboxBackend.pass_variables`.
+INTERFACE_MINOR = 8

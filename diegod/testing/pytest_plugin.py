@@ -88,6 +88,9 @@ def pytest_configure(config: pytest.Config) -> None:
         return
     # Register pytest-timeout's marker, which takes effect if that plugin is installed.
     config.addinivalue_line("markers", "timeout(seconds): how long a test may take")
+    pytest.register_assert_rewrite(
+        *(f"{__package__}.{each.stem}" for each in _SUITES.parent.glob("*suite*.py"))
+    )
     from diegod.node.plugins import load_all_plugins
 
     plugins = load_all_plugins()
