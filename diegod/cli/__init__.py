@@ -1,7 +1,7 @@
 """The `diegod` command line: argument parsing, output and exit statuses.
 
 It reaches a cluster only through `diegod.client`. Data goes to stdout, everything else to stderr.
-Does not belong here: decisions about the cluster, and connection handling.
+Does not belong here: the steps of a deployment (`diegod.deploy`), and connection handling.
 """
 
 import gc

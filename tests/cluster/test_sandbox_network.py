@@ -12,7 +12,7 @@ from tests.namespaces import new_namespace
 pytestmark = [pytest.mark.root, pytest.mark.long, pytest.mark.timeout(300)]
 
 PORT = 8080
-PUBLIC, PRIVATE = "203.0.113.2", "192.168.77.2"
+PUBLIC, PRIVATE = "198.51.100.2", "192.168.77.2"
 NAMES = ("peer.default.internal", "peer.other.internal")
 ASK = "timeout 3 nc {} 8080 </dev/null >/dev/null"
 
@@ -20,7 +20,7 @@ ASK = "timeout 3 nc {} 8080 </dev/null >/dev/null"
 @pytest.fixture
 def dev(terminal, monkeypatch):
     with new_namespace() as host, new_namespace() as outside:
-        host.connect("wan0", outside, "203.0.113")
+        host.connect("wan0", outside, "198.51.100")
         host.run(f"ip route add default via {PUBLIC}")
         outside.run(f"ip address add {PRIVATE}/32 dev lo")
         with outside.entered():

@@ -1,4 +1,4 @@
-"""Resolves the names of cluster records and formats the records, for all commands that show them.
+"""Texts and lookups about volumes, backups and routes that several command groups share.
 
-Does not belong here: formatting that only one command uses, and output formats (`terminal`).
+Does not belong here: what the dashboard also shows (`diegod.views`), and output formats.
 """

@@ -3,7 +3,7 @@
 import os
 
 import pytest
-from diegod_backend import DiegodBackend
+from adapter import DiegodBackend
 from langchain_tests.integration_tests import SandboxIntegrationTests
 
 import diegod.sdk

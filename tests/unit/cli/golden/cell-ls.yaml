@@ -42,10 +42,12 @@ cell:
   - action-trees
   - cache-mounts
   - container-options
+  - detached-exec
   - drain-timeout
   - egress-rules
   - exec-overrides
   - exit-success
+  - file-content
   - file-layers
   - grants
   - grpc-and-plugin-checks
@@ -74,6 +76,7 @@ cell:
   - volume-refills
   rootfs_paths: []
   exec_rootfs_providers: []
+  unlimited_rootfs_providers: []
   exec_domains: []
   blocked_by_isolation: false
   allowed_capabilities: []
@@ -130,10 +133,12 @@ cell:
   - action-trees
   - cache-mounts
   - container-options
+  - detached-exec
   - drain-timeout
   - egress-rules
   - exec-overrides
   - exit-success
+  - file-content
   - file-layers
   - grants
   - grpc-and-plugin-checks
@@ -162,6 +167,7 @@ cell:
   - volume-refills
   rootfs_paths: []
   exec_rootfs_providers: []
+  unlimited_rootfs_providers: []
   exec_domains: []
   blocked_by_isolation: false
   allowed_capabilities: []
