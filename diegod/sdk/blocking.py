@@ -1,6 +1,7 @@
 """The SDK without asyncio. Each call runs on one background event loop, and waits for it."""
 
 import asyncio
+import os
 import threading
 from collections.abc import Awaitable, Callable, Iterable, Iterator
 from concurrent.futures import Future, wait
@@ -24,10 +25,11 @@ _starting = threading.Lock()
 
 
 @cache
-def _start_loop() -> asyncio.AbstractEventLoop:
+def _start_loop() -> tuple[asyncio.AbstractEventLoop, int]:
+    """Return the loop, and the process that has its thread."""
     loop = asyncio.new_event_loop()
     threading.Thread(target=loop.run_forever, name=_THREAD, daemon=True).start()
-    return loop
+    return loop, os.getpid()
 
 
 def _future_of(task: "asyncio.Task[T]") -> Future[T]:
@@ -59,7 +61,12 @@ def _call(work: Callable[[], Awaitable[T]]) -> T:
     if threading.current_thread().name == _THREAD:
         raise RuntimeError("a callback of diegod.sdk cannot call its blocking methods")
     with _starting:
-        loop = _start_loop()
+        loop, pid = _start_loop()
+    if pid != os.getpid():
+        raise RuntimeError(
+            "diegod.sdk does not work in a process that was forked after a connection. Use "
+            'threads, or multiprocessing.get_context("spawn")'
+        )
 
     async def run() -> T:
         return await work()

@@ -325,3 +325,17 @@ def test_a_lost_cell_and_a_restarted_agent_are_distinct(dev, cluster):
                 assert type(command.exception(100)) is expected
             finally:
                 dev.run("dev", "start", cell)
+
+
+def test_a_forked_process_gets_an_error_instead_of_waiting_forever(dev):
+    program = (
+        "import os, diegod.sdk\n"
+        "with diegod.sdk.connect() as cluster:\n"
+        "    if os.fork() == 0:\n"
+        "        diegod.sdk.connect()\n"
+        "    os.wait()\n"
+    )
+    ran = subprocess.run(
+        [sys.executable, "-c", program], capture_output=True, text=True, timeout=60, check=True
+    )
+    assert "RuntimeError: diegod.sdk does not work in a process that was forked" in ran.stderr
