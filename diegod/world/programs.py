@@ -3,7 +3,6 @@
 A copy or a backup may take hours, so it gets a limit on silence. Daemons are in `background.py`.
 """
 
-import asyncio
 import errno
 import os
 import signal
@@ -13,7 +12,10 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    import asyncio  # the supervisor of each container imports this module, and must stay small
 
 Command = Sequence[str | Path]
 
