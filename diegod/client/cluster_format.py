@@ -1,7 +1,6 @@
 """Checks the cluster format before a request with fields that an earlier BBS would ignore."""
 
 import asyncio
-from weakref import WeakKeyDictionary
 
 from diegod.client.interfaces import Cluster
 from diegod.models.definitions.field_formats import NewerFields
@@ -12,20 +11,20 @@ from diegod.v1.cluster_pb2 import GetBbsStatusRequest
 _PAUSES_S = (0.0, 0.2, 0.8, 2.0)
 
 
-#: The highest format that each connection has seen. A format is never lowered.
-_SEEN: "WeakKeyDictionary[Cluster, int]" = WeakKeyDictionary()
+class FormatCheck:
+    def __init__(self, cluster: Cluster, timeout_s: float) -> None:
+        self._cluster = cluster
+        self._timeout_s = timeout_s
+        self._seen = 0  # a format is never lowered
 
-
-async def require_format(cluster: Cluster, newer: NewerFields | None, timeout_s: float) -> None:
-    """Raise DomainError if the cluster would ignore these fields."""
-    if newer is None:
-        return
-    pauses_s = iter(_PAUSES_S)
-    while _SEEN.get(cluster, 0) < newer.cluster_format:
-        if (pause_s := next(pauses_s, None)) is None:
-            raise DomainError(Reason.INVALID_REQUEST, str(newer))
-        await asyncio.sleep(pause_s)
-        status = await cluster.call(
-            "diegod.v1.ClusterService/GetBbsStatus", GetBbsStatusRequest(), timeout_s
-        )
-        _SEEN[cluster] = status.cluster_format
+    async def require(self, newer: NewerFields | None) -> None:
+        """Raise DomainError if the cluster would ignore these fields."""
+        pauses_s = iter(_PAUSES_S)
+        while newer is not None and self._seen < newer.cluster_format:
+            if (pause_s := next(pauses_s, None)) is None:
+                raise DomainError(Reason.INVALID_REQUEST, str(newer))
+            await asyncio.sleep(pause_s)
+            status = await self._cluster.call(
+                "diegod.v1.ClusterService/GetBbsStatus", GetBbsStatusRequest(), self._timeout_s
+            )
+            self._seen = status.cluster_format

@@ -3,7 +3,7 @@
 from collections.abc import AsyncIterator
 from typing import Any
 
-from diegod.client.cluster_format import require_format
+from diegod.client.cluster_format import FormatCheck
 from diegod.client.interfaces import Cluster, begun_within, time_to_desire
 from diegod.models.definitions.field_formats import newer_fields
 from diegod.models.errors import DomainError, Reason
@@ -25,6 +25,7 @@ class Lrps:
 
     def __init__(self, cluster: Cluster, ids: Ids, timeout_s: float) -> None:
         self._cluster = cluster
+        self._format = FormatCheck(cluster, timeout_s)
         self._ids = ids
         self._timeout_s = timeout_s
 
@@ -43,7 +44,7 @@ class Lrps:
         it as a guid, the LRP gets a generated guid, which the reply contains. Removing a route
         that the LRP received with `move_routes` requires `expected_revision`.
         """
-        await require_format(self._cluster, newer_fields(definition), self._timeout_s)
+        await self._format.require(newer_fields(definition))
         request = lrp_pb2.DesireLrpRequest(
             request_id=self._ids.new_id(),
             definition=definition,

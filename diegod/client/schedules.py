@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
-from diegod.client.cluster_format import require_format
+from diegod.client.cluster_format import FormatCheck
 from diegod.client.interfaces import Cluster, begun_within, time_to_desire
 from diegod.models.definitions.field_formats import newer_fields
 from diegod.v1 import definition_pb2, record_pb2, task_pb2
@@ -21,6 +21,7 @@ class Schedules:
 
     def __init__(self, cluster: Cluster, ids: Ids, timeout_s: float) -> None:
         self._cluster = cluster
+        self._format = FormatCheck(cluster, timeout_s)
         self._ids = ids
         self._timeout_s = timeout_s
 
@@ -36,7 +37,7 @@ class Schedules:
         If `expected_revision` is not 0, the change is rejected unless the schedule is at that
         revision.
         """
-        await require_format(self._cluster, newer_fields(definition), self._timeout_s)
+        await self._format.require(newer_fields(definition))
         request = task_pb2.DesireScheduleRequest(
             request_id=self._ids.new_id(),
             definition=definition,

@@ -6,7 +6,7 @@ from itertools import groupby
 from typing import Any
 
 from diegod.client.bulk import in_bulk
-from diegod.client.cluster_format import require_format
+from diegod.client.cluster_format import FormatCheck
 from diegod.client.interfaces import Cluster, begun_within, time_to_desire
 from diegod.models.arrays.elements import element_name, submittable_definition
 from diegod.models.arrays.indexes import format_indexes, parse_indexes
@@ -87,6 +87,7 @@ class Tasks:
 
     def __init__(self, cluster: Cluster, ids: Ids, timeout_s: float) -> None:
         self._cluster = cluster
+        self._format = FormatCheck(cluster, timeout_s)
         self._ids = ids
         self._timeout_s = timeout_s
 
@@ -140,7 +141,7 @@ class Tasks:
         as a guid, the task gets a generated guid, which the reply contains. If `app_lock_token` is
         not 0, the task is rejected unless the lock of its app has that token.
         """
-        await require_format(self._cluster, newer_fields(definition), self._timeout_s)
+        await self._format.require(newer_fields(definition))
         request = task_pb2.DesireTaskRequest(
             request_id=self._ids.new_id(),
             definition=definition,
@@ -177,7 +178,7 @@ class Tasks:
             return highest
 
         for needed, group in groupby(definitions, needed_so_far):
-            await require_format(self._cluster, needed, self._timeout_s)
+            await self._format.require(needed)
             async for reply in self._desire_bulk(group, cause, by_name):
                 yield reply
 

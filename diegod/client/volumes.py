@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from diegod.client.cluster_format import require_format
+from diegod.client.cluster_format import FormatCheck
 from diegod.client.interfaces import Cluster
 from diegod.models.definitions.field_formats import NewerFields
 from diegod.models.errors import DomainError, Reason
@@ -18,6 +18,7 @@ class Volumes:
 
     def __init__(self, cluster: Cluster, ids: Ids, timeout_s: float) -> None:
         self._cluster = cluster
+        self._format = FormatCheck(cluster, timeout_s)
         self._ids = ids
         self._timeout_s = timeout_s
 
@@ -48,9 +49,7 @@ class Volumes:
         of writes (default: 30 s).
         """
         if replicas > 1:
-            await require_format(
-                self._cluster, NewerFields(4, "replicated volumes"), self._timeout_s
-            )
+            await self._format.require(NewerFields(4, "replicated volumes"))
         request = volume_pb2.CreateVolumeRequest(
             request_id=self._ids.new_id(),
             name=name,

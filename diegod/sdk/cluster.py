@@ -7,7 +7,7 @@ from types import TracebackType
 from typing import IO, Self, Unpack, cast
 
 from diegod.client import Client
-from diegod.client.cluster_format import require_format
+from diegod.client.cluster_format import FormatCheck
 from diegod.deploy.lookup.selected_domain import FlaggedDomain
 from diegod.deploy.waiting.task_follower import cancel_all
 from diegod.models.definitions.field_formats import NewerFields
@@ -56,6 +56,7 @@ class AsyncCluster(Deployments):
         #: The complete API, on the same connection.
         self.client = client
         self._caller = ProgramCaller(client, on_event)
+        self._format = FormatCheck(client.connection.cluster, client.timeout_s)
         self._jobs: set[asyncio.Task[CommandResult]] = set()
 
     async def run(
@@ -138,7 +139,7 @@ class AsyncCluster(Deployments):
         task.execution_timeout_ms = milliseconds("timeout", timeout)
         task.start_deadline_ms = milliseconds("start_timeout", start_timeout)
         newer = NewerFields(5, "sandboxes")  # an earlier BBS does not check the cell's features
-        await require_format(self.client.connection.cluster, newer, self.client.timeout_s)
+        await self._format.require(newer)
         own = await self._own_networks() if internet and not workloads else ()
         restrict_network(task, internet=internet, workloads=workloads, own_networks=own)
         _configure(task, settings)
