@@ -2411,11 +2411,11 @@ class Cell(_message.Message):
     FEATURES_FIELD_NUMBER: _builtins.int
     ROOTFS_PATHS_FIELD_NUMBER: _builtins.int
     EXEC_ROOTFS_PROVIDERS_FIELD_NUMBER: _builtins.int
-    UNLIMITED_ROOTFS_PROVIDERS_FIELD_NUMBER: _builtins.int
     EXEC_DOMAINS_FIELD_NUMBER: _builtins.int
     BLOCKED_BY_ISOLATION_FIELD_NUMBER: _builtins.int
     ALLOWED_CAPABILITIES_FIELD_NUMBER: _builtins.int
     MACHINE_ID_FIELD_NUMBER: _builtins.int
+    UNLIMITED_ROOTFS_PROVIDERS_FIELD_NUMBER: _builtins.int
     cell_id: _builtins.str
     zone: _builtins.str
     state: Global___Cell.State.ValueType
@@ -2493,16 +2493,16 @@ class Cell(_message.Message):
         """The rootfs_providers that run without a container"""
 
     @_builtins.property
-    def unlimited_rootfs_providers(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """The rootfs_providers whose backend enforces no resource limits"""
-
-    @_builtins.property
     def exec_domains(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The domains that may use exec_rootfs_providers. "*": all"""
 
     @_builtins.property
     def allowed_capabilities(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The capabilities that need no grant. Empty: the cell does not report them"""
+
+    @_builtins.property
+    def unlimited_rootfs_providers(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The rootfs_providers whose backend enforces no resource limits"""
 
     def __init__(
         self,
@@ -2536,11 +2536,11 @@ class Cell(_message.Message):
         features: _abc.Iterable[_builtins.str] | None = ...,
         rootfs_paths: _abc.Iterable[Global___HostFolder] | None = ...,
         exec_rootfs_providers: _abc.Iterable[_builtins.str] | None = ...,
-        unlimited_rootfs_providers: _abc.Iterable[_builtins.str] | None = ...,
         exec_domains: _abc.Iterable[_builtins.str] | None = ...,
         blocked_by_isolation: _builtins.bool = ...,
         allowed_capabilities: _abc.Iterable[_builtins.str] | None = ...,
         machine_id: _builtins.str = ...,
+        unlimited_rootfs_providers: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["capacity", b"capacity", "drain", b"drain", "leaving", b"leaving", "provenance", b"provenance", "since", b"since"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...

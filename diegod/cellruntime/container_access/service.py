@@ -93,9 +93,8 @@ class ContainerService:
         first = await anext(requests, ExecRequest())
         begin = first.begin
         if self._until_started and begin.task_guid and not (begin.goes_on or begin.attach):
-            await self._until_started(
-                begin.task_guid
-            )  # a task is RUNNING once its start is granted
+            # A task is RUNNING as soon as its start is granted.
+            await self._until_started(begin.task_guid)
         program = self._program(begin, caller)
 
         async def all_requests() -> AsyncIterator[ExecRequest]:

@@ -76,11 +76,11 @@ cell:
   - volume-refills
   rootfs_paths: []
   exec_rootfs_providers: []
-  unlimited_rootfs_providers: []
   exec_domains: []
   blocked_by_isolation: false
   allowed_capabilities: []
   machine_id: ""
+  unlimited_rootfs_providers: []
 used:
   memory_mb: 512
   disk_mb: 1024
