@@ -112,7 +112,7 @@ class Terminal:
         self, command: Sequence[str], given: bytes, timeout_s: float
     ) -> "subprocess.CompletedProcess[bytes]":
         is_other_python = any(name.startswith("PYTHON") for name in self.extra)
-        if command[0] == str(PROGRAM) and not is_other_python:
+        if command[0] == str(PROGRAM) and not is_other_python and _network() == _OWN_NETWORK:
             return ready_program.run(
                 command, cwd=self.home, env=self.environ, given=given, timeout_s=timeout_s
             )
@@ -125,6 +125,14 @@ class Terminal:
             check=False,
             timeout=timeout_s,
         )
+
+
+def _network() -> str:
+    """The ready program cannot follow a thread into another network namespace."""
+    return os.path.realpath("/proc/thread-self/ns/net").rpartition("/")[2]
+
+
+_OWN_NETWORK = _network()
 
 
 def new_terminal(home: Path) -> Terminal:
