@@ -121,8 +121,8 @@ class Drain:
         if not cell.HasField("drain"):
             return WaitResult(Reason.FAILED, f"the drain of {cell.cell_id} was cancelled; {left}")
         if cell.state == Cell.MISSING:
-            cure = f"If it is permanently lost: diegod cell rm {cell.cell_id}"
-            return WaitResult(Reason.FAILED, f"{cell.cell_id} is missing; {left}. {cure}")
+            fix = f"If it is permanently lost: diegod cell rm {cell.cell_id}"
+            return WaitResult(Reason.FAILED, f"{cell.cell_id} is missing; {left}. {fix}")
         return None
 
     def next_look_s(self, look: Look, now: float, longest_s: float) -> float:

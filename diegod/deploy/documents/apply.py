@@ -21,7 +21,7 @@ from diegod.v1.record_pb2 import DesiredLrp
 if TYPE_CHECKING:
     from diegod.client import Client
 
-#: What another definition, or another attempt, would cure; a lost connection is told as such.
+#: Errors that another definition or attempt can fix. A lost connection is reported separately.
 _OF_THE_DOCUMENT = (
     Reason.INVALID_REQUEST,
     Reason.RESOURCE_EXISTS,

@@ -26,7 +26,7 @@ async def previous_instances(
 
 
 def previous_of(story: list[Transition], now: ActualLrp | None) -> ActualLrp | None:
-    """The instance before this one that ran at its index; None: none is known."""
+    """Return the previous instance that ran at the same index, or None."""
     present = now.instance_guid if now is not None and now.state != ActualLrp.CRASHED else ""
     for line in reversed(story):
         ran = line.state.partition(" ")[0] in _RAN

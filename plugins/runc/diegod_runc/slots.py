@@ -155,7 +155,7 @@ class SlotPool:
             self._refill = asyncio.create_task(self._fill_up())
 
     async def _fill_up(self) -> None:
-        with suppress(BackendError):  # whoever needs a slot meets the same error and reports it
+        with suppress(BackendError):  # the next request for a slot reports the same error
             while len(self._spare) < self._settings.spare_networks:
                 async with self.making:
                     if (lacking := self._settings.spare_networks - len(self._spare)) > 0:
