@@ -237,12 +237,9 @@ def _mounts(spec: ContainerSpec, host: Host) -> list[dict[str, Any]]:
         _mount("/dev/shm", "tmpfs", "nosuid", "noexec", "nodev", "mode=1777", shm_size),  # noqa: S108
         _mount("/dev/mqueue", "mqueue", "nosuid", "noexec", "nodev"),
         _mount("/sys", "sysfs", "nosuid", "noexec", "nodev", access),
+        # Runtimes such as the JVM read their memory and CPU limits here.
+        _mount("/sys/fs/cgroup", "cgroup", "nosuid", "noexec", "nodev", "relatime", access),
     ]
-    # Version 1 would be a dozen mounts, which only a nested container engine needs.
-    if host.cgroup_version == 2 or spec.options.privileged:
-        mounts.append(
-            _mount("/sys/fs/cgroup", "cgroup", "nosuid", "noexec", "nodev", "relatime", access)
-        )
     if _has_init(spec, host):
         options = ["bind", "ro", "nosuid", "nodev"]
         init = {"destination": container_init.INIT, "type": "bind", "source": host.init}
