@@ -6,6 +6,7 @@ import sys
 
 from benchmarks import (
     at_rest,
+    builds,
     convergence,
     dashboard,
     docker,
@@ -47,6 +48,7 @@ _SECTIONS = {
     "images": images.run,
     "nginx": nginx.run,
     "push": push.run,
+    "builds": builds.run,
     "services": services.run,
     "many_services": many_services.run,
     "rotation": rotation.run,
@@ -72,6 +74,7 @@ _MINUTES = {
     "failover_times": 10,
     "pgbench": 5,
     "push": 10,
+    "builds": 10,
     "many_services_full": 5,
     "slices": 5,
     _BBS: 20,

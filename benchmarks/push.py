@@ -18,9 +18,9 @@ from tests.cluster import ready_program
 from tests.cluster.terminal import PROGRAM, Terminal
 from tests.cluster.waiting import until
 from tests.push import generated_apps
-from tests.push.base_images import INDEX_URL
 from tests.push.cluster import PushCluster, push_cluster
 from tests.push.generated_apps import GeneratedApp
+from tests.push.image_parts import INDEX_URL
 from tests.push.local_buildah import local_buildah
 
 _ROUNDS = 3

@@ -10,8 +10,7 @@ sh tools/generate.sh --check
 
 command -v shellcheck >/dev/null 2>&1 || sh tools/apt.sh shellcheck
 shellcheck .ci/run tools/*.sh packaging/deb/hand-over packaging/deb/post* packaging/deb/prerm
-shellcheck --shell=sh diegod/builders/scripts/*.sh diegod/builders/python/*.sh \
-    diegod/builders/node/*.sh diegod/builders/static/*.sh
+shellcheck --shell=sh diegod/builders/[!d]*/*.sh
 shellcheck --shell=bash diegod/cellruntime/actions/runner.sh diegod/builders/dockerfile/*.sh
 
 # A backup task runs volume_repository.sh followed by one other script, so they are checked

@@ -31,6 +31,17 @@ def plan_images(plan: BuildPlan, configured: Mapping[str, str], own: str = "") -
     return _rootfs(build, names.get(build.name)), _rootfs(run, names.get(run.name))
 
 
+def tool_images(plan: BuildPlan, configured: Mapping[str, str]) -> dict[str, str]:
+    """Return the rootfs of each tool image, by its name. Raises BuildError."""
+    return {
+        tool.name: _rootfs(
+            BaseImage(tool.name, tool.version),
+            configured.get(tool.name, f"{tool.name}:{{version}}{tool.variant}"),
+        )
+        for tool in plan.tool_images
+    }
+
+
 def _rootfs(image: BaseImage, replacement: str | None) -> str:
     name = (replacement or f"{image.name}:{{version}}").replace("{version}", image.version)
     rootfs = f"docker://{name.removeprefix('docker://')}"

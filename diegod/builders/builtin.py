@@ -1,49 +1,39 @@
 """The built-in builders, registered in the same way as those of a plugin."""
 
 from collections.abc import Iterator
+from functools import partial
+from importlib import import_module
 
 from diegod.contracts.builder import Builder
 from diegod.plugins import BuilderPlugin, hookimpl
 
+#: What each builder builds, and the files that it looks for.
+_BUILDERS = {
+    "python": (
+        "Python apps with pip, uv, Poetry or Pipenv",
+        "requirements.txt, pyproject.toml, Pipfile, main.py or app.py",
+    ),
+    "node": ("Node.js apps with npm, pnpm, Yarn or Bun", "package.json"),
+    "go": ("Go apps", "go.mod or go.work"),
+    "java": ("Java apps with Maven or Gradle", "pom.xml, build.gradle or an executable jar"),
+    "ruby": ("Ruby apps with Bundler", "Gemfile or config.ru"),
+    "php": ("PHP apps with Composer, and serves them with Apache", "composer.json or PHP files"),
+    "rust": ("Rust apps with Cargo", "Cargo.toml"),
+    "static": (
+        "static sites, and serves them with nginx",
+        "index.html, Staticfile, or a package.json that builds a site",
+    ),
+}
 
-def _make_python() -> Builder:
-    from diegod.builders.python.builder import PythonBuilder
 
-    return PythonBuilder()
-
-
-def _make_node() -> Builder:
-    from diegod.builders.node.builder import NodeBuilder
-
-    return NodeBuilder()
-
-
-def _make_static() -> Builder:
-    from diegod.builders.static.builder import StaticBuilder
-
-    return StaticBuilder()
+def _make(name: str) -> Builder:
+    """Only a push needs the builders' modules."""
+    module = import_module(f"diegod.builders.{name}.builder")
+    builder: Builder = getattr(module, f"{name.capitalize()}Builder")()
+    return builder
 
 
 @hookimpl
 def diegod_builders() -> Iterator[BuilderPlugin]:
-    yield BuilderPlugin(
-        name="python",
-        interface_version="1.6",
-        factory=_make_python,
-        description="builds Python apps with pip, uv or Poetry",
-        looks_for="requirements.txt, pyproject.toml, uv.lock, poetry.lock, main.py or app.py",
-    )
-    yield BuilderPlugin(
-        name="node",
-        interface_version="1.6",
-        factory=_make_node,
-        description="builds Node.js apps with npm, pnpm or Yarn",
-        looks_for="package.json",
-    )
-    yield BuilderPlugin(
-        name="static",
-        interface_version="1.6",
-        factory=_make_static,
-        description="builds static sites, and serves them with nginx",
-        looks_for="index.html, Staticfile, or a package.json that builds a site",
-    )
+    for name, (builds, files) in _BUILDERS.items():
+        yield BuilderPlugin(name, "1.9", partial(_make, name), f"builds {builds}", looks_for=files)

@@ -2,50 +2,71 @@
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
-from diegod.builders import builtin
+from diegod.builders import builtin, priorities
+from diegod.builders.app_source import AppSource, app_source
 from diegod.builders.aptfile import parse_aptfile
+from diegod.builders.detection import weigh_evidence
 from diegod.builders.plan_rules import plan_problems
+from diegod.builders.platform_files import unapplied_settings
+from diegod.builders.server_signs import server_signs
+from diegod.builders.unsupported import unsupported_project
 from diegod.contracts.builder import BuildError, BuildPlan, Detection, Source
+from diegod.models.hints.invisible_characters import in_one_line
 from diegod.plugins import Plugins, load_plugins
 
-#: A match at or below this priority, such as an HTML file, is not worth a note.
-_WEAK_PRIORITY = 10
-#: Neither is the match of the second builder if the first is chosen, which runs the same build.
-_SITE = ("static", "node")
+
+@dataclass(frozen=True)
+class BuilderChoice:
+    name: str
+    reason: str
+    plan: BuildPlan
 
 
 def choose_builder(
-    source: Source, name: str = "", *, plugins: Plugins | None = None
-) -> tuple[str, BuildPlan]:
-    """Return the builder's name and its plan. Without `name`, detect it. Raises BuildError."""
+    source: Source, name: str = "", *, previous: str = "", plugins: Plugins | None = None
+) -> BuilderChoice:
+    """Without `name`, detect the builder. `previous` made the app's current release.
+
+    Raises BuildError.
+    """
     plugins = plugins or load_plugins([builtin])
+    app, reason = app_source(source), "--builder"
+    found: dict[str, Detection] = {}
     notes: list[str] = []
     if not name:
-        name = _detect(source, plugins, notes)
-    elif name not in plugins.builders:
+        found = _detections(app, plugins, notes)
+        if (decision := weigh_evidence(app, found, previous)) is None:
+            raise BuildError("\n".join([*notes, *_undetected(app, plugins)]))
+        name, reason = decision
+    if name not in plugins.builders:
         raise BuildError(plugins.why_not("builder", name))
+    app = replace(app)  # only what the plan consults counts as applied
     with _plugin_errors(name):
-        plan = plugins.builders[name].factory().plan(source)
+        plan = plugins.builders[name].factory().plan(app)
         problems = list(plan_problems(plan))
     if problems:
         raise BuildError(f"the builder {name} returned an invalid plan: {'; '.join(problems)}")
+    if plan.output_directory == ".":  # the image has the scripts, so the commands read them
+        app.consulted.update(path for path in source.paths() if path.startswith(".profile"))
+    notes += _other_matches(source, name, plan, found)
     packages = parse_aptfile(source.read_text("Aptfile") or "")
     if packages and plan.run_image not in (None, plan.build_image):
         notes.append(
             "The packages in Aptfile are installed only for the build, "
             "because the app runs on another image."
         )
-    return name, replace(
+    plan = replace(
         plan,
         system_packages=sorted({*plan.system_packages, *packages}),
-        notes=(*notes, *plan.notes),
+        notes=(*notes, *plan.notes, *unapplied_settings(app)),
     )
+    return BuilderChoice(name, reason, plan)
 
 
-def _detect(source: Source, plugins: Plugins, notes: list[str]) -> str:
-    found: dict[str, Detection] = {}
+def _detections(source: AppSource, plugins: Plugins, notes: list[str]) -> dict[str, Detection]:
+    found = {}
     for name, record in sorted(plugins.builders.items()):
         try:
             with _plugin_errors(name):
@@ -53,21 +74,26 @@ def _detect(source: Source, plugins: Plugins, notes: list[str]) -> str:
                     found[name] = detection
         except BuildError as error:  # one faulty plugin must not prevent all builds
             notes.append(f"Skipped a builder: {error}")
-    if not found:
-        raise BuildError("\n".join([*_undetected(source, plugins), *notes]))
-    highest = max(detection.priority for detection in found.values())
-    best = [name for name, detection in found.items() if detection.priority == highest]
-    if len(best) > 1:
-        matches = " and ".join(f"{name} ({found[name].reason})" for name in best)
-        choices = " or ".join(f"--builder {name}" for name in best)
-        raise BuildError(f"several builders match this directory: {matches}. Specify {choices}")
-    notes += (
-        f"The builder {name} also matches ({detection.reason}), but does not run. "
-        f"To use it instead, specify --builder {name}."
-        for name, detection in found.items()
-        if name != best[0] and detection.priority > _WEAK_PRIORITY and (best[0], name) != _SITE
-    )
-    return best[0]
+    return found
+
+
+def _other_matches(
+    source: Source, chosen: str, plan: BuildPlan, found: dict[str, Detection]
+) -> Iterator[str]:
+    has_node = "node" in (plan.build_image.name, *(each.name for each in plan.tool_images))
+    for name, detection in found.items():
+        is_included = has_node and name in ("node", "static")
+        is_weak = detection.priority <= priorities.PAGE and "static" in (name, chosen)
+        if name != chosen and (
+            detection.priority >= priorities.SERVER or not (is_included or is_weak)
+        ):
+            yield (
+                f"The builder {name} also matches ({detection.reason}), but does not run. "
+                f"To use it instead, specify --builder {name}."
+            )
+    other = unsupported_project(source) if found else None
+    if other and other.priority == priorities.UNSUPPORTED:
+        yield f"Not built: {other.evidence}. It needs a Dockerfile."
 
 
 def _undetected(source: Source, plugins: Plugins) -> Iterator[str]:
@@ -80,6 +106,8 @@ def _undetected(source: Source, plugins: Plugins) -> Iterator[str]:
     for entry in plugins.entries:
         if entry.kind in ("builder", "plugin") and entry.record is None:
             yield f"  {entry.name} cannot be used: {entry.reason}"
+    if sign := next(server_signs(source), ""):
+        yield f"{in_one_line(sign, 100)} belongs to a server."
     yield "Push the app's top directory, add a Dockerfile, or specify a builder with --builder NAME"
 
 

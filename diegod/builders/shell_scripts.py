@@ -13,3 +13,8 @@ def read_script(path: str) -> str:
 def shell_assignments(values: Mapping[str, str]) -> str:
     """Return shell code that sets a variable for each value."""
     return "".join(f"{name}={shlex.quote(value)}\n" for name, value in values.items())
+
+
+def plan_script(path: str, /, **parameters: str) -> str:
+    """Return a builder's script, after its parameters and the functions of common.sh."""
+    return shell_assignments(parameters) + read_script("scripts/common.sh") + read_script(path)

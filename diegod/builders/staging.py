@@ -16,7 +16,7 @@ _PIDS_MAX = 2048
 #: The CPU weight and the scheduling priority. Other workloads have 50 by default.
 _LOW = 10
 _APP_USER = "1000:1000"
-_SCRIPTS = ("stage.sh", "build.sh", "apt.sh", "mask.sh", "secret_patterns.awk")
+_SCRIPTS = ("stage.sh", "build.sh", "apt.sh", "tools.sh", "mask.sh", "secret_patterns.awk")
 #: The app's values of these variables are meant for its own image, and would break the build.
 _RUNTIME_ONLY = ("PATH", "HOME", "LD_PRELOAD", "PYTHONHOME", "TMPDIR")
 
@@ -30,15 +30,20 @@ def staging_task(
     build: BuildConfig,
     config: AppConfig,
     base_images: Mapping[str, str],
+    tools: Mapping[str, str] | None = None,
     preferred_cell_id: str = "",
     clear_cache: bool = False,
 ) -> d.TaskDefinition:
     """Return the definition, without a `task_guid`. Raises BuildError.
 
-    `base_images` is the result of `base_images.configured_images`.
+    `base_images` is the result of `base_images.configured_images`. `tools` has the rootfs of each
+    tool image, with its digest.
     """
     build_image, run_image = plan_images(plan, base_images, build.base_image)
+    task = build_task(app, domain, source_layer, build, preferred_cell_id)
     parameters = {
+        "memory_mb": str(task.memory_mb),
+        "tools": "\n".join(" ".join([tool.name, *tool.paths]) for tool in plan.tool_images),
         "build_image": build_image.removeprefix("docker://"),
         "runs_on_build_image": "yes" if run_image == build_image else "",
         "output_directory": plan.output_directory,
@@ -47,7 +52,6 @@ def staging_task(
         "clear_cache": "yes" if clear_cache else "",
         **_secret_parameters(build, config),
     }
-    task = build_task(app, domain, source_layer, build, preferred_cell_id)
     task.rootfs = build_image
     task.action.run.CopyFrom(
         d.RunAction(path="/bin/sh", args=["/diegod/scripts/stage.sh"], dir="/", user="0:0")
@@ -55,6 +59,8 @@ def staging_task(
     task.environment_variables.update(_variables(build, config))
     task.secrets.extend(build.secrets)
     task.volume_mounts.add(path="/diegod/cache", cache=f"build-{app}")
+    for name, rootfs in (tools or {}).items():
+        task.volume_mounts.add(path=f"/diegod/images/{name}", image=rootfs, read_only=True)
     task.volume_mounted_files.extend(_script_files(plan, parameters))
     task.output_image.CopyFrom(_output(plan, "" if run_image == build_image else run_image))
     return task

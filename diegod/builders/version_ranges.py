@@ -1,6 +1,8 @@
 """Parses npm's version ranges, such as `^20.19 || >=22`. Prerelease labels are ignored."""
 
 import re
+from collections.abc import Sequence
+from contextlib import suppress
 
 Version = tuple[int, int, int]
 #: The first version that matches, and the first one after it that does not.
@@ -64,3 +66,22 @@ def _padded(parts: list[int]) -> Version:
 
 def _after(prefix: list[int]) -> Version:
     return _padded([*prefix[:-1], prefix[-1] + 1]) if prefix else _ALL[1]
+
+
+def first_allowed(candidates: Sequence[str], ranges: Sequence[str]) -> str:
+    """Return the first candidate that all ranges allow, or a version that they name, or "".
+
+    The ranges have the syntax of Composer or Bundler. Those that cannot be parsed are skipped.
+    """
+    allowed = []
+    for text in ranges:
+        # Unlike in npm, ~1.2 allows 1.3.
+        in_npm_syntax = re.sub(r"~>? ?(?=\d+\.\d+(?![.\d]))", "^", text.replace(",", " "))
+        with suppress(ValueError):
+            allowed.append(parse_range(re.sub(r"\|\|?", "||", in_npm_syntax)))
+    named = re.findall(r"(?<![\d.])\d{1,2}\.\d{1,2}(?:\.\d{1,3})?", " ".join(ranges), re.ASCII)
+    for number in dict.fromkeys([*candidates, *map(str, named)]):
+        major, minor, patch = [*map(int, number.split(".")), LATEST][:3]
+        if all(matches(each, (major, minor, patch)) for each in allowed):
+            return number
+    return ""

@@ -14,7 +14,7 @@ from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import DomainOption, WorkDomainOption, command_group, verb
 from diegod.models.limits import SECRET_BYTES_MAX
 from diegod.specs.json_form import json_form
-from diegod.v1.secret_pb2 import Secret
+from diegod.v1.secret_pb2 import Secret, SetSecretReply
 from diegod.views.records import since
 from diegod.views.tables import Column, RecordView
 from diegod.world.text_files import TextError, bounded, is_blank, read_bytes
@@ -81,7 +81,7 @@ async def set_(
 
     Each change creates a new version. Values are stored byte for byte, and keys that you omit are
     unchanged. On a terminal, KEY=- prompts for the value. Running containers keep their old values,
-    unless their LRP sets on_change for the secret.
+    unless their LRP sets on_change for the secret. The command names the others.
 
     Examples:
         # Read the value from a file
@@ -108,8 +108,24 @@ async def set_(
     session.say(f"secret {name} in domain {secret.domain} {verb} version {secret.version}")
     if reply.restarted:
         session.say(f"restarting LRPs that use it: {', '.join(reply.restarted)}")
+    for line in _outdated_lines(reply):
+        session.say(line)
     if session.output not in (Output.TABLE, Output.WIDE):
         print_row(session, _view(session.clock.wall()), secret)
+
+
+def _outdated_lines(reply: SetSecretReply) -> Iterator[str]:
+    instances: dict[str, list[str]] = {}
+    for lrp in reply.outdated:
+        command = f"app restart {lrp.app}" if lrp.app else f"lrp restart {lrp.name}"
+        indexes = f"0-{lrp.instances - 1}" if lrp.instances > 1 else "0"
+        if lrp.instances:
+            instances.setdefault(command, []).append(f"{lrp.name}/{indexes}")
+    for command, names in instances.items():
+        yield (
+            f"the old value remains in {', '.join(names)}. "
+            f"To apply the new one: diegod {command} -d {reply.secret.domain}"
+        )
 
 
 @verb(app, "ls", aliases=["list"])

@@ -19,4 +19,5 @@ INTERFACE_VERSION = 1
 #: Version 1.6 added `builder`.
 #: Version 1.7 added `RouteTarget.host_port`.
 #: Version 1.8 added `SandboxBackend.pass_variables`.
-INTERFACE_MINOR = 8
+#: Version 1.9 added `BuildPlan.tool_images`, $DIEGOD_JOBS and $DIEGOD_MEMORY_MB.
+INTERFACE_MINOR = 9

@@ -26,7 +26,7 @@ class Source(Protocol):
         """Return a file's text, or None if there is no such file.
 
         The text has no byte order mark, and its lines end in LF. Raises BuildError if the file is
-        too large or is not text.
+        too large or is not text. `app.jar!/PATH` is a file inside a zip archive.
         """
 
 
@@ -48,6 +48,16 @@ class BaseImage:
 
 
 @dataclass(frozen=True, kw_only=True)
+class ToolImage:
+    """An official image from which the build needs some files, such as a second compiler."""
+
+    name: str
+    version: str
+    paths: Sequence[str]  # relative to its root. The script finds them in $DIEGOD_TOOLS/NAME
+    variant: str = ""  # appended to the tag of the official image, such as "-slim"
+
+
+@dataclass(frozen=True, kw_only=True)
 class BuildPlan:
     summary: str  # shown to users, such as "Python 3.13 with uv"
     build_image: BaseImage
@@ -55,6 +65,7 @@ class BuildPlan:
     #: source. The directory in $DIEGOD_CACHE has what the app's last build left there, or is empty.
     #: $DIEGOD_BASE_ID changes when the image or its system packages change: use it in cache keys.
     #: $DIEGOD_SECRET_PATHS lists the mounted build secrets, one per line: do not copy them.
+    #: $DIEGOD_JOBS is how many compilers can run at once within the limit in $DIEGOD_MEMORY_MB.
     script: str
     run_image: BaseImage | None = None  # None: the same as `build_image`
     #: The directory, relative to APP_DIRECTORY, that becomes APP_DIRECTORY of the image. The script
@@ -67,6 +78,7 @@ class BuildPlan:
     #: Debian packages to install before the script. Those of the source's Aptfile are added.
     system_packages: Sequence[str] = ()
     notes: Sequence[str] = ()  # warnings and advice, shown before the build
+    tool_images: Sequence[ToolImage] = ()
 
 
 class Builder(Protocol):

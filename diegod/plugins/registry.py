@@ -46,6 +46,8 @@ _VERSION = re.compile(r"(\d{1,9})(?:\.(\d{1,9}))?")
 _NAME = re.compile(r"[a-z][a-z0-9_-]{0,63}")
 #: The package names of this project's backends that are installed separately.
 PACKAGES = {"runc": "diegod-runc", "docker": "diegod-docker", "windows_hcs": "diegod-windows-hcs"}
+#: Plugins could use these names before they were built in, so an installed one takes precedence.
+_REPLACEABLE = {("builder", name) for name in ("go", "java", "php", "ruby", "rust")}
 
 
 class PluginState(StrEnum):
@@ -198,6 +200,12 @@ def without_duplicates(entries: Iterable[PluginEntry]) -> Iterator[PluginEntry]:
             yield replace(entry, state=PluginState.REFUSED, reason=reason, record=None)
 
 
+def _without_replaced(entries: Sequence[PluginEntry]) -> Iterator[PluginEntry]:
+    installed = {(e.kind, e.name) for e in entries if e.record and not e.source.built_in}
+    replaced = installed & _REPLACEABLE
+    return (e for e in entries if not (e.source.built_in and (e.kind, e.name) in replaced))
+
+
 def _conflict(entry: PluginEntry, rivals: Sequence[PluginSource]) -> str:
     names = list(dict.fromkeys(str(rival) for rival in rivals))
     if len(names) == 1:
@@ -207,7 +215,7 @@ def _conflict(entry: PluginEntry, rivals: Sequence[PluginSource]) -> str:
 
 def registry(entries: Iterable[PluginEntry]) -> Plugins:
     """Build the registry from all discovered entries, resolving name conflicts."""
-    settled = tuple(without_duplicates(entries))
+    settled = tuple(without_duplicates(_without_replaced(list(entries))))
     return Plugins(
         entries=settled,
         backends=_by_name(settled, BackendPlugin),

@@ -85,6 +85,7 @@ class SetSecretReply(_message.Message):
     SECRET_FIELD_NUMBER: _builtins.int
     UNCHANGED_FIELD_NUMBER: _builtins.int
     RESTARTED_FIELD_NUMBER: _builtins.int
+    OUTDATED_FIELD_NUMBER: _builtins.int
     unchanged: _builtins.bool
     """It already had these values, so no new version was created"""
     @_builtins.property
@@ -93,20 +94,50 @@ class SetSecretReply(_message.Message):
     def restarted(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The LRPs whose instances are being replaced because of the change"""
 
+    @_builtins.property
+    def outdated(self) -> _containers.RepeatedCompositeFieldContainer[Global___OutdatedLrp]:
+        """The LRPs whose instances keep a previous value until they are restarted"""
+
     def __init__(
         self,
         *,
         secret: Global___Secret | None = ...,
         unchanged: _builtins.bool = ...,
         restarted: _abc.Iterable[_builtins.str] | None = ...,
+        outdated: _abc.Iterable[Global___OutdatedLrp] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["secret", b"secret"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["restarted", b"restarted", "secret", b"secret", "unchanged", b"unchanged"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["outdated", b"outdated", "restarted", b"restarted", "secret", b"secret", "unchanged", b"unchanged"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___SetSecretReply: _TypeAlias = SetSecretReply  # noqa: Y015
+
+@_typing.final
+class OutdatedLrp(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NAME_FIELD_NUMBER: _builtins.int
+    APP_FIELD_NUMBER: _builtins.int
+    INSTANCES_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    app: _builtins.str
+    instances: _builtins.int
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        app: _builtins.str = ...,
+        instances: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "instances", b"instances", "name", b"name"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___OutdatedLrp: _TypeAlias = OutdatedLrp  # noqa: Y015
 
 @_typing.final
 class GetSecretRequest(_message.Message):

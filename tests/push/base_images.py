@@ -3,7 +3,6 @@
 Their pip, uv, npm and apt are configured for the local package index.
 """
 
-import platform
 import shutil
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -11,57 +10,54 @@ from tempfile import TemporaryDirectory
 from tests.images import postgres
 from tests.images.packing import flags, pack, run
 from tests.push.cache import CACHE, run_once
+from tests.push.image_parts import (
+    INDEX_URL,
+    LAYOUT,
+    PATH,
+    add_entrypoint,
+    debian_root,
+    install_from_conda_forge,
+)
+from tests.push.language_images import IMAGES
 
-INDEX_URL = "http://index.packages.internal:8080"
+#: Every test cluster has these. `PushCluster.add_images` adds others.
 NAMES = ("python:3.13", "python:3.12", "node:24", "node:22", "nginx:stable", "postgres:15")
-_LAYOUT = CACHE / "images"
-_PATH = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-_UNUSED = ("share/doc", "share/man", "share/locale", "share/info")
 
 
 def image_source(name: str) -> str:
-    """Build one of `NAMES` if the cache lacks it, and return its name for skopeo."""
-    run_once(_bootstrap_debian)
+    """Build an image if the cache lacks it, and return its name for skopeo."""
+    name = name.removesuffix("-slim") if name.startswith("node:") else name
     run_once(_build_image, *name.split(":"))
-    return f"oci:{_LAYOUT}:{name.replace(':', '-')}"
-
-
-def _bootstrap_debian() -> None:
-    _bootstrap(CACHE / "debian")
-    pack(_LAYOUT, "debian", CACHE / "debian", *flags("env", [_PATH]))
-
-
-def _bootstrap(root: Path, *packages: str) -> None:
-    if shutil.which("mmdebstrap") is None:
-        print(run("sh", str(Path(__file__).parents[2] / "tools/apt.sh"), "mmdebstrap"))
-    shutil.rmtree(root, ignore_errors=True)
-    mirror = run("apt-get", "indextargets", "--format", "$(REPO_URI)", "Label: Debian").split()[0]
-    run(
-        *("mmdebstrap", "--variant=apt", f"--include={','.join(('netbase', 'tzdata', *packages))}"),
-        *(f"--dpkgopt=path-exclude=/usr/{directory}/*" for directory in _UNUSED),
-        *(platform.freedesktop_os_release()["VERSION_CODENAME"], str(root), mirror),
-    )
-    (root / "etc/apt/sources.list").write_text(f"deb [trusted=yes] {INDEX_URL}/apt ./\n")
-    shutil.rmtree(root / "dev")
-    (root / "dev").mkdir()
+    return f"oci:{LAYOUT}:{name.replace(':', '-')}"
 
 
 def _build_image(name: str, version: str) -> None:
     tag = f"{name}-{version}"
+    CACHE.mkdir(parents=True, exist_ok=True)
     with TemporaryDirectory(dir=CACHE) as scratch:
         root = Path(scratch, "root")
+        root.mkdir()
         if name == "postgres":
-            postgres.make(_LAYOUT, tag, CACHE.parent / "packages", Path(scratch))
-        elif name == "nginx":
-            pack(_LAYOUT, tag, root, *_add_nginx(root))
-        else:
+            return postgres.make(LAYOUT, tag, CACHE.parent / "packages", Path(scratch))
+        if name == "nginx":
+            system, config = debian_root("nginx", "nginx"), _add_nginx(root)
+        elif name in ("python", "node"):
+            system = debian_root("debian")
             config = (_add_python if name == "python" else _add_node)(root, version)
-            run("umoci", "insert", "--image", f"{_LAYOUT}:debian", "--tag", tag, str(root), "/")
-            run("umoci", "config", "--image", f"{_LAYOUT}:{tag}", *config)
+        else:
+            system, variables = IMAGES[f"{name}:{version}"](root)
+            config = flags("env", variables)
+        packed = run("umoci", "ls", "--layout", str(LAYOUT)).split() if LAYOUT.exists() else []
+        if system.name not in packed:
+            pack(LAYOUT, system.name, system, *flags("env", [f"PATH={PATH}"]))
+        run("umoci", "insert", "--image", f"{LAYOUT}:{system.name}", "--tag", tag, str(root), "/")
+        run("umoci", "config", "--image", f"{LAYOUT}:{tag}", *config)
+    return None
 
 
 def _add_python(root: Path, version: str) -> list[str]:
-    _install_from_conda_forge(root, f"python={version}", "pip")
+    # The official image of 3.10.4 has this pip, which lacks the option --python.
+    _install(root, f"python={version}", "pip=22.0" if version == "3.10.4" else "pip")
     for directory in list(root.rglob("__pycache__")):  # the official images have no bytecode
         shutil.rmtree(directory)
     variables = [
@@ -73,7 +69,7 @@ def _add_python(root: Path, version: str) -> list[str]:
 
 
 def _add_node(root: Path, version: str) -> list[str]:
-    _install_from_conda_forge(root, f"nodejs={version}")
+    _install(root, f"nodejs={version}")
     (root / "etc").mkdir()
     accounts = {"passwd": "node:x:1000:1000::/home/node:/bin/bash\n", "group": "node:x:1000:\n"}
     for file, line in accounts.items():
@@ -82,37 +78,21 @@ def _add_node(root: Path, version: str) -> list[str]:
         f"NPM_CONFIG_REGISTRY={INDEX_URL}/npm/",
         "YARN_UNSAFE_HTTP_WHITELIST=*.internal",
     ]
-    entrypoint = _add_entrypoint(root, "/usr/local/bin/docker-entrypoint.sh")
+    entrypoint = add_entrypoint(root, "/usr/local/bin/docker-entrypoint.sh")
     return [*flags("env", variables), entrypoint, "--config.cmd=node"]
 
 
 def _add_nginx(root: Path) -> list[str]:
-    _bootstrap(root, "nginx")
+    (root / "var/log/nginx").mkdir(parents=True)
     for name, stream in (("access.log", "stdout"), ("error.log", "stderr")):
-        (root / "var/log/nginx" / name).unlink(missing_ok=True)
         (root / "var/log/nginx" / name).symlink_to(f"/dev/{stream}")
     return [
-        _add_entrypoint(root, "/docker-entrypoint.sh"),
+        add_entrypoint(root, "/docker-entrypoint.sh"),
         *flags("cmd", ["nginx", "-g", "daemon off;"]),
-        *flags("env", [_PATH]),
         "--config.exposedports=80/tcp",
         "--config.stopsignal=SIGQUIT",
     ]
 
 
-def _add_entrypoint(root: Path, path: str) -> str:
-    (root / path[1:]).write_text('#!/bin/sh\nexec "$@"\n')
-    (root / path[1:]).chmod(0o755)
-    return f"--config.entrypoint={path}"
-
-
-def _install_from_conda_forge(root: Path, *packages: str) -> None:
-    prefix = root / "usr/local"
-    run(
-        *("micromamba", "create", "--quiet", "--yes", "--no-pyc", "--always-copy"),
-        *("--root-prefix", str(CACHE / "mamba"), "--prefix", str(prefix)),
-        *("--relocate-prefix", "/usr/local", "--override-channels", "--channel", "conda-forge"),
-        *packages,
-    )
-    for directory in (*_UNUSED, "conda-meta", "include", "share/terminfo"):
-        shutil.rmtree(prefix / directory, ignore_errors=True)
+def _install(root: Path, *packages: str) -> None:
+    install_from_conda_forge(root / "usr/local", "--relocate-prefix", "/usr/local", *packages)

@@ -32,6 +32,10 @@ class PushCluster:
         """Run a diegod command that must succeed."""
         return self.dev.run(*arguments, given=given, timeout_s=_COMMAND_S).succeeded()
 
+    def add_images(self, *names: str) -> None:
+        for name in names:
+            self.mirror.push(base_images.image_source(name), f"library/{name}")
+
     def write(self, app: str, files: Mapping[str, str]) -> Path:
         """Write files into an app's source directory, and return that directory."""
         for name, text in files.items():

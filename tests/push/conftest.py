@@ -1,10 +1,12 @@
 """One cluster with a package index for all tests of this directory."""
 
+import shutil
 from collections.abc import Iterator
 
 import pytest
 
 from tests.push.cluster import PushCluster, push_cluster
+from tests.push.database import running_database
 
 
 @pytest.fixture(scope="package")
@@ -20,3 +22,10 @@ def cluster(shared_cluster: PushCluster) -> Iterator[PushCluster]:
     yield shared_cluster
     for directory in set(shared_cluster.sources.iterdir()) - before:
         shared_cluster.dev.run("app", "rm", "--yes", "--detach", directory.name)
+        shutil.rmtree(directory)
+
+
+@pytest.fixture
+def database(cluster: PushCluster) -> Iterator[None]:
+    with running_database(cluster):
+        yield

@@ -23,7 +23,7 @@ def fill_index() -> None:
     add_npm("express@5", "ms@2", "typescript@5", "express-generator@4", "create-vite@8")
     add_npm("pnpm@10", "yarn@1")
     add_npm("@yarnpkg/cli-dist@4")
-    run_once(_download_debs, "jq", "libjq1", "libonig5")
+    run_once(_download_debs, "jq", "libjq1", "libonig5", "unzip")
 
 
 def add_pypi(*requirements: str, python: str = "3.13") -> None:

@@ -146,6 +146,17 @@ def test_a_dockerfile_is_built_changed_and_built_from_the_cache(shop):
     assert shop.text("/page") == "two"
 
 
+@ON_A_CELL
+def test_a_step_can_mount_a_single_file(shop):
+    dockerfile = (
+        "FROM busybox:1\n"
+        "RUN --mount=type=bind,source=page,target=/page install -D /page /www/page\n"
+        'EXPOSE 8080\nCMD ["httpd", "-f", "-p", "8080", "-h", "/www"]\n'
+    )
+    shop.push({"Dockerfile": dockerfile, "page": "mounted"}).succeeded()
+    assert shop.text("/page") == "mounted"
+
+
 def test_no_cache_runs_every_step(shop):
     files = {"Dockerfile": "FROM busybox:1\nRUN echo step-$((6 * 7))\nRUN exit 1\n"}
     ran = ["step-42" in shop.push(files, *flags).err for flags in ((), (), ("--no-cache",))]

@@ -1,57 +1,15 @@
 """Django, Express and Vite apps are changed, pushed and rolled back without a failed request."""
 
 import re
-import ssl
-from collections.abc import Iterator
-from contextlib import contextmanager
 
 import pytest
 
 from tests.cluster.waiting import until
 from tests.push import generated_apps
 from tests.push.cluster import PushCluster
-from tests.stress.steady.web_clients import Behaviour, Destination, web_clients
+from tests.push.request_loop import no_failed_request
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster]
-
-_POSTGRES = (
-    "echo db-password >/tmp/password; initdb --pwfile /tmp/password;"
-    "echo host all all all scram-sha-256 >>$PGDATA/pg_hba.conf; exec postgres"
-)
-
-
-@contextmanager
-def no_failed_request(cluster: PushCluster, app: str, *paths: str) -> Iterator[None]:
-    """Requests each path continuously, with and without keep-alive, and never retries."""
-    to = Destination(f"{app}.localhost", cluster.http_port, 0, ssl.create_default_context())
-    clients = [
-        Behaviour(path, path=path, tls=False, keep_alive=keep_alive, pause_s=0.05)
-        for path in paths
-        for keep_alive in (True, False)
-    ]
-    with web_clients(to, clients) as results:
-        yield
-        until("the old instance has stopped", lambda: _count_instances(cluster, app) == 1, 90)
-    print(f"{app}: {sum(each.answered for each in results)} requests")
-    assert [failure for each in results for failure in each.lost] == []
-    assert all(each.answered for each in results)
-
-
-def _count_instances(cluster: PushCluster, app: str) -> int:
-    return cluster.run("ps", "-o", "name").out.count(f"{app}/")
-
-
-@pytest.fixture
-def database(cluster: PushCluster) -> Iterator[None]:
-    cluster.run(
-        *("lrp", "run", "db", "--image", "postgres:15", "-m", "256", "-u", "postgres"),
-        *("--port", "5432", "--check", "tcp:5432", "--", "sh", "-ec", _POSTGRES),
-    )
-    cluster.run(
-        "secret", "set", "db", "url=-", given=b"postgres://postgres:db-password@db/postgres"
-    )
-    yield
-    cluster.run("lrp", "rm", "db")
 
 
 @pytest.mark.usefixtures("database")

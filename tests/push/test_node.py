@@ -1,21 +1,29 @@
-"""Real builds with npm, pnpm and Yarn."""
+"""Real builds with npm, pnpm, Yarn and Bun."""
 
 import json
 
 import pytest
 
 from tests.push.cluster import PushCluster
+from tests.push.packages import add_npm
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster]
 
 SERVER = """
 const described = {
   version: "first", node: process.version, minute: require("ms")("1m"),
+  patched: require("ms").patched,
   modules: require("fs").readdirSync("node_modules"),
   owner: require("fs").statSync(require.resolve("ms")).uid,
 };
 require("http").createServer((_, res) => res.end(JSON.stringify(described))).listen(process.env.PORT);
 """  # noqa: E501
+#: Like patch-package, it replaces the file, so that a package manager's store is unchanged.
+PATCH = """
+const fs = require("fs"), file = require.resolve("ms"), text = fs.readFileSync(file);
+fs.rmSync(file);
+fs.writeFileSync(file, text + "module.exports.patched = true;");
+"""
 PACKAGE = {"dependencies": {"ms": "^2.1"}, "devDependencies": {"typescript": "5"}}
 INSTALL = {
     "npm": "npm install --no-audit",
@@ -24,23 +32,41 @@ INSTALL = {
     "berry": "npm install --global @yarnpkg/cli-dist@4;"
     "npm pkg set packageManager=yarn@$(yarn --version);"
     "YARN_NPM_REGISTRY_SERVER=$NPM_CONFIG_REGISTRY YARN_ENABLE_TELEMETRY=0 yarn install",
+    "bun": "npm install --global bun@1; bun install",
 }
 
 
 @pytest.mark.parametrize("app", INSTALL)
 def test_a_build_script_runs_with_dev_dependencies(cluster: PushCluster, app: str) -> None:
+    if app == "bun":
+        add_npm("bun@1")
     scripts = {"build": "tsc --noCheck --outDir dist main.ts", "start": "node dist/main.js"}
+    scripts["postinstall"] = "node patch.js"
     package = json.dumps({**PACKAGE, "scripts": scripts})
     cluster.write(app, {"package.json": package, "main.ts": SERVER, ".gitignore": "node_modules"})
+    cluster.write(app, {"patch.js": ""})
     cluster.develop(app, "node:24", INSTALL[app])
+    cluster.write(app, {"patch.js": PATCH})
     cluster.push(app)
     first = cluster.request(app).json
     assert (first["minute"], first["node"][:4], first["owner"]) == (60_000, "v24.", 1000)
     assert "typescript" not in first["modules"]
+    assert first["patched"]
     cluster.write(app, {"main.ts": SERVER.replace("first", "later")})
     cluster.push_from_cache(app)
     cluster.await_text(app, "later")
     assert cluster.request(app).json["modules"] == first["modules"]
+    assert cluster.request(app).json["patched"]
+
+
+def test_bun_runs_a_script_whose_dependencies_npm_installs(cluster: PushCluster) -> None:
+    add_npm("bun@1")
+    scripts = {"heroku-prebuild": "echo before >log", "heroku-cleanup": "ls node_modules >>log"}
+    package = json.dumps({**PACKAGE, "scripts": {**scripts, "start": "bun index.ts"}})
+    server = 'Bun.serve({ fetch: () => new Response(Bun.file("log")) });'
+    cluster.write("runtime", {"package.json": package, "index.ts": server})
+    cluster.push("runtime")
+    assert cluster.request("runtime").body.split() == [b"before", b"ms"]
 
 
 def test_engines_selects_the_version_and_changes_are_installed(cluster: PushCluster) -> None:

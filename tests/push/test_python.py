@@ -2,8 +2,10 @@
 
 import pytest
 
-from tests.push.base_images import INDEX_URL
 from tests.push.cluster import PushCluster
+from tests.push.generated_apps import append_text
+from tests.push.image_parts import INDEX_URL
+from tests.push.packages import add_pypi
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster]
 
@@ -79,3 +81,77 @@ def test_an_outdated_lock_file_is_rejected(cluster: PushCluster) -> None:
     done = cluster.try_push("outdated")
     assert done.status == 1
     assert "run: uv lock" in done.err
+
+
+def test_pipenv_installs_the_lock_file_and_runs_its_scripts(cluster: PushCluster) -> None:
+    add_pypi("pipenv", "pip")
+    pipfile = f'[[source]]\nname = "local"\nurl = "{INDEX_URL}/pypi"\nverify_ssl = false\n'
+    pipfile += '[packages]\nflask = "*"\ngunicorn = "*"\n[dev-packages]\niniconfig = "*"\n'
+    pipfile += '[scripts]\nserve = "gunicorn app:app"\n'
+    cluster.write("pipenv", {"Pipfile": pipfile, "app.py": FLASK})
+    assert "gunicorn app:app" in cluster.push("pipenv")
+    cluster.develop("pipenv", "python:3.13", "pip install --no-compile pipenv; pipenv lock")
+    cluster.write("pipenv", {"Procfile": "web: pipenv run serve --workers 1"})
+    assert "from Pipfile.lock" in cluster.push("pipenv")
+    packages = set(cluster.request("pipenv").json["packages"])
+    assert "Flask" in packages
+    assert not packages & {"iniconfig", "pipenv"}
+
+
+def test_heroku_files_and_uv_run(cluster: PushCluster) -> None:
+    state = (
+        "import flask, os, six\napp = flask.Flask(__name__)\n"
+        "app.get('/')(lambda: [os.environ['MODE'], *sorted(n for n in os.listdir() if 'txt' in n)])"
+    )
+    files = {
+        "app.py": state,
+        "requirements.txt": "flask",
+        "Procfile": "web: uv run --frozen gunicorn app:app\nrelease: poetry run python -V",
+        ".profile.d/a.sh": "export MODE=pro",
+        ".profile": "[[ $MODE ]] && export MODE=${MODE}duction",
+        ".slugignore": "private.txt",
+        "private.txt": "",
+        "bin/pre_compile": "#!/bin/sh\ntouch before.txt",
+        "bin/post_compile": "#!/bin/sh\r\nflask --version && pip install six >after.txt\r\n",
+    }
+    cluster.write("hooks", files)
+    for _ in ("installs", "reuses"):
+        assert "Python 3.13" in cluster.push("hooks")
+        expected = ["production", "after.txt", "before.txt", "requirements.txt"]
+        assert cluster.request("hooks").json == expected
+    assert cluster.run("app", "run", "hooks", "--", "printenv", "MODE").out == "production\n"
+
+
+def test_django_in_a_subdirectory_with_a_node_step(cluster: PushCluster) -> None:
+    cluster.add_images("node:24-slim")
+    script = "pip install django; mkdir src; django-admin startproject site1 src"
+    settings = cluster.develop("nested", "python:3.13", script) / "src/site1/settings.py"
+    append_text(
+        settings,
+        'STATIC_ROOT = BASE_DIR / "collected"\nSTATICFILES_DIRS = ["/app/built"]\nDEBUG = False\n'
+        'ALLOWED_HOSTS = ["*"]\nMIDDLEWARE += ["whitenoise.middleware.WhiteNoiseMiddleware"]\n',
+    )
+    package = (
+        '{"scripts": {"build": "tsc --outDir built a.ts"}, "devDependencies": {"typescript": "5"}}'
+    )
+    files = {"requirements.txt": "django\nwhitenoise", "package.json": package, "a.ts": "let a = 1"}
+    cluster.write("nested", files)
+    cluster.push("nested")
+    assert cluster.request("nested", "/static/a.js").body == b"var a = 1;\n"
+    assert cluster.run("app", "run", "nested", "--", "command -v node || ls").out.count("node") == 0
+
+
+def test_an_image_with_an_old_pip(cluster: PushCluster) -> None:
+    cluster.add_images("python:3.10.4")
+    add_pypi("flask", "gunicorn", "pip", python="3.10")
+    files = {"runtime.txt": "python-3.10.4", "requirements.txt": "flask", "app.py": FLASK}
+    cluster.write("old", files)
+    cluster.push("old")
+    assert cluster.request("old").json["python"].startswith("3.10.4 ")
+
+
+def test_streamlit_starts_without_a_procfile(cluster: PushCluster) -> None:
+    add_pypi("streamlit")
+    cluster.write("streamlit", {"requirements.txt": "streamlit", "app.py": "import streamlit"})
+    cluster.push("streamlit")
+    assert cluster.request("streamlit", "/_stcore/health").body == b"ok"

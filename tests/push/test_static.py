@@ -1,6 +1,7 @@
 """Static sites without a build script."""
 
 import gzip
+import json
 
 import pytest
 
@@ -43,3 +44,11 @@ def test_the_staticfile_sets_the_root_and_pushstate(cluster: PushCluster) -> Non
     cluster.push("spa")
     assert cluster.request("spa", "/users/1").body == b"page"
     assert cluster.request("spa", "/notes.txt").status == 404
+
+
+def test_unknown_pages_of_a_multi_page_generator_are_not_found(cluster: PushCluster) -> None:
+    build = "mkdir dist && echo page >dist/index.html"
+    package = {"scripts": {"build": build}, "devDependencies": {"astro": "npm:ms@2"}}
+    cluster.write("pages", {"package.json": json.dumps(package)})
+    cluster.push("pages")
+    assert (cluster.request("pages").status, cluster.request("pages", "/a").status) == (200, 404)

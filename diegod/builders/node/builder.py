@@ -3,13 +3,21 @@
 from collections.abc import Mapping
 from typing import ClassVar
 
-from diegod.builders.node.project import read_project
-from diegod.builders.node.start_command import detect_start, dev_tool_at_run_time
-from diegod.builders.shell_scripts import read_script, shell_assignments
-from diegod.contracts.builder import APP_DIRECTORY, BuildPlan, Detection, Source
-
-#: The directory of the image that has the package manager and its wrappers.
-_TOOLS = "/opt/diegod/node"
+from diegod.builders import priorities
+from diegod.builders.app_source import has_processes
+from diegod.builders.commands import command_languages
+from diegod.builders.node.frameworks import needed_adapter
+from diegod.builders.node.package_json import Package, read_package
+from diegod.builders.node.project import TOOLS, read_project
+from diegod.builders.node.start_command import (
+    detect_start,
+    dev_tool_at_run_time,
+    has_procfile_web,
+    has_server,
+    is_static_site,
+    start_problem,
+)
+from diegod.contracts.builder import APP_DIRECTORY, BuildError, BuildPlan, Detection, Source
 
 
 class NodeBuilder:
@@ -21,38 +29,47 @@ class NodeBuilder:
     }
 
     def detect(self, source: Source) -> Detection | None:
-        return Detection("package.json", priority=20) if "package.json" in source.paths() else None
+        if "package.json" not in source.paths():
+            return None
+        try:
+            return Detection("package.json", _priority(source, read_package(source)))
+        except BuildError:  # `plan` reports it
+            return Detection("package.json", priorities.PACKAGE)
 
     def plan(self, source: Source) -> BuildPlan:
+        if "package.json" not in source.paths():
+            raise BuildError("package.json is missing. Create it with `npm init`.")
         project = read_project(source)
         start = detect_start(source, project.package, project.manager.name)
         notes = list(project.notes)
-        if not start and "Procfile" not in source.paths():
-            notes.append(
-                'package.json has no "start" script, and there is no server.js. Add one of them or '
-                "a Procfile. For a static site, add an empty file named Staticfile."
-            )
+        if not has_processes(source) and (problem := start_problem(source, project.package)):
+            raise BuildError(problem)
         if dev_tool := dev_tool_at_run_time(source, project.package):
             notes.append(
                 f"Dev dependencies remain in the image, because a process runs {dev_tool}. "
                 'Move it to "dependencies" for a smaller image.'
             )
-        variables = {
-            "tools": _TOOLS,
-            "retain_dev": "1" if dev_tool else "",
-            "run_script_js": read_script("node/run_script.cjs"),
-        }
         return BuildPlan(
             summary=project.summary,
             build_image=project.image,
-            script=project.install_functions()
-            + shell_assignments(variables)
-            + read_script("node/server.sh"),
+            script=project.server_script(retain_dev=bool(dev_tool)),
             environment={
                 "NODE_ENV": "production",
                 "HOST": "0.0.0.0",  # noqa: S104 - Astro and others listen on localhost otherwise
-                "PATH": f"{_TOOLS}/bin:{APP_DIRECTORY}/node_modules/.bin:${{PATH}}",
+                "PATH": f"{TOOLS}/bin:{APP_DIRECTORY}/node_modules/.bin:${{PATH}}",
             },
             processes={"web": start} if start else {},
             notes=notes,
         )
+
+
+def _priority(source: Source, package: Package) -> int:
+    """Apps in other languages also have a package.json, for their assets and their tools."""
+    if is_static_site(source, package):
+        return priorities.LANGUAGE_FILE
+    start = detect_start(source, package, "npm")
+    if not (start or has_procfile_web(source) or needed_adapter(source, package)):
+        return priorities.LANGUAGE_FILE
+    if command_languages(source, start) - {"node"}:
+        return priorities.PAGE
+    return priorities.SERVER if start and has_server(source, package) else priorities.PACKAGE

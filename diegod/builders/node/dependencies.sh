@@ -25,7 +25,7 @@ configure_registry() {
   export NPM_CONFIG_USERCONFIG="$scratch/npmrc" pnpm_config_userconfig="$scratch/npmrc"
 }
 
-# Sets `flavor` (npm, pnpm, yarn or berry), and `spec`, the package to install for it.
+# Sets `flavor` (npm, pnpm, yarn, berry or bun), and `spec`, the packages to install for it.
 choose_manager() {
   flavor=$manager version=$manager_version
   case $manager:$version in
@@ -43,6 +43,7 @@ choose_manager() {
         [78]) version='~4.13' ;;
         *) version=4 ;;
       esac ;;
+    bun:) version=1 ;;
   esac
   spec=${version:+$manager@$version}
   case $manager:${version#[~^]} in
@@ -51,12 +52,14 @@ choose_manager() {
 }
 
 install_manager() {
-  [ -n "$spec" ] || return 0
-  manager_directory=$cache/manager-$(echo "$spec $(node -v)" | cksum | tr -dc 0-9)
+  [ -n "$spec$bun_spec" ] || return 0
+  manager_directory=$cache/manager-$(echo "$spec$bun_spec $(node -v)" | cksum | tr -dc 0-9)
   if [ ! -d "$manager_directory" ]; then
-    echo "-----> Installing $spec"
+    echo "-----> Installing $spec${spec:+ }$bun_spec"
     rm -rf "$cache"/manager-*
-    npm install --global --prefix "$cache/manager-new" --loglevel error "$spec"
+    npm install --global --prefix "$cache/manager-new" --loglevel error ${spec:+"$spec"} ${bun_spec:+"$bun_spec"}
+    # Bun's install script has moved the executable for this processor out of these packages.
+    rm -rf "$cache/manager-new/lib/node_modules/bun/node_modules/@oven"
     mv "$cache/manager-new" "$manager_directory"
   fi
   PATH=$manager_directory/bin:$PATH
@@ -65,6 +68,8 @@ install_manager() {
 # Sets `key`, which changes with everything that an installation depends on, `hooks` and `reusable`.
 prepare_node() {
   export NODE_ENV="${NODE_ENV:-production}"
+  # The script can change the settings and the dependencies, so it runs before they are read.
+  run_heroku_script heroku-prebuild
   choose_manager
   description=$(node -e "$inspect_js" -- "$spec" "$1" "$DIEGOD_BASE_ID")
   eval "$description"
@@ -84,7 +89,15 @@ prepare_node() {
         [ -z "$lock_file" ] || sed -i -E "s#https://registry\.(yarnpkg\.com|npmjs\.org)/#${registry%/}/#" yarn.lock
       fi ;;
     berry) export YARN_GLOBAL_FOLDER="$cache/berry" YARN_NODE_LINKER=node-modules YARN_ENABLE_TELEMETRY=0 ;;
+    bun) export BUN_INSTALL_CACHE_DIR="$cache/bun" DO_NOT_TRACK=1 ;;
   esac
+}
+
+# npm runs it, because other package managers require installed dependencies.
+run_heroku_script() {
+  case " $heroku_scripts " in *" $1 "*) ;; *) return 0 ;; esac
+  echo "-----> Running the script $1"
+  npm run --force --loglevel error "$1"
 }
 
 # Installs all dependencies, or with the argument `production`, all except the dev dependencies.
@@ -101,6 +114,8 @@ install_dependencies() {
       else CI=true NODE_ENV=development pnpm install "$frozen"; fi ;;
     yarn) yarn install --non-interactive --prefer-offline --production="$only" ${lock_file:+--frozen-lockfile} ;;
     berry) if [ -n "$lock_file" ]; then yarn install --immutable; else yarn install --no-immutable; fi ;;
+    bun) if $only; then set -- --omit=dev; else set --; fi
+      NODE_ENV=development bun install "$@" ${lock_file:+--frozen-lockfile} ;;
   esac
 }
 

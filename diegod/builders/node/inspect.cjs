@@ -2,7 +2,7 @@
 const fs = require("fs"), path = require("path");
 const hash = require("crypto").createHash("sha256");
 const HOOKS = ["preinstall", "install", "postinstall", "prepare"];
-const INPUT = /(^|\/)(package\.json|package-lock\.json|npm-shrinkwrap\.json|yarn\.lock|pnpm-(lock|workspace)\.yaml|\.npmrc|\.yarnrc(\.yml)?|\.pnpmfile\.[cm]js|.*\.patch)$/;
+const INPUT = /(^|\/)(package\.json|package-lock\.json|npm-shrinkwrap\.json|yarn\.lock|bun\.lockb?|bunfig\.toml|pnpm-(lock|workspace)\.yaml|\.npmrc|\.yarnrc(\.yml)?|\.pnpmfile\.[cm]js|.*\.patch)$/;
 const list = (directory) => fs.readdirSync(directory, { withFileTypes: true }).flatMap((entry) => {
   const name = path.join(directory, entry.name);
   return entry.name === "node_modules" ? [] : entry.isDirectory() ? list(name) : [name];

@@ -1,16 +1,18 @@
 """Chooses the tag of the official `node` image from the version that the source requires."""
 
 from diegod.builders.node.package_json import Package
-from diegod.builders.node.version_ranges import LATEST, Interval, Version, matches, parse_range
+from diegod.builders.version_files import first_pin, version_pins
+from diegod.builders.version_ranges import LATEST, Interval, Version, matches, parse_range
 from diegod.contracts.builder import BuildError, Source
 
 DEFAULT_MAJOR = 24
 _VERSION_FILES = (".node-version", ".nvmrc")
-_LTS_NAMES = {"erbium": 12, "fermium": 14, "gallium": 16, "hydrogen": 18, "iron": 20}
+_LTS_NAMES = (
+    *("argon", "boron", "carbon", "dubnium", "erbium", "fermium", "gallium", "hydrogen", "iron"),
+    *("jod", "krypton", "lithium"),
+)
 _ALIASES = {
-    **{f"lts/{name}": str(major) for name, major in _LTS_NAMES.items()},
-    "lts/jod": "22",
-    "lts/krypton": "24",
+    **{f"lts/{name}": str(4 + 2 * number) for number, name in enumerate(_LTS_NAMES)},
     **dict.fromkeys(("lts", "lts/*", "lts/latest", "node", "stable", "latest", "system"), "*"),
 }
 
@@ -18,21 +20,25 @@ _ALIASES = {
 def choose_node_tag(source: Source, package: Package) -> tuple[str, list[str]]:
     """Return the tag, and notes for the user."""
     required = _intervals(package.engines.get("node", "*"), "package.json: engines.node")
-    for name in _VERSION_FILES:
-        lines = [
-            line.partition("#")[0].strip() for line in (source.read_text(name) or "").split("\n")
+    notes: list[str] = []
+    pins = [*version_pins(source, "node", *_VERSION_FILES), *package.pins.get("node", ())]
+    if pin := first_pin(pins, notes):
+        try:
+            pinned = _intervals(pin.text, pin.origin)
+        except BuildError as error:
+            if not pin.is_shared:
+                raise
+            return _tag(required), [*notes, f"Not applied: {error}"]
+        both = [
+            (max(low, other_low), min(high, other_high))
+            for low, high in pinned
+            for other_low, other_high in required
+            if max(low, other_low) < min(high, other_high)
         ]
-        if pinned := next((line for line in lines if line and "=" not in line.lstrip("<>=")), ""):
-            both = [
-                (max(low, other_low), min(high, other_high))
-                for low, high in _intervals(pinned, name)
-                for other_low, other_high in required
-                if max(low, other_low) < min(high, other_high)
-            ]
-            if both:
-                return _tag(both), []
-            return _tag(required), [f"{name} is ignored, because it contradicts engines.node."]
-    return _tag(required), []
+        if both:
+            return _tag(both), notes
+        notes.append(f"{pin.origin} is ignored, because it contradicts engines.node.")
+    return _tag(required), notes
 
 
 def _intervals(text: str, place: str) -> list[Interval]:

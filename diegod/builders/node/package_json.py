@@ -1,10 +1,11 @@
 """Reads the parts of package.json that a build depends on."""
 
-import json
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from diegod.builders.app_source import list_at, read_json, table_at, text_at
+from diegod.builders.version_files import VersionPin
 from diegod.contracts.builder import BuildError, Source
 
 
@@ -17,6 +18,7 @@ class Package:
     dependencies: Mapping[str, str]
     dev_dependencies: Mapping[str, str]
     has_workspaces: bool
+    pins: Mapping[str, list[VersionPin]]  # of Volta and devEngines, by tool
 
     @property
     def build_script(self) -> str:
@@ -29,11 +31,9 @@ class Package:
 
 
 def read_package(source: Source) -> Package:
-    text = source.read_text("package.json")
-    if text is None:
-        raise BuildError("package.json is missing. Create it with `npm init`.")
-    fields = _parse_object(text)
-    main, manager = fields.get("main"), fields.get("packageManager", "")
+    """A missing file has no values. Raises BuildError."""
+    fields = read_json(source, "package.json")
+    main, manager = fields.get("main") or fields.get("module"), fields.get("packageManager", "")
     if not isinstance(manager, str):
         raise BuildError('package.json: "packageManager" must be a string, such as "pnpm@10.4.1".')
     return Package(
@@ -44,22 +44,21 @@ def read_package(source: Source) -> Package:
         dependencies=_strings(fields, "dependencies"),
         dev_dependencies=_strings(fields, "devDependencies"),
         has_workspaces=bool(fields.get("workspaces")) or "pnpm-workspace.yaml" in source.paths(),
+        pins=_tool_pins(fields),
     )
 
 
-def _parse_object(text: str) -> dict[str, Any]:
-    try:
-        fields = json.loads(text, parse_int=float)
-    except json.JSONDecodeError as error:
-        raise BuildError(
-            f"package.json:{error.lineno}:{error.colno}: invalid JSON ({error.msg}). "
-            "JSON allows no comments and no trailing commas."
-        ) from None
-    except RecursionError:
-        raise BuildError("package.json is nested too deeply. Remove the nested values.") from None
-    if not isinstance(fields, dict):
-        raise BuildError("package.json must contain a JSON object. Create one with `npm init`.")
-    return fields
+def _tool_pins(fields: Mapping[str, Any]) -> dict[str, list[VersionPin]]:
+    pins = {
+        name: [VersionPin(text, "package.json: volta")]
+        for name, text in table_at(fields, "volta").items()
+        if isinstance(text, str)
+    }
+    for key in ("devEngines.runtime", "devEngines.packageManager"):
+        for each in list_at(fields, key) or [table_at(fields, key)]:
+            pin = VersionPin(text_at(each, "version"), f"package.json: {key}")
+            pins.setdefault(text_at(each, "name"), []).append(pin)
+    return pins
 
 
 def _strings(fields: Mapping[str, Any], key: str) -> dict[str, str]:

@@ -38,7 +38,7 @@ function parse() {
     else call.name = word;
   }
   call.args.push(...(manager === "yarn" && words[0] === "--" ? words.slice(1) : words));
-  const isScript = hasVerb || (manager === "npm" ? call.name === "start" : !["install", "add", "remove"].includes(call.name));
+  const isScript = hasVerb || (manager === "npm" ? call.name === "start" : !["install", "add", "remove", ...(manager === "bun" ? ["build", "test", "x"] : [])].includes(call.name));
   return call.name && call.directory && isScript ? call : null;
 }
 

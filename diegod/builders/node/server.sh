@@ -1,12 +1,39 @@
 # shellcheck shell=sh disable=SC2154
-# Builds a Node.js server in the working directory. It follows dependencies.sh.
+# Builds a Node.js project in the working directory. It follows dependencies.sh.
+# `use` is "server", or for an app in another language, "assets" or "processes". The arguments are a
+# command of that app which needs the dev dependencies.
+
+# Runs a command that installs only the production dependencies, and removes all others from the
+# present node_modules. A new installation would lack what the install scripts have changed.
+retain_only() {
+  find . -name node_modules -prune -print >"$scratch/roots"
+  while IFS= read -r root; do
+    mkdir -p "$scratch/all/${root%/*}"
+    mv "$root" "$scratch/all/$root"
+  done <"$scratch/roots"
+  "$@"
+  while IFS= read -r root; do
+    all=$scratch/all/$root
+    for path in "$all"/[!@]* "$all"/@*/* "$all"/.bun/*; do
+      [ -e "$root/${path#"$all"/}" ] || [ -L "$root/${path#"$all"/}" ] || rm -rf "$path"
+    done
+    rm -rf "$root"
+    mv "$all" "$root"
+    [ ! -d "$root/.bin" ] || find "$root/.bin" -xtype l -delete
+  done <"$scratch/roots"
+}
+
+remove_modules() {
+  find . -path ./vendor -prune -o -name node_modules -prune -exec rm -rf {} +
+}
 
 prune_dev_dependencies() {
   echo "-----> Removing dev dependencies"
   case $flavor in
     npm) npm prune --omit=dev --ignore-scripts --prefer-offline ;;
     pnpm) CI=true pnpm install --prod --frozen-lockfile --ignore-scripts --prefer-offline ;;
-    yarn) yarn install --non-interactive --production=true --frozen-lockfile --ignore-scripts --prefer-offline ;;
+    bun) retain_only bun install --omit=dev --frozen-lockfile --ignore-scripts ;;
+    yarn) retain_only yarn install --non-interactive --production=true --frozen-lockfile --ignore-scripts --prefer-offline ;;
     berry)
       if ! yarn workspaces focus --help 2>/dev/null | grep -q -e --production; then
         echo "Dev dependencies remain, because this version of Yarn needs the workspace-tools plugin to remove them"
@@ -25,7 +52,7 @@ save_dependencies() {
   rm -f "$cache"/modules-*
   {
     find . -name node_modules -prune -print
-    for file in package-lock.json pnpm-lock.yaml yarn.lock .yarn/install-state.gz; do
+    for file in package-lock.json pnpm-lock.yaml yarn.lock bun.lock .yarn/install-state.gz; do
       [ ! -f "$file" ] || echo "./$file"
     done
     echo ./package.json
@@ -37,9 +64,14 @@ save_dependencies() {
 install_wrappers() {
   directory=$DIEGOD_IMAGE_ROOT$tools
   mkdir -p "$directory/bin"
-  [ -z "$spec" ] || cp -a "$manager_directory" "$directory/manager"
+  [ -z "$spec$bun_spec" ] || cp -a "$manager_directory" "$directory/manager"
+  if [ "$use" = processes ]; then
+    cp -a "$DIEGOD_TOOLS/node/usr/local/." "$directory/runtime"
+    rm -rf "$directory/runtime/include" "$directory/runtime/share"
+  fi
   printf '%s' "$run_script_js" >"$directory/run_script.cjs"
-  for name in npm npx "$manager"; do
+  for name in npm npx "$manager" ${bun_spec:+bun}; do
+    [ "$name" != bun ] || ln -sf ../manager/bin/bunx "$directory/bin/bunx"
     cat >"$directory/bin/$name" <<'END'
 #!/bin/sh
 command=$(NODE_OPTIONS= node "${0%/*}/../run_script.cjs" "${0##*/}" "$@") || exit
@@ -55,10 +87,15 @@ case ${NODE_ENV:-production}:${NPM_CONFIG_PRODUCTION:-}:${YARN_PRODUCTION:-} in
   production:*) ;;
   *) retain_dev=1 ;;
 esac
-find . -name node_modules -prune -exec rm -rf {} +
+if [ "$use" != server ]; then
+  PATH=$DIEGOD_TOOLS/node/usr/local/bin:$PATH
+  node -v >/dev/null || { echo "error: Node.js does not run on this image. Use Debian-based images"; exit 1; }
+  [ -f package.json ] || echo '{}' >package.json
+fi
+remove_modules
 prepare_node "$retain_dev"
 scope=all
-if [ -z "$build_script$hooks$retain_dev" ] && [ -n "$reusable" ] && [ "$flavor" != berry ]; then
+if [ -z "$build_script$hooks$retain_dev$heroku_scripts$*" ] && [ -n "$reusable" ] && [ "$flavor" != berry ]; then
   scope=production
 fi
 if [ -n "$reusable" ] && [ -f "$cache/modules-$key.tar" ]; then
@@ -78,9 +115,11 @@ if [ -d .next/cache ]; then
   mv .next/cache "$cache/next-new"
   mv "$cache/next-new" "$cache/next"
 fi
-if [ "$scope" = all ] && [ -z "$retain_dev" ]; then prune_dev_dependencies; fi
+"$@"
+if [ "$use" != assets ] && [ "$scope" = all ] && [ -z "$retain_dev" ]; then prune_dev_dependencies; fi
+run_heroku_script heroku-cleanup
 rm -rf node_modules/.cache
 # Registry credentials must not reach the image. A read-only file is a mounted secret, which is not copied.
 find . -name node_modules -prune -o -type f \( -name .npmrc -o -name .yarnrc -o -name .yarnrc.yml \) \
   -exec test -w {} \; -exec sed -i -E '/_auth|_password|npmAuth|[$][{]|:\/\/[^/]*@/d' {} +
-install_wrappers
+if [ "$use" = assets ]; then remove_modules; else install_wrappers; fi

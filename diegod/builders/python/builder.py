@@ -2,22 +2,30 @@
 
 import hashlib
 import re
+import shlex
 from collections.abc import Iterator, Mapping
 from typing import ClassVar
 
+from diegod.builders import priorities
+from diegod.builders.app_source import read_toml, readable_text, table_at
+from diegod.builders.commands import process_languages
+from diegod.builders.node.assets import with_assets
 from diegod.builders.python import django_settings
-from diegod.builders.python.dependencies import Dependencies, editable_layout, find_dependencies
+from diegod.builders.python.dependencies import (
+    Dependencies,
+    editable_layout,
+    find_dependencies,
+    uses_pipenv,
+)
 from diegod.builders.python.pyproject import Pyproject
-from diegod.builders.python.start_command import django_package, readable_text, start_command
+from diegod.builders.python.start_command import manage_file, start_command
 from diegod.builders.python.versions import python_version
-from diegod.builders.shell_scripts import read_script, shell_assignments
+from diegod.builders.shell_scripts import plan_script, read_script
+from diegod.builders.version_files import tool_version
 from diegod.contracts.builder import BaseImage, BuildPlan, Detection, Source
 
 _DEPENDENCY_FILES = ("uv.lock", "poetry.lock", "requirements.txt", "Pipfile", "setup.py")
-_PYTHON_WEB = re.compile(
-    r"^\s*web\s*:.*\b(python3?|gunicorn|uvicorn|daphne|hypercorn|flask|fastapi|streamlit)\b", re.M
-)
-_NODE_WEB = re.compile(r"^\s*web\s*:\s*(node|npm|npx|pnpm|yarn)\b", re.MULTILINE)
+_HOOKS = ("bin/pre_compile", "bin/post_compile")
 _ENVIRONMENT = {
     "PATH": "/opt/venv/bin:${PATH}",
     "VIRTUAL_ENV": "/opt/venv",
@@ -36,49 +44,62 @@ class PythonBuilder:
     }
 
     def detect(self, source: Source) -> Detection | None:
-        """A Python web app outranks a package.json, and a mere list of dependencies does not."""
         listed = next((path for path in _DEPENDENCY_FILES if path in source.paths()), "")
         if not listed and re.search(
             r"(?m)^\[(project|tool\.poetry)\b", readable_text(source, "pyproject.toml")
         ):
             listed = "pyproject.toml"
-        start, procfile = start_command(source), readable_text(source, "Procfile")
-        reason = listed or (start.origin if start else "")
-        if not reason:
-            return None
-        if _PYTHON_WEB.search(procfile) or (
-            start and start.server and not _NODE_WEB.search(procfile)
-        ):
-            return Detection(reason, 40)
-        return Detection(reason, 15)
+        if start := start_command(source):
+            priority = priorities.SERVER if start.server else priorities.PROGRAM
+            return Detection(listed or start.origin, priority)
+        if not listed and "python" in process_languages(source):
+            listed = "Procfile"
+        return Detection(listed, priorities.LANGUAGE_FILE) if listed else None
 
     def plan(self, source: Source) -> BuildPlan:
         project = Pyproject(source)
-        version, dependencies = python_version(source, project), find_dependencies(source, project)
+        notes: list[str] = []
+        version = python_version(source, project, notes)
+        dependencies, manage = find_dependencies(source, project), manage_file(source)
         procfile, start = readable_text(source, "Procfile"), start_command(source)
         server = _server(procfile, start.server if start else "")
-        is_django = django_package(source) is not None
-        settings = django_settings.settings_text(source) if is_django else ""
-        notes = list(_dependency_notes(source, dependencies, server))
-        if is_django:
-            notes += django_settings.django_advice(settings, _has_release_command(source, procfile))
+        settings = django_settings.settings_text(source) if manage else ""
+        notes += _dependency_notes(source, dependencies, server)
+        if manage:
+            has_release = _has_release_command(source, procfile)
+            notes += django_settings.django_advice(settings, manage, has_release)
+        for hook in _HOOKS:
+            source.read_text(hook)  # the script runs it
         script = read_script("python/install.sh")
         parameters = {
             **_install_parameters(source, project, dependencies, script),
             "version": version.number,
             "version_origin": version.origin,
             "server": server,
-            "collects_static": "yes" if django_settings.collects_static_files(settings) else "",
+            "collects_static": manage if django_settings.collects_static_files(settings) else "",
+            "run_sh": _pipenv_scripts(source) + read_script("python/run.sh"),
         }
-        tool = "Poetry" if dependencies.tool == "poetry" else dependencies.tool
-        return BuildPlan(
+        tool = {"poetry": "Poetry", "pipenv": "Pipenv"}.get(dependencies.tool, dependencies.tool)
+        plan = BuildPlan(
             summary=f"Python {version.number} with {tool}",
             build_image=BaseImage("python", version.number),
-            script=shell_assignments(parameters) + script,
+            script=plan_script("python/install.sh", **parameters),
             environment=_ENVIRONMENT,
             processes={"web": start.command} if start else {},
             notes=notes,
         )
+        return with_assets(source, plan)
+
+
+def _pipenv_scripts(source: Source) -> str:
+    """Return the start of run.sh: a function that runs a script of the Pipfile, if $1 names one."""
+    scripts = table_at(read_toml(source, "Pipfile"), "scripts") if uses_pipenv(source) else {}
+    cases = (
+        f'{shlex.quote(name)}) shift; exec sh -c {shlex.quote(line)} sh "$@" ;;\n'
+        for name, command in scripts.items()
+        if isinstance(command, str) and "\0" not in name + (line := f'exec {command} "$@"')
+    )
+    return f"#!/bin/sh\npipenv_script() {{ case $1 in\n{''.join(cases)}esac; }}\n"
 
 
 def _server(procfile: str, detected: str) -> str:
@@ -99,14 +120,18 @@ def _install_parameters(
 ) -> dict[str, str]:
     layout = editable_layout(source, dependencies)
     key = hashlib.sha256(repr((script, layout, dependencies.installs_project)).encode())
-    tool_requirements = {
+    tool_versions = {
         "pip": "",
-        "uv": "uv" + _range(project.get("tool.uv.required-version", ">=0.6,<1")),
-        "poetry": "poetry" + _range(project.get("tool.poetry.requires-poetry", ">=2,<3")),
+        "uv": project.get("tool.uv.required-version", ">=0.6,<1"),
+        "poetry": project.get("tool.poetry.requires-poetry", ">=2,<3"),
+        "pipenv": ">=2024",
     }
+    tool = dependencies.tool
+    pinned = tool_version(source, tool) if tool != "pip" else ""
+    versions = f"=={pinned}.*" if pinned else _range(tool_versions[tool])
     return {
         "tool": dependencies.tool,
-        "tool_requirement": tool_requirements[dependencies.tool],
+        "tool_requirement": tool + versions,
         "origin": dependencies.origin,
         "requirements": "\n".join(dependencies.requirements),
         "installs_project": "yes" if dependencies.installs_project else "",
@@ -126,8 +151,8 @@ def _dependency_notes(source: Source, dependencies: Dependencies, server: str) -
     for path in ("poetry.lock", "requirements.txt", "Pipfile.lock", "pdm.lock"):
         if origin and path != origin and path in source.paths():
             yield f"{path} is ignored, because the dependencies are installed from {origin}."
-    if origin == "pyproject.toml":
-        yield "There is no uv.lock or poetry.lock, so a later build can install other versions."
+    if origin in ("pyproject.toml", "Pipfile"):
+        yield "There is no lock file, so a later build can install other versions."
     if server and not dependencies.names(server):
         yield (
             f"The start command needs {server}, so the build installs it. "

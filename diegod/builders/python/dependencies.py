@@ -4,6 +4,7 @@ import posixpath
 import re
 from dataclasses import dataclass, field
 
+from diegod.builders.app_source import first_path, read_toml, readable_text, table_at, text_at
 from diegod.builders.python.pyproject import Pyproject
 from diegod.contracts.builder import BuildError, Source
 
@@ -23,7 +24,7 @@ _LOCKED_PATH = re.compile(r'\b(editable|virtual|directory|path|registry|url) = "
 
 @dataclass
 class Dependencies:
-    tool: str  # "pip", "uv" or "poetry"
+    tool: str  # "pip", "uv", "poetry" or "pipenv"
     origin: str = ""  # the file that lists them
     requirements: list[str] = field(default_factory=list)  # for pip, if there is no such file
     installs_project: bool = False
@@ -46,13 +47,30 @@ def find_dependencies(source: Source, project: Pyproject) -> Dependencies:
             return _locked(source, project, tool, lock)
     if "requirements.txt" in paths:
         return _requirements(source)
+    if uses_pipenv(source):
+        return _pipfile(source)
     if project.has("tool.poetry"):
         return _locked(source, project, "poetry", "pyproject.toml")
     if project.has("project") or "setup.py" in paths:
         return _declared(source, project)
-    if "Pipfile" in paths:
-        raise BuildError("Pipfile is not supported. Run: pipenv requirements > requirements.txt")
     return Dependencies("pip")
+
+
+def uses_pipenv(source: Source) -> bool:
+    others = first_path(source, "uv.lock", "poetry.lock", "requirements.txt")
+    declares = "setup.py" in source.paths() or re.search(
+        r"(?m)^(dependencies *=|\[tool\.poetry)", readable_text(source, "pyproject.toml")
+    )
+    return "Pipfile" in source.paths() and not others and not declares
+
+
+def _pipfile(source: Source) -> Dependencies:
+    packages = table_at(read_toml(source, "Pipfile"), "packages")
+    origin = first_path(source, "Pipfile.lock", "Pipfile")
+    found = Dependencies("pipenv", origin, inputs={origin, "Pipfile"}, text="\n".join(packages))
+    for settings in packages.values():
+        found.inputs |= {text_at(settings, "path"), text_at(settings, "file")} - {""}
+    return found
 
 
 def _locked(source: Source, project: Pyproject, tool: str, origin: str) -> Dependencies:

@@ -3,10 +3,10 @@
 import re
 from collections.abc import Iterator
 
-from diegod.builders.python.start_command import readable_text
+from diegod.builders.app_source import readable_text
 from diegod.contracts.builder import Source
 
-_SETTINGS_FILE = re.compile(r"(\w+/){0,3}(\w*settings\w*|settings/\w+)\.py")
+_SETTINGS_FILE = re.compile(r"([\w-]+/){0,3}(\w*settings\w*|settings/\w+)\.py")
 
 
 def settings_text(source: Source) -> str:
@@ -18,7 +18,7 @@ def collects_static_files(settings: str) -> bool:
     return "STATIC_ROOT" in settings and "staticfiles" in settings
 
 
-def django_advice(settings: str, has_release_command: bool) -> Iterator[str]:
+def django_advice(settings: str, manage: str, has_release_command: bool) -> Iterator[str]:
     if re.findall(r"ALLOWED_HOSTS\s*\+?=\s*(\[\]|.)", settings) == ["[]"]:
         yield (
             "ALLOWED_HOSTS is empty, so Django rejects requests for the app's host name, except "
@@ -29,7 +29,7 @@ def django_advice(settings: str, has_release_command: bool) -> Iterator[str]:
     if not has_release_command:
         yield (
             "Migrations do not run automatically. To run them before each rollout, add this line "
-            "to Procfile: release: python manage.py migrate"
+            f"to Procfile: release: python {manage} migrate"
         )
     if "backends.sqlite3" in settings and not re.search(
         "postgres|mysql|DATABASE_URL|database_url", settings

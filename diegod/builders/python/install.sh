@@ -8,23 +8,10 @@ export PYTHONUNBUFFERED=1 PIP_CACHE_DIR="$downloads/pip" PIP_DISABLE_PIP_VERSION
     UV_CACHE_DIR="$downloads/uv" UV_LINK_MODE=copy UV_PYTHON_DOWNLOADS=never UV_NO_PROGRESS=1 \
     POETRY_CACHE_DIR="$downloads/poetry" POETRY_KEYRING_ENABLED=false
 
-# fail STATUS MESSAGE. Status 137 is passed on, because it means that a process was killed.
-fail() {
-    status=$1
-    shift
-    printf 'error: %s\n' "$*"
-    if [ "$status" = 137 ]; then exit 137; fi
-    exit 1
-}
-
-digest() {
-    sha256sum | sed 's/ .*//'
-}
-
 # Prints everything that decides what is installed. Credentials do not, and can change each time.
 describe_inputs() {
     echo "$DIEGOD_BASE_ID $python_id $plan_key $server"
-    env | grep -E '^(PIP|UV|POETRY)_' | grep -Ev '^[^=]*(PASSWORD|USERNAME|TOKEN)' |
+    env | grep -E '^(PIP|PIPENV|UV|POETRY)_' | grep -Ev '^[^=]*(PASSWORD|USERNAME|TOKEN)' |
         sed 's|://[^/ ]*@|://|g' | LC_ALL=C sort
     printf '%s\n' "$inputs" | while IFS= read -r path; do
         path=./${path#/app/}
@@ -47,9 +34,10 @@ find_pip() {
     "$python" -m venv /tmp/diegod-pip >/dev/null ||
         fail $? "the base image has neither pip 23 or newer nor ensurepip. Use an official python image"
     pip_python=/tmp/diegod-pip/bin/python
+    "$pip_python" -m pip install --quiet 'pip>=23' || fail $? "cannot upgrade the base image's pip"
 }
 
-# Installs uv or Poetry into the cache, so that it does not become part of the image.
+# Installs uv, Poetry or Pipenv into the cache, so that it does not become part of the image.
 find_tool() {
     if tool_path=$(command -v "$tool"); then return; fi
     tools=$cache/tools/$(echo "$DIEGOD_BASE_ID $python_id $tool_requirement" | digest)
@@ -70,7 +58,9 @@ install_with_pip() {
         file=/tmp/diegod-requirements.txt
         printf '%s\n' "$requirements" >"$file"
     fi
-    pip_into "$venv" --no-compile --src "$venv/src" -r "$file" || installation_failed $?
+    # Cloud Foundry installs from vendor/.
+    if ls vendor/*.whl >/dev/null 2>&1 || ls vendor/*.tar.gz >/dev/null 2>&1; then set -- --find-links vendor; fi
+    pip_into "$venv" "$@" --no-compile --src "$venv/src" -r "$file" || installation_failed $?
 }
 
 install_with_uv() {
@@ -87,9 +77,17 @@ install_with_poetry() {
         --no-ansi "$@" || installation_failed $?
 }
 
+install_with_pipenv() {
+    find_tool
+    set -- --skip-lock
+    if [ "$origin" = Pipfile.lock ]; then set -- --deploy; fi
+    VIRTUAL_ENV=$venv PATH=$venv/bin:$PATH PIPENV_CACHE_DIR=$downloads/pipenv PIPENV_NOSPIN=1 PIPENV_VERBOSITY=-1 \
+        "$tool_path" install "$@" || installation_failed $?
+}
+
 installation_failed() {
     case $origin in
-    *.lock) echo "If $origin does not match pyproject.toml or the package index, run: $tool lock" ;;
+    *.lock) echo "If $origin does not match the declared dependencies or the package index, run: $tool lock" ;;
     esac
     command -v cc >/dev/null ||
         echo "If a package needs a compiler, add build-essential to Aptfile: the base image has none."
@@ -146,6 +144,7 @@ case $python_id in
 *) [ -z "$version_origin" ] || echo "warning: $version_origin selects Python $version, but the base image has another version" ;;
 esac
 
+run_hook bin/pre_compile
 mkdir -p "$cache" /opt "$DIEGOD_IMAGE_ROOT/opt"
 [ ! -e "$venv" ] || fail 1 "the base image already has $venv, which the build creates. Use another image"
 archive=$cache/$(describe_inputs | digest).tar
@@ -164,8 +163,25 @@ wait "$extraction" || {
     fail 1 "cannot restore the dependencies from the cache. Check the cell's disk space, and push again"
 }
 
-if [ -n "$collects_static" ] && [ "${DISABLE_COLLECTSTATIC:-0}" = 0 ]; then
-    echo "-----> Running python manage.py collectstatic"
-    VIRTUAL_ENV=$venv PATH=$venv/bin:$PATH python manage.py collectstatic --noinput ||
-        fail $? "collectstatic failed. Fix the error above, or skip it with --build-env DISABLE_COLLECTSTATIC=1"
+# A dependency with one of these names takes precedence.
+for name in uv poetry pipenv pdm; do
+    file=$DIEGOD_IMAGE_ROOT$venv/bin/$name
+    [ -e "$file" ] || { printf '%s' "$run_sh" >"$file" && chmod 755 "$file"; }
+done
+
+# What the hook installs must reach the image.
+if [ ! -L "$venv" ] && [ -f bin/post_compile ]; then
+    rm -rf "$venv"
+    ln -s "$DIEGOD_IMAGE_ROOT$venv" "$venv"
 fi
+export VIRTUAL_ENV="$venv" PATH="$venv/bin:$PATH"
+if [ -n "$collects_static" ] && [ "${DISABLE_COLLECTSTATIC:-0}" = 0 ]; then
+    # shellcheck disable=SC2016  # the inner shell expands it
+    build_assets sh -c 'echo "-----> Running python $0 collectstatic"; python "$0" collectstatic --noinput' "$collects_static" ||
+        fail $? "the assets cannot be built. If collectstatic failed, skip it with --build-env DISABLE_COLLECTSTATIC=1"
+else
+    build_assets
+fi
+# The environment has no pip, so the image's pip installs into it.
+export PIP_PYTHON="$venv/bin/python"
+run_hook bin/post_compile

@@ -1,8 +1,8 @@
 """Reads pyproject.toml, and reports values of the wrong type as build errors."""
 
-import tomllib
-from typing import Any, TypeVar
+from typing import TypeVar
 
+from diegod.builders.app_source import read_toml, value_at
 from diegod.contracts.builder import BuildError, Source
 
 T = TypeVar("T")
@@ -14,17 +14,14 @@ class Pyproject:
 
     def __init__(self, source: Source, directory: str = "") -> None:
         self.path = f"{directory}pyproject.toml"
-        try:
-            self._tables = tomllib.loads(source.read_text(self.path) or "")
-        except (ValueError, RecursionError) as error:
-            raise BuildError(f"{self.path} is not valid TOML: {error}") from None
+        self._tables = read_toml(source, self.path)
 
     def has(self, key: str) -> bool:
-        return self._find(key) is not None
+        return value_at(self._tables, key) is not None
 
     def get(self, key: str, default: T) -> T:
         """Return the value of a dotted key. It must have the type of `default`."""
-        value = self._find(key)
+        value = value_at(self._tables, key)
         if value is None:
             return default
         if not isinstance(value, type(default)):
@@ -36,9 +33,3 @@ class Pyproject:
         if not all(isinstance(value, str) for value in values):
             raise BuildError(f"{self.path}: {key} must be an array of strings")
         return values
-
-    def _find(self, key: str) -> Any:
-        value: Any = self._tables
-        for name in key.split("."):
-            value = value.get(name) if isinstance(value, dict) else None
-        return value

@@ -3,10 +3,13 @@
 import re
 from dataclasses import dataclass
 
-from diegod.contracts.builder import BuildError, Source
+from diegod.builders.app_source import first_path, readable_text
+from diegod.contracts.builder import Source
 
 _GUNICORN = "gunicorn {} --bind 0.0.0.0:$PORT"
 _UVICORN = "uvicorn {} --host 0.0.0.0 --port $PORT"
+_STREAMLIT = "streamlit run {} --server.address 0.0.0.0 --server.port $PORT --server.headless true"
+_NESTED_MANAGE = re.compile(r"(?!tests?/|examples?/)\w[\w-]*/manage\.py", re.ASCII)
 _MODULES = ("main", "app", "wsgi", "asgi", "server", "application", "api", "__init__")
 _ENTRY = re.compile(rf"(src/)?([A-Za-z_]\w*/)?({'|'.join(_MODULES)})\.py", re.ASCII)
 _OTHER_MODULE = re.compile(r"(?!test|conftest)[A-Za-z]\w*\.py", re.ASCII)
@@ -25,26 +28,16 @@ class StartCommand:
     server: str = ""  # the package that provides the command
 
 
-def readable_text(source: Source, path: str) -> str:
-    """Return "" for a file that is missing or unreadable. Detection only guesses."""
-    try:
-        return source.read_text(path) or ""
-    except BuildError:
-        return ""
-
-
-def django_package(source: Source) -> str | None:
-    """Return the package of a Django project's settings, or None if it is not such a project."""
-    manage = readable_text(source, "manage.py")
-    if match := _SETTINGS.search(manage):
-        return match[1].partition(".settings")[0]
-    return "" if "django" in manage else None
+def manage_file(source: Source) -> str:
+    """Return the path of a Django project's manage.py, or "" if there is not exactly one."""
+    nested = list(filter(_NESTED_MANAGE.fullmatch, source.paths()))
+    path = first_path(source, "manage.py") or "".join(nested if len(nested) == 1 else ())
+    return path if "django" in readable_text(source, path).lower() else ""
 
 
 def start_command(source: Source) -> StartCommand | None:
-    package = django_package(source)
-    if package is not None:
-        return _django(source, package)
+    if "/" not in (manage := manage_file(source)) and manage:
+        return _django(source, manage)
     entries = sorted(
         (path for path in source.paths() if _ENTRY.fullmatch(path) and not path.startswith("test")),
         key=lambda path: (path.count("/"), _MODULES.index(path.rpartition("/")[2][:-3]), path),
@@ -52,6 +45,11 @@ def start_command(source: Source) -> StartCommand | None:
     for path in entries:
         if path != "__init__.py" and (found := _framework(source, path)):
             return found
+    if manage:
+        return _django(source, manage)
+    for path in ("streamlit_app.py", "app.py", "main.py", "Home.py"):
+        if re.search(r"(?m)^(import|from) streamlit\b", readable_text(source, path)):
+            return StartCommand(_STREAMLIT.format(path), path, "streamlit")
     for path in ("main.py", "app.py", "server.py"):
         if path in source.paths():
             return StartCommand(f"python {path}", path)
@@ -60,14 +58,18 @@ def start_command(source: Source) -> StartCommand | None:
     return apps[0] if len(apps) == 1 else None
 
 
-def _django(source: Source, package: str) -> StartCommand | None:
-    for name, command, server in (("wsgi", _GUNICORN, "gunicorn"), ("asgi", _UVICORN, "uvicorn")):
-        pattern = re.compile(rf"(\w+/)+{name}\.py", re.ASCII)
-        expected = f"{package.replace('.', '/')}/{name}.py"
-        paths = sorted(filter(pattern.fullmatch, source.paths()))
-        if paths:
-            module = (expected if expected in paths else paths[0])[:-3].replace("/", ".")
-            return StartCommand(command.format(f"{module}:application"), "manage.py", server)
+def _django(source: Source, manage: str) -> StartCommand | None:
+    settings = _SETTINGS.search(readable_text(source, manage))
+    package = settings[1].partition(".settings")[0].replace(".", "/") if settings else ""
+    prefix = manage.removesuffix("manage.py")
+    for name, command, option in (("wsgi", _GUNICORN, "--chdir"), ("asgi", _UVICORN, "--app-dir")):
+        pattern = re.compile(rf"{re.escape(prefix)}(\w+/)+{name}\.py", re.ASCII)
+        expected = f"{prefix}{package}/{name}.py"
+        if paths := sorted(filter(pattern.fullmatch, source.paths())):
+            path = (expected if expected in paths else paths[0]).removeprefix(prefix)
+            line = command.format(f"{path[:-3].replace('/', '.')}:application")
+            line += f" {option} {prefix[:-1]}" if prefix else ""
+            return StartCommand(line, manage, command.partition(" ")[0])
     return None
 
 

@@ -1,11 +1,14 @@
-"""Chooses the Python version from .python-version, runtime.txt or pyproject.toml."""
+"""Chooses the Python version from the files of version managers, Pipfile or pyproject.toml."""
 
 import re
 from dataclasses import dataclass
 
 from packaging.specifiers import SpecifierSet
 
+from diegod.builders.app_source import read_toml, table_at, text_at
+from diegod.builders.python.dependencies import uses_pipenv
 from diegod.builders.python.pyproject import Pyproject
+from diegod.builders.version_files import VersionPin, first_pin, version_pins
 from diegod.contracts.builder import BuildError, Source
 from diegod.models.hints.invisible_characters import in_one_line
 
@@ -21,21 +24,26 @@ class PythonVersion:
     origin: str = ""  # the file that selects it; empty for the default
 
 
-def python_version(source: Source, project: Pyproject) -> PythonVersion:
+def python_version(source: Source, project: Pyproject, notes: list[str]) -> PythonVersion:
     required = project.get("project.requires-python", "") or project.get(
         "tool.poetry.dependencies.python", ""
     )
     ranges = _ranges(required)
     shown = in_one_line(required, 60)
     patches = re.findall(r"3\.[0-9]{1,2}\.[0-9]{1,3}", required)
-    if pinned := _pinned(source):
-        for number in (pinned.number, *patches):
-            if f"{number}.".startswith(f"{pinned.number}.") and _allows(ranges, number):
-                return PythonVersion(number, pinned.origin)
-        raise BuildError(
-            f"{pinned.origin} selects Python {pinned.number}, but pyproject.toml requires "
-            f"{shown}. Change one of them"
+    if pin := _pin(source, notes):
+        match = _PIN.fullmatch("".join(pin.text.split()[:1]))
+        for number in (match[1], *patches) if match else ():
+            if match and f"{number}.".startswith(f"{match[1]}.") and _allows(ranges, number):
+                return PythonVersion(number, pin.origin)
+        problem = (
+            f"{pin} contradicts pyproject.toml, which requires {shown}. Change one of them"
+            if match
+            else f"{pin} is not a version of CPython 3. Write a version such as {_PREFERRED[0]}"
         )
+        if not pin.is_shared:
+            raise BuildError(problem)
+        notes.append(f"Not applied: {problem}.")
     for number in (*_PREFERRED, *patches):
         if _allows(ranges, number):
             return PythonVersion(number, "pyproject.toml" if required else "")
@@ -45,18 +53,13 @@ def python_version(source: Source, project: Pyproject) -> PythonVersion:
     )
 
 
-def _pinned(source: Source) -> PythonVersion | None:
-    for path in (".python-version", "runtime.txt"):
-        words = re.sub("#.*", "", source.read_text(path) or "").split()
-        if not words:
-            continue
-        if match := _PIN.fullmatch(words[0]):
-            return PythonVersion(match[1], path)
-        raise BuildError(
-            f'{path}: "{in_one_line(words[0], 60)}" is not a version of CPython 3. '
-            f"Write a version such as {_PREFERRED[0]}"
-        )
-    return None
+def _pin(source: Source, notes: list[str]) -> VersionPin | None:
+    pins = version_pins(source, "python", ".python-version", "runtime.txt")
+    if uses_pipenv(source):
+        requires = table_at(read_toml(source, "Pipfile"), "requires")
+        keys = ("python_full_version", "python_version")
+        pins += (VersionPin(text_at(requires, key), "Pipfile") for key in keys)
+    return first_pin([pin for pin in pins if pin.text != "3"], notes)
 
 
 def _allows(ranges: list[SpecifierSet], number: str) -> bool:

@@ -42,7 +42,7 @@ install() {
     apt_get update || fail "apt-get update failed. Check that the cell can reach the package mirror"
     # shellcheck disable=SC2086  # one argument for each package
     apt_get install --no-install-recommends $packages ||
-        fail "apt cannot install the packages in Aptfile. Check their names for $build_image"
+        fail "apt cannot install the packages. Check that the names in Aptfile exist in $build_image"
     apt_get autoclean >/dev/null
     find "$cache" -maxdepth 1 -name '*.tar' -delete
     changed_paths /tmp/diegod-before-apt >/tmp/diegod-changed
@@ -51,7 +51,7 @@ install() {
 }
 
 command -v apt-get >/dev/null ||
-    fail "Aptfile needs apt-get, which the image $build_image does not have." \
+    fail "the system packages need apt-get, which the image $build_image does not have." \
         "Use a Debian-based image, or a Dockerfile"
 cd /
 # After a week, apt runs again, so that the app gets security updates.

@@ -5,7 +5,9 @@ set -eu
 scripts=/diegod/scripts
 . "$scripts/parameters.sh"
 export DIEGOD_CACHE=/diegod/cache/builder DIEGOD_IMAGE_ROOT=/diegod/image DIEGOD_BASE_ID
-export DIEGOD_SECRET_PATHS="$secret_paths"
+export DIEGOD_SECRET_PATHS="$secret_paths" DIEGOD_TOOLS=/tmp/diegod-tools DIEGOD_MEMORY_MB="$memory_mb" DIEGOD_JOBS
+DIEGOD_JOBS=$(awk -v cpus="$(nproc 2>/dev/null || echo 1)" -v jobs=$((memory_mb / 512)) -v limit="$memory_mb" \
+    'BEGIN { print (limit == 0 || jobs > cpus ? cpus : jobs < 1 ? 1 : jobs) }')
 
 # Prints a hash of the image's name and of the files that list its installed software.
 base_id() {
@@ -58,6 +60,7 @@ if [ -n "$packages" ]; then
     sh "$scripts/apt.sh"
     DIEGOD_BASE_ID=$(base_id)
 fi
+[ -z "$tools" ] || sh "$scripts/tools.sh"
 copy_tree /diegod/source /app
 chown 0:0 /app
 cd /app

@@ -29,6 +29,7 @@ status=0
 run_build_script || status=$?
 [ "$status" -ge 128 ] || echo "$key" >"$cache/site-key"
 [ "$status" = 0 ] || exit "$status"
+run_heroku_script heroku-cleanup
 
 if [ -z "$root" ]; then
   # The output is the highest directory in which the build wrote an index.html.

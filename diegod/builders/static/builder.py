@@ -1,11 +1,18 @@
 """Plans the build of a static site, from plain files or from the output of a Node.js build."""
 
+import re
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import ClassVar
 
+from diegod.builders import priorities
+from diegod.builders.app_source import first_path, procfile_commands
+from diegod.builders.node.frameworks import MULTI_PAGE_GENERATORS, SITE_GENERATORS
 from diegod.builders.node.package_json import read_package
 from diegod.builders.node.project import read_project
 from diegod.builders.node.start_command import INDEX_FILES, is_static_site
+from diegod.builders.server_configs import HTACCESS, OTHER_SERVERS, foreign_config_notes
+from diegod.builders.server_signs import server_signs
 from diegod.builders.shell_scripts import read_script, shell_assignments
 from diegod.builders.static.staticfile import read_staticfile
 from diegod.contracts.builder import (
@@ -31,28 +38,36 @@ class StaticBuilder:
     def detect(self, source: Source) -> Detection | None:
         paths = source.paths()
         if "Staticfile" in paths:
-            return Detection("Staticfile", priority=45)
+            return Detection("Staticfile", priorities.STATICFILE)
         if "package.json" not in paths:
             index = next((name for name in INDEX_FILES if name in paths), "")
-            return Detection(index, priority=10) if index else None
+            return Detection(index, priorities.PAGE) if index else None
         try:
-            is_site = is_static_site(source, read_package(source))
+            package = read_package(source)
         except BuildError:
             return None  # The Node.js builder reports the error.
-        return Detection("package.json without a server", priority=25) if is_site else None
+        priority = priorities.BUILT_SITE if package.build_script else priorities.PAGE
+        is_site = is_static_site(source, package)
+        return Detection("package.json without a server", priority) if is_site else None
 
     def plan(self, source: Source) -> BuildPlan:
         settings = read_staticfile(source)
-        paths = source.paths()
-        is_built = "package.json" in paths and bool(read_package(source).build_script)
-        project = read_project(source) if is_built else None
-        source_root = "public" if "public/index.html" in paths else "."
+        web = procfile_commands(source).get("web", "")
+        if web and not re.search(r"(^|\s)(/app/start|\./start|nginx)(\s|$)", web):
+            raise BuildError(
+                "the app has a web command, but the image of a static site has only nginx and the "
+                "site's files. Remove the command, or use another builder or a Dockerfile"
+            )
+        project = read_project(source) if read_package(source).build_script else None
+        has_pages = project and any(map(project.package.depends_on, MULTI_PAGE_GENERATORS))
+        advice = "Use route options for access rules, redirects and headers"
+        configs = foreign_config_notes(source, f"{OTHER_SERVERS}|{HTACCESS}", advice)
         if not project and settings.root not in ("", "."):
             _require_directory(source, settings.root)
         variables = {
             "root": settings.root,
-            "source_root": "." if "index.html" in paths else source_root,
-            "pushstate": settings.pushstate,
+            "source_root": _source_root(source),
+            "pushstate": settings.pushstate or ("off" if has_pages else ""),
             "output": _OUTPUT,
             "nginx_conf": read_script("static/nginx.conf"),
             "start_sh": read_script("static/start.sh"),
@@ -68,8 +83,22 @@ class StaticBuilder:
             + read_script("static/publish.sh"),
             output_directory=_OUTPUT,
             processes={"web": f"{APP_DIRECTORY}/start"},
-            notes=[*settings.notes, *(project.notes if project else ())],
+            notes=[*settings.notes, *configs, *(project.notes if project else ())],
         )
+
+
+def published_server_files(source: Source) -> list[str]:
+    """Return the files of a server that the site would include, without a Staticfile."""
+    root = _source_root(source)
+    prefixes: tuple[str, ...] = ("",) if root == "." else (f"{root}/",)
+    with suppress(BuildError):
+        if any(map(read_package(source).depends_on, SITE_GENERATORS)):
+            prefixes = ("public/", "static/")  # the directories that bundlers copy
+    return [path for path in server_signs(source) if path.startswith(prefixes)]
+
+
+def _source_root(source: Source) -> str:
+    return "public" if first_path(source, *INDEX_FILES) == "public/index.html" else "."
 
 
 def _require_directory(source: Source, root: str) -> None:

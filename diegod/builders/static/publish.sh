@@ -12,7 +12,7 @@ mkdir -p "$site/public" "$site/hashed"
 (
   cd "$root" || exit
   find -L . \( -name '.?*' ! -name .well-known -o -path ./node_modules \) -prune -o -type f -print |
-    grep -Ev '^\./(Procfile|Staticfile|Aptfile|Dockerfile|manifest\.ya?ml|package(-lock)?\.json|yarn\.lock|pnpm-(lock|workspace)\.yaml)$' |
+    grep -Ev '^\./(Procfile|Staticfile|Aptfile|Dockerfile|manifest\.ya?ml|package(-lock)?\.json|nginx[^/]*\.conf|nginx/.*\.conf|Caddyfile|Gemfile(\.lock)?|go\.(mod|sum)|bun\.lockb?|yarn\.lock|pnpm-(lock|workspace)\.yaml)$' |
     sort >"$lists/all"
   # A bundler's content hash is hexadecimal, or eight characters that are not a lower-case word.
   {

@@ -2,7 +2,19 @@
 
 # The order is that of the help.
 # isort: off
-from diegod.cli.apps import ls, show, logs, releases, rollback, scale, env, run, rm
+from diegod.cli.apps import ls, show, logs, releases, rollback, scale, env, run, control, rm
 from diegod.cli.apps.group import app
 
-__all__ = ["app", "env", "logs", "ls", "releases", "rm", "rollback", "run", "scale", "show"]
+__all__ = [
+    "app",
+    "control",
+    "env",
+    "logs",
+    "ls",
+    "releases",
+    "rm",
+    "rollback",
+    "run",
+    "scale",
+    "show",
+]

@@ -108,8 +108,8 @@ class BuildFlags:
         typer.Option(
             "--builder",
             metavar="NAME",
-            help="Builder to use: python, node, static, dockerfile or a plugin. auto returns to "
-            "detection (default: unchanged, or auto).",
+            help="Builder to use: python, node, go, java, ruby, php, rust, static, dockerfile or a "
+            "plugin. auto detects it again (default: unchanged, or auto).",
         ),
     ] = ""
     base_image: Annotated[

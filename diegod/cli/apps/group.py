@@ -6,10 +6,10 @@ import typer
 
 from diegod.cli.terminal.verbs import command_group
 
-ABOUT = """Inspect, configure, scale and roll back pushed apps.
+ABOUT = """Inspect, scale, restart and roll back pushed apps.
 
-An app is source code that `diegod push` has built and deployed. It has one LRP (replicated
-service) for each process type, and numbered releases. A release is an image and its configuration.
+An app is source code that `diegod push` has built and deployed. It has process types, such as
+web and worker, and numbered releases. A release is an image and its configuration.
 
 In an app's source directory, you can omit the app's name.
 """

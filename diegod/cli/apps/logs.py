@@ -15,15 +15,20 @@ from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.deploy.apps.naming import app_name
 from diegod.deploy.logs.follower import LogFollower
+from diegod.deploy.logs.previous import previous_instances
 from diegod.deploy.logs.scopes import AppScope
 from diegod.deploy.lookup.apps import find_app, find_process, process_type
 from diegod.deploy.lookup.workloads import or_none
 from diegod.deploy.texts import task_result
 from diegod.models.hints.printable import one_line
-from diegod.v1.record_pb2 import App, DesiredLrp, Task
+from diegod.v1.record_pb2 import ActualLrp, App, DesiredLrp, Task
 
 if TYPE_CHECKING:
     from diegod.client import Client
+
+_Labelled = list[tuple[str, ActualLrp]]
+#: Each index costs a request. For the others, there is `diegod lrp logs --previous`.
+_PREVIOUS_INDEXES_MAX = 20
 
 
 @verb(app, "logs", finds_names=True)
@@ -55,9 +60,9 @@ async def logs(
 ) -> None:
     """Print the logs of an app.
 
-    The logs of all instances are merged by time, and --tail applies to each instance. --follow
-    continues across restarts and pushes, until the app is removed. For instances that were
-    replaced, use `diegod lrp logs --previous`.
+    The logs of all instances are merged by time, with those of the instances that they replaced,
+    such as the previous release or a failed one. --tail applies to each instance. --follow
+    continues across restarts and pushes, until the app is removed.
 
     Examples:
         # Follow the workers, from their last 20 lines
@@ -72,17 +77,26 @@ async def logs(
     async with session.client() as client:
         found = await find_app(client, app_name(name))
         lrps = [find_process(found, process)] if process else list(found.lrps)
-        widths = (len(f"{process_type(lrp)}/{max(lrp.instances - 1, 0)}") for lrp in lrps)
+        current, previous = ([], []) if build or release else await _instances(client, lrps)
+        labels = [f"{process_type(lrp)}/{max(lrp.instances - 1, 0)}" for lrp in lrps]
+        widths = map(len, [*labels, *(label for label, _ in previous)])
         style = LogStyle(None if build or release else max(widths, default=0), timestamps, first)
         output = LogFollower(session, client, prefixed(style), flags.tail or None)
         if build or release:
             await _copy_task(output, await _last_task(client, found.app, build=build), flags)
         elif flags.follow:
+            await output.read(previous)
             await output.follow([AppScope(found.app.name, found.app.domain, process)])
             session.say(f"app {found.app.name} was removed")
-        elif not await _print_instances(output, found.app, lrps):
-            hint = "For a failed push, use --build or --release"
-            session.say(f"{process or found.app.name} has no instances. {hint}")
+        else:
+            await output.read([*previous, *current])
+            if not (previous or current):
+                hint = "For a failed push, use --build or --release"
+                session.say(f"{process or found.app.name} has no instances. {hint}")
+            if found.app.last_release > found.app.current_release:
+                last, *_ = await client.apps.releases(found.app.name, domain=found.app.domain)
+                if last.failure_reason:
+                    session.say(one_line(f"release {last.number} failed: {last.failure_reason}"))
     if output.incomplete and not flags.follow:
         raise CliError("the logs of some containers are incomplete", NO_ANSWER)
 
@@ -98,16 +112,18 @@ async def _last_task(client: "Client", row: App, *, build: bool) -> Task:
     return task
 
 
-async def _print_instances(output: LogFollower, row: App, lrps: Sequence[DesiredLrp]) -> bool:
-    """Return whether there are any."""
-    types = {lrp.process_guid: process_type(lrp) for lrp in lrps}
-    containers = [
-        (f"{types[each.process_guid]}/{each.index}", each)
-        for each in await output.client.lrps.instances(domain=row.domain)
-        if each.process_guid in types and (each.cell_id or each.last_cell_id)
-    ]
-    await output.read(containers)
-    return bool(containers)
+async def _instances(client: "Client", lrps: Sequence[DesiredLrp]) -> tuple[_Labelled, _Labelled]:
+    """Return the instances that have a log, and those that they replaced."""
+    current, previous = [], []
+    for lrp in lrps:
+        rows, kind = await client.lrps.instances(process_guid=lrp.process_guid), process_type(lrp)
+        current += [(f"{kind}/{row.index}", row) for row in rows if row.cell_id or row.last_cell_id]
+        known = {row.instance_guid for row in rows}
+        for index in range(min(max(lrp.instances, 1), _PREVIOUS_INDEXES_MAX)):
+            earlier = await or_none(previous_instances(client, lrp.process_guid, rows, index))
+            label = f"{kind}/{index} (previous)"
+            previous += [(label, row) for row in earlier or () if row.instance_guid not in known]
+    return current, previous
 
 
 async def _copy_task(output: LogFollower, task: Task, flags: LogFlags) -> None:

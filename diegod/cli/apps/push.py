@@ -1,5 +1,7 @@
 """`diegod push`: builds a source directory on the cluster and deploys the result."""
 
+import sys
+from functools import partial
 from pathlib import Path
 from typing import Annotated
 
@@ -7,7 +9,8 @@ import typer
 
 from diegod.cli.apps.config_flags import ConfigFlags, SkipReleaseOption
 from diegod.cli.apps.manifest_flags import ManifestFlags
-from diegod.cli.apps.result import print_result
+from diegod.cli.apps.result import print_plan, print_result
+from diegod.cli.terminal.asking import is_agreed
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.signals import cancelled_by_sigterm
@@ -24,7 +27,10 @@ async def push(
     session: Session,
     directory: Annotated[
         Path | None,
-        typer.Argument(metavar="[DIR]", help="Source directory (default: the current directory)."),
+        typer.Argument(
+            metavar="[DIR]",
+            help="Source directory, or an executable jar (default: the current directory).",
+        ),
     ] = None,
     *,
     name: Annotated[
@@ -39,6 +45,13 @@ async def push(
     config_flags: ConfigFlags,
     no_cache: Annotated[
         bool, typer.Option("--no-cache", help="Empty the app's dependency cache before the build.")
+    ] = False,
+    dry_run: Annotated[
+        bool,
+        typer.Option(
+            "--dry-run",
+            help="Print how a new app would be built and run, without a cluster or an upload.",
+        ),
     ] = False,
     no_release_command: SkipReleaseOption = False,
     manifest_flags: ManifestFlags,
@@ -58,12 +71,16 @@ async def push(
     replaces the app's instances without downtime. It then prints the app's URL. If a step fails,
     the previous release continues to serve.
 
-    Python, Node.js, static sites and Dockerfiles are detected. Later pushes retain the variables,
-    secrets, sizes, routes and build settings of a successful push.
+    Python, Node.js, Go, Java, Ruby, PHP, Rust, static sites and Dockerfiles are detected. Later
+    pushes retain the builder, variables, secrets, sizes, routes and build settings of a successful
+    push.
 
     Examples:
         # Deploy the current directory
         diegod push
+
+        # Show the builder, versions and processes, without deploying
+        diegod push --dry-run
 
         # Deploy with a database, a host name and two instances
         diegod push -d shop --secret db/url=DATABASE_URL --route shop.example.com -n 2
@@ -71,10 +88,9 @@ async def push(
         # Deploy a preview that is removed after three days
         diegod push --name pr-42 --expires 3d
     """
-    from diegod.deploy.apps.pushing import (
-        PushOptions,
-        push_app,  # --help does not need the builders
-    )
+    # --help does not need the builders.
+    from diegod.deploy.apps.dry_run import plan_push
+    from diegod.deploy.apps.pushing import PushOptions, push_app
 
     options = PushOptions(
         flags=config_flags.config(session),
@@ -82,10 +98,15 @@ async def push(
         expires_in_ms=_expiry_ms(expires, name),
         no_cache=no_cache,
         with_release_command=not no_release_command,
+        confirm=partial(is_agreed, yes=False) if sys.stdin.isatty() else None,
     )
     targets = push_targets(session, directory or Path(), name, manifest_flags.options())
     if len(targets) > 1 and config_flags.web.route:
         raise CliError("--route applies to one application. Select it with --name", USAGE)
+    if dry_run:
+        for target in targets:
+            print_plan(session, plan_push(target, options.flags, options.unset))
+        return
     async with session.client() as client:
         for target in targets:
             with cancelled_by_sigterm():

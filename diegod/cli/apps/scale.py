@@ -8,7 +8,7 @@ import typer
 from diegod.cli.apps.group import app
 from diegod.cli.definition.autoscale_flags import AutoscaleFlags
 from diegod.cli.definition.flags import memory_of
-from diegod.cli.lrp.group import wait_and_print
+from diegod.cli.lrp.group import print_changed
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.signals import cancelled_by_sigterm
@@ -79,7 +79,7 @@ async def scale(
                 memory_mb=memory_mb,
                 autoscale=edit,
             )
-        await wait_and_print(session, client, scaled, detach=False)
+    print_changed(session, scaled)
 
 
 def _split(words: list[str], process: str) -> tuple[str, dict[str, int]]:

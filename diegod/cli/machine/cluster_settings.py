@@ -105,7 +105,7 @@ async def set_setting(
     mount the path run only there. It is set automatically at the path's first use. To move a
     service, stop it, copy the data, grant the path on the new cell, and set the location.
 
-    The key `base-image.NAME` replaces the official image NAME (python, node, nginx or buildah) in
+    The key `base-image.NAME` replaces the official image NAME (such as python or buildah) in
     the builds of `diegod push`. {version} in its value is the version that the app needs.
 
     The keys `backup.every_h` (default: 6), `backup.keep` (28) and `backup.keep_weekly` (8) are the

@@ -18,6 +18,7 @@ from diegod.models import limits
 from diegod.world.text_files import TextError, plain_text, read_bytes
 
 CFIGNORE = ".cfignore"
+SLUGIGNORE = ".slugignore"
 DOCKERIGNORE = ".dockerignore"
 
 
@@ -44,7 +45,7 @@ def docker_ignore_names(dockerfile: str) -> Sequence[str]:
 
 @dataclass(frozen=True, slots=True)
 class TopLevelRules:
-    """A .cfignore or .dockerignore file, as it applies to one path.
+    """A .cfignore, .slugignore or .dockerignore file, as it applies to one path.
 
     The last pattern that matches the path or one of its parents decides. Unlike in git, a negated
     pattern can therefore include a file of an ignored directory.
@@ -81,13 +82,13 @@ class TopLevelRules:
         return any(each.is_negated and each.may_match_below(directory) for each in later)
 
 
-def read_cf_rules(directory: Path) -> TopLevelRules | None:
-    """Raises SourceError."""
-    text = read_ignore_file(directory / CFIGNORE)
+def read_cf_rules(directory: Path, name: str = CFIGNORE) -> TopLevelRules | None:
+    """Heroku's .slugignore has the same syntax. Raises SourceError."""
+    text = read_ignore_file(directory / name)
     if text is None:
         return None
     lines = (line.lstrip(" \t") for line in text.split("\n"))  # unlike git, cf allows indentation
-    return TopLevelRules(CFIGNORE, git_patterns("\n".join(lines)))
+    return TopLevelRules(name, git_patterns("\n".join(lines)))
 
 
 def read_docker_rules(directory: Path, names: Sequence[str]) -> TopLevelRules | None:

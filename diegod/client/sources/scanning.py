@@ -18,7 +18,7 @@ from diegod.client.sources.git_rules import portable_name
 from diegod.client.sources.ignore_files import CFIGNORE, DOCKERIGNORE
 from diegod.client.sources.notes import Notes, Topic, printable
 from diegod.client.sources.selection import IgnoreScope, SourceSelection
-from diegod.client.sources.tree import SourceError, SourceTree
+from diegod.client.sources.tree import SourceError, SourceTree, is_java_archive
 from diegod.models import limits
 from diegod.models.definitions.file_layers import ROOT
 
@@ -38,8 +38,14 @@ def scan_source(
     With `for_dockerfile`, they are the build context of `dockerfile`, which is a relative path.
     """
     top = Path(os.path.realpath(directory))
+    if is_java_archive(top):
+        entry = LayerEntry(top.name, stat.S_IFREG | 0o644, size=top.stat().st_size, source=str(top))
+        if entry.size > limits.SOURCE_MIB_MAX << 20:
+            raise SourceError(f"{directory} is larger than {limits.SOURCE_MIB_MAX} MiB")
+        return SourceTree(top.parent, [LayerEntry(ROOT, _DIRECTORY_MODE), entry])
     if not os.path.isdir(top):
-        raise SourceError(f"{directory} is not a directory")
+        hint = ". Build it first" if top.suffix in (".jar", ".war") else ""
+        raise SourceError(f"{directory} {'does not exist' if hint else 'is not a directory'}{hint}")
     return _Scan(top, dockerfile if for_dockerfile else "").run()
 
 

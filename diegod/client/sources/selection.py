@@ -12,6 +12,7 @@ from diegod.client.sources.git_rules import GitRules, git_rules
 from diegod.client.sources.ignore_files import (
     CFIGNORE,
     DOCKERIGNORE,
+    SLUGIGNORE,
     TopLevelRules,
     docker_ignore_names,
     read_cf_rules,
@@ -25,6 +26,8 @@ from diegod.client.sources.patterns import PatternList
 #: A Docker image does not need these files, so .dockerignore often lists them. Builders read them.
 _BUILD_SETTINGS = frozenset(
     {"Procfile", "Aptfile", "runtime.txt", ".python-version", ".nvmrc", ".node-version"}
+    | {".tool-versions", "mise.toml", ".mise.toml", ".bun-version", ".go-version", ".ruby-version"}
+    | {".java-version", ".sdkmanrc", "system.properties", ".php-version", "rust-toolchain.toml"}
 )
 #: They can contain passwords, and a static site would serve them. `cf push` omits them too.
 _MANIFESTS = frozenset({"manifest.yml", "manifest.yaml"})
@@ -62,7 +65,8 @@ class SourceSelection:
         if cf:
             exceptions = (each for each in cf.patterns if each.is_negated)
             self._overrides.append(PatternList(exceptions, is_git=True))
-        self.top = IgnoreScope(git_rules(directory), [each for each in (cf, docker) if each])
+        slug = None if dockerfile else read_cf_rules(directory, SLUGIGNORE)
+        self.top = IgnoreScope(git_rules(directory), [each for each in (cf, slug, docker) if each])
 
     def select(
         self, outer: IgnoreScope, path: str, local_path: str, is_directory: bool

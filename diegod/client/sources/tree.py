@@ -2,6 +2,8 @@
 
 import posixpath
 import stat
+import zipfile
+import zlib
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
@@ -36,10 +38,13 @@ class SourceTree:
 
     def read_text(self, path: str) -> str | None:
         """Return the text of an uploaded file, or None. Raises BuildError."""
-        entry = self._file(path)
+        archive, _, member = path.partition("!/")
+        entry = self._file(path) or (self._file(archive) if member else None)
         if entry is None:
             return None
         try:
+            if path not in self._paths and member:
+                return _archived_text(entry, member)
             return plain_text(read_bytes(Path(entry.source), limits.SOURCE_TEXT_MIB_MAX << 20))
         except TextError as error:
             raise BuildError(f"{path}:{error.line}: {error.message}") from None
@@ -71,3 +76,19 @@ class SourceTree:
                 parts[:0] = entry.source.split("/")
         entry = self._by_name[name]
         return entry if stat.S_ISREG(entry.mode) else None
+
+
+def is_java_archive(path: Path) -> bool:
+    """Such a file can be pushed in place of a directory."""
+    return path.suffix in (".jar", ".war") and path.is_file()
+
+
+def _archived_text(entry: LayerEntry, member: str) -> str | None:
+    try:
+        with zipfile.ZipFile(entry.source) as archive, archive.open(member) as file:
+            content = file.read(limits.SOURCE_TEXT_MIB_MAX << 20)
+    except KeyError:
+        return None
+    except (zipfile.BadZipFile, zlib.error, EOFError, RuntimeError, ValueError) as error:
+        raise BuildError(f"{entry.name} is not a valid archive ({error}). Build it again") from None
+    return content.decode(errors="replace").replace("\r\n", "\n")

@@ -3,7 +3,7 @@
 import asyncio
 from contextlib import suppress
 
-from diegod.builders.base_images import configured_images
+from diegod.builders.base_images import configured_images, tool_images
 from diegod.builders.staging import staging_task
 from diegod.client.file_layers import PackingError
 from diegod.client.sources import SourceTree, pack_source
@@ -36,11 +36,17 @@ async def build_app(
     try:
         if plan is None:
             return await _build_dockerfile(app, source, config, no_cache=no_cache)
+        configured = configured_images(await app.client.settings.list())
+        tools = {
+            name: await app.client.images.resolve(rootfs, domain=app.domain)
+            for name, rootfs in tool_images(plan, configured).items()
+        }
         definition = staging_task(
             plan,
             app=app.name,
             domain=app.domain,
-            base_images=configured_images(await app.client.settings.list()),
+            base_images=configured,
+            tools=tools,
             source_layer=await _upload(app, source),
             build=config.build,
             config=config,

@@ -8,11 +8,12 @@ from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.locking import locked_app
 from diegod.deploy.apps.releasing import Deployment, copy_of
 from diegod.deploy.apps.result import DeployedApp, finish_deployment
-from diegod.deploy.apps.rollout import store_lrp
+from diegod.deploy.apps.rollout import store_lrp, wait_for_lrps
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.definitions import admitted
 from diegod.deploy.errors import DeployError
-from diegod.deploy.lookup.apps import find_app, find_process
+from diegod.deploy.lookup.apps import find_app, find_process, process_type
+from diegod.deploy.texts import instances_text
 from diegod.models.errors import Reason
 from diegod.models.lifecycle.autoscaling import policy_text
 from diegod.models.network.workload_names import name_of
@@ -80,13 +81,17 @@ async def scale_app(
     memory_mb: int | None = None,
     autoscale: Callable[[LrpDefinition], None] | None = None,
 ) -> list[DesiredLrp]:
-    """Scale the process types in `counts`, without waiting. `autoscale` edits their definitions."""
+    """Scale the process types in `counts`. `autoscale` edits their definitions."""
     async with locked_app(caller, client, name, "app scale") as locked:
         lrps = await _lrps(locked, counts)
         if memory_mb is not None:
             await _set_memory(locked, counts, memory_mb)
             lrps = await _lrps(locked, counts)
-        return [await _scale(locked, lrps[each], counts[each], autoscale) for each in counts]
+        scaled = [await _scale(locked, lrps[each], counts[each], autoscale) for each in counts]
+    for lrp in scaled:
+        locked.step(f"Scaling {process_type(lrp)} to {instances_text(lrp.instances)}")
+    await wait_for_lrps(locked, scaled)  # without the lock: a push need not wait for the instances
+    return scaled
 
 
 def _target(locked: LockedApp, releases: Sequence[Release], number: int | None) -> Release:

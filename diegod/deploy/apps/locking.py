@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Iterator
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import asynccontextmanager, contextmanager, nullcontext
 from typing import TYPE_CHECKING
 
 from diegod.deploy.apps.locked_app import LockedApp
@@ -20,9 +20,18 @@ if TYPE_CHECKING:
 
 @asynccontextmanager
 async def locked_app(
-    caller: Caller, client: "Client", name: str, purpose: str, *, create: bool = False
+    caller: Caller,
+    client: "Client",
+    name: str,
+    purpose: str,
+    *,
+    create: bool = False,
+    serves: bool = True,
 ) -> AsyncIterator[LockedApp]:
-    """Wait for the lock, and hold it. `purpose` is the command, such as "push"."""
+    """Wait for the lock, and hold it. `purpose` is the command, such as "push".
+
+    `serves`: the current release continues to serve if the command fails.
+    """
     if not create:
         await find_app(client, name)  # for the hints of its error
     cause = f"diegod {purpose}"
@@ -43,7 +52,7 @@ async def locked_app(
     async with locked as lock:
         client = caller.patient(client)
         app = LockedApp(caller, client, lock, cause, lock.current_release, bool(holders))
-        with _serving_release_reported(app):
+        with _serving_release_reported(app) if serves else nullcontext():
             await settle_abandoned(app)
             yield app
 

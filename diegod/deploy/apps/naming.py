@@ -45,6 +45,8 @@ def _manifest_app_name() -> str:
 def directory_app_name(directory: Path) -> str:
     """Convert a directory's name to a valid app name: `My_Shop` becomes `my-shop`."""
     text = directory.resolve().name
+    if directory.is_file():  # shop-1.2.jar
+        text = re.sub(r"(-v?[0-9].*)?\.[jw]ar$", "", text)
     letters = "".join(
         c for c in unicodedata.normalize("NFKD", text) if not unicodedata.combining(c)
     )

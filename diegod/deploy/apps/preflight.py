@@ -1,6 +1,7 @@
 """Finds what the cluster would reject, before a build runs or a release command changes data."""
 
 from collections.abc import Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING
 
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.errors import DeployError
@@ -10,6 +11,21 @@ from diegod.models.network.workload_names import name_of
 from diegod.models.validation import admission
 from diegod.v1.definition_pb2 import LrpDefinition, SecretReference
 from diegod.v1.record_pb2 import DesiredLrp
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+
+async def check_cells_run_images(client: "Client") -> None:
+    """Raise DeployError. A cluster without cells gets the usual error of the upload."""
+    cells = [status.cell for status in await client.cells.list()]
+    if cells and not any("docker" in cell.rootfs_providers for cell in cells):
+        backends = ", ".join(sorted({cell.backend for cell in cells}))
+        raise DeployError(
+            Reason.IMAGE_NOT_AVAILABLE,
+            f"a pushed app is an image, but the backend of the cells ({backends}) runs no images. "
+            "Use the runc backend, which needs root, or docker. For a dev cluster: sudo diegod dev",
+        )
 
 
 async def check_definitions(

@@ -2,23 +2,32 @@
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
+from diegod.builders.app_source import AppSource
+from diegod.builders.detection import FIRST_BUILDERS
 from diegod.builders.selection import choose_builder
 from diegod.client.sources import SourceError, SourceTree, scan_source
 from diegod.client.sources.scanning import DOCKERFILE
 from diegod.contracts.builder import BuildError, BuildPlan
 from diegod.deploy.apps.manifest_file import read_app_file
+from diegod.deploy.apps.source_identity import git_output
 from diegod.deploy.apps.targets import PushTarget
 from diegod.deploy.errors import DeployError
 from diegod.models.errors import Reason
-from diegod.specs.apps.config import IMAGE_COMMAND, AppConfigError, chosen_builder, merge_config
+from diegod.specs.apps.config import (
+    AUTO,
+    IMAGE_COMMAND,
+    AppConfigError,
+    commands_of,
+    merge_config,
+    selected_builder,
+)
 from diegod.specs.apps.definitions import DOCKERFILE_BUILDER
 from diegod.specs.apps.procfile import PROCFILE, Procfile, ProcfileError, parse_procfile
-from diegod.v1.app_pb2 import AppConfig
-from diegod.world.programs import output_of
-
-_GIT_TIMEOUT_S = 5.0
+from diegod.specs.apps.profile_scripts import add_profile_scripts
+from diegod.v1.app_pb2 import AppConfig, Release
 
 
 @dataclass(frozen=True)
@@ -29,15 +38,17 @@ class PreparedPush:
     builder: str = ""  # empty for an image of a manifest, which also has no source
     source: SourceTree | None = None
     plan: BuildPlan | None = None  # None for a Dockerfile
+    reason: str = ""  # why the builder was chosen
 
 
 def prepare_push(
-    target: PushTarget, previous: AppConfig | None, flags: AppConfig, unset: Sequence[str]
+    target: PushTarget, current: Release | None, flags: AppConfig, unset: Sequence[str]
 ) -> PreparedPush:
-    """Raises DeployError."""
+    """`current` is the app's release. Raises DeployError."""
+    previous = current.config if current else None
     try:
         if not target.image:
-            return _from_source(target, previous, flags, unset)
+            return _from_source(target, current, flags, unset)
         merged = merge_config(
             previous=previous,
             detected=IMAGE_COMMAND,
@@ -52,33 +63,53 @@ def prepare_push(
 
 
 def _from_source(
-    target: PushTarget, previous: AppConfig | None, flags: AppConfig, unset: Sequence[str]
+    target: PushTarget, current: Release | None, flags: AppConfig, unset: Sequence[str]
 ) -> PreparedPush:
-    directory, plan = target.directory, None
+    directory, previous = target.directory, current.config if current else None
     has_dockerfile = (directory / DOCKERFILE).is_file()
-    builder = chosen_builder(previous, target.manifest, flags)
-    builder = builder or (DOCKERFILE_BUILDER if has_dockerfile else "")
+    builder, reason, plan = selected_builder(previous, flags), "--builder", None
+    if not builder and has_dockerfile and "".join(target.buildpacks[-1:]) not in FIRST_BUILDERS:
+        builder, reason = DOCKERFILE_BUILDER, DOCKERFILE
     if builder == DOCKERFILE_BUILDER and not has_dockerfile:
         raise BuildError(f"{directory / DOCKERFILE} does not exist. Add it, or use --builder auto")
     source = scan_source(directory, for_dockerfile=builder == DOCKERFILE_BUILDER)
-    notes = [*source.notes, *_misnamed_procfiles(directory)]
-    if builder != DOCKERFILE_BUILDER:
-        builder, plan = choose_builder(source, builder)
-        notes += plan.notes
-        if has_dockerfile:
-            notes.append(f"The Dockerfile is not used, because the builder {builder} is selected.")
     procfile = _procfile(directory)
-    merged = merge_config(
+    merge = partial(
+        merge_config,
         previous=previous,
-        detected=plan.processes if plan else IMAGE_COMMAND,
         procfile=procfile,
         manifest=target.manifest,
         flags=flags,
         unset=unset,
     )
+    notes = [*source.notes, *_misnamed_procfiles(directory)]
+    if builder != DOCKERFILE_BUILDER:
+        app = _app_source(source, merge(detected=IMAGE_COMMAND).config, target)
+        kept = current.builder if current and flags.build.builder != AUTO else ""
+        choice = choose_builder(app, builder, previous=kept)
+        builder, reason, plan = choice.name, choice.reason, choice.plan
+        notes += plan.notes
+        if has_dockerfile:
+            notes.append(f"The Dockerfile is not used, because the builder {builder} is selected.")
+        if kept not in ("", builder):
+            notes.append(f"The builder changes from {kept} to {builder}.")
+    merged = merge(detected=plan.processes if plan else IMAGE_COMMAND)
+    if plan is not None and plan.output_directory == ".":
+        add_profile_scripts(merged.config, source.paths())
     notes += (*procfile.notes, *merged.notes)
-    description = f"push {_git_commit(directory)}".rstrip()
-    return PreparedPush(merged.config, notes, description, builder, source, plan)
+    description = f"push {git_output(source.directory, 'rev-parse', '--short', 'HEAD')}".rstrip()
+    return PreparedPush(merged.config, notes, description, builder, source, plan, reason)
+
+
+def _app_source(source: SourceTree, config: AppConfig, target: PushTarget) -> AppSource:
+    """`config` has only what the user has specified."""
+    secrets = dict.fromkeys((each.environment_variable for each in config.secrets), "")
+    return AppSource(
+        source,
+        commands={name: command for name, command in commands_of(config).items() if command},
+        variables={**secrets, **config.environment_variables, **config.build.environment_variables},
+        buildpacks=target.buildpacks,
+    )
 
 
 def _procfile(directory: Path) -> Procfile:
@@ -88,16 +119,7 @@ def _procfile(directory: Path) -> Procfile:
 
 
 def _misnamed_procfiles(directory: Path) -> Iterator[str]:
-    if not (directory / PROCFILE).is_file():
+    if directory.is_dir() and not (directory / PROCFILE).is_file():
         for path in directory.iterdir():
             if path.name.lower() in ("procfile", "procfile.txt"):
                 yield f"{path.name} is not read. Rename it to {PROCFILE}."
-
-
-def _git_commit(directory: Path) -> str:
-    """Return the abbreviated commit that is checked out, or "" without git or a repository."""
-    command = ["git", "-C", str(directory), "rev-parse", "--short", "HEAD"]
-    try:
-        return output_of(command, OSError, _GIT_TIMEOUT_S).strip()
-    except OSError:
-        return ""

@@ -32,14 +32,17 @@ class ReleaseProgress(RolloutProgress):
         return lines
 
     def verdict(self, now: float) -> WaitResult | None:
-        rollout = self.desired.rollout
+        name, rollout = name_of(self.desired), self.desired.rollout
+        if self.desired.stopped and not (self.removed or self.desired.removing):
+            return WaitResult(None, f"{name} is stopped")
         if self._is_rolled_back():  # a progress line has the complete reason
             why = shortened(self._reason(), _REASON_CHARS_MAX)
-            return WaitResult(Reason.FAILED, f"{name_of(self.desired)} did not start: {why}")
+            return WaitResult(Reason.FAILED, f"{name} did not start: {why}")
         if rollout.state == Rollout.PAUSED and rollout.reason:
-            return WaitResult(
-                Reason.FAILED, f"{name_of(self.desired)} did not start: {self._reason()}"
-            )
+            return WaitResult(Reason.FAILED, f"{name} did not start: {self._reason()}")
+        if rollout.state == Rollout.CANARIES and self.desired.version == self.version:
+            hint = f"To continue: diegod lrp promote {self.desired.process_guid}"
+            return WaitResult(None, f"{name}: the canaries of the release are healthy. {hint}")
         result = super().verdict(now)
         if result is None or result.failure is not Reason.NOT_PLACED:
             return result
@@ -48,6 +51,9 @@ class ReleaseProgress(RolloutProgress):
         if self._is_rolling():
             why += ". An update needs capacity for one more instance of each process type"
         return WaitResult(Reason.NOT_PLACED, why)
+
+    def _failure_line(self, version: int) -> str:
+        return f"  the new instances of {name_of(self.desired)} failed: {self._reason()}"
 
     def _crash_line(self, row: ActualLrp) -> str:
         return f"{name_of(self.desired)} did not start: {row.crash_reason}"

@@ -1,20 +1,26 @@
 """The steps of one app's push, in order: prepare, lock, check, build, release and report."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
 from diegod.client import Client
 from diegod.deploy.apps.building import build_app, wait_for_second_copy
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.locking import locked_app
+from diegod.deploy.apps.preflight import check_cells_run_images
 from diegod.deploy.apps.preparation import PreparedPush, prepare_push
 from diegod.deploy.apps.releasing import Deployment
 from diegod.deploy.apps.result import DeployedApp, finish_deployment
+from diegod.deploy.apps.source_identity import other_project, source_ids
 from diegod.deploy.apps.targets import PushTarget
 from diegod.deploy.caller import Caller
+from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import caller_domain, or_none
 from diegod.models.definitions.image_reference import from_flag
+from diegod.models.errors import Reason
+from diegod.specs.apps.config import commands_of
+from diegod.specs.apps.procfile import RELEASE
 from diegod.v1.app_pb2 import AppConfig, Release
 
 #: Takes the place of the image while the rest of the release is checked.
@@ -28,33 +34,58 @@ class PushOptions:
     expires_in_ms: int | None = None  # None: unchanged. 0: never
     no_cache: bool = False
     with_release_command: bool = True
+    #: Asks whether to replace the app of another project. None: only warn.
+    confirm: Callable[[str], bool] | None = None
 
 
 async def push_app(
     caller: Caller, client: Client, target: PushTarget, options: PushOptions
 ) -> DeployedApp:
-    async def prepare(previous: AppConfig | None) -> PreparedPush:
-        return await asyncio.to_thread(prepare_push, target, previous, options.flags, options.unset)
+    async def prepare(current: Release | None) -> PreparedPush:
+        return await asyncio.to_thread(prepare_push, target, current, options.flags, options.unset)
 
     # The directory is read before the lock, so that a directory without an app creates none.
     found = await or_none(client.apps.get(target.name, domain=caller_domain(client)))
-    previous = found.current_release.config if found and found.app.current_release else None
-    prepared = await prepare(previous)
+    current = found.current_release if found and found.app.current_release else None
+    prepared = await prepare(current)
+    await check_cells_run_images(client)
+    ids = await asyncio.to_thread(source_ids, prepared.source.directory) if prepared.source else []
+    if current is not None and ids and not target.is_named:
+        _check_same_project(caller, current, ids, options)
     async with locked_app(caller, client, target.name, "push", create=True) as app:
-        if app.has_waited or app.config != previous:
-            prepared = await prepare(app.config)
+        if app.has_waited or app.current != current:
+            prepared = await prepare(app.current)
         if app.current is None:  # a preview expires even if its push fails
             await _set_expiry(app, options)
         _describe(app, target, prepared)
-        await _build_and_deploy(app, target, prepared, options)
+        await _build_and_deploy(app, target, prepared, options, ids)
         await _set_expiry(app, options)
         if prepared.source is not None:
             await wait_for_second_copy(app, app.require_release().image)
         return await finish_deployment(app)
 
 
+def _check_same_project(
+    caller: Caller, current: Release, ids: Sequence[str], options: PushOptions
+) -> None:
+    if not (place := other_project(current.source_ids, ids)):
+        return
+    what = f"the app {current.app} was pushed from another project ({place})"
+    fix = "To create a separate app, specify --name"
+    if options.confirm is None:
+        caller.warn(f"warning: {what}. This push gets its routes and variables. {fix}")
+    elif not options.confirm(
+        f"{what[0].upper()}{what[1:]}. Replace it, with its routes and variables?"
+    ):
+        raise DeployError(Reason.FAILED, f"nothing was deployed. {fix}")
+
+
 async def _build_and_deploy(
-    app: LockedApp, target: PushTarget, prepared: PreparedPush, options: PushOptions
+    app: LockedApp,
+    target: PushTarget,
+    prepared: PreparedPush,
+    options: PushOptions,
+    ids: Sequence[str],
 ) -> None:
     release = Release(
         app=app.name,
@@ -63,6 +94,7 @@ async def _build_and_deploy(
         config=prepared.config,
         builder=prepared.builder,
         description=prepared.description,
+        source_ids=ids,
     )
     deployment = Deployment(app, release, app.config, options.flags)
     await deployment.check()
@@ -84,8 +116,9 @@ def _describe(app: LockedApp, target: PushTarget, prepared: PreparedPush) -> Non
     kind = prepared.plan.summary if prepared.plan else target.image or "Dockerfile"
     app.step(f"Pushing {app.name} to domain {app.domain}: {kind}")
     detected = prepared.plan.processes if prepared.plan else {}
-    for process in prepared.config.processes:
-        origin = " (detected)" if detected.get(process.type) == process.command else ""
-        app.detail(f"{process.type}{origin}: {process.command or 'the command of the image'}")
+    for name, command in commands_of(prepared.config).items():
+        origin = " (detected)" if name in detected and command.endswith(detected[name]) else ""
+        if origin or name != RELEASE:
+            app.detail(f"{name}{origin}: {command or 'the command of the image'}")
     for note in prepared.notes:
         app.detail(f"note: {note}")

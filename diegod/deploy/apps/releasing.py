@@ -105,6 +105,7 @@ def copy_of(release: Release, description: str) -> Release:
         config=release.config,
         builder=release.builder,
         description=description,
+        source_ids=release.source_ids,
     )
 
 

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from copy import deepcopy
 
+from diegod.deploy.apps.crash_logs import crash_excerpt
 from diegod.deploy.apps.locked_app import LockedApp
 from diegod.deploy.apps.progress import ReleaseProgress
 from diegod.deploy.checks.route_warnings import warn_about_routes
@@ -16,11 +17,13 @@ from diegod.deploy.waiting.pulls import pulls_reported
 from diegod.models.errors import DomainError
 from diegod.models.hints.printable import one_line
 from diegod.models.network.workload_names import name_of
+from diegod.models.validation.field_rules import shortened
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.lrp_pb2 import ControlLrpRequest
 from diegod.v1.record_pb2 import ActualLrp, DesiredLrp
 
-_LOG_LINES = 30
+_LOG_LINES = 300
+_EXCEPTION_CHARS_MAX = 200
 _LOG_TIMEOUT_S = 10.0
 
 
@@ -70,20 +73,26 @@ async def _wait(app: LockedApp, lrp: DesiredLrp) -> None:
     try:
         result = await follow_rollout(app.caller, app.client, progress)
     except DeployError as error:
-        log = await _log_lines(app, progress.failed_instances())
-        raise DeployError(error.reason, error.message, log) from None
-    app.caller.report(WorkloadReady(f"  {one_line(result.message)}", name_of(lrp)))
+        exception, log = await _crash_log(app, progress.failed_instances())
+        cause = shortened(one_line(exception), _EXCEPTION_CHARS_MAX)
+        # The last lines of output are often those of the server's shutdown.
+        summary = error.message.partition("; last output")[0]
+        message = f"{summary}. Its log has: {cause}" if cause else error.message
+        raise DeployError(error.reason, message, log) from None
+    hint = f". To start it: {app.command('start')}" if progress.desired.stopped else ""
+    app.caller.report(WorkloadReady(f"  {one_line(result.message)}{hint}", name_of(lrp)))
 
 
-async def _log_lines(app: LockedApp, instances: Iterable[ActualLrp]) -> list[str]:
-    """Return the end of the first log that has output. The instances are about to be removed."""
+async def _crash_log(app: LockedApp, instances: Iterable[ActualLrp]) -> tuple[str, list[str]]:
+    """Return the exception and an excerpt of the first log that has output."""
     with suppress(TimeoutError):
         async with asyncio.timeout(_LOG_TIMEOUT_S):
             for row in instances:
                 with suppress(DomainError):
                     if text := await app.client.logs(row, tail_lines=_LOG_LINES).text():
-                        return [f"{instance_ref(row)} | {line}" for line in text.splitlines()]
-    return []
+                        exception, lines = crash_excerpt(text.splitlines())
+                        return exception, [f"{instance_ref(row)} | {line}" for line in lines]
+    return "", []
 
 
 async def _restore(app: LockedApp, names: Sequence[str], before: Mapping[str, DesiredLrp]) -> None:

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from diegod.client.sources.tree import is_java_archive
 from diegod.deploy.apps.manifest_file import ManifestOptions
 from diegod.deploy.apps.naming import directory_app_name, valid_app_name
 from diegod.deploy.caller import Caller
@@ -19,23 +20,26 @@ if TYPE_CHECKING:
 @dataclass(frozen=True)
 class PushTarget:
     name: str
-    directory: Path
+    directory: Path  # or an executable jar
     manifest: AppConfig | None = None  # what the manifest specifies for it
     image: str = ""  # an image to run instead of a build
+    buildpacks: tuple[str, ...] = ()
+    is_named: bool = True  # False: the name is that of the directory
 
 
 def push_targets(
     caller: Caller, directory: Path, name: str, flags: ManifestOptions
 ) -> list[PushTarget]:
     """Report how the manifest is converted, and return its apps. Raises DeployError."""
-    if not directory.is_dir():
+    if not (directory.is_dir() or is_java_archive(directory)):
         raise DeployError(
             Reason.INVALID_REQUEST, f"{directory} is not a directory. To name the app, use --name"
         )
     path = flags.path(directory)
     entries = _entries(caller, path, flags) if path else []
     if path is None or not entries:
-        return [PushTarget(valid_app_name(name or directory_app_name(directory)), directory)]
+        chosen = valid_app_name(name or directory_app_name(directory))
+        return [PushTarget(chosen, directory, is_named=bool(name))]
     if name and len(entries) > 1:
         known = ", ".join(each.name for each in entries)
         if not (entries := [each for each in entries if each.name == name]):
@@ -69,5 +73,6 @@ def _target(caller: Caller, entry: "ManifestApp", name: str, directory: Path) ->
         # A preview must not claim the host names of production.
         caller.note(f"note: the manifest's routes are for {entry.name}, and do not apply to {name}")
         config.ClearField("routes")
-    name = valid_app_name(name or entry.name or directory_app_name(directory))
-    return PushTarget(name, directory, config, entry.image)
+    chosen = valid_app_name(name or entry.name or directory_app_name(directory))
+    is_named = bool(name or entry.name)
+    return PushTarget(chosen, directory, config, entry.image, entry.buildpacks, is_named)

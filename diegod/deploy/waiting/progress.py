@@ -72,10 +72,11 @@ class RolloutProgress:
         if self.awaited_revision:
             return self._observe_waiting(before)
         if self.desired.version > before.version and self._is_rolled_back():
-            return [
-                f"  version {before.version} failed: {self._reason()}; rolling back automatically"
-            ]
+            return [self._failure_line(before.version)]
         return []
+
+    def _failure_line(self, version: int) -> str:
+        return f"  version {version} failed: {self._reason()}; rolling back automatically"
 
     def _observe_waiting(self, before: DesiredLrp) -> list[str]:
         """A waiting version gets the next version number when it is released."""

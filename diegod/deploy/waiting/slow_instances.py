@@ -12,6 +12,10 @@ START_TIMEOUT_HINT = (
     "  An instance that is not healthy within its start timeout (default: 60 s) is restarted. "
     "To allow more time, use --start-timeout 5m, or start_timeout_ms in a spec file"
 )
+_APP_HINT = (
+    "  An instance that is not healthy within its start timeout (default: 60 s) is restarted. "
+    "A web process must listen on 0.0.0.0:$PORT. To allow more time, set `timeout` in manifest.yml"
+)
 
 
 @dataclass
@@ -30,11 +34,13 @@ class SlowInstances:
     _on_loopback: set[str] = field(default_factory=set)
     _definition_revision: int = 0
     _is_update: bool = False
+    _hint: str = START_TIMEOUT_HINT
     _has_hinted: bool = False
 
     def observe(self, change: Change, now: float) -> list[str]:
         if change.HasField("desired_lrp"):
             desired = change.desired_lrp
+            self._hint = _APP_HINT if desired.app else START_TIMEOUT_HINT
             self._definition_revision = desired.definition_revision
             self._is_update = desired.version > 1 and desired.rollout.state != Rollout.DONE
             return []
@@ -69,7 +75,7 @@ class SlowInstances:
                 wait.is_reported = True
                 lines.append(_line(row, text))
                 if row.state == ActualLrp.CLAIMED and row.HasField("net_info"):
-                    lines += [] if self._has_hinted or row.stopping else [START_TIMEOUT_HINT]
+                    lines += [] if self._has_hinted or row.stopping else [self._hint]
                     self._has_hinted = True
         return lines
 

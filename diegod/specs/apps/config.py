@@ -33,9 +33,9 @@ class MergedConfig:
     notes: tuple[str, ...] = ()  # what the user may not expect, to show before the build
 
 
-def chosen_builder(previous: AppConfig | None, manifest: AppConfig | None, flags: AppConfig) -> str:
-    """Return the builder of the last --builder, or else that of the manifest. Empty: detect it."""
-    return _merge_build(previous, flags).builder or (manifest or AppConfig()).build.builder
+def selected_builder(previous: AppConfig | None, flags: AppConfig) -> str:
+    """Return the builder of the last --builder. Empty: detect it."""
+    return _merge_build(previous, flags).builder
 
 
 def _merge_build(*layers: AppConfig | None) -> BuildConfig:
@@ -91,6 +91,12 @@ def merge_config(
 def process_of(config: AppConfig | None, process_type: str) -> AppProcess | None:
     processes = config.processes if config else ()
     return next((each for each in processes if each.type == process_type), None)
+
+
+def commands_of(config: AppConfig) -> dict[str, str]:
+    """Return the command of each process type, and the release command if there is one."""
+    release = {RELEASE: config.release_command} if config.release_command else {}
+    return {each.type: each.command for each in config.processes} | release
 
 
 def merge_environment(into: AppConfig | BuildConfig, layer: AppConfig | BuildConfig) -> None:

@@ -13,6 +13,7 @@ from diegod.models.validation.defaults import fill_defaults
 from diegod.specs.apps.config import changed_variables, process_of
 from diegod.specs.apps.process_checks import check_definition, checks_port
 from diegod.specs.apps.procfile import WEB
+from diegod.specs.apps.profile_scripts import profile_prefix
 from diegod.specs.apps.shell_commands import run_action
 from diegod.specs.apps.web_routes import AppIngress, set_exposure, web_routes
 from diegod.v1.app_pb2 import AppConfig, AppProcess, Release
@@ -129,11 +130,11 @@ def one_off_task(
 ) -> TaskDefinition:
     """Return the task of `app run`. A single word is a process type or a shell command."""
     if len(command) != 1:
-        line = shlex.join(command)
+        line = profile_prefix(release.config) + shlex.join(command)
     elif process := process_of(release.config, command[0]):
         line = process.command
     else:
-        line = command[0]
+        line = profile_prefix(release.config) + command[0]
     run = run_action(line, may_lack_shell=has_own_image(release), is_attached=True)
     return _task(release, guid, run, like)
 

@@ -34,7 +34,16 @@ MANIFEST_NAMES = ("manifest.yml", "manifest.yaml")
 _APPLICATIONS = re.compile(r"""^[ \t{]*["']?applications["']?[ \t]*:""", re.MULTILINE)
 _LINE_CHARS_MAX = 500
 #: A word in a buildpack's name or URL -> the builder that replaces it.
-_BUILDERS = {"python": "python", "nodejs": "node", "node": "node", "staticfile": "static"}
+_BUILDERS = {
+    **{name: name for name in ("python", "node", "go", "java", "ruby", "php", "rust")},
+    "nodejs": "node",
+    "staticfile": "static",
+    "gradle": "java",
+    "maven": "java",
+}
+#: A word in a buildpack's name or URL -> what it runs. No builder replaces these.
+_UNSUPPORTED = {"dotnet": ".NET", "hwc": ".NET", "elixir": "Elixir", "deno": "Deno", "r": "R"}
+_UNSUPPORTED |= {"binary": "prebuilt executables", "nginx": "a custom nginx configuration"}
 #: Key -> what to do instead.
 _IGNORED = {
     "stack": "the builder selects the base image; use a Dockerfile for another system",
@@ -57,6 +66,7 @@ class ManifestApp:
     path: str = "."  # the source directory, relative to the manifest
     image: str = ""  # an image to run instead of a build
     random_route: bool = False
+    buildpacks: tuple[str, ...] = ()  # the builder or the language of each one that is recognized
 
 
 @dataclass(frozen=True)
@@ -154,20 +164,22 @@ def _application(keys: ManifestKeys) -> ManifestApp:
     elif routes.ByteSize():
         config.routes.CopyFrom(routes)
     keys.read("default-route", values.truth)
-    if builder := _builder(keys):
-        config.build.builder = builder
+    buildpacks = _buildpacks(keys)
+    if buildpacks and buildpacks[-1] in _BUILDERS.values():
+        config.build.builder = buildpacks[-1]
     app = ManifestApp(
         name,
         config,
         path=(keys.read("path", values.text) or ".").replace("\\", "/"),
         image=_image(keys),
         random_route=bool(keys.read("random-route", values.truth)),
+        buildpacks=buildpacks,
     )
     if app.random_route:
         why = "an app without routes gets its default host name, not a random one"
         keys.note("random-route", Conversion.CHANGED, why)
-    if not app.image and app.path.lower().endswith((".jar", ".war", ".zip")):
-        why = "an archive cannot be pushed: specify a source directory, or one with a Dockerfile"
+    if not app.image and app.path.lower().endswith(".zip"):
+        why = "a zip archive cannot be pushed: unpack it, and specify the directory"
         keys.note("path", Conversion.REFUSED, why)
     keys.note("services", Conversion.LEFT_OUT, _SERVICES, breaking=True)
     for key, why in _IGNORED.items():
@@ -201,25 +213,26 @@ def _environment(part: ComposePart) -> dict[str, str]:
     return variables
 
 
-def _builder(keys: ManifestKeys) -> str:
-    """Return the builder for the last buildpack, which is the one that starts the app."""
+def _buildpacks(keys: ManifestKeys) -> tuple[str, ...]:
+    """The last buildpack starts the app. If it is unknown, the others decide nothing."""
     key = "buildpacks" if keys.given.get("buildpacks") else "buildpack"
     if key == "buildpacks":
         keys.note("buildpack", Conversion.LEFT_OUT, "`buildpacks` replaces this key")
     names = [n for n in keys.read(key, values.texts) or () if n not in ("default", "null")]
     if not names:
-        return ""
-    words = re.split(r"[^a-z]+", names[-1].lower())
-    builder = next((_BUILDERS[word] for word in words if word in _BUILDERS), "")
-    if not builder:
+        return ()
+    known = _BUILDERS | _UNSUPPORTED
+    words = (re.split(r"[^a-z]+", name.lower()) for name in names)
+    *others, builder = (next(filter(None, map(known.get, each)), "") for each in words)
+    if builder not in _BUILDERS.values():
         why = f"no builder replaces {rules.shortened(names[-1])}: add a Dockerfile"
         keys.note(key, Conversion.LEFT_OUT, why, breaking=True)
-    elif len(names) > 1:
+    elif set(others) - {"node"}:
         why = f"only the {builder} builder runs: use an Aptfile or a Dockerfile for the others"
         keys.note(key, Conversion.CHANGED, why, breaking=True)
     else:
         keys.note(key, Conversion.CHANGED, f"the {builder} builder replaces the buildpack")
-    return builder
+    return (*filter(None, others), builder) if builder else ()
 
 
 def _image(keys: ManifestKeys) -> str:

@@ -4,6 +4,7 @@ import json
 from collections.abc import Mapping
 
 from diegod.builders import builtin
+from diegod.builders.app_source import AppSource
 from diegod.builders.selection import choose_builder
 from diegod.contracts.builder import BuildPlan
 from diegod.plugins import load_plugins
@@ -14,12 +15,18 @@ FLASK = "from flask import Flask\napp = Flask(__name__)\n"
 _PLUGINS = load_plugins([builtin])
 
 
-def chosen_builder(files: Files) -> str:
-    return choose_builder(MemorySource(files), plugins=_PLUGINS)[0]
+def chosen_builder(files: Files, previous: str = "", buildpack: str = "") -> str:
+    source = AppSource(MemorySource(files), buildpacks=buildpack.split())
+    return choose_builder(source, previous=previous, plugins=_PLUGINS).name
 
 
-def plan_build(files: Files, builder: str = "") -> BuildPlan:
-    return choose_builder(MemorySource(files), builder, plugins=_PLUGINS)[1]
+def plan_build(files: Files, builder: str = "", **variables: str) -> BuildPlan:
+    source = AppSource(MemorySource(files), variables=variables)
+    return choose_builder(source, builder, plugins=_PLUGINS).plan
+
+
+def notes_of(files: Files, builder: str = "", **variables: str) -> str:
+    return "\n".join(plan_build(files, builder, **variables).notes)
 
 
 def package_json(**fields: object) -> dict[str, str]:

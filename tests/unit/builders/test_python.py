@@ -23,6 +23,9 @@ def requiring(versions: str) -> Files:
         ({".python-version": "\ufeff# pinned\r\n3.12\r\n3.11"}, "3.12 with pip"),
         ({"runtime.txt": "python-3.11.9"}, "3.11.9 with pip"),
         ({"runtime.txt": "python-3.11.x"}, "3.11 with pip"),
+        ({"Pipfile": 'requires.python_version = "3.11"'}, "3.11 with Pipenv"),
+        ({".tool-versions": "python 3.12.4"}, "3.12.4 with pip"),
+        ({".tool-versions": "python 3.7", **requiring(">=3.9")}, "3.13 with pip"),
         (requiring(">=3.9"), "3.13 with pip"),
         (requiring(">= 3.9, < 3.12"), "3.11 with pip"),
         (requiring("~=3.12.2"), "3.12 with pip"),
@@ -50,7 +53,8 @@ def test_version_and_tool(files: Files, summary: str) -> None:
         ({"pyproject.toml": "project.dependencies = [1]"}, "pyproject.toml"),
         ({"requirements.txt": "six\n-r base.txt"}, "requirements.txt:2"),
         ({"uv.lock": ""}, "uv.lock"),
-        ({"Pipfile": ""}, "Pipfile"),
+        ({"Pipfile": "[packages"}, "Pipfile"),
+        ({"runtime.txt": "python-<%= version %>"}, "runtime.txt"),
     ],
 )
 def test_an_error_names_its_file(files: Files, place: str) -> None:
@@ -64,6 +68,7 @@ def test_an_error_names_its_file(files: Files, place: str) -> None:
         ({**MANAGE, "a/wsgi.py": "", "shop/wsgi.py": ""}, "gunicorn shop.wsgi:application "),
         ({**MANAGE, "shop/asgi.py": ""}, "uvicorn shop.asgi:application "),
         ({"main.py": "", "app.py": FLASK}, "gunicorn app:app "),
+        ({"app.py": "import streamlit as st"}, "streamlit run app.py "),
         ({"hello.py": FLASK}, "gunicorn hello:app "),
         ({"blog/__init__.py": "import flask\ndef create_app():"}, "gunicorn 'blog:create_app()' "),
         ({"app/main.py": FASTAPI}, "uvicorn app.main:api "),

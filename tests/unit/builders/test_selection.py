@@ -6,11 +6,21 @@ from dataclasses import replace
 import pytest
 
 from diegod.builders import builtin
+from diegod.builders.app_source import AppSource
+from diegod.builders.detection import weigh_evidence
 from diegod.builders.selection import choose_builder
 from diegod.contracts.builder import BaseImage, BuildError, BuildPlan, Detection, Source
 from diegod.plugins import BuilderPlugin, hookimpl, load_plugins
+from diegod.plugins.registry import PluginSource, judged, registry
 from diegod.testing.memory_source import MemorySource
-from tests.unit.builders.plans import FLASK, Files, chosen_builder, package_json, plan_build
+from tests.unit.builders.plans import (
+    FLASK,
+    Files,
+    chosen_builder,
+    notes_of,
+    package_json,
+    plan_build,
+)
 
 VITE = package_json(scripts={"build": "vite build"}, devDependencies={"vite": "7"})
 EXPRESS = package_json(scripts={"start": "node bin/www"}, dependencies={"express": "5"})
@@ -49,7 +59,7 @@ def test_an_undetected_source_gets_the_list_of_expected_files() -> None:
 
 
 def test_a_second_match_is_reported() -> None:
-    assert any("--builder node" in note for note in plan_build({"app.py": FLASK, **EXPRESS}).notes)
+    assert "--builder python" in notes_of({"requirements.txt": "mkdocs", **EXPRESS})
     assert not plan_build({**VITE, "package-lock.json": ""}).notes
 
 
@@ -99,10 +109,26 @@ class FaultyPlugin:
 
 def test_the_faults_of_a_plugin_are_reported() -> None:
     plugins = load_plugins([builtin, FaultyPlugin()])
-    name, plan = choose_builder(MemorySource(PAGE), plugins=plugins)
-    assert name == "static"
-    assert "TypeError" in plan.notes[0]
+    choice = choose_builder(MemorySource(PAGE), plugins=plugins)
+    assert choice.name == "static"
+    assert "TypeError" in choice.plan.notes[0]
     with pytest.raises(BuildError, match=r"image name.*output_directory"):
         choose_builder(MemorySource({"priority": "50", **PAGE}), plugins=plugins)
     with pytest.raises(BuildError, match="--builder faulty or --builder static"):
         choose_builder(MemorySource({"priority": "10", **PAGE}), plugins=plugins)
+
+
+def test_an_installed_plugin_replaces_only_the_newer_built_in_builders() -> None:
+    source = PluginSource("own", "1", "")
+    records = (BuilderPlugin(name, "1.6", FaultyPlugin, "installed") for name in ("go", "python"))
+    installed = [judged(record, source, "linux") for record in records]
+    plugins = registry([*load_plugins([builtin], load_entry_points=False).entries, *installed])
+    assert plugins.builders["go"].description == "installed"
+    assert plugins.builders["python"].description != "installed"
+    assert [each.name for each in plugins.entries if each.reason] == ["python"]
+
+
+def test_a_plugin_builds_a_language_that_has_no_built_in_builder() -> None:
+    source = AppSource(MemorySource({"mix.exs": ""}), {"web": "mix run"}, buildpacks=["Elixir"])
+    found = {"elixir": Detection("mix.exs", priority=20)}
+    assert weigh_evidence(source, found, "") == ("elixir", "mix.exs")

@@ -1,5 +1,6 @@
 """What a push decides from a directory before it uses the cluster."""
 
+import zipfile
 from pathlib import Path
 
 import pytest
@@ -11,7 +12,7 @@ from diegod.deploy.apps.naming import app_name
 from diegod.deploy.apps.preparation import prepare_push
 from diegod.deploy.apps.targets import PushTarget, push_targets
 from diegod.deploy.errors import DeployError
-from diegod.v1.app_pb2 import AppConfig
+from diegod.v1.app_pb2 import AppConfig, Release
 
 TWO_APPS = "applications:\n- {name: api, path: server}\n- {name: ui, docker: {image: nginx}}"
 
@@ -90,3 +91,40 @@ def test_a_procfile_applies_even_if_it_is_not_uploaded():
     assert any("Rename it" in note for note in prepared().notes)
     Path("Procfile.txt").rename("Procfile")
     assert prepared().config.release_command == "migrate"
+
+
+def test_the_commands_of_the_manifest_are_evidence():
+    Path("manifest.yml").write_text("applications: [{command: bundle exec puma}]")
+    Path("package.json").write_text('{"scripts": {"start": "node ."}}')
+    Path("Gemfile").write_text("")
+    assert prepare_push(*targets(), None, AppConfig(), ()).builder == "ruby"
+
+
+@pytest.mark.parametrize(("buildpack", "builder"), [("go", "dockerfile"), ("python", "python")])
+def test_a_dockerfile_still_replaces_the_buildpack_of_a_newer_builder(buildpack, builder):
+    Path("manifest.yml").write_text(f"applications: [{{buildpack: {buildpack}_buildpack}}]")
+    Path("Dockerfile").write_text("FROM scratch")
+    Path("main.py").write_text("")
+    assert prepare_push(*targets(), None, AppConfig(), ()).builder == builder
+
+
+def test_auto_forgets_the_builder_of_the_current_release():
+    Path("package.json").write_text('{"scripts": {"start": "node ."}}')
+    Path("index.php").write_text("")
+    target, current = PushTarget("a", Path()), Release(builder="node")
+    assert prepare_push(target, current, AppConfig(), ()).builder == "node"
+    again = prepare_push(target, current, AppConfig(build={"builder": "auto"}), ())
+    assert again.builder == "php"
+
+
+def test_a_jar_is_pushed_alone():
+    with zipfile.ZipFile("shop-1.0-SNAPSHOT.jar", "w") as jar:
+        jar.writestr("META-INF/MANIFEST.MF", "Main-Class: Shop\r\nBuild-Jdk-Spec: 17\r\n")
+    Path("index.html").write_text("")
+    [target] = push_targets(Session(), Path("shop-1.0-SNAPSHOT.jar"), "", ManifestOptions())
+    found = prepare_push(target, None, AppConfig(), ())
+    assert (target.name, found.plan.summary) == ("shop", "Java 17, prebuilt")
+    assert list(found.source.paths()) == ["shop-1.0-SNAPSHOT.jar"]
+    target.directory.write_text("damaged")
+    with pytest.raises(DeployError, match="not a valid archive"):
+        prepare_push(target, None, AppConfig(), ())

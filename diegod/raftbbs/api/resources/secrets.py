@@ -4,13 +4,14 @@ Only cells can read the values back, through `RingService.read_secrets`. Routers
 the passwords for basic authentication (`internal/route_users.py`).
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from diegod.internal.v1 import command_pb2 as c
 from diegod.internal.v1.command_pb2 import StoredSecret
 from diegod.models.definitions.actions import secret_headers
 from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.network.basic_auth import UnusableSecretError, users_in
+from diegod.models.network.workload_names import name_of
 from diegod.models.validation import secret_rules as rules
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.models.validation.field_rules import domain as domain_rule
@@ -65,7 +66,25 @@ class SecretService:
             secret=versions[0].secret if versions else None,  # it may have been removed meanwhile
             unchanged=all(each.revision != outcome.revision for each in versions),
             restarted=[guid for guid, since in restarting.items() if since >= outcome.revision],
+            outdated=await self._outdated(versions[0]) if len(versions) > 1 else [],
         )
+
+    async def _outdated(self, latest: c.StoredSecretVersion) -> Sequence[api.OutdatedLrp]:
+        secret = latest.secret
+        async with self._handle.snapshot() as state:
+            return [
+                api.OutdatedLrp(name=name_of(lrp), app=lrp.app, instances=lrp.instances)
+                async for lrp, definition in unhurried(_lrps(state, secret.domain, secret.name))
+                if lrp is not None
+                and not lrp.stopped
+                and lrp.definition_revision < latest.revision
+                and any(
+                    each.name == secret.name
+                    and each.key in ("", *secret.changed_keys)
+                    and each.on_change == SecretReference.NOTHING
+                    for each in definition.secrets
+                )
+            ]
 
     async def _check_route_users(self, domain: str, request: api.SetSecretRequest) -> None:
         """Reject values that would close a route which uses the secret for basic authentication."""

@@ -101,6 +101,7 @@ class AppService:
             builder=given.builder,
             rollback_of=given.rollback_of,
             request_id=request.request_id,
+            source_ids=given.source_ids,
         )
         _reject([*rules.required("request_id", request.request_id), *release_problems(release)])
         add = c.AddRelease(**key, token=request.token, release=release)

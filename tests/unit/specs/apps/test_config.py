@@ -5,9 +5,9 @@ import pytest
 from diegod.specs.apps.config import (
     AppConfigError,
     changed_variables,
-    chosen_builder,
     merge_config,
     retain_instances,
+    selected_builder,
 )
 from diegod.specs.apps.procfile import Procfile
 from diegod.v1.app_pb2 import AppConfig
@@ -73,9 +73,9 @@ def test_unset_removes_a_name_from_the_app_and_its_builds():
 
 def test_only_the_builder_of_a_flag_is_retained():
     by_flag, by_manifest = merged(flags=builder("node")), merged(manifest=builder("python"))
-    assert chosen_builder(by_flag, builder("python"), AppConfig()) == "node"
-    assert chosen_builder(by_flag, builder("python"), builder("auto")) == "python"
-    assert chosen_builder(by_manifest, None, AppConfig()) == ""
+    assert selected_builder(by_flag, AppConfig()) == "node"
+    assert selected_builder(by_flag, builder("auto")) == ""
+    assert selected_builder(by_manifest, AppConfig()) == ""
     assert merged(previous=by_flag, flags=builder("auto")).build.builder == ""
 
 

@@ -50,7 +50,7 @@ def test_a_complete_manifest():
     "key",
     [
         *("memory: 256", "memory: much", "instances: -1", "instances: ((n))", "timeout: 1m"),
-        *("health-check-type: web", "env: {A: []}", "env: [A=b]", "path: a.jar", "no-route: maybe"),
+        *("health-check-type: web", "env: {A: []}", "env: [A=b]", "path: a.zip", "no-route: maybe"),
         *("routes: [a b]", "routes: [{protocol: tcp}]", "routes: ['a.example:99999']", "<<: a"),
         *("docker: {username: a}", "processes: [{command: a}]", "command: a: b"),
         "sidecars: [{name: a, command: b, process_types: []}]",
@@ -70,7 +70,7 @@ def test_an_invalid_key_is_rejected_with_its_line(key):
         ("memroy: 1G", Conversion.LEFT_OUT, False),
         ("host: b", Conversion.LEFT_OUT, False),
         ("random-route: true", Conversion.CHANGED, False),
-        ("buildpack: go_buildpack", Conversion.LEFT_OUT, True),
+        ("buildpack: binary_buildpack", Conversion.LEFT_OUT, True),
         ("buildpacks: [apt, https://a.example/nodejs-buildpack.git#v1]", Conversion.CHANGED, True),
     ],
 )

@@ -1,0 +1,40 @@
+# Compiles the binary targets `names` of a Cargo project to target/release.
+# shellcheck disable=SC2154  # the builder prepends the parameters
+if [ -n "$toolchain" ]; then
+    RUSTUP_HOME=$(keyed_directory rustup "$toolchain")
+    export RUSTUP_HOME
+    step "Installing Rust $toolchain"
+    # Without a toolchain file, rustup needs the name. With one, it also installs the listed targets.
+    # Before version 1.28, `rustup show` does that.
+    if [ -f rust-toolchain ] || [ -f rust-toolchain.toml ]; then set --; else set -- "$toolchain"; fi
+    rustup toolchain install --no-self-update --profile minimal "$@" || rustup show ||
+        fail $? "rustup cannot install $toolchain"
+    [ $# = 0 ] || export RUSTUP_TOOLCHAIN="$toolchain"
+elif [ -n "${RUST_VERSION:-}" ]; then
+    # rustup would download the image's toolchain again under the name in rust-toolchain.toml.
+    export RUSTUP_TOOLCHAIN="$RUST_VERSION"
+fi
+CARGO_TARGET_DIR=$(keyed_directory rust-target "$(rustc -V)")
+export CARGO_TARGET_DIR CARGO_HOME="$DIEGOD_CACHE/cargo" CARGO_BUILD_JOBS="${CARGO_BUILD_JOBS:-$DIEGOD_JOBS}" \
+    CARGO_PROFILE_RELEASE_STRIP="${CARGO_PROFILE_RELEASE_STRIP:-debuginfo}" SQLX_OFFLINE="${SQLX_OFFLINE:-true}"
+build_assets
+rm -rf target
+# Cargo detects changes by modification times, which are the same in every upload.
+find . -path ./vendor -prune -o -type f -writable -exec touch {} +
+# Without Cargo.lock, the versions of the last build are retained.
+lock=$CARGO_TARGET_DIR/Cargo.lock
+if [ -z "$is_locked" ] && [ -f "$lock" ]; then cp "$lock" .; fi
+step "Compiling with $(rustc -V | cut -d' ' -f1,2)"
+messages=$(mktemp)
+if grep -qs '^default-members' Cargo.toml; then set --; else set -- --workspace; fi
+cargo build --release --bins "$@" ${is_locked:+--locked} --message-format=json-render-diagnostics >"$messages" ||
+    fail $? "cargo cannot build the app"
+cp Cargo.lock "$lock"
+mkdir -p target/release
+sed -n 's/.*"executable":"\([^"]*\)".*/\1/p' "$messages" | while IFS= read -r file; do
+    cp "$file" target/release/
+done
+for name in $names; do
+    [ -f "target/release/$name" ] || fail 1 "cargo did not build $name"
+done
+if grep -qs vendor .cargo/config.toml; then rm -rf vendor; fi

@@ -1,0 +1,61 @@
+"""Describes what a first push of a directory would do. It does not use the cluster."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from diegod.builders.base_images import plan_images, tool_images
+from diegod.contracts.builder import BuildError
+from diegod.deploy.apps.preparation import PreparedPush, prepare_push
+from diegod.deploy.apps.targets import PushTarget
+from diegod.deploy.errors import DeployError
+from diegod.models.errors import Reason
+from diegod.models.validation.release_rules import config_problems
+from diegod.specs.apps.config import commands_of
+from diegod.v1.app_pb2 import AppConfig
+
+
+@dataclass(frozen=True, kw_only=True)
+class PushPlan:
+    """The fields are the keys of `diegod push --dry-run -o json`."""
+
+    app: str
+    builder: str
+    reason: str
+    summary: str
+    versions: Mapping[str, str]  # the images, by use: "build", "run" or the name of a tool
+    system_packages: Sequence[str]
+    processes: Mapping[str, str]
+    files: int
+    size_bytes: int
+    notes: Sequence[str]
+
+
+def plan_push(target: PushTarget, flags: AppConfig, unset: Sequence[str]) -> PushPlan:
+    """Raises DeployError if a push would stop before the upload."""
+    prepared = prepare_push(target, None, flags, unset)
+    if problems := [str(each) for each in config_problems("config", prepared.config)]:
+        raise DeployError(Reason.INVALID_REQUEST, "the app cannot be deployed", problems)
+    plan, source = prepared.plan, prepared.source
+    return PushPlan(
+        app=target.name,
+        builder=prepared.builder,
+        reason=prepared.reason,
+        summary=plan.summary if plan else target.image or "Dockerfile",
+        versions=_images(prepared),
+        system_packages=list(plan.system_packages) if plan else [],
+        processes=commands_of(prepared.config),
+        files=len(source.paths()) if source else 0,
+        size_bytes=source.size if source else 0,
+        notes=list(prepared.notes),
+    )
+
+
+def _images(prepared: PreparedPush) -> dict[str, str]:
+    if prepared.plan is None:
+        return {}
+    try:
+        build, run = plan_images(prepared.plan, {}, prepared.config.build.base_image)
+    except BuildError as error:
+        raise DeployError(Reason.INVALID_REQUEST, str(error)) from None
+    images = {"build": build, **tool_images(prepared.plan, {}), "run": run}
+    return {use: rootfs.removeprefix("docker://") for use, rootfs in images.items()}

@@ -1,0 +1,27 @@
+"""Makes commands read .profile.d/*.sh and .profile, as on Heroku and Cloud Foundry. Pure."""
+
+import re
+from collections.abc import Collection
+
+from diegod.v1.app_pb2 import AppConfig
+
+_PROFILE_D = re.compile(r"\.profile\.d/[\w.+-]+\.sh", re.ASCII)
+_PREFIX = re.compile(r"(source /app/\.profile\S*; )*")
+
+
+def add_profile_scripts(config: AppConfig, paths: Collection[str]) -> None:
+    """`paths` are the files of the source."""
+    scripts = [*sorted(filter(_PROFILE_D.fullmatch, paths)), *({".profile"}.intersection(paths))]
+    prefix = "".join(f"source /app/{path}; " for path in scripts)
+    for process in config.processes:
+        process.command = prefix + process.command
+        for sidecar in process.sidecars:
+            sidecar.command = prefix + sidecar.command
+    if config.release_command:
+        config.release_command = prefix + config.release_command
+
+
+def profile_prefix(config: AppConfig) -> str:
+    """Return what `add_profile_scripts` has put before each command."""
+    match = _PREFIX.match(config.processes[0].command if config.processes else "")
+    return match[0] if match else ""

@@ -1,0 +1,1 @@
+const greeting: string = "built";

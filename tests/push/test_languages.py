@@ -1,0 +1,175 @@
+"""Go, Java, Ruby, PHP and Rust apps are changed and rolled back without a failed request."""
+
+import re
+import shutil
+
+import pytest
+
+from tests.push import language_apps
+from tests.push.cluster import PushCluster
+from tests.push.database import DATABASE_URL, JDBC
+from tests.push.generated_apps import GeneratedApp, replace_text
+from tests.push.language_packages import locked_source
+from tests.push.request_loop import no_failed_request
+
+pytestmark = [pytest.mark.root, pytest.mark.cluster, pytest.mark.timeout(1200)]
+
+
+def change_and_roll_back(cluster: PushCluster, app: GeneratedApp, *paths: str) -> str:
+    """Return the output of the second push, which must not use the package index."""
+    assert b"version-1" in cluster.request(app.name).body
+    with no_failed_request(cluster, app.name, "/", *paths):
+        app.set_version(2)
+        output = cluster.push_from_cache(app.name)
+        cluster.await_text(app.name, "version-2")
+        cluster.run("app", "rollback", app.name)
+    assert b"version-1" in cluster.request(app.name).body
+    return output
+
+
+def run_in(cluster: PushCluster, app: str, command: str) -> str:
+    return cluster.run("app", "run", app, "--", command).out.strip()
+
+
+@pytest.mark.ci
+def test_go_with_gin(cluster):
+    app = language_apps.gin(cluster)
+    output = cluster.push("gin")
+    assert "web (detected): bin/server" in output
+    assert "migrated" in output
+    change_and_roll_back(cluster, app)
+    found = run_in(cluster, "gin", "command -v go; ls /usr/local; cat $SSL_CERT_FILE")
+    assert "go" not in found.split()
+    assert "the certificates of the build image" in found
+
+
+def test_vendored_go_needs_no_proxy(cluster):
+    language_apps.gin(cluster)
+    (cluster.sources / "gin/Procfile").unlink()
+    server = 'package main\nimport ("net/http"; _ "embed"; _ "github.com/mattn/go-isatty")\n'
+    server += "//go:embed built.js\nvar script []byte\n"
+    server += 'func main() { http.ListenAndServe(":8080", http.HandlerFunc('
+    server += "func(w http.ResponseWriter, _ *http.Request) { w.Write(script) })) }\n"
+    cluster.write("gin", {"main.go": server, "built.js": ""})
+    cluster.develop("gin", "golang:1.26", "rm -r cmd; go mod tidy; go mod vendor; rm built.js")
+    cluster.add_images("node:24-slim")
+    cluster.write("gin", {"package.json": '{"scripts": {"build": "node -v >built.js"}}'})
+    assert "bin/shop" in cluster.push_from_cache("gin")
+    assert cluster.request("gin").body.startswith(b"v24.")
+
+
+def test_rust_with_axum(cluster):
+    app = language_apps.axum(cluster)
+    assert "Compiling tokio" in cluster.push("axum")
+    assert b"with libyaml" in cluster.request("axum").body
+    compiled = re.findall(r"Compiling (\S+) v", change_and_roll_back(cluster, app))
+    assert compiled == ["greeting", "shop"]
+    assert run_in(cluster, "axum", "command -v cargo cc; ls target/release") == "shop"
+
+
+@pytest.mark.usefixtures("database")
+def test_spring_boot_with_the_maven_wrapper_and_postgres(cluster):
+    app = language_apps.spring(cluster)
+    assert "Running ./mvnw" in cluster.push("spring", *JDBC)
+    assert cluster.request("spring", "/note").json == 1
+    assert 280 <= cluster.request("spring", "/heap-mb").json <= 310
+    change_and_roll_back(cluster, app, "/note")
+    assert run_in(cluster, "spring", "command -v javac || command -v mvn || true") == ""
+    cluster.run("app", "scale", "spring", "-m", "1g")
+    assert 570 <= cluster.request("spring", "/heap-mb").json <= 620
+
+
+@pytest.mark.usefixtures("database")
+def test_the_manifest_can_name_a_prebuilt_jar(cluster):
+    cluster.add_images("eclipse-temurin:21-jre")
+    manifest = "applications:\n- {name: jar, path: target/shop.jar, buildpack: java_buildpack}\n"
+    directory = cluster.write("jar", {"manifest.yml": manifest, "target/other.txt": ""})
+    shutil.copy(locked_source("spring").with_suffix(".jar"), directory / "target/shop.jar")
+    assert "Uploading 1 file" in cluster.push("jar", *JDBC)
+    assert cluster.request("jar", "/note").json == 1
+
+
+def test_gradle_with_a_wrapper_from_windows(cluster):
+    app = language_apps.gradle(cluster)
+    wrapper = cluster.sources / "gradle/gradlew"
+    wrapper.write_bytes(wrapper.read_bytes().replace(b"\n", b"\r\n"))
+    wrapper.chmod(0o644)
+    assert "Running ./gradlew" in cluster.push("gradle")
+    change_and_roll_back(cluster, app)
+
+
+@pytest.mark.usefixtures("database")
+def test_rails_with_assets_and_postgres(cluster):
+    def stylesheet() -> str:
+        return re.findall(r'href="(/assets/.*?\.css)"', cluster.request("rails").body.decode())[0]
+
+    app = language_apps.rails(cluster)
+    output = cluster.push("rails", *DATABASE_URL, "-e", "SECRET_KEY_BASE=key")
+    assert "CreateNotes: migrated" in output
+    assert cluster.request("rails", "/note").json == 1
+    first = stylesheet()
+    replace_text(cluster.sources / "rails/app/assets/stylesheets/application.css", ": 0", ": 1px")
+    assert "Reusing the gems" in change_and_roll_back(cluster, app, "/note", first)
+    assert stylesheet() == first
+    gems = run_in(cluster, "rails", "gem list --no-versions").split()
+    assert "puma" in gems
+    assert "sinatra" not in gems
+
+
+def test_sinatra_runs_without_bundle_exec_and_with_a_node_worker(cluster):
+    cluster.add_images("ruby:3.1", "node:24-slim")
+    language_apps.add_gems()
+    files = {
+        "Gemfile": 'source "https://rubygems.org"\ngem "sinatra"\ngem "puma"\n',
+        ".tool-versions": "ruby 3.1\n",
+        "app.rb": 'require "sinatra"\nget("/") { `node -p "require(\'ms\')(\'1s\')"` }\n',
+        "package.json": '{"dependencies": {"ms": "2"}, "scripts": {"work": "node worker.js"}}',
+        "worker.js": 'console.log("working"); setInterval(() => {}, 1000)',
+        "Procfile": "web: ruby app.rb\nworker: npm run work\n",
+    }
+    cluster.write("sinatra", files)
+    cluster.push("sinatra")
+    assert cluster.request("sinatra").body == b"1000\n"
+    assert "working" in cluster.run("app", "logs", "sinatra", "--process", "worker").out
+
+
+@pytest.mark.usefixtures("database")
+def test_laravel_with_assets_and_postgres(cluster):
+    app = language_apps.laravel(cluster)
+    assert "create_notes" in cluster.push("laravel", *DATABASE_URL)
+    assert cluster.request("laravel").body.strip() == b"version-1 3 production"
+    assert cluster.request("laravel", "/note").json == 1
+    assert b'"built"' in cluster.request("laravel", "/build/app.js").body
+    for path in ("/composer.json", "/../artisan", "/vendor/autoload.php", "/config/app.php"):
+        response = cluster.request("laravel", path)
+        assert response.status >= 400
+        assert b"<?php" not in response.body
+    change_and_roll_back(cluster, app, "/note", "/build/app.js")
+
+
+def test_plain_php_runs_and_never_sends_its_source(cluster):
+    cluster.add_images("php:8.2-apache")
+    script = (
+        '<?php $password = "example"; echo $_SERVER["HTTPS"] ?? "off", ini_get("memory_limit");'
+    )
+    hidden = ("db.inc", "send.php.bak", "send.php~", "config.ini", "vendor/a.txt", "data.sqlite")
+    files = {
+        **dict.fromkeys(("send.php", "lib/A.PHP", "private/a.php", *hidden), script),
+        "index.html": "form",
+        ".php-version": "8.2",
+        ".user.ini": "memory_limit = 77M",
+        "private/.htaccess": "Require all denied",
+        ".htaccess": "RewriteEngine On\nRewriteRule ^pretty$ send.php",
+    }
+    cluster.write("php", files)
+    cluster.push("php")
+    assert cluster.request("php").body == b"form"
+    for path in ("/send.php", "/pretty", "/lib/A.PHP"):
+        assert cluster.request("php", path).body == b"off77M"
+    for path in (*hidden, "private/a.php", ".user.ini", "lib/"):
+        assert cluster.request("php", f"/{path}").status == 403, path
+    assert cluster.request("php", "/missing").status == 404
+    cluster.write("php", {"Procfile": "web: vendor/bin/heroku-php-apache2 lib/"})
+    cluster.push("php")
+    assert cluster.request("php", "/A.PHP").body == b"off77M"
+    assert cluster.request("php", "/send.php").status == 404
