@@ -17,6 +17,7 @@ from tests.push.image_parts import (
     add_entrypoint,
     debian_root,
     install_from_conda_forge,
+    write_file,
 )
 from tests.push.language_images import IMAGES
 
@@ -74,6 +75,8 @@ def _add_node(root: Path, version: str) -> list[str]:
     accounts = {"passwd": "node:x:1000:1000::/home/node:/bin/bash\n", "group": "node:x:1000:\n"}
     for file, line in accounts.items():
         (root / "etc" / file).write_text((CACHE / "debian/etc" / file).read_text() + line)
+    # A build that extracts Node.js from this image does not get its variables.
+    write_file(root, "/usr/local/etc/npmrc", f"registry={INDEX_URL}/npm/\n")
     variables = [
         f"NPM_CONFIG_REGISTRY={INDEX_URL}/npm/",
         "YARN_UNSAFE_HTTP_WHITELIST=*.internal",

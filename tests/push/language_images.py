@@ -114,7 +114,7 @@ def _ruby(root: Path) -> Image:
 def _php(root: Path) -> Image:
     system = debian_root(
         *("php", "libapache2-mod-php", "apache2", "php-cli", "php-xml", "php-mbstring", "php-curl"),
-        *("php-sqlite3", "libpq-dev"),
+        *("php-sqlite3", "php-intl", "libpq-dev", "ca-certificates"),
     )
     (extensions,) = (debian_libraries() / "usr/lib/php").glob("2*")
     shutil.copytree(extensions, root / "usr/src/php-extensions")

@@ -61,7 +61,8 @@ def _lock_go(directory: Path, scratch: Path) -> None:
     """Go's download cache has the layout of a module proxy."""
     variables = (f"GOMODCACHE={scratch}", f"GOCACHE={scratch}/build", "GOFLAGS=-modcacherw")
     go = go_directory().parent / "bin/go"
-    _run_in(directory, *variables, f"GOROOT={go_directory()}", go, "mod", "tidy")
+    for arguments in (("mod", "tidy"), ("mod", "download")):
+        _run_in(directory, *variables, f"GOROOT={go_directory()}", go, *arguments)
     shutil.copytree(scratch / "cache/download", PACKAGES / "go", dirs_exist_ok=True)
 
 

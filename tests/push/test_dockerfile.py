@@ -150,7 +150,7 @@ def test_a_dockerfile_is_built_changed_and_built_from_the_cache(shop):
 def test_a_step_can_mount_a_single_file(shop):
     dockerfile = (
         "FROM busybox:1\n"
-        "RUN --mount=type=bind,source=page,target=/page install -D /page /www/page\n"
+        "RUN --mount=type=bind,source=page,target=/page cp /page /www\n"
         'EXPOSE 8080\nCMD ["httpd", "-f", "-p", "8080", "-h", "/www"]\n'
     )
     shop.push({"Dockerfile": dockerfile, "page": "mounted"}).succeeded()

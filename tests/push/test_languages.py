@@ -34,7 +34,7 @@ def run_in(cluster: PushCluster, app: str, command: str) -> str:
 @pytest.mark.ci
 def test_go_with_gin(cluster):
     app = language_apps.gin(cluster)
-    output = cluster.push("gin")
+    output = cluster.push("gin", "--build-env", "GOFLAGS=-tags=nomsgpack")  # it halves the time
     assert "web (detected): bin/server" in output
     assert "migrated" in output
     change_and_roll_back(cluster, app)
@@ -44,9 +44,10 @@ def test_go_with_gin(cluster):
 
 
 def test_vendored_go_needs_no_proxy(cluster):
+    """It also compiles the largest package of Gin within the default memory limit."""
     language_apps.gin(cluster)
     (cluster.sources / "gin/Procfile").unlink()
-    server = 'package main\nimport ("net/http"; _ "embed"; _ "github.com/mattn/go-isatty")\n'
+    server = 'package main\nimport ("net/http"; _ "embed"; _ "github.com/gin-gonic/gin")\n'
     server += "//go:embed built.js\nvar script []byte\n"
     server += 'func main() { http.ListenAndServe(":8080", http.HandlerFunc('
     server += "func(w http.ResponseWriter, _ *http.Request) { w.Write(script) })) }\n"

@@ -69,6 +69,14 @@ def test_bun_runs_a_script_whose_dependencies_npm_installs(cluster: PushCluster)
     assert cluster.request("runtime").body.split() == [b"before", b"ms"]
 
 
+def test_a_lock_file_that_bun_cannot_read_is_reported(cluster: PushCluster) -> None:
+    add_npm("bun@1")
+    files = {"package.json": json.dumps(PACKAGE), "index.ts": SERVER, "bun.lock": "<<<<<<< HEAD"}
+    cluster.write("damaged", files)
+    assert "Bun cannot read bun.lock" in cluster.push("damaged")
+    assert cluster.request("damaged").json["minute"] == 60_000
+
+
 def test_engines_selects_the_version_and_changes_are_installed(cluster: PushCluster) -> None:
     package = {**PACKAGE, "engines": {"node": "22.x"}}
     cluster.write("engines", {"package.json": json.dumps(package), "server.js": SERVER})

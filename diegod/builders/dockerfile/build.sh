@@ -82,13 +82,18 @@ add_secrets() {
 
 # The Docker format is needed for HEALTHCHECK, SHELL and ONBUILD.
 run_buildah() {
-    local name ignore_file=/dev/null
+    local name ignore_file=/dev/null context=/diegod/source
+    # Recent versions open a file for writing before they mount it, even if the mount is read-only.
+    if grep -ohi -e '--mount=[^ ]*' "$context/$dockerfile" | grep -vE 'type=(cache|secret|tmpfs|ssh)' >/dev/null; then
+        context=$TMPDIR/context
+        cp -dR --preserve=mode,timestamps /diegod/source "$context" 2>&1 || return
+    fi
     for name in .containerignore .dockerignore "$dockerfile.dockerignore"; do
         if [[ -f /diegod/source/$name ]]; then ignore_file=/diegod/source/$name; fi
     done
     buildah build --layers --force-rm --format=docker --pull-never --tag="$result" \
         --ignorefile="$ignore_file" --file="/diegod/source/$dockerfile" \
-        "${contexts[@]}" "${options[@]}" /diegod/source 2>&1
+        "${contexts[@]}" "${options[@]}" "$context" 2>&1
 }
 
 # The last line stops the filter, even if a background process of the build holds the pipe open.

@@ -55,7 +55,7 @@ install_manager() {
   [ -n "$spec$bun_spec" ] || return 0
   manager_directory=$cache/manager-$(echo "$spec$bun_spec $(node -v)" | cksum | tr -dc 0-9)
   if [ ! -d "$manager_directory" ]; then
-    echo "-----> Installing $spec${spec:+ }$bun_spec"
+    echo "-----> Installing${spec:+ $spec}${bun_spec:+ $bun_spec}"
     rm -rf "$cache"/manager-*
     npm install --global --prefix "$cache/manager-new" --loglevel error ${spec:+"$spec"} ${bun_spec:+"$bun_spec"}
     # Bun's install script has moved the executable for this processor out of these packages.
@@ -115,6 +115,10 @@ install_dependencies() {
     yarn) yarn install --non-interactive --prefer-offline --production="$only" ${lock_file:+--frozen-lockfile} ;;
     berry) if [ -n "$lock_file" ]; then yarn install --immutable; else yarn install --no-immutable; fi ;;
     bun) if $only; then set -- --omit=dev; else set --; fi
+      if [ -n "$lock_file" ] && ! bun pm hash >/dev/null 2>&1; then
+        echo "warning: Bun cannot read $lock_file, and ignores it. To repair it, run: bun install"
+        lock_file=''
+      fi
       NODE_ENV=development bun install "$@" ${lock_file:+--frozen-lockfile} ;;
   esac
 }

@@ -32,7 +32,7 @@ prune_dev_dependencies() {
   case $flavor in
     npm) npm prune --omit=dev --ignore-scripts --prefer-offline ;;
     pnpm) CI=true pnpm install --prod --frozen-lockfile --ignore-scripts --prefer-offline ;;
-    bun) retain_only bun install --omit=dev --frozen-lockfile --ignore-scripts ;;
+    bun) retain_only bun install --omit=dev --ignore-scripts ;;
     yarn) retain_only yarn install --non-interactive --production=true --frozen-lockfile --ignore-scripts --prefer-offline ;;
     berry)
       if ! yarn workspaces focus --help 2>/dev/null | grep -q -e --production; then
