@@ -4,14 +4,15 @@ import shutil
 
 from tests.push.cluster import PushCluster
 from tests.push.generated_apps import GeneratedApp, replace_text
+from tests.push.image_parts import INDEX_URL
 from tests.push.language_packages import add_gems, locked_source
 
-_GEMFILE = """source "https://rubygems.org"
+_GEMFILE = f"""source "{INDEX_URL}/gems"
 ruby "~> 3.1.0"
 gem "rails", "~> 6.1"
 gem "pg"
 gem "puma"
-group(:development) { gem "sinatra" }
+group(:development) {{ gem "sinatra" }}
 """
 _RAILS_ROUTES = """Rails.application.routes.draw do
   root "pages#index"
@@ -37,12 +38,12 @@ def axum(cluster: PushCluster) -> GeneratedApp:
 
 def spring(cluster: PushCluster) -> GeneratedApp:
     cluster.add_images("maven:3-eclipse-temurin-21", "eclipse-temurin:21-jre")
-    return _copy(cluster, "spring", "src/main/java/shop/Shop.java")
+    return _copy(cluster, "spring", "src/main/java/storefront/Shop.java")
 
 
 def gradle(cluster: PushCluster) -> GeneratedApp:
     cluster.add_images("eclipse-temurin:21-jdk", "eclipse-temurin:21-jre")
-    return _copy(cluster, "gradle", "src/main/java/shop/Shop.java")
+    return _copy(cluster, "gradle", "src/main/java/storefront/Shop.java")
 
 
 def laravel(cluster: PushCluster) -> GeneratedApp:

@@ -107,7 +107,7 @@ def _ruby(root: Path) -> Image:
     (root / "usr/local/bundle").mkdir(parents=True)
     return debian_root("ruby", "ruby", "bundler", "libpq5", "libxml2", "libxslt1.1"), [
         *(f"PATH=/usr/local/bundle/bin:{PATH}", "LANG=C.UTF-8", "GEM_HOME=/usr/local/bundle"),
-        *("BUNDLE_APP_CONFIG=/usr/local/bundle", f"BUNDLE_MIRROR__ALL={INDEX_URL}/gems"),
+        *("BUNDLE_APP_CONFIG=/usr/local/bundle",),
     ]
 
 

@@ -9,6 +9,7 @@ from tests.push import language_apps
 from tests.push.cluster import PushCluster
 from tests.push.database import DATABASE_URL, JDBC
 from tests.push.generated_apps import GeneratedApp, replace_text
+from tests.push.image_parts import INDEX_URL
 from tests.push.language_packages import locked_source
 from tests.push.request_loop import no_failed_request
 
@@ -121,7 +122,7 @@ def test_sinatra_runs_without_bundle_exec_and_with_a_node_worker(cluster):
     cluster.add_images("ruby:3.1", "node:24-slim")
     language_apps.add_gems()
     files = {
-        "Gemfile": 'source "https://rubygems.org"\ngem "sinatra"\ngem "puma"\n',
+        "Gemfile": f'source "{INDEX_URL}/gems"\ngem "sinatra"\ngem "puma"\n',
         ".tool-versions": "ruby 3.1\n",
         "app.rb": 'require "sinatra"\nget("/") { `node -p "require(\'ms\')(\'1s\')"` }\n',
         "package.json": '{"dependencies": {"ms": "2"}, "scripts": {"work": "node worker.js"}}',

@@ -8,7 +8,14 @@ from contextlib import suppress
 from typing import ClassVar
 
 from diegod.builders import priorities
-from diegod.builders.app_source import app_source, first_path, procfile_commands, read_json, text_at
+from diegod.builders.app_source import (
+    app_source,
+    first_path,
+    procfile_commands,
+    read_json,
+    text_at,
+    value_at,
+)
 from diegod.builders.commands import program_name, simple_commands
 from diegod.builders.node.assets import with_assets
 from diegod.builders.php.project import (
@@ -143,6 +150,13 @@ def _advice(source: Source, project: PhpProject) -> Iterator[str]:
     has_packages = any("/" in name for name, _ in project.requirements())
     if has_packages and not project.lock:
         yield "There is no composer.lock, so versions can differ. Run `composer update`."
+    if project.requires("symfony/asset-mapper") and not value_at(
+        project.composer, "scripts.compile"
+    ):
+        yield (
+            "The assets are not compiled. Add this to the scripts in composer.json: "
+            '"compile": "php bin/console asset-map:compile"'
+        )
     if project.requires("laravel/framework"):
         if "APP_KEY" not in app_source(source).variables:
             yield (

@@ -53,6 +53,11 @@ def find_dependencies(source: Source, project: Pyproject) -> Dependencies:
         return _locked(source, project, "poetry", "pyproject.toml")
     if project.has("project") or "setup.py" in paths:
         return _declared(source, project)
+    if "environment.yml" in paths:
+        raise BuildError(
+            "environment.yml needs conda, which is not supported. List the packages in "
+            "requirements.txt, or add a Dockerfile"
+        )
     return Dependencies("pip")
 
 

@@ -115,6 +115,8 @@ def _processes(
         return {"web": "bundle exec puma -b tcp://0.0.0.0:$PORT"}
     if gemfile.has("unicorn"):
         return {"web": "bundle exec unicorn -l 0.0.0.0:$PORT"}
+    if gemfile.has("thin"):
+        return {"web": "bundle exec thin start -a 0.0.0.0 -p $PORT"}
     if gemfile.has("falcon"):
         return {"web": "bundle exec falcon serve --count 1 -b http://0.0.0.0:$PORT"}
     if re.search(r"(?m)^    rack \([3-9]", gemfile.lock) and not gemfile.has("rackup"):

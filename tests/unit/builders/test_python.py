@@ -53,6 +53,7 @@ def test_version_and_tool(files: Files, summary: str) -> None:
         ({"pyproject.toml": "project.dependencies = [1]"}, "pyproject.toml"),
         ({"requirements.txt": "six\n-r base.txt"}, "requirements.txt:2"),
         ({"uv.lock": ""}, "uv.lock"),
+        ({"environment.yml": ""}, "environment.yml"),
         ({"Pipfile": "[packages"}, "Pipfile"),
         ({"runtime.txt": "python-<%= version %>"}, "runtime.txt"),
     ],

@@ -1,4 +1,4 @@
-package shop;
+package storefront;
 
 import com.google.gson.Gson;
 import com.sun.net.httpserver.HttpServer;

@@ -1,4 +1,4 @@
-package shop;
+package storefront;
 
 import org.springframework.boot.SpringApplication;
 import org.springframework.boot.autoconfigure.SpringBootApplication;
