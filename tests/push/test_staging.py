@@ -7,8 +7,9 @@ from urllib.parse import quote
 
 import pytest
 
+from tests.push.base_images import image_source
 from tests.push.cluster import INDEX_TOKEN, PushCluster
-from tests.push.image_parts import INDEX_URL, image_source
+from tests.push.image_parts import INDEX_URL
 
 pytestmark = [pytest.mark.root, pytest.mark.cluster]
 
