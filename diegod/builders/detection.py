@@ -18,6 +18,8 @@ _STATIC, _NODE = "static", "node"
 #: Before the others existed, their buildpacks needed a Dockerfile or a plugin, which still apply.
 FIRST_BUILDERS = ("python", _NODE, _STATIC)
 _LANGUAGES = ("python", _NODE, "go", "java", "ruby", "php", "rust")
+#: A program in these languages, without server code, may only generate the site next to it.
+_MAY_GENERATE_SITES = ("go", "java", "ruby", "rust")
 
 Detections = Mapping[str, Detection]  # by builder
 
@@ -30,7 +32,10 @@ def weigh_evidence(source: AppSource, found: Detections, previous: str) -> tuple
     best = max(found, key=lambda name: found[name].priority, default="")
     highest = found[best].priority if best else 0
     buildpack = "".join(source.buildpacks[-1:])
-    is_replaced = buildpack in found and {buildpack, previous} <= {*_LANGUAGES, _STATIC}
+    is_replaced = buildpack in found.keys() - {previous} and {buildpack, previous} <= {
+        *_LANGUAGES,
+        _STATIC,
+    }
     is_overridden = is_replaced or (previous in _LANGUAGES and "Staticfile" in source.paths())
     if previous in found and not is_overridden and _still_fits(source, previous, found[previous]):
         if previous == best:
@@ -129,6 +134,8 @@ def _describe_process(source: AppSource, process: str) -> str:
 
 def _check_unique(found: Detections, highest: int) -> None:
     best = [name for name, detection in found.items() if detection.priority == highest]
+    if highest == priorities.PROGRAM and best[0] in _MAY_GENERATE_SITES and _STATIC in found:
+        best.append(_STATIC)
     if len(best) > 1:
         matches = " and ".join(f"{name} ({found[name].reason})" for name in best)
         choices = " or ".join(f"--builder {name}" for name in best)

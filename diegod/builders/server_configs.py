@@ -41,10 +41,13 @@ def foreign_config_notes(source: Source, pattern: str, advice: str) -> Iterator[
                 f"not applied, so the files would be public. {advice}, and list the file in "
                 ".cfignore. Or add a Dockerfile that uses it"
             )
-        if _TEMPLATE.search(text) and (handler := _HANDLER.search(text)):
+        is_used = _TEMPLATE.search(text) or (
+            path == "nginx.conf" and "Staticfile" in source.paths()
+        )
+        if is_used and (handler := _HANDLER.search(text)):
             raise BuildError(
                 f"{in_one_line(path, 100)} passes requests to other code ({handler[0]}), but this "
-                "file is not applied. Add a Dockerfile that uses it"
+                "file is not applied. Add a Dockerfile that uses it, or list it in .cfignore"
             )
     for path in paths[:_NOTES_MAX]:
         yield f"Not applied: {in_one_line(path, 100)}. {advice}."

@@ -11,7 +11,9 @@ from diegod.contracts.builder import BuildError, Source
 
 _SKIPPED = re.compile(r"(.*/)?(vendor|testdata|_?examples?|Godeps|node_modules|[._][^/]*)/.*")
 _PACKAGE = re.compile(r"^package (\w+)", re.MULTILINE)
-_NOT_BUILT = re.compile(r"^//(go:build| \+build) (ignore|tools|mage|js|wasm|windows)\b", re.M)
+_NOT_BUILT = re.compile(
+    r'^//(go:build| \+build) (ignore|tools|mage|js|wasm|windows)\b|"syscall/js"', re.M
+)
 _READS_MAX = 5000
 
 

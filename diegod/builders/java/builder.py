@@ -19,6 +19,7 @@ _BUILD_FILE = {
         r"((?!build/)[^/]+/){0,4}[^/]+\.gradle(\.kts)?|gradle/libs\.versions\.toml"
     ),
 }
+_SOURCE_SUFFIXES = (".java", ".kt", ".groovy", ".scala")
 _MANIFEST = "META-INF/MANIFEST.MF"
 _FRAMEWORKS = re.compile(r"spring[.-]boot|springframework|quarkus|micronaut|ktor|javalin|vertx")
 _PORT_PROPERTIES = {"quarkus": "quarkus.http.port", "micronaut": "micronaut.server.port"}
@@ -45,6 +46,8 @@ class JavaBuilder:
 
     def detect(self, source: Source) -> Detection | None:
         if path := first_path(source, "pom.xml", *_GRADLE_FILES):
+            if not any(each.endswith(_SOURCE_SUFFIXES) for each in source.paths()):
+                return Detection(path, priorities.LANGUAGE_FILE)
             is_server = _FRAMEWORKS.search(_build_text(source, _tool(source)))
             return Detection(path, priorities.SERVER if is_server else priorities.PROGRAM)
         path = first_path(source, _MANIFEST, "WEB-INF/web.xml") or "".join(_archives(source)[:1])

@@ -7,7 +7,7 @@ from typing import ClassVar
 
 from diegod.builders import priorities
 from diegod.builders.app_source import first_path, procfile_commands
-from diegod.builders.node.frameworks import MULTI_PAGE_GENERATORS, SITE_GENERATORS
+from diegod.builders.node.frameworks import MULTI_PAGE_GENERATORS, SITE_GENERATORS, needed_adapter
 from diegod.builders.node.package_json import read_package
 from diegod.builders.node.project import read_project
 from diegod.builders.node.start_command import INDEX_FILES, is_static_site
@@ -47,8 +47,11 @@ class StaticBuilder:
         except BuildError:
             return None  # The Node.js builder reports the error.
         priority = priorities.BUILT_SITE if package.build_script else priorities.PAGE
-        is_site = is_static_site(source, package)
-        return Detection("package.json without a server", priority) if is_site else None
+        if is_static_site(source, package):
+            return Detection("package.json without a server", priority)
+        # Such a framework can be configured to write only pages, as an earlier push may have shown.
+        may_be_site = needed_adapter(source, package)
+        return Detection("package.json", priorities.LANGUAGE_FILE) if may_be_site else None
 
     def plan(self, source: Source) -> BuildPlan:
         settings = read_staticfile(source)

@@ -36,6 +36,8 @@ PYTHON = {"requirements.txt": "", "app.py": FLASK}
         ({"Gemfile": 'gem "jekyll"', "_config.yml": "", **PAGE}, "static"),
         ({"requirements.txt": "mkdocs", **PAGE}, "static"),
         ({"Cargo.toml": "[package]", "src/lib.rs": "", **VITE}, "static"),
+        ({"go.mod": "", "main.go": 'package main\nimport "syscall/js"', **PAGE}, "static"),
+        ({"pom.xml": "", **PAGE}, "static"),
         ({"CMakeLists.txt": "", **EXPRESS}, "node"),
         ({"api/assets/main.js": "export default search", "vendor.jar": "", **PAGE}, "static"),
         ({"Staticfile": "", "send.php": "", **PAGE}, "static"),
@@ -63,6 +65,7 @@ def test_the_evidence_selects_a_builder(files, builder):
         ({"Procfile": "web: ./server", **PAGE}, r"also a server \(`web: \./server`\)"),
         ({"Procfile": "web: bin/boot", "Staticfile": "", **PAGE}, "has a web command"),
         ({**PYTHON, **EXPRESS}, "--builder node or --builder python"),
+        ({**GO, "main.go": "package main", **PAGE}, "--builder go or --builder static"),
         ({**GO, **RACK}, "--builder go or --builder ruby"),
         (
             {"Procfile": "web: puma\nworker: python w.py", **RACK, **PYTHON},
@@ -108,6 +111,7 @@ def test_the_builder_flag_publishes_a_server_as_files():
         ({"Procfile": "web: gunicorn app:app", **PYTHON, **EXPRESS}, "node", "python"),
         ({"Staticfile": "", **EXPRESS}, "node", "static"),
         (VITE, "node", "static"),
+        (package_json(scripts={"build": "b"}, dependencies={"vike": "0"}), "static", "static"),
         (GO, "python", "go"),
         (GO, "dockerfile", "go"),
     ],
@@ -124,6 +128,9 @@ def test_an_app_whose_source_was_published_is_not_published_again():
 def test_the_buildpack_decides_between_two_servers():
     assert chosen_builder({**GO, **RACK}, buildpack="node ruby") == "ruby"
     assert chosen_builder({**GO, **RACK}, "go", buildpack="ruby") == "ruby"
+    assert (
+        chosen_builder({"Procfile": "release: python3 a.py", **EXPRESS}, "node", "node") == "node"
+    )
     assert chosen_builder(PAGE, "static", buildpack="a custom nginx configuration") == "static"
 
 
@@ -163,6 +170,8 @@ def test_other_server_settings_are_reported():
     assert "Not applied: nginx.conf" in notes_of({"nginx.conf": rules, **PAGE})
     with pytest.raises(BuildError, match="proxy_pass"):
         plan_build({"nginx.conf": "listen {{port}}; proxy_pass http://a;", **PAGE})
+    with pytest.raises(BuildError, match="proxy_pass"):
+        plan_build({"nginx.conf": "proxy_pass http://a;", "Staticfile": "", **PAGE})
 
 
 @pytest.mark.parametrize(

@@ -12,8 +12,11 @@ MAIN = "package main\nfunc main() { http.ListenAndServe() }"
 GO = {"go.mod": "module example.com/shop/v2\ngo 1.22", "main.go": MAIN}
 GO_COMMANDS = {"go.mod": "module shop", "cmd/seed/a.go": MAIN, "cmd/shop-api/a.go": MAIN}
 CARGO = {"Cargo.toml": 'package.name = "shop"', "src/main.rs": ""}
-BOOT = {"pom.xml": "spring-boot <!-- <release>25</release> --> <java.version>17</java.version>"}
-GRADLE = {"build.gradle.kts": "plugins {\n  application\n}"}
+BOOT = {
+    "A.java": "",
+    "pom.xml": "spring-boot <!-- <release>25</release> --> <java.version>17</java.version>",
+}
+GRADLE = {"A.kt": "", "build.gradle.kts": "plugins {\n  application\n}"}
 JAR = {"a b.jar": "", "a b.jar!/META-INF/MANIFEST.MF": "Main-Class: a.B\nBuild-Jdk-Spec: 23"}
 RACK = {"Gemfile": 'gem "puma"', "config.ru": ""}
 RAILS = {
