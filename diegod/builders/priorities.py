@@ -17,3 +17,5 @@ UNSUPPORTED_TOOL = 12
 PAGE = 10
 #: The source only has a language file. Site generators and linters also have those.
 LANGUAGE_FILE = 5
+#: The source has an index.html, but also its own web command.
+SERVED_PAGE = 1

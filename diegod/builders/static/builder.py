@@ -41,7 +41,9 @@ class StaticBuilder:
             return Detection("Staticfile", priorities.STATICFILE)
         if "package.json" not in paths:
             index = next((name for name in INDEX_FILES if name in paths), "")
-            return Detection(index, priorities.PAGE) if index else None
+            is_served = "web" in procfile_commands(source)
+            priority = priorities.SERVED_PAGE if is_served else priorities.PAGE
+            return Detection(index, priority) if index else None
         try:
             package = read_package(source)
         except BuildError:

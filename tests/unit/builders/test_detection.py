@@ -37,6 +37,7 @@ PYTHON = {"requirements.txt": "", "app.py": FLASK}
         ({"requirements.txt": "mkdocs", **PAGE}, "static"),
         ({"Cargo.toml": "[package]", "src/lib.rs": "", **VITE}, "static"),
         ({"go.mod": "", "main.go": 'package main\nimport "syscall/js"', **PAGE}, "static"),
+        ({"Procfile": "web: ./start.sh", "requirements.txt": "", **PAGE}, "python"),
         ({"pom.xml": "", **PAGE}, "static"),
         ({"CMakeLists.txt": "", **EXPRESS}, "node"),
         ({"api/assets/main.js": "export default search", "vendor.jar": "", **PAGE}, "static"),
