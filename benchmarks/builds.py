@@ -38,18 +38,19 @@ async def run() -> list[str]:
 
 
 def _measure(directory: Path) -> Iterator[str]:
-    with push_cluster(directory, cells=1) as cluster, running_database(cluster):
+    with push_cluster(directory, cells=1) as cluster:
         for image in (*IMAGES, "node:24-slim"):
             cluster.add_images(image)
             cluster.run("task", "run", "--rm", "--image", image, "--", "true")
         for create, flags in _APPS.items():
             app = create(cluster)
-            first, changes = _time_push(cluster, app.name, *flags), []
-            for version in range(2, 2 + _CHANGES):
-                app.set_version(version)
-                changes.append(_time_push(cluster, app.name))
-                cluster.await_text(app.name, f"version-{version}")
-            cluster.run("app", "rm", app.name)
+            with running_database(cluster):
+                first, changes = _time_push(cluster, app.name, *flags), []
+                for version in range(2, 2 + _CHANGES):
+                    app.set_version(version)
+                    changes.append(_time_push(cluster, app.name))
+                    cluster.await_text(app.name, f"version-{version}")
+                cluster.run("app", "rm", app.name)
             yield rounds(f"{app.name}: first push", [first])
             yield rounds(f"{app.name}: push of a one-line change", changes)
             yield ratio(f"{app.name}: change compared with the first push", median(changes), first)
