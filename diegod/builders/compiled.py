@@ -67,6 +67,7 @@ def web_executable(source: Source, commands: Mapping[str, str], *preferred: str)
 
 
 def _check_web_command(source: Source, directory: str, executables: Sequence[str]) -> None:
+    """Raise BuildError if the web command runs a file that the image will not have."""
     *earlier, last = [*simple_commands(procfile_commands(source).get("web", ""))] or [["sh"]]
     path = posixpath.normpath(last[0].removeprefix(f"{APP_DIRECTORY}/"))
     known = (*executables, *(f"{directory}/{name}" for name in executables), *_SYSTEM_PROGRAMS)

@@ -1,4 +1,4 @@
-"""Parses npm's version ranges, such as `^20.19 || >=22`. Prerelease labels are ignored."""
+"""Parses the version ranges of npm, Composer and Bundler. Prerelease labels are ignored."""
 
 import re
 from collections.abc import Sequence

@@ -49,7 +49,7 @@ def test_system_packages_are_in_the_image(cluster: PushCluster) -> None:
     cluster.write("apt", {"Aptfile": "no-such-package\n"})
     done = cluster.try_push("apt")
     assert done.status == 1
-    assert "apt cannot install the packages" in done.err
+    assert "apt cannot install the packages. Check that the names in Aptfile" in done.err
 
 
 def test_the_layer_has_only_the_files_that_apt_changed(cluster: PushCluster) -> None:
