@@ -1495,7 +1495,7 @@ class TaskDefinition(_message.Message):
 
     @_builtins.property
     def networks(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """The networks of its domain that the task is in. It reaches only workloads that share one. Empty: the network "default" """
+        """The networks that the task is in, each as NAME or as DOMAIN/NAME for a shared one. It reaches only workloads that share one. Empty: the network "default" """
 
     @_builtins.property
     def output_image(self) -> Global___ImageOutput:
@@ -2749,6 +2749,21 @@ class LrpDefinition(_message.Message):
     REPLICATED: LrpDefinition.Mode.ValueType  # 0
     GLOBAL: LrpDefinition.Mode.ValueType  # 1
 
+    class _DnsMode:
+        ValueType = _typing.NewType("ValueType", _builtins.int)
+        V: _TypeAlias = ValueType  # noqa: Y015
+
+    class _DnsModeEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[LrpDefinition._DnsMode.ValueType], _builtins.type):
+        DESCRIPTOR: _descriptor.EnumDescriptor
+        VIRTUAL_IP: LrpDefinition._DnsMode.ValueType  # 0
+        CONTAINER_NAMES: LrpDefinition._DnsMode.ValueType  # 1
+        ROUND_ROBIN: LrpDefinition._DnsMode.ValueType  # 2
+
+    class DnsMode(_DnsMode, metaclass=_DnsModeEnumTypeWrapper): ...
+    VIRTUAL_IP: LrpDefinition.DnsMode.ValueType  # 0
+    CONTAINER_NAMES: LrpDefinition.DnsMode.ValueType  # 1
+    ROUND_ROBIN: LrpDefinition.DnsMode.ValueType  # 2
+
     @_typing.final
     class EnvironmentVariablesEntry(_message.Message):
         DESCRIPTOR: _descriptor.Descriptor
@@ -2834,6 +2849,7 @@ class LrpDefinition(_message.Message):
     APP_FIELD_NUMBER: _builtins.int
     AUTOSCALE_FIELD_NUMBER: _builtins.int
     AUTOMATIC_HOSTNAME_FIELD_NUMBER: _builtins.int
+    DNS_MODE_FIELD_NUMBER: _builtins.int
     process_guid: _builtins.str
     """The LRP's identifier in the cluster, of the characters [A-Za-z0-9_-]. In a spec file without `name`, it is the LRP's name"""
     domain: _builtins.str
@@ -2878,6 +2894,8 @@ class LrpDefinition(_message.Message):
     """The app of the same domain that the LRP belongs to. Removing the app removes the LRP"""
     automatic_hostname: _builtins.bool
     """Whether routers with a `domain` serve the first port as NAME.DOMAIN. Omitted: only if the cluster's `publish-all` is true and that port does not have `public: false`"""
+    dns_mode: Global___LrpDefinition.DnsMode.ValueType
+    """CONTAINER_NAMES adds the names that Docker gives containers, such as DOMAIN-NAME-1 and tasks.NAME. With ROUND_ROBIN, the LRP's name and aliases also resolve to the containers' addresses"""
     @_builtins.property
     def action(self) -> Global___Action:
         """The action that each instance runs"""
@@ -2960,7 +2978,7 @@ class LrpDefinition(_message.Message):
 
     @_builtins.property
     def networks(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """The networks of its domain that the LRP is in. It reaches only workloads that share one. Empty: the network "default" """
+        """The networks that the LRP is in, each as NAME or as DOMAIN/NAME for a shared one. It reaches only workloads that share one. Empty: the network "default" """
 
     @_builtins.property
     def published_ports(self) -> _containers.RepeatedCompositeFieldContainer[Global___PublishedPort]:
@@ -3018,10 +3036,11 @@ class LrpDefinition(_message.Message):
         app: _builtins.str = ...,
         autoscale: Global___AutoscalePolicy | None = ...,
         automatic_hostname: _builtins.bool | None = ...,
+        dns_mode: Global___LrpDefinition.DnsMode.ValueType = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_automatic_hostname", b"_automatic_hostname", "_cpu_weight", b"_cpu_weight", "_disk_mb", b"_disk_mb", "_drain_ms", b"_drain_ms", "_drain_timeout_ms", b"_drain_timeout_ms", "_instances", b"_instances", "_max_pids", b"_max_pids", "_memory_mb", b"_memory_mb", "_priority", b"_priority", "_start_timeout_ms", b"_start_timeout_ms", "_stop_timeout_ms", b"_stop_timeout_ms", "action", b"action", "automatic_hostname", b"automatic_hostname", "autoscale", b"autoscale", "check_definition", b"check_definition", "container", b"container", "cpu_weight", b"cpu_weight", "crash_policy", b"crash_policy", "disk_mb", b"disk_mb", "drain_ms", b"drain_ms", "drain_timeout_ms", b"drain_timeout_ms", "instances", b"instances", "max_pids", b"max_pids", "memory_mb", b"memory_mb", "placement", b"placement", "priority", b"priority", "routes", b"routes", "setup", b"setup", "start_timeout_ms", b"start_timeout_ms", "stop_timeout_ms", b"stop_timeout_ms", "update", b"update"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_automatic_hostname", b"_automatic_hostname", "_cpu_weight", b"_cpu_weight", "_disk_mb", b"_disk_mb", "_drain_ms", b"_drain_ms", "_drain_timeout_ms", b"_drain_timeout_ms", "_instances", b"_instances", "_max_pids", b"_max_pids", "_memory_mb", b"_memory_mb", "_priority", b"_priority", "_start_timeout_ms", b"_start_timeout_ms", "_stop_timeout_ms", b"_stop_timeout_ms", "action", b"action", "aliases", b"aliases", "annotation", b"annotation", "app", b"app", "automatic_hostname", b"automatic_hostname", "autoscale", b"autoscale", "check_definition", b"check_definition", "container", b"container", "cpu_weight", b"cpu_weight", "crash_policy", b"crash_policy", "depends_on", b"depends_on", "disk_mb", b"disk_mb", "domain", b"domain", "drain_ms", b"drain_ms", "drain_timeout_ms", b"drain_timeout_ms", "egress_rules", b"egress_rules", "environment_variables", b"environment_variables", "extra_hosts", b"extra_hosts", "hostname", b"hostname", "instances", b"instances", "max_pids", b"max_pids", "memory_mb", b"memory_mb", "metric_tags", b"metric_tags", "mode", b"mode", "name", b"name", "networks", b"networks", "placement", b"placement", "placement_tags", b"placement_tags", "ports", b"ports", "preempt", b"preempt", "priority", b"priority", "process_guid", b"process_guid", "published_ports", b"published_ports", "resolve_to_self", b"resolve_to_self", "rootfs", b"rootfs", "routes", b"routes", "secrets", b"secrets", "setup", b"setup", "sidecars", b"sidecars", "start_timeout_ms", b"start_timeout_ms", "stop_signal", b"stop_signal", "stop_timeout_ms", b"stop_timeout_ms", "update", b"update", "volume_mounted_files", b"volume_mounted_files", "volume_mounts", b"volume_mounts"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_automatic_hostname", b"_automatic_hostname", "_cpu_weight", b"_cpu_weight", "_disk_mb", b"_disk_mb", "_drain_ms", b"_drain_ms", "_drain_timeout_ms", b"_drain_timeout_ms", "_instances", b"_instances", "_max_pids", b"_max_pids", "_memory_mb", b"_memory_mb", "_priority", b"_priority", "_start_timeout_ms", b"_start_timeout_ms", "_stop_timeout_ms", b"_stop_timeout_ms", "action", b"action", "aliases", b"aliases", "annotation", b"annotation", "app", b"app", "automatic_hostname", b"automatic_hostname", "autoscale", b"autoscale", "check_definition", b"check_definition", "container", b"container", "cpu_weight", b"cpu_weight", "crash_policy", b"crash_policy", "depends_on", b"depends_on", "disk_mb", b"disk_mb", "dns_mode", b"dns_mode", "domain", b"domain", "drain_ms", b"drain_ms", "drain_timeout_ms", b"drain_timeout_ms", "egress_rules", b"egress_rules", "environment_variables", b"environment_variables", "extra_hosts", b"extra_hosts", "hostname", b"hostname", "instances", b"instances", "max_pids", b"max_pids", "memory_mb", b"memory_mb", "metric_tags", b"metric_tags", "mode", b"mode", "name", b"name", "networks", b"networks", "placement", b"placement", "placement_tags", b"placement_tags", "ports", b"ports", "preempt", b"preempt", "priority", b"priority", "process_guid", b"process_guid", "published_ports", b"published_ports", "resolve_to_self", b"resolve_to_self", "rootfs", b"rootfs", "routes", b"routes", "secrets", b"secrets", "setup", b"setup", "sidecars", b"sidecars", "start_timeout_ms", b"start_timeout_ms", "stop_signal", b"stop_signal", "stop_timeout_ms", b"stop_timeout_ms", "update", b"update", "volume_mounted_files", b"volume_mounted_files", "volume_mounts", b"volume_mounts"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__automatic_hostname: _TypeAlias = _typing.Literal["automatic_hostname"]  # noqa: Y015
     _WhichOneofArgType__automatic_hostname: _TypeAlias = _typing.Literal["_automatic_hostname", b"_automatic_hostname"]  # noqa: Y015

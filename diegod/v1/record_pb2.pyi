@@ -896,6 +896,7 @@ class PlacementNeeds(_message.Message):
     GRANTS_FIELD_NUMBER: _builtins.int
     GRANT_DOMAIN_FIELD_NUMBER: _builtins.int
     WRITES_HOST_PATH_FIELD_NUMBER: _builtins.int
+    NETWORK_DOMAINS_FIELD_NUMBER: _builtins.int
     rootfs_provider: _builtins.str
     """The rootfs's scheme and, for preloaded, its name: "preloaded:busybox", "dir" """
     strategy: _builtins.str
@@ -950,6 +951,10 @@ class PlacementNeeds(_message.Message):
     def grants(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The grants that its container options need, such as "device=/dev/dri". Host paths are in `host_folders`"""
 
+    @_builtins.property
+    def network_domains(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The other domains whose networks the workload is in"""
+
     def __init__(
         self,
         *,
@@ -978,10 +983,11 @@ class PlacementNeeds(_message.Message):
         grants: _abc.Iterable[_builtins.str] | None = ...,
         grant_domain: _builtins.str = ...,
         writes_host_path: _builtins.bool = ...,
+        network_domains: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_priority", b"_priority", "priority", b"priority", "resources", b"resources"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_priority", b"_priority", "cell_id", b"cell_id", "constraints", b"constraints", "features", b"features", "grant_domain", b"grant_domain", "grants", b"grants", "host_folders", b"host_folders", "host_network", b"host_network", "host_ports", b"host_ports", "image", b"image", "max_per_cell", b"max_per_cell", "max_per_zone", b"max_per_zone", "may_exceed_memory", b"may_exceed_memory", "network_of", b"network_of", "placement_tags", b"placement_tags", "preempt", b"preempt", "preferences", b"preferences", "priority", b"priority", "published_ports", b"published_ports", "resources", b"resources", "restricted_domain", b"restricted_domain", "rootfs_path", b"rootfs_path", "rootfs_provider", b"rootfs_provider", "strategy", b"strategy", "volumes", b"volumes", "writes_host_path", b"writes_host_path"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_priority", b"_priority", "cell_id", b"cell_id", "constraints", b"constraints", "features", b"features", "grant_domain", b"grant_domain", "grants", b"grants", "host_folders", b"host_folders", "host_network", b"host_network", "host_ports", b"host_ports", "image", b"image", "max_per_cell", b"max_per_cell", "max_per_zone", b"max_per_zone", "may_exceed_memory", b"may_exceed_memory", "network_domains", b"network_domains", "network_of", b"network_of", "placement_tags", b"placement_tags", "preempt", b"preempt", "preferences", b"preferences", "priority", b"priority", "published_ports", b"published_ports", "resources", b"resources", "restricted_domain", b"restricted_domain", "rootfs_path", b"rootfs_path", "rootfs_provider", b"rootfs_provider", "strategy", b"strategy", "volumes", b"volumes", "writes_host_path", b"writes_host_path"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__priority: _TypeAlias = _typing.Literal["priority"]  # noqa: Y015
     _WhichOneofArgType__priority: _TypeAlias = _typing.Literal["_priority", b"_priority"]  # noqa: Y015
@@ -1643,6 +1649,7 @@ class DesiredLrp(_message.Message):
     AUTOSCALE_FIELD_NUMBER: _builtins.int
     LAST_AUTOSCALE_FIELD_NUMBER: _builtins.int
     AUTOMATIC_HOSTNAME_FIELD_NUMBER: _builtins.int
+    DNS_MODE_FIELD_NUMBER: _builtins.int
     process_guid: _builtins.str
     domain: _builtins.str
     instances: _builtins.int
@@ -1664,6 +1671,8 @@ class DesiredLrp(_message.Message):
     app: _builtins.str
     """Copied from the definition"""
     automatic_hostname: _builtins.bool
+    """Copied from the definition"""
+    dns_mode: _definition_pb2.LrpDefinition.DnsMode.ValueType
     """Copied from the definition"""
     @_builtins.property
     def needs(self) -> Global___PlacementNeeds: ...
@@ -1757,10 +1766,11 @@ class DesiredLrp(_message.Message):
         autoscale: _definition_pb2.AutoscalePolicy | None = ...,
         last_autoscale: Global___AutoscaleStep | None = ...,
         automatic_hostname: _builtins.bool | None = ...,
+        dns_mode: _definition_pb2.LrpDefinition.DnsMode.ValueType = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_automatic_hostname", b"_automatic_hostname", "automatic_hostname", b"automatic_hostname", "autoscale", b"autoscale", "counts", b"counts", "crash_policy", b"crash_policy", "created_at", b"created_at", "definition", b"definition", "last_autoscale", b"last_autoscale", "needs", b"needs", "provenance", b"provenance", "rollout", b"rollout", "routes", b"routes", "update", b"update", "waiting", b"waiting"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_automatic_hostname", b"_automatic_hostname", "aliases", b"aliases", "app", b"app", "automatic_hostname", b"automatic_hostname", "autoscale", b"autoscale", "counts", b"counts", "crash_policy", b"crash_policy", "created_at", b"created_at", "definition", b"definition", "definition_revision", b"definition_revision", "depends_on", b"depends_on", "domain", b"domain", "instances", b"instances", "last_autoscale", b"last_autoscale", "mode", b"mode", "name", b"name", "needs", b"needs", "networks", b"networks", "ports", b"ports", "process_guid", b"process_guid", "provenance", b"provenance", "removing", b"removing", "rollout", b"rollout", "routes", b"routes", "routes_moved_in", b"routes_moved_in", "routes_moved_out", b"routes_moved_out", "scaled_revision", b"scaled_revision", "stopped", b"stopped", "update", b"update", "version", b"version", "virtual_address", b"virtual_address", "waiting", b"waiting"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_automatic_hostname", b"_automatic_hostname", "aliases", b"aliases", "app", b"app", "automatic_hostname", b"automatic_hostname", "autoscale", b"autoscale", "counts", b"counts", "crash_policy", b"crash_policy", "created_at", b"created_at", "definition", b"definition", "definition_revision", b"definition_revision", "depends_on", b"depends_on", "dns_mode", b"dns_mode", "domain", b"domain", "instances", b"instances", "last_autoscale", b"last_autoscale", "mode", b"mode", "name", b"name", "needs", b"needs", "networks", b"networks", "ports", b"ports", "process_guid", b"process_guid", "provenance", b"provenance", "removing", b"removing", "rollout", b"rollout", "routes", b"routes", "routes_moved_in", b"routes_moved_in", "routes_moved_out", b"routes_moved_out", "scaled_revision", b"scaled_revision", "stopped", b"stopped", "update", b"update", "version", b"version", "virtual_address", b"virtual_address", "waiting", b"waiting"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__automatic_hostname: _TypeAlias = _typing.Literal["automatic_hostname"]  # noqa: Y015
     _WhichOneofArgType__automatic_hostname: _TypeAlias = _typing.Literal["_automatic_hostname", b"_automatic_hostname"]  # noqa: Y015

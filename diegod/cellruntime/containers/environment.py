@@ -29,10 +29,9 @@ from diegod.contracts.backend import (
 from diegod.models.definitions.actions import disk_mb, memory_mb
 from diegod.models.limits import UNRESERVED_PIDS_MAX
 from diegod.models.network.host_port import join_host_port
+from diegod.models.network.workload_names import generated_hostname
 from diegod.models.validation.mounted_files import DEFAULT_FILE_MODE
 from diegod.v1.definition_pb2 import MountedFile
-
-_HOSTNAME_MAX = 63
 
 
 def container_spec(
@@ -146,12 +145,9 @@ def _limits(definition: Definition, memory_limit_mb: int) -> Limits:
 
 
 def _hostname(key: TaskKey | InstanceKey, name: str) -> str:
-    """A host name of at most 63 characters that people recognise."""
     if isinstance(key, TaskKey):
-        name = name or key.task_guid
-    else:
-        name = f"{(name or key.process_guid)[: _HOSTNAME_MAX - 12]}-{key.index}"
-    return name.replace("_", "-")[:_HOSTNAME_MAX].strip("-") or "container"
+        return generated_hostname(name or key.task_guid)
+    return generated_hostname(name or key.process_guid, key.index)
 
 
 def _labels(key: TaskKey | InstanceKey) -> Mapping[str, str]:

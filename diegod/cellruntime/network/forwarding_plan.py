@@ -81,7 +81,7 @@ class ForwardingPlan:
         self._ways: dict[str, CellWay] = {}
         self._policy_message = NetworkPolicy()
         self._policy = AccessPolicy(self._policy_message)
-        self._callers: dict[str, dict[Scope, int]] = {}  # by the domain that they call
+        self._callers: dict[Scope, dict[Scope, int]] = {}  # by the scope that they call
         self._containers: dict[str, LocalContainer] = {}  # by address
         self._resolvers: dict[Scope, str] = {}
         self._subnets: list[IPv4Network] = []
@@ -219,12 +219,14 @@ class ForwardingPlan:
         """Return those of the services and those of the tasks."""
         changes, domains, cells = self._changes.read(directory), outdated.domains, outdated.cells
         services, tasks = changes.services | changes.instances_of, changes.tasks
-        services.update(guid for domain in domains for guid in directory.services_in(domain))
+        for domain in domains:
+            services.update(directory.services_in(domain), directory.guests_of(domain))
         if not self._used_cells.keys().isdisjoint(cells):
             services.update(g for g, each in self._services.items() if each.cells & cells)
         if domains or cells:
-            rows = directory.tasks.items()
-            tasks.update(g for g, each in rows if each.domain in domains or each.cell_id in cells)
+            for guid, each in directory.tasks.items():
+                if each.cell_id in cells or domains & task_callee(each).scope.domains:
+                    tasks.add(guid)
         return services, tasks
 
     def _update_cluster(self) -> None:
@@ -291,21 +293,22 @@ class ForwardingPlan:
             self._resolvers.get(s, at) != at for s, at in resolvers.items()
         )
         self._resolvers = dict(resolvers)
-        for domain, _ in resolvers.keys() ^ self._numbers.keys():
-            outdated.domains.update((domain, *self._policy.domains_allowing(domain)))
+        for scope in resolvers.keys() ^ self._numbers.keys():
+            outdated.domains.update(scope.domains, self._policy.domains_allowing(scope.domain))
         known, self._callers = self._numbers, {}
         self._numbers = {s: known.get(s) or next(self._next_number) for s in resolvers}
         return True
 
-    def _callers_of(self, domain: str) -> Mapping[Scope, int]:
-        """The scopes that may have more access to this domain than every container has, or less."""
-        if domain not in self._callers:
-            self._callers[domain] = {
+    def _callers_of(self, callee: Scope) -> Mapping[Scope, int]:
+        """The scopes that may have more access to this one than every container has, or less."""
+        if callee not in self._callers:
+            self._callers[callee] = {
                 scope: number
                 for scope, number in self._numbers.items()
-                if scope.domain == domain or self._policy.has_allow_rules(scope.domain, domain)
+                if scope.domains & callee.domains
+                or self._policy.has_allow_rules(scope.domain, callee.domain)
             }
-        return self._callers[domain]
+        return self._callers[callee]
 
     def _update_service(
         self, guid: str, service: Service | None, instances: Iterable[ServiceInstance]
@@ -315,7 +318,8 @@ class ForwardingPlan:
             del self._guids[earlier.virtual_address]
         elements: set[Element] = set()
         if service is not None:
-            placed, callers = place(instances, self._way_to), self._callers_of(service.domain)
+            placed = place(instances, self._way_to)
+            callers = self._callers_of(Scope.of(service.domain, service.networks))
             rotation, vip = rotation_of(service, placed, earlier.order), service.virtual_address
             access = permissions.of_service(self._policy, callers, service, placed)
             elements = rotation.elements.union(access)
@@ -356,7 +360,7 @@ class ForwardingPlan:
             yield from self._of_address(task_callee(task), task.container_address)
 
     def _of_address(self, callee: Callee, address: str) -> Iterator[Element]:
-        callers = self._callers_of(callee.scope.domain)
+        callers = self._callers_of(callee.scope)
         return permissions.of_addresses(self._policy, callers, callee, [address])
 
 

@@ -9,6 +9,13 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 
+from diegod.cellruntime.services.container_names import (
+    Container,
+    container_names,
+    containers_of,
+    network_suffixes,
+    ready_addresses,
+)
 from diegod.internal.v1.ring_pb2 import Service
 from diegod.models.network.feed_rows import service_callee, service_name
 from diegod.models.network.reachability import (
@@ -17,9 +24,11 @@ from diegod.models.network.reachability import (
     Callee,
     Scope,
     changed_domains,
+    share_network,
 )
 from diegod.models.network.service_directory import ChangeReader, ServiceDirectory
 from diegod.models.network.services import INSTANCE_INDEX_MAX, ZONE, instance_address
+from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import NetworkPolicy
 
 #: The IPv4 addresses of each name, which is in lower case. A name without addresses is hidden.
@@ -33,6 +42,14 @@ _NAME_BYTES_MAX = 253
 class _Entry:
     service: Service
     surplus: frozenset[int]  # the indexes of instances beyond the desired number
+    containers: tuple[Container, ...] = ()  # only with a `dns_mode`
+
+    @cached_property
+    def addresses(self) -> tuple[str, ...]:
+        """What its short names and its aliases resolve to."""
+        if self.service.dns_mode == LrpDefinition.ROUND_ROBIN:
+            return ready_addresses(self.containers)
+        return (self.service.virtual_address,)
 
     @cached_property
     def callee(self) -> Callee:
@@ -71,7 +88,7 @@ class ClusterNames:
         self._policy_message = NetworkPolicy()
         self._policy = AccessPolicy(self._policy_message)
         self._entries: dict[str, _Entry] = {}  # by process guid
-        self._by_domain: dict[str, dict[str, _Entry]] = {}
+        self._by_domain: dict[str, dict[str, _Entry]] = {}  # including the guests of its networks
         self._public: dict[str, _Entry] = {}  # by name
         self._claims: dict[str, dict[str, _Entry]] = {}  # all services that want each public name
         self._sources: dict[Scope, _Sources] = {}
@@ -86,11 +103,14 @@ class ClusterNames:
             old, new = self._entries.get(guid), _entry(directory, guid)
             if old == new and guid not in reassessed:
                 continue
+            domains.update(*(each.callee.scope.domains for each in (old, new) if each))
+            if old and new and guid not in reassessed and _has_same_public_names(old, new):
+                self._store(new)
+                continue
             if old is not None:
                 names.update(self._remove(old, earlier))
             if new is not None:
                 names.update(self._add(new))
-            domains.update(each.service.domain for each in (old, new) if each)
         for name in names:
             self._choose_owner(name)
         if not domains and earlier is self._policy:
@@ -107,40 +127,55 @@ class ClusterNames:
         """Return the names that take precedence over the public ones for this scope."""
         reachable: list[_Entry] = []
         separated: list[_Entry] = []
-        for entry in self._entries_in(scope.domain):
-            is_reachable = self._policy.access(scope, entry.callee).is_any
-            (reachable if is_reachable else separated).append(entry)
-        own, aliases = _own(reachable), _aliases(reachable)
+        neighbours: list[_Entry] = []  # of other domains, in a shared network
+        foreign: list[_Entry] = []
+        for entry in self._entries_in(self._domains_of(scope)):
+            access = self._policy.access(scope, entry.callee)
+            if entry.service.domain == scope.domain:
+                (reachable if access.is_any else separated).append(entry)
+            elif access.is_any and share_network(scope, entry.callee.scope):
+                neighbours.append(entry)
+                foreign.append(entry)
+            elif access.rule is AccessRule.ALLOW_RULE:
+                foreign.append(entry)
+        own, allowed = _own(reachable), _foreign(foreign)
         hidden = [*_own(separated), *_aliases(separated, with_dots=False)]
-        allowed = _foreign(_by_priority(self._allowed(scope)))
-        claimed = (*own, *aliases, *hidden)
-        self._sources[scope] = _Sources(self._domains_of(scope), frozenset(claimed))
-
         names = _addresses(own)
-        for alias, addresses in aliases.items():
-            names.setdefault(alias, addresses)
-        for name in hidden:
-            names.setdefault(name, ())
+        for name, entry in own.items():
+            if not name.endswith(f".{scope.domain.lower()}.{ZONE}"):
+                names[name] = entry.addresses
+        own_containers, other_containers = (
+            _docker_names(scope, e) for e in (reachable, neighbours)
+        )
+        further = (
+            *_aliases(reachable).items(),
+            *((name, ()) for name in hidden),
+            *own_containers.items(),
+            *_neighbour_names(neighbours).items(),
+            *other_containers.items(),
+        )
+        for name, addresses in further:
+            names.setdefault(name, addresses)
+        claimed = frozenset((*own, *(name for name, _ in further)))
+        self._sources[scope] = _Sources(self._domains_of(scope), claimed)
         # `2.db.internal` must not resolve to another domain's `db` that has more instances.
-        for name in claimed:
+        for name in sorted(claimed):
             for other in filter(None, (self._public.get(name), allowed.get(name))):
                 for instance_name, _ in _instance_names(name, other):
                     names.setdefault(instance_name, ())
         for name, addresses in _addresses(allowed).items():
             names.setdefault(name, addresses)
-        return names
+        # The first name of an address is its reverse name.
+        return {name: names[name] for name in (*own_containers, *other_containers, *names)}
 
-    def _allowed(self, scope: Scope) -> Iterator[_Entry]:
-        for domain in self._policy.domains_allowing(scope.domain):
-            for entry in self._entries_in(domain):
-                if self._policy.access(scope, entry.callee).rule is AccessRule.ALLOW_RULE:
-                    yield entry
-
-    def _entries_in(self, domain: str) -> list[_Entry]:
-        return _by_priority(self._by_domain.get(domain, {}).values())
+    def _entries_in(self, domains: Iterable[str]) -> list[_Entry]:
+        groups = (self._by_domain.get(domain, {}) for domain in domains)
+        return _by_priority(
+            {guid: each for group in groups for guid, each in group.items()}.values()
+        )
 
     def _domains_of(self, scope: Scope) -> frozenset[str]:
-        return frozenset((scope.domain, *self._policy.domains_allowing(scope.domain)))
+        return scope.domains.union(self._policy.domains_allowing(scope.domain))
 
     def _is_affected(self, scope: Scope, domains: set[str], public_names: set[str]) -> bool:
         sources = self._sources[scope]
@@ -159,10 +194,16 @@ class ClusterNames:
             g for domain in changed_domains(before, after) for g in directory.services_in(domain)
         }
 
+    def _store(self, entry: _Entry) -> None:
+        guid = entry.service.process_guid
+        self._entries[guid] = entry
+        for domain in entry.callee.scope.domains:
+            self._by_domain.setdefault(domain, {})[guid] = entry
+
     def _add(self, entry: _Entry) -> Iterable[str]:
         """Return its public names."""
         guid = entry.service.process_guid
-        self._entries[guid] = self._by_domain.setdefault(entry.service.domain, {})[guid] = entry
+        self._store(entry)
         names = _public_names(entry, self._policy)
         for name in names:
             self._claims.setdefault(name, {})[guid] = entry
@@ -170,10 +211,12 @@ class ClusterNames:
 
     def _remove(self, entry: _Entry, policy: AccessPolicy) -> Iterable[str]:
         """Return the public names that it had under this policy."""
-        guid, domain = entry.service.process_guid, entry.service.domain
-        del self._entries[guid], self._by_domain[domain][guid]
-        if not self._by_domain[domain]:
-            del self._by_domain[domain]
+        guid = entry.service.process_guid
+        del self._entries[guid]
+        for domain in entry.callee.scope.domains:
+            del self._by_domain[domain][guid]
+            if not self._by_domain[domain]:
+                del self._by_domain[domain]
         names = _public_names(entry, policy)
         for name in names:
             del self._claims[name][guid]
@@ -193,7 +236,13 @@ def _entry(directory: ServiceDirectory, guid: str) -> _Entry | None:
     if (service := directory.services.get(guid)) is None:
         return None
     indexes = (each.index for each in directory.instances(guid))
-    return _Entry(service, frozenset(i for i in indexes if i >= service.instances))
+    containers = containers_of(directory.instances(guid)) if service.dns_mode else ()
+    return _Entry(service, frozenset(i for i in indexes if i >= service.instances), containers)
+
+
+def _has_same_public_names(old: _Entry, new: _Entry) -> bool:
+    """No public name resolves to the address of a container."""
+    return (old.service, old.surplus) == (new.service, new.surplus)
 
 
 def _by_priority(entries: Iterable[_Entry]) -> list[_Entry]:
@@ -229,14 +278,47 @@ def _foreign(entries: Iterable[_Entry]) -> dict[str, _Entry]:
 
 
 def _aliases(entries: list[_Entry], with_dots: bool = True) -> dict[str, tuple[str, ...]]:
+    aliases = ((alias, entry) for entry in entries for alias in entry.service.aliases)
+    return _merged((alias, entry) for alias, entry in aliases if with_dots or _is_label(alias))
+
+
+def _neighbour_names(entries: list[_Entry]) -> dict[str, tuple[str, ...]]:
+    """An alias of another domain cannot stand for a full name, such as `db.shop.internal`."""
+    return _merged(
+        (name, entry)
+        for entry in entries
+        for name in (entry.callee.name, *entry.service.aliases)
+        if not name.lower().removesuffix(".").endswith(f".{ZONE}")
+    )
+
+
+def _merged(claims: Iterable[tuple[str, _Entry]]) -> dict[str, tuple[str, ...]]:
     """Resolvers try a single label with the search domain first, so it gets that form too."""
     found: dict[str, dict[str, None]] = {}
-    for entry in entries:
-        for alias in (each.lower().removesuffix(".") for each in entry.service.aliases):
-            forms = (alias, f"{alias}.{ZONE}") if "." not in alias else (alias,) * with_dots
-            for name in filter(_is_valid, forms):
-                found.setdefault(name, {})[entry.service.virtual_address] = None
+    for given, entry in claims:
+        name = given.lower().removesuffix(".")
+        for form in filter(_is_valid, (name, f"{name}.{ZONE}") if _is_label(name) else (name,)):
+            found.setdefault(form, {}).update(dict.fromkeys(entry.addresses))
     return {name: tuple(addresses) for name, addresses in found.items()}
+
+
+def _is_label(name: str) -> bool:
+    return "." not in name.removesuffix(".")
+
+
+def _docker_names(scope: Scope, entries: list[_Entry]) -> dict[str, tuple[str, ...]]:
+    found: dict[str, tuple[str, ...]] = {}
+    for entry in (each for each in entries if each.service.dns_mode):
+        suffixes = network_suffixes(scope, entry.callee.scope)
+        suffixes = [each for each in suffixes if ZONE not in each.lower().split(".")]
+        labels = filter(_is_label, (entry.callee.name, *entry.service.aliases))
+        for name, addresses in (
+            *container_names(entry.service, entry.containers, entry.instances, suffixes),
+            *((f"{label}.{each}", entry.addresses) for label in labels for each in suffixes),
+        ):
+            if _is_valid(name.lower()):
+                found.setdefault(name.lower(), addresses)
+    return found
 
 
 def _first_of_each(candidates: Iterable[tuple[str, _Entry]]) -> dict[str, _Entry]:

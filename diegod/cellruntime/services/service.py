@@ -288,7 +288,7 @@ class CellServices:
             own_id = self._network.membership.description.cell_id
             self._ledger.update(containers, directory.missing_cells - {own_id}, self._subnets())
         local, scopes = dict(self._ledger.containers.by_handle), [*self._ledger.containers.scopes()]
-        served = {h: each for h, each in local.items() if directory.serves(each.scope.domain)}
+        served = {h: c for h, c in local.items() if all(map(directory.serves, c.scope.domains))}
         dns = DnsResult(containers=served)
         if self._dns is not None:
             dns = await self._dns_updates.update(self._dns, scopes, served)

@@ -25,7 +25,14 @@ from diegod.deploy.lookup.subject import Subject
 from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.printable import one_line
 from diegod.models.limits import PORT_MAX, PORT_MIN
-from diegod.models.network.reachability import TCP, Callee, NetworkPort, Scope, declared_ports
+from diegod.models.network.reachability import (
+    TCP,
+    Callee,
+    NetworkPort,
+    Scope,
+    declared_ports,
+    share_network,
+)
 from diegod.models.network.services import ZONE, instance_address
 from diegod.models.network.workload_names import guid_of, name_of
 from diegod.v1.definition_pb2 import ContainerOptions
@@ -61,7 +68,7 @@ async def explain_reach(session: Session, client: "Client", subject: Subject, to
     row = _row_of(subject)
     own = await _network_owner(client, row)
     source = await _source(client, subject, own)
-    other, destination = await _destination(client, source.scope.domain, target)
+    other, destination = await _destination(client, source.scope, target)
     theirs = await _network_owner(client, other)
     network, cells = await asyncio.gather(read_network(client), client.cells.list())
     connection = ReachQuestion(source, destination, port)
@@ -156,16 +163,17 @@ async def _source(client: "Client", subject: Subject, owner: Task | DesiredLrp) 
 
 
 async def _destination(
-    client: "Client", own_domain: str, target: re.Match[str]
+    client: "Client", scope: Scope, target: re.Match[str]
 ) -> tuple[Task | DesiredLrp, ReachTarget]:
     """Use lists: they show the other domains' workloads also to a user who is restricted."""
     name, index = target["name"], int(target["index"]) if target["index"] else None
+    own_domain = scope.domain
     lrps = [] if target["task"] else await client.lrps.list()
-    if lrp := _resolve(name, own_domain, lrps):
+    if lrp := _resolve(name, scope, lrps):
         instances = await client.lrps.instances(process_guid=lrp.process_guid)
         return lrp, _of_lrp(lrp, index, instances)
     tasks = await client.tasks.list() if index is None else []
-    if task := _resolve(name, own_domain, tasks):
+    if task := _resolve(name, scope, tasks):
         cell_ids = [task.cell_id] if task.state == Task.RUNNING else []
         callee = Callee(Scope.of(task.domain, task.networks))
         return task, ReachTarget(
@@ -176,16 +184,19 @@ async def _destination(
     raise CliError(not_found(name, known, "LRP or task"), NOT_FOUND)
 
 
-def _resolve(ref: str, own_domain: str, rows: Sequence[W]) -> W | None:
-    """Find a name as a container would: in its own domain, as a guid, or with another domain."""
+def _resolve(ref: str, scope: Scope, rows: Sequence[W]) -> W | None:
+    """Find a name as a container would: in its domain, in a shared network, or anywhere."""
     wanted = ref.lower().removesuffix(f".{ZONE}")
 
     def rank(row: W) -> int:
         name, domain = name_of(row).lower(), row.domain.lower()
-        is_own = row.domain == own_domain
+        is_own = row.domain == scope.domain
+        is_alias = isinstance(row, DesiredLrp) and wanted in row.aliases
         matches = (
             is_own and wanted == name,
-            is_own and isinstance(row, DesiredLrp) and wanted in row.aliases,
+            is_own and is_alias,
+            (wanted == name or is_alias)
+            and share_network(scope, Scope.of(row.domain, row.networks)),
             ref == guid_of(row),
             wanted in (f"{domain}/{name}", f"{name}.{domain}", guid_of(row).lower()),
         )

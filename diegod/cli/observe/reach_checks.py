@@ -110,8 +110,8 @@ def _access(connection: ReachQuestion, access: NetworkAccess, policy: AccessPoli
     source, to, port = connection.source, connection.destination, connection.port
     own, theirs = source.scope, to.callee.scope
     if access.is_complete:
-        shared = ", ".join(sorted({*own.networks} & {*theirs.networks}))
-        text = f"both are in network {shared} of domain {own.domain}, so every port is open"
+        domain, _, shared = min(own.full_networks & theirs.full_networks).partition("/")
+        text = f"both are in network {shared} of domain {domain}, so every port is open"
         return ReachCheck("access", ReachResult.OK, access.rule.value, text)
     if access.rule is AccessRule.NO_SHARED_NETWORK:
         text = (

@@ -32,6 +32,7 @@ from diegod.deploy.compose.published_images import prefer_published
 from diegod.deploy.compose.running_data import keep_running_data
 from diegod.deploy.compose.service_mounts import complete_mounts
 from diegod.deploy.compose.settled_services import settled_guids
+from diegod.deploy.compose.shared_networks import join_networks
 from diegod.deploy.compose.start_order import DeploymentOrder, plan_order
 from diegod.deploy.compose.terminals import drop_unsupported_terminals
 from diegod.deploy.compose.unapplied_files import report_unapplied
@@ -206,6 +207,7 @@ class _Deployment:
         if not self.options.build:
             names = await earlier_builds(client, project) | names
         await complete_network(client, project)
+        await join_networks(client, project)
         self.layers.update(await prepare_local_files(client, project))
         await drop_unsupported_terminals(client, project)
         await adapt_host_mounts(client, project, self.options.prefix)

@@ -1326,6 +1326,7 @@ class Service(_message.Message):
     NETWORKS_FIELD_NUMBER: _builtins.int
     SPLIT_FIELD_NUMBER: _builtins.int
     AUTOMATIC_HOSTNAME_FIELD_NUMBER: _builtins.int
+    DNS_MODE_FIELD_NUMBER: _builtins.int
     process_guid: _builtins.str
     domain: _builtins.str
     virtual_address: _builtins.str
@@ -1334,6 +1335,7 @@ class Service(_message.Message):
     name: _builtins.str
     """Empty: `process_guid`"""
     automatic_hostname: _builtins.bool
+    dns_mode: _definition_pb2.LrpDefinition.DnsMode.ValueType
     @_builtins.property
     def ports(self) -> _containers.RepeatedCompositeFieldContainer[_definition_pb2.PortMapping]: ...
     @_builtins.property
@@ -1360,10 +1362,11 @@ class Service(_message.Message):
         networks: _abc.Iterable[_builtins.str] | None = ...,
         split: Global___TrafficSplit | None = ...,
         automatic_hostname: _builtins.bool | None = ...,
+        dns_mode: _definition_pb2.LrpDefinition.DnsMode.ValueType = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_automatic_hostname", b"_automatic_hostname", "automatic_hostname", b"automatic_hostname", "routes", b"routes", "split", b"split"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_automatic_hostname", b"_automatic_hostname", "aliases", b"aliases", "automatic_hostname", b"automatic_hostname", "domain", b"domain", "instances", b"instances", "name", b"name", "networks", b"networks", "ports", b"ports", "process_guid", b"process_guid", "routes", b"routes", "split", b"split", "virtual_address", b"virtual_address"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_automatic_hostname", b"_automatic_hostname", "aliases", b"aliases", "automatic_hostname", b"automatic_hostname", "dns_mode", b"dns_mode", "domain", b"domain", "instances", b"instances", "name", b"name", "networks", b"networks", "ports", b"ports", "process_guid", b"process_guid", "routes", b"routes", "split", b"split", "virtual_address", b"virtual_address"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__automatic_hostname: _TypeAlias = _typing.Literal["automatic_hostname"]  # noqa: Y015
     _WhichOneofArgType__automatic_hostname: _TypeAlias = _typing.Literal["_automatic_hostname", b"_automatic_hostname"]  # noqa: Y015

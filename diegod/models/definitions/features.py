@@ -7,6 +7,7 @@ feature that it lacks. A new field that a cell or a router must act on gets a ro
 
 from collections.abc import Callable, Collection, Iterable, Mapping
 
+from diegod.models.network.reachability import is_shared
 from diegod.models.network.workload_names import distinct_name
 from diegod.v1.container_pb2 import ExecBeginning
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition
@@ -74,6 +75,8 @@ HTTP_CHECK_OPTIONS = "http-check-options"
 
 #: The cell rejects outsiders at private host ports.
 PORT_FILTER = "port-filter"
+#: The cell connects containers to the networks of other domains.
+SHARED_NETWORKS = "shared-networks"
 #: Of a brain: it stops the instances of a plain volume for a move.
 VOLUME_MOVES = "volume-moves"
 
@@ -164,6 +167,7 @@ _OF_CONTENT: Mapping[str, Callable[[Definition], bool]] = {
     "port-options": _has_port_options,
     "grpc-and-plugin-checks": _has_newer_checks,
     SCOPED_NAMES: lambda definition: bool(distinct_name(definition)),
+    SHARED_NETWORKS: lambda definition: any(map(is_shared, definition.networks)),
     EXIT_SUCCESS: _handles_success,
     STATUS_CHECKS: _has_status_check,
     HTTP_CHECK_OPTIONS: _has_http_check_options,

@@ -12,6 +12,7 @@ from google.protobuf.message import Message
 from diegod.models.definitions import features
 from diegod.models.definitions.features import Definition
 from diegod.models.network.exposure import EXPOSURE_FORMAT, asks_for_privacy
+from diegod.models.network.reachability import SHARED_NETWORKS_FORMAT, is_shared
 from diegod.models.network.route_options import has_options
 from diegod.v1.definition_pb2 import (
     Dependency,
@@ -69,6 +70,8 @@ _OTHERS: Sequence[tuple[int, str, Callable[[Definition], object]]] = (
     (4, "values for update.canary_percent", _of_lrp(lambda e: e.update.HasField("canary_percent"))),
     (4, "autoscaling policies", _of_lrp(lambda each: each.HasField("autoscale"))),
     (EXPOSURE_FORMAT, "`public: false` and `automatic_hostname: false`", asks_for_privacy),
+    (SHARED_NETWORKS_FORMAT, "shared networks", lambda each: any(map(is_shared, each.networks))),
+    (SHARED_NETWORKS_FORMAT, "values for dns_mode", _of_lrp(lambda each: each.dns_mode)),
 )
 
 

@@ -21,6 +21,7 @@ FIELDS = (
     "metric_tags",
     "annotation",
     "automatic_hostname",
+    "dns_mode",
 )
 
 

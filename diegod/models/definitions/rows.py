@@ -10,6 +10,7 @@ from diegod.models.definitions.built_images import platform_constraints
 from diegod.models.definitions.image_reference import is_image
 from diegod.models.definitions.resource_limits import may_exceed_reservation
 from diegod.models.network.network_modes import requested_host_ports, uses_host_network
+from diegod.models.network.reachability import network_domains
 from diegod.models.network.workload_names import aliases_of
 from diegod.models.settings.needed_grants import of_options
 from diegod.models.validation.defaults import DEFAULT_MAX_PIDS, DEFAULT_PRIORITY
@@ -93,6 +94,7 @@ def lrp_row(definition: definition_pb2.LrpDefinition) -> record_pb2.DesiredLrp:
         app=definition.app,
         autoscale=definition.autoscale if definition.HasField("autoscale") else None,
         networks=definition.networks,
+        dns_mode=definition.dns_mode,
         automatic_hostname=(
             definition.automatic_hostname if definition.HasField("automatic_hostname") else None
         ),
@@ -140,6 +142,8 @@ def _needs(
     if definition.HasField("container") and (grants := of_options(definition.container)):
         needs.grants.extend(sorted({*map(str, grants)}))
         needs.grant_domain = definition.domain
+    if definition.networks:
+        needs.network_domains.extend(network_domains(definition.domain, definition.networks))
     needs.features.extend(features.used_by(definition))
     return needs
 

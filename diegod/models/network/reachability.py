@@ -7,6 +7,7 @@ receives, and `diegod explain` reports the rule that applied.
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import Enum
+from functools import lru_cache
 from typing import NamedTuple
 
 from diegod.v1.definition_pb2 import PortMapping
@@ -15,6 +16,8 @@ from diegod.v1.record_pb2 import AllowRule, NetworkPolicy
 #: The network of a workload that names none.
 DEFAULT_NETWORK = "default"
 TCP, UDP = "tcp", "udp"
+#: The first cluster format with networks of other domains, and with `dns_mode`.
+SHARED_NETWORKS_FORMAT = 5
 
 
 class NetworkPort(NamedTuple):
@@ -23,7 +26,7 @@ class NetworkPort(NamedTuple):
 
 
 class Scope(NamedTuple):
-    """A domain and some of its networks. Containers with the same scope have the same access."""
+    """A domain and some networks. Containers with the same scope have the same access."""
 
     domain: str
     networks: tuple[str, ...]  # sorted, and never empty
@@ -31,6 +34,36 @@ class Scope(NamedTuple):
     @classmethod
     def of(cls, domain: str, networks: Iterable[str] = ()) -> "Scope":
         return cls(domain, tuple(sorted(set(networks))) or (DEFAULT_NETWORK,))
+
+    @property
+    def full_networks(self) -> frozenset[str]:
+        """Its networks, each as DOMAIN/NAME."""
+        return _full_networks(self)
+
+    @property
+    def domains(self) -> frozenset[str]:
+        """Its domain, and those that own its networks."""
+        return _domains(self)
+
+
+def is_shared(network: str) -> bool:
+    """Whether the network is written as DOMAIN/NAME."""
+    return "/" in network
+
+
+def network_domains(domain: str, networks: Iterable[str]) -> list[str]:
+    """Return the other domains that own one of these networks."""
+    return sorted({each.partition("/")[0] for each in networks if is_shared(each)} - {domain})
+
+
+@lru_cache(maxsize=4096)
+def _full_networks(scope: Scope) -> frozenset[str]:
+    return frozenset(n if is_shared(n) else f"{scope.domain}/{n}" for n in scope.networks)
+
+
+@lru_cache(maxsize=4096)
+def _domains(scope: Scope) -> frozenset[str]:
+    return frozenset((scope.domain, *network_domains(*scope)))
 
 
 @dataclass(frozen=True)
@@ -45,7 +78,7 @@ class Callee:
 class AccessRule(Enum):
     """The rule that decides about a connection."""
 
-    SHARED_NETWORK = "shared_network"  # same domain: every port and protocol
+    SHARED_NETWORK = "shared_network"  # every port and protocol
     NO_SHARED_NETWORK = "no_shared_network"  # same domain: nothing
     OPEN_DOMAIN = "open_domain"  # another domain that is not isolated: its declared ports
     ALLOW_RULE = "allow_rule"  # another domain: what its allow rules add
@@ -68,6 +101,10 @@ class NetworkAccess:
 
     def permits(self, port: NetworkPort) -> bool:
         return self.is_complete or port in self.ports
+
+
+def share_network(one: Scope, other: Scope) -> bool:
+    return not one.full_networks.isdisjoint(other.full_networks)
 
 
 def declared_ports(ports: Iterable[PortMapping]) -> frozenset[NetworkPort]:
@@ -109,11 +146,11 @@ class AccessPolicy:
 
     def access(self, caller: Scope, callee: Callee) -> NetworkAccess:
         domain = callee.scope.domain
-        if caller.domain == domain:
-            is_shared = not set(caller.networks).isdisjoint(callee.scope.networks)
-            return NetworkAccess(
-                AccessRule.SHARED_NETWORK if is_shared else AccessRule.NO_SHARED_NETWORK
-            )
+        is_own = caller.domain == domain
+        if share_network(caller, callee.scope) and (is_own or not self.is_isolated(domain)):
+            return NetworkAccess(AccessRule.SHARED_NETWORK)
+        if is_own:
+            return NetworkAccess(AccessRule.NO_SHARED_NETWORK)
         public = self.public_ports(callee)
         rules = self._rules.get((caller.domain, domain), ())
         allowed = public.union(*(_allowed_by(rule, callee) for rule in rules))

@@ -12,6 +12,7 @@ from diegod.internal.v1.ring_pb2 import (
     TaskAddress,
     WatchServicesReply,
 )
+from diegod.models.network.reachability import network_domains
 from diegod.v1.record_pb2 import NetworkPolicy, RouteMaintenance
 
 _Row = TypeVar("_Row")
@@ -73,6 +74,7 @@ class ServiceDirectory:
     def __init__(self) -> None:
         self.services: dict[str, Service] = {}
         self._of_domain: dict[str, dict[str, Service]] = {}
+        self._guests: dict[str, dict[str, Service]] = {}  # by the domain of a network
         self._instances: dict[str, ServiceInstance] = {}  # by their guids
         self._of_service: dict[str, dict[str, ServiceInstance]] = {}
         self._update = _Update()  # an incomplete snapshot
@@ -124,6 +126,10 @@ class ServiceDirectory:
     def services_in(self, domain: str) -> Mapping[str, Service]:
         """Return the services of one domain, by process guid."""
         return self._of_domain.get(domain, {})
+
+    def guests_of(self, domain: str) -> Mapping[str, Service]:
+        """Return the services of other domains that are in a network of this one."""
+        return self._guests.get(domain, {})
 
     def ports(self) -> Iterator[tuple[Service, int]]:
         """Every port of every service."""
@@ -184,8 +190,12 @@ class ServiceDirectory:
         for guid, old, new in _store(self.services, rows):
             if old is not None:
                 _remove_from_group(self._of_domain, old.domain, guid)
+                for domain in network_domains(old.domain, old.networks):
+                    _remove_from_group(self._guests, domain, guid)
             if new is not None:
                 self._of_domain.setdefault(new.domain, {})[guid] = new
+                for domain in network_domains(new.domain, new.networks):
+                    self._guests.setdefault(domain, {})[guid] = new
             yield guid
 
     def _store_instances(self, rows: Mapping[str, ServiceInstance | None]) -> Iterator[str]:

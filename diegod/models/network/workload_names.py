@@ -7,6 +7,7 @@ Workload = LrpDefinition | TaskDefinition | DesiredLrp | Task
 
 #: As the address of an extra host: the cell's own address on the containers' network.
 HOST_GATEWAY = "host-gateway"
+_HOSTNAME_MAX = 63
 
 
 def guid_of(workload: Workload) -> str:
@@ -37,6 +38,12 @@ def aliases_of(lrp: LrpDefinition) -> list[str]:
     """Return the additional DNS names, including the host name, in lower case."""
     aliases = (alias.lower() for alias in (*lrp.aliases, lrp.hostname) if alias)
     return list(dict.fromkeys(aliases))
+
+
+def generated_hostname(name: str, index: int | None = None) -> str:
+    """Return the host name of a task, or of an LRP's instance, that does not set one."""
+    name = name if index is None else f"{name[: _HOSTNAME_MAX - 12]}-{index}"
+    return name.replace("_", "-")[:_HOSTNAME_MAX].strip("-") or "container"
 
 
 def split_extra_host(entry: str) -> tuple[str, str]:

@@ -30,6 +30,8 @@ def workload_names(definition: TaskDefinition | LrpDefinition) -> Iterator[Probl
         yield from app_name("app", definition.app)
     if isinstance(definition, LrpDefinition) and definition.aliases:
         yield from _each("aliases", definition.aliases, limits.ALIASES_MAX, alias)
+    if isinstance(definition, LrpDefinition):
+        yield from rules.between("dns_mode", definition.dns_mode, 0, LrpDefinition.ROUND_ROBIN)
     if definition.hostname:
         yield from hostname("hostname", definition.hostname)
     if definition.extra_hosts:
@@ -80,8 +82,12 @@ def extra_host(path: str, value: str) -> Iterator[Problem]:
 
 
 def network(path: str, value: str) -> Iterator[Problem]:
-    yield from rules.required(path, value)
-    yield from rules.plugin_name(path, value)
+    domain, slash, name = value.rpartition("/")
+    if slash:
+        yield from rules.required(path, domain)
+        yield from rules.domain(path, domain)
+    yield from rules.required(path, name)
+    yield from rules.plugin_name(path, name)
 
 
 def _dns_name(path: str, value: str, bytes_max: int) -> Iterator[Problem]:

@@ -1,11 +1,12 @@
 """Assembles the documents of a Compose project after its images are built. Pure."""
 
 import hashlib
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from copy import deepcopy
 from typing import TypeVar
 
 from diegod.models.definitions.image_reference import without_digest
+from diegod.models.network.reachability import DEFAULT_NETWORK, is_shared
 from diegod.models.network.workload_names import guid_of
 from diegod.specs.apply_order import Document
 from diegod.specs.compose.earlier_lifecycle import remove_newer_fields
@@ -82,10 +83,17 @@ def _task(task: TaskDefinition, prefix: str, *, scoped_names: bool) -> TaskDefin
     return task if scoped_names else without_scoped_names(task)
 
 
+def own_networks(networks: Iterable[str]) -> list[str]:
+    """Return a service's networks as its file lists them, without the shared ones."""
+    own = [each for each in networks if not is_shared(each)]
+    return [] if own == [DEFAULT_NETWORK] else own
+
+
 def job_digest(task: TaskDefinition) -> str:
     """The default limits vary with the release and the domain's quota, so they do not count."""
     plain = deepcopy(task)
     remove_newer_fields(plain)
+    plain.networks[:] = own_networks(plain.networks)
     encoded = plain.SerializeToString(deterministic=True)
     return hashlib.blake2b(encoded, digest_size=_DIGEST_BYTES).hexdigest()
 

@@ -10,7 +10,7 @@ from typing import Any
 from diegod.models.definitions.image_reference import registry_image, without_digest
 from diegod.models.definitions.resource_limits import may_exceed_reservation
 from diegod.models.network.published_ports import port_text
-from diegod.models.network.reachability import DEFAULT_NETWORK
+from diegod.models.network.reachability import DEFAULT_NETWORK, is_shared
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.defaults import DEFAULT_DOMAIN, fill_defaults, value_of
 from diegod.specs.compose.autoscale import exported_autoscale
@@ -46,7 +46,7 @@ _SAID = (
     *("cpu_weight", "max_pids", "environment_variables", "check_definition.checks"),
     *("ports", "routes", "name", "aliases", "hostname", "extra_hosts", "networks"),
     *("resolve_to_self", "published_ports", "container.network_mode", "container.network_of"),
-    *("container.internal", "drain_timeout_ms", "automatic_hostname"),
+    *("container.internal", "drain_timeout_ms", "automatic_hostname", "dns_mode"),
     *("check_definition.status_check", "crash_policy.on_success", "update.max_crashes"),
     *("container.memory_limit_mb", "container.hard_ulimits", "container.oom_score_adj"),
     *("start_timeout_ms", "stop_signal", "stop_timeout_ms", "metric_tags", "depends_on"),
@@ -85,7 +85,11 @@ def exported(
             if each.domain == definition.domain
         }
         service = _Exported(definition, name, names | own)
-        networks |= {each: {} for each in definition.networks if each != DEFAULT_NETWORK}
+        for each in definition.networks:
+            if is_shared(each):
+                networks[_network_key(each)] = {"name": each.partition("/")[2], "external": True}
+            elif each != DEFAULT_NETWORK:
+                networks.setdefault(each, {})
         services[name] = service.fields()
         volumes |= service.volumes
         secrets |= service.secrets
@@ -94,7 +98,7 @@ def exported(
     for volume in (each for each in stored_volumes if each.name in volumes):
         volumes[volume.name] |= exported_volume_options(volume)
     internal = {name for each in given if each.container.internal for name in _networks(each)}
-    networks |= {name: {"internal": True} for name in sorted(internal)}
+    networks |= {name: networks.get(name) or {"internal": True} for name in sorted(internal)}
     for each in given:
         if (
             not (each.container.internal or each.container.network_mode)
@@ -123,7 +127,11 @@ def _published(port: PublishedPort) -> str | dict[str, Any]:
 
 
 def _networks(definition: LrpDefinition) -> set[str]:
-    return set(definition.networks or [DEFAULT_NETWORK])
+    return set(map(_network_key, definition.networks or [DEFAULT_NETWORK]))
+
+
+def _network_key(network: str) -> str:
+    return network.rpartition("/")[2]
 
 
 def _name(definition: LrpDefinition) -> str:
@@ -244,9 +252,10 @@ class _Exported:
         """Compose has aliases per network, so each network gets all of them."""
         given = self._given
         aliases = [each for each in given.aliases if each != self._name]
+        keys = list(dict.fromkeys(map(_network_key, given.networks)))
         if not aliases or given.container.network_mode:
-            return list(given.networks)
-        return {name: {"aliases": list(aliases)} for name in given.networks or [DEFAULT_NETWORK]}
+            return keys
+        return {name: {"aliases": list(aliases)} for name in keys or [DEFAULT_NETWORK]}
 
     def healthcheck(self) -> dict[str, Any]:
         if status := _status_check(self._given.check_definition.status_check):
@@ -361,6 +370,8 @@ class _Exported:
         if update.on_failure != default.on_failure:
             config["failure_action"] = "pause"
         found: dict[str, Any] = {"update_config": config} if config else {}
+        if self._given.dns_mode == LrpDefinition.ROUND_ROBIN:
+            found["endpoint_mode"] = "dnsrr"
         if self._given.mode == LrpDefinition.GLOBAL:
             return {"mode": "global", **found}
         return {"replicas": self._given.instances, **found} if self._given.instances != 1 else found

@@ -19,11 +19,7 @@ from diegod.v1.definition_pb2 import ContainerOptions, LrpDefinition
 
 _NO_DNS_NAME = "the service runs as a task, which has no DNS name"
 _ADDRESSES = "containers get their addresses from their cell: use the service's name"
-_NO_EQUIVALENT = "a network only separates the services of a project, and has no settings"
-_EXTERNAL = (
-    "the network is not shared with other projects: their services are NAME.PROJECT.internal, on "
-    "their declared ports"
-)
+_NO_EQUIVALENT = "a network only connects and separates services, and has no settings"
 #: Setting of a service's network, or of a top-level network -> why it is ignored.
 _IGNORED = dict.fromkeys(("ipv4_address", "ipv6_address", "link_local_ips", "ipam"), _ADDRESSES)
 #: Settings of a top-level network that make no difference to its services.
@@ -101,22 +97,43 @@ def _networks(service: ComposeService, part: ComposePart, path: str) -> None:
         service.definition.networks.extend(sorted(given))
 
 
+def declared_name(key: str, settings: ComposeMap) -> str:
+    """Return the name under which other projects find a top-level network, if the file sets one."""
+    external = settings.get("external")
+    name = (external.get("name") if isinstance(external, ComposeMap) else None) or settings.get(
+        "name"
+    )
+    if name is None:
+        return key if is_external(settings) else ""
+    text = values.text(name)
+    if text and (problem := next(name_rules.network("", text), None)):
+        raise ComposeError(problem.message, name.place)
+    return text
+
+
 def report_networks(networks: ComposeMap, log: ConversionReport) -> None:
     """Report the settings of the top-level `networks` that have no equivalent."""
     for name, part in networks.members.items():
         path = f"networks.{name}"
         with log.refusing(networks.keys[name], path):
             settings = mapping(part)
-            if is_external(settings):
-                log.add(
-                    settings.keys["external"], f"{path}.external", Conversion.CHANGED, _EXTERNAL
-                )
+            declared_name(name, settings)
             if internal := settings.get("internal"):
                 values.truth(internal)  # `network_modes` applies it
             for key, place in settings.keys.items():
                 if key not in _HARMLESS and not key.startswith("x-"):
                     why = _IGNORED.get(key, _NO_EQUIVALENT)
                     log.add(place, f"{path}.{key}", Conversion.LEFT_OUT, why)
+
+
+def endpoint_mode(service: ComposeService, part: ComposePart, path: str) -> None:
+    mode = values.text(part)
+    if mode not in ("vip", "dnsrr"):
+        raise ComposeError("must be vip or dnsrr", part.place)
+    if not isinstance(service.definition, LrpDefinition):
+        service.left_out(part, path, _NO_DNS_NAME)
+    elif mode == "dnsrr":
+        service.definition.dns_mode = LrpDefinition.ROUND_ROBIN
 
 
 def add_links(services: Mapping[str, ComposeService]) -> None:

@@ -4,6 +4,7 @@ from collections.abc import Callable
 
 from diegod.models import limits
 from diegod.specs.compose import memory, values
+from diegod.specs.compose.names import endpoint_mode
 from diegod.specs.compose.parts import (
     ComposeError,
     ComposeList,
@@ -211,6 +212,7 @@ _RESERVATIONS: dict[str, ServiceFieldReader] = {
 }
 _DEPLOY: dict[str, ServiceFieldReader] = {
     "mode": _mode,
+    "endpoint_mode": endpoint_mode,
     "replicas": instances,
     "resources": _resources,
     "restart_policy": restart_policy,

@@ -1,7 +1,8 @@
 """Turns changes of the cluster into rows of the service feed, and decides who receives each. Pure.
 
 A cell receives the services that a container of one of its served domains may reach, with their
-instances, the tasks of those domains, all peers, and the policy.
+instances, the tasks of those domains, all peers, and the policy. A workload in a network of another
+domain counts as one of that domain too, so all members of the network receive each other.
 """
 
 from typing import Any
@@ -106,12 +107,12 @@ class NetworkIndex:
             return None
         callers = self._allowed_from.get(service.domain, ())
         allowed = (each for each in callers if self._access.access(Scope.of(each), callee).is_any)
-        return frozenset((service.domain, *allowed))
+        return callee.scope.domains.union(allowed)
 
     def _place(self, key: str, row: Task | ActualLrp, is_active: bool, now: float) -> None:
         """A new container must find the services that it depends on, so its cell cannot wait."""
         cell_id = (row.cell_id or row.placed_cell_id) if is_active else ""
-        if self.cell_domains.place(key, cell_id, row.domain, now):
+        if self.cell_domains.place(key, cell_id, row.domain, now, row.needs.network_domains):
             self._waiting_cells[cell_id] = None
 
     def _set_instance(self, row: ActualLrp, is_removed: bool, now: float) -> None:
@@ -132,7 +133,7 @@ class NetworkIndex:
         self.topics.put(audience, key, encode(instances=[instance]), removal, is_urgent=is_urgent)
 
     def _set_task(self, row: Task, is_removed: bool, now: float) -> None:
-        key, audience = f"task/{row.task_guid}", frozenset((row.domain,))
+        key, audience = f"task/{row.task_guid}", frozenset((row.domain, *row.needs.network_domains))
         is_active = not is_removed and row.state in (Task.PENDING, Task.RUNNING)
         self._place(key, row, is_active, now)
         if is_active and (address := rows.task_address(row)) is not None:

@@ -49,7 +49,7 @@ def network_service(row: DesiredLrp) -> Service | None:
     if not row.virtual_address:
         return None
     service = _service(row)
-    service.name = row.name
+    service.name, service.dns_mode = row.name, row.dns_mode
     service.aliases.extend(row.aliases)
     service.networks.extend(row.networks)
     return service

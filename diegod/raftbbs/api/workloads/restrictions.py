@@ -6,10 +6,12 @@ error names the setting that allows it. No restriction applies before cluster fo
 cluster without users.
 """
 
+from collections.abc import Iterator
+
 from diegod.models.definitions import host_access
 from diegod.models.definitions.rows import rootfs_provider
 from diegod.models.errors import DomainError, Reason
-from diegod.raftbbs.core.resources.owners import above_cap, restricted_user
+from diegod.raftbbs.core.resources.owners import above_cap, foreign_network, restricted_user
 from diegod.raftbbs.store.state import StateView
 from diegod.security.identity import Principal
 from diegod.v1.container_pb2 import ExecBeginning
@@ -29,12 +31,21 @@ def restrict(
     `definition` has its defaults. `present_priority`: of the work that it replaces, which an admin
     may have set above the cap; an update may keep it.
     """
-    if restricted_user(state, str(caller)) is None:
+    if (user := restricted_user(state, str(caller))) is None:
         return
-    if refusal := above_cap(state, definition.domain, needs, present_priority):
+    refusal = above_cap(state, definition.domain, needs, present_priority) or foreign_network(
+        user, definition.networks, _networks_in(state, definition.domain)
+    )
+    if refusal:
         raise DomainError(refusal.reason, refusal.message)
     host_access.restrict(needs, definition, state.domain(definition.domain))
     _check_cells(state, definition.rootfs, needs)
+
+
+def _networks_in(state: StateView, domain: str) -> Iterator[str]:
+    """A domain has joined a network for as long as one of its LRPs is in it."""
+    for _, row in state.tables.desired_lrps.scan(state.transaction):
+        yield from row.networks if row.domain == domain else ()
 
 
 def _check_cells(state: StateView, rootfs: str, needs: PlacementNeeds) -> None:

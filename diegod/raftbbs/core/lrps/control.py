@@ -120,8 +120,9 @@ def _roll_back(asked: _ControlRequest) -> Decision:
         return changed(desired) if had_waiting else Unchanged(desired)
     stable, priority = versions.stable_before(desired), value_of(desired.needs, "priority")
     abandoned = versions.abandoned_revision(asked.view, desired)
+    networks = [*desired.networks]
     versions.go_back(asked.view, desired, target)
-    refusal = restrict_rollback(asked.view, desired, priority, asked.context)
+    refusal = restrict_rollback(asked.view, desired, priority, networks, asked.context)
     if not refusal and (why := combination_problem(desired.needs.volumes, asked.view.volume)):
         refusal = _impossible(desired, f"cannot be rolled back to version {target.version}: {why}")
     if refusal:

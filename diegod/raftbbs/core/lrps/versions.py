@@ -28,6 +28,7 @@ _Field: TypeAlias = Literal[
     "aliases",
     "networks",
     "automatic_hostname",
+    "dns_mode",
 ]
 
 #: What a row takes from its definition, but for the number of instances: that is the row's own.
@@ -42,6 +43,7 @@ _FROM_DEFINITION: tuple[_Field, ...] = (
     "aliases",
     "networks",
     "automatic_hostname",
+    "dns_mode",
 )
 
 

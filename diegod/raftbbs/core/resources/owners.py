@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator
 from diegod.models.definitions import host_access
 from diegod.models.errors import Reason
 from diegod.models.network import claims
+from diegod.models.network.reachability import is_shared
 from diegod.models.network.services import ZONE, automatic_names
 from diegod.models.network.workload_names import name_of
 from diegod.models.validation.defaults import DEFAULT_PRIORITY, value_of
@@ -48,12 +49,31 @@ def above_cap(view: View, domain: str, needs: PlacementNeeds, present: int) -> R
     )
 
 
+def foreign_network(user: User, networks: Iterable[str], joined: Iterable[str]) -> Refused | None:
+    """Reject a network of a domain that is not the user's, unless it is already `joined`."""
+    wanted = {n for n in networks if is_shared(n) and n.partition("/")[0] not in user.domains}
+    if not user.domains or not wanted or not (denied := wanted.difference(joined)):
+        return None
+    network = min(denied)
+    return Refused(
+        Reason.PERMISSION_DENIED,
+        f"{user.name} is not allowed to join the network {network}: it requires the operator role "
+        f"in domain {network.partition('/')[0]} too",
+    )
+
+
 def restrict_rollback(
-    view: View, desired: DesiredLrp, present_priority: int, context: CommandContext
+    view: View,
+    desired: DesiredLrp,
+    present_priority: int,
+    present_networks: Iterable[str],
+    context: CommandContext,
 ) -> Refused | None:
     """An earlier version, which an admin may have stored, gets what its new submitter may have."""
-    if restricted_user(view, context.by) is None:
+    if (user := restricted_user(view, context.by)) is None:
         return None
+    if refusal := foreign_network(user, desired.networks, present_networks):
+        return refusal
     stored = view.lrp_definition(desired.process_guid, desired.definition_revision)
     definition, needs = LrpDefinition.FromString(stored or b""), desired.needs
     host_access.restrict(needs, definition, view.domain(desired.domain))
