@@ -58,7 +58,7 @@ def _ours(engine: Dockerd, home: Path) -> float:
 
     diegod("dev", "--backend", "docker", "--cells", "1", "--detach")
     try:
-        size = ("--memory-mb", "16")
+        size = ("--memory", "16")
         diegod("lrp", "run", "one", *size, "--", *_PROGRAM)  # makes the image
         began = time.time()
         diegod("lrp", "run", "many", "-n", str(INSTANCES), *size, "--", *_PROGRAM)

@@ -54,7 +54,7 @@ def _lines() -> Iterator[str]:
 
 
 def _create_database(host: SystemdHost, name: str, port: int) -> None:
-    host.run(f"diegod volume create {name} --size-mb 2048 {_VOLUME_FLAGS[name]}")
+    host.run(f"diegod volume create {name} --size 2048 {_VOLUME_FLAGS[name]}")
     POSTGRES.start(host, name, port)
     script = f"until pg_isready; do sleep 0.5; done; pgbench -i -q -s {SCALE}; psql -c checkpoint"
     host.run(f"diegod exec {name}/0 -- sh -ec '{script}'")

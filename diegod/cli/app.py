@@ -21,7 +21,7 @@ from diegod.cli.terminal.session import Invocation
 from diegod.cli.terminal.verbs import drop_stdout
 from diegod.models.hints.printable import one_line
 
-#: The top-level help: for each heading, rows of (name, module, summary).
+#: `diegod --help`: for each heading, rows of (name, module, summary).
 COMMANDS: dict[str, list[tuple[str, str, str]]] = {
     "GET STARTED": [
         ("dev", "dev", "Run a local development cluster"),
@@ -31,6 +31,7 @@ COMMANDS: dict[str, list[tuple[str, str, str]]] = {
         ("version", "version", "Show the client, server, API and format versions"),
     ],
     "RUN CONTAINERS": [
+        ("run", "shortcuts.run", "Run one image: once, or with -d as a service"),
         ("push", "apps.push", "Build and deploy an app from its source code"),
         ("app", "apps.app", "Inspect, configure, scale and roll back pushed apps"),
         ("task", "task.app", "Run one-off jobs and scheduled (cron) jobs"),
@@ -38,7 +39,6 @@ COMMANDS: dict[str, list[tuple[str, str, str]]] = {
         ("apply", "documents.apply", "Create or update resources from spec files"),
         ("plan", "documents.plan", "Show what apply would change (dry run)"),
         ("compose", "compose.app", "Run and manage a Compose project (up, down, logs)"),
-        ("deploy", "compose.deploy", "Deploy services from a Compose file"),
         ("export", "documents.export", "Export LRPs as a Compose file"),
     ],
     "INSPECT AND TROUBLESHOOT": [
@@ -96,14 +96,55 @@ COMMANDS: dict[str, list[tuple[str, str, str]]] = {
 }
 #: The names that Docker and Kubernetes users type, and the command that each one runs.
 ALIASES = {"service": "lrp", "node": "cell"}
-_MODULES = {name: module for rows in COMMANDS.values() for name, module, _ in rows}
+_SHOWN = {name: module for rows in COMMANDS.values() for name, module, _ in rows}
+_MODULES = {**_SHOWN, "deploy": "compose.deploy"}
 
 #: These commands pass on a container's exit status, so they cannot use 2 for a usage error.
 _RUN_A_PROGRAM = (
-    *("diegod task run", "diegod exec", "diegod app run"),
+    *("diegod run", "diegod task run", "diegod exec", "diegod app run"),
     *("diegod compose run", "diegod compose exec"),
 )
 
+SHORT_HELP = """\
+Usage: diegod COMMAND [ARGS]...
+
+diegod is a container orchestrator for one machine or many.
+
+GET A CLUSTER
+  dev               Run a development cluster on this machine
+  init              Create a cluster on a server
+  machine add       Add a server to it
+
+RUN SOMETHING
+  push              Build and deploy an app from its source code
+  compose up        Deploy a Compose file
+  run IMAGE         Run one image: once, or with -d as a service
+
+SEE WHAT IT DOES
+  status            Show a summary of the cluster's health
+  ps                List the containers
+  logs NAME         Print the logs of a service or a task
+  exec NAME         Run a command or a shell in a running container
+  explain NAME      Explain why a container is or is not running
+  dashboard         Open a live web dashboard
+
+CHANGE IT
+  app               Pushed apps: set variables, scale, roll back, remove
+  compose           Compose projects: logs, stop, down
+  service, lrp      Other services: update, scale, roll back, stop, remove
+  task              One-off and scheduled (cron) jobs
+
+MANAGE
+  route             Host names and HTTPS
+  secret            Passwords and keys
+  volume            Persistent data and its backups
+  image             Build, import and list images
+  cell, node        Machines that run containers: list, drain for maintenance
+  backup            Back up the complete cluster
+
+Run "diegod COMMAND -h" for a command's common options and examples,
+and "diegod --help" for all commands.
+"""
 _USAGE = """\
 Usage: diegod COMMAND [ARGS]...
        diegod --role=bbs|brain|cell|router... [--config FILE] [--check]
@@ -118,7 +159,7 @@ RUN A SERVER
                     /etc/diegod/diegod.toml and /etc/diegod/conf.d/*.toml)
   --check           Check that this machine's roles are ready, then exit
 
-Run "diegod COMMAND --help" for a command's options and examples.
+Run "diegod COMMAND -h" for its common options, and --help for all of them.
 """
 
 
@@ -127,7 +168,7 @@ def aliases_of(name: str) -> list[str]:
 
 
 def help_text() -> str:
-    """Return the top-level help."""
+    """Return the list of all commands."""
     lines = [_USAGE]
     for heading, rows in COMMANDS.items():
         lines.append(heading)
@@ -140,8 +181,17 @@ def help_text() -> str:
 class Root(OptionsReachVerbs):
     """Finds a command by name, without importing any other command."""
 
+    _help = SHORT_HELP
+
     def list_commands(self, ctx: Any) -> list[str]:
-        return [*_MODULES, *ALIASES]
+        return [*_SHOWN, *ALIASES]
+
+    def shown(self, ctx: Any) -> list[str]:
+        return self.list_commands(ctx)
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        self._help = help_text() if "--help" in args else SHORT_HELP
+        return super().parse_args(ctx, args)
 
     def get_command(self, ctx: Any, cmd_name: str) -> Any:
         module = _MODULES.get(ALIASES.get(cmd_name, cmd_name))
@@ -154,7 +204,7 @@ class Root(OptionsReachVerbs):
         return self.commands[cmd_name]
 
     def get_help(self, ctx: Any) -> str:
-        return help_text().rstrip("\n")
+        return self._help.rstrip("\n")
 
 
 app = typer.Typer(
@@ -178,6 +228,7 @@ def root(
     _output: Annotated[str | None, typer.Option("-o", "--output", hidden=True)] = None,
     _context: Annotated[str | None, typer.Option("--context", hidden=True)] = None,
     _quiet: Annotated[bool, typer.Option("-q", "--quiet", hidden=True)] = False,
+    _verbose: Annotated[bool, typer.Option("--verbose", hidden=True)] = False,
     _debug: Annotated[bool, typer.Option("--debug", hidden=True)] = False,
     _no_color: Annotated[bool, typer.Option("--no-color", hidden=True)] = False,
 ) -> None:
@@ -194,7 +245,7 @@ def root(
         file = Path(config) if config else None
         raise typer.Exit((check_roles if check else start_roles)(role or [], file))
     else:
-        print(help_text(), end="")
+        print(SHORT_HELP, end="")
 
 
 def _named_on_command_line(context: typer.Context, option: str) -> bool:
@@ -260,7 +311,7 @@ def _wrong_usage(error: Exception) -> int:
 def _failed(error: CliError, invocation: Invocation) -> int:
     if invocation.debug:
         traceback.print_exc()
-    for line in error.details:
+    for line in (*invocation.progress.failure_details(), *error.details):
         print(one_line(line), file=sys.stderr)
     if error.message:
         print(f"diegod: {one_line(error.message)}", file=sys.stderr)

@@ -1,12 +1,12 @@
 """`diegod verify once`: tests on a local dev cluster that tasks start at most once."""
 
-import re
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from diegod.cli.terminal.errors import FAILED, REFUSED, USAGE, CliError
+from diegod.cli.terminal.durations import duration_ms
+from diegod.cli.terminal.errors import FAILED, REFUSED, CliError
 from diegod.cli.terminal.render import TextTable, print_json, print_yaml
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import command_group, verb
@@ -21,7 +21,6 @@ if TYPE_CHECKING:
 
 app = command_group("Test a dev cluster's guarantees by injecting faults.")
 
-_DURATION = re.compile(r"(\d+(?:\.\d+)?)(s|m)?")
 _TASKS_MAX = 10_000
 _SEED_MAX = 1_000_000
 _GUIDS_SHOWN = 3
@@ -35,7 +34,9 @@ async def once(
     ] = 500,
     for_: Annotated[
         str,
-        typer.Option("--for", metavar="TIME", help="How long to inject faults, such as 60s or 2m."),
+        typer.Option(
+            "--for", metavar="DURATION", help="How long to inject faults, such as 60s or 2m."
+        ),
     ] = ("60s"),
     seed: Annotated[
         int | None,
@@ -57,7 +58,7 @@ async def once(
     from diegod.world import RandomIds
     from diegod.world.ids import SeededIds
 
-    for_s = seconds(for_)
+    for_s = duration_ms("--for", for_, bare_unit="s") / 1000
     layout = dev_layout(session.target)
     ids = RandomIds()
     chosen = seed if seed is not None else int(ids.uniform(0, _SEED_MAX))
@@ -80,15 +81,6 @@ async def once(
         raise CliError(
             f"verification failed. To repeat the same faults, use --seed {chosen}", FAILED
         )
-
-
-def seconds(text: str) -> float:
-    match = _DURATION.fullmatch(text)
-    if match is None:
-        raise CliError(
-            f'--for: "{text}" is not a valid duration. Use a value such as 60s or 2m', USAGE
-        )
-    return float(match[1]) * (60 if match[2] == "m" else 1)
 
 
 def dev_layout(target: ClusterTarget) -> "Layout":

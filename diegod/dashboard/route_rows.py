@@ -1,16 +1,15 @@
 """Builds the rows of the pages for routes, certificates and routers. Pure."""
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 from diegod.deploy.checks.route_warnings import unsupported_option_warnings
 from diegod.models.network.certificate_states import CertificatesByHost
-from diegod.models.network.exposure import has_automatic_hostname
+from diegod.models.network.exposure import automatic_routes
 from diegod.models.network.host_names import hostname_problems
 from diegod.models.network.maintenance import entry_for, target_of
 from diegod.models.network.route_option_text import option_texts, options_summary
 from diegod.models.network.routes import http_claim, route_name
-from diegod.models.network.services import automatic_names
 from diegod.models.timestamps import seconds
 from diegod.v1.definition_pb2 import HttpRoute, TcpRoute
 from diegod.v1.ingress_pb2 import GetIngressReply, IngressCertificate, IngressRouter
@@ -66,7 +65,7 @@ class RouteRows:
         taken = {http_claim(each.hostname, each.path) for lrp in lrps for each in lrp.routes.http}
         automatic: dict[str, _Row] = {}
         for lrp in sorted(lrps, key=lambda each: bool(each.name)):  # as in the routers' table
-            for route in self._automatic(lrp):
+            for route in automatic_routes(lrp, self._ingress.routers):
                 if http_claim(route.hostname, route.path) not in taken:
                     automatic.setdefault(route.hostname, self._http(lrp, route, is_automatic=True))
         return [
@@ -74,15 +73,6 @@ class RouteRows:
             *(_tcp(lrp, route) for route, lrp in sorted(tcp, key=lambda e: e[0].external_port)),
             *(automatic[name] for name in sorted(automatic)),
         ]
-
-    def _automatic(self, lrp: DesiredLrp) -> Iterator[HttpRoute]:
-        """Only the shortest name, for each domain of the routers."""
-        names = automatic_names(lrp.process_guid, lrp.name, lrp.domain)
-        routers = (e for e in self._ingress.routers if has_automatic_hostname(lrp, e.naming))
-        for suffix in sorted({each.domain for each in routers} - {""}):
-            if names:
-                hostname = f"{min(names, key=len)}.{suffix}"
-                yield HttpRoute(hostname=hostname, path="/", port=lrp.ports[0].container_port)
 
     def _http(self, lrp: DesiredLrp, route: HttpRoute, *, is_automatic: bool = False) -> _Row:
         certificate = None

@@ -5,7 +5,14 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractAsyncContextManager, contextmanager
 from typing import TYPE_CHECKING
 
-from diegod.deploy.events import DeployEvent, DeployWarning, UploadProgress
+from diegod.deploy.errors import DeployError
+from diegod.deploy.events import (
+    DeployEvent,
+    DeployWarning,
+    InternalStep,
+    UploadProgress,
+    WorkloadStatus,
+)
 from diegod.models.quantities import amount
 from diegod.world import Clock
 
@@ -33,6 +40,25 @@ class Caller(ABC):
 
     def note(self, text: str) -> None:
         self.report(DeployEvent(text))
+
+    def step(self, text: str, name: str = "") -> None:
+        self.report(InternalStep(text, name))
+
+    def status(self, name: str, state: str, *, label: str = "", is_over: bool = False) -> None:
+        """`state` continues a sentence that starts with the label, or else with the name."""
+        self.report(WorkloadStatus(f"{label or name} {state}", name, is_over))
+
+    @contextmanager
+    def awaiting(self, name: str, label: str = "") -> Iterator[None]:
+        """End the workload's progress if the block fails or is interrupted."""
+        try:
+            yield
+        except DeployError:
+            self.report(WorkloadStatus(f"{label or name} has failed", name, True, has_failed=True))
+            raise
+        except BaseException:
+            self.report(WorkloadStatus("", name, is_over=True))
+            raise
 
     def warn(self, text: str) -> None:
         self.report(DeployWarning(text))

@@ -26,6 +26,22 @@ class StepDetail(DeployEvent):
 
 
 @dataclass(frozen=True)
+class WorkloadStatus(DeployEvent):
+    """The state of a service or a job has changed. It has no text if the wait was interrupted."""
+
+    name: str
+    is_over: bool = False  # it is the last one
+    has_failed: bool = False
+
+
+@dataclass(frozen=True)
+class InternalStep(DeployEvent):
+    """A step that the command line shows only with --verbose, or when the workload fails."""
+
+    name: str = ""  # of the workload, if it is about one
+
+
+@dataclass(frozen=True)
 class DocumentStored(DeployEvent):
     """The cluster has stored a document, or already had the same one."""
 
@@ -38,7 +54,9 @@ class DocumentStored(DeployEvent):
 class InstanceProgress(DeployEvent):
     """An instance has started, crashed or stopped, or is slow to do so."""
 
-    lrp: str
+    lrp: str  # its guid
+    name: str = ""  # of the LRP
+    needs_attention: bool = False  # the instance is slow, or cannot be reached
 
 
 @dataclass(frozen=True)

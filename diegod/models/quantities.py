@@ -2,17 +2,20 @@
 
 import re
 
-_MEMORY = re.compile(r"([0-9]+)(m|mb|mib|g|gb|gib)?", re.IGNORECASE)
+from diegod.models.hints.units import number_for
+
+_BARE = re.compile(r"([0-9]{1,100})|0+[mg](?:i?b)?", re.IGNORECASE)
 _AGES = ((86_400.0, "d"), (3_600.0, "h"), (60.0, "m"))
 
 
 def memory_mb(text: str) -> int:
-    """`256`, `256m` or `1g` in MB. Raises ValueError."""
-    match = _MEMORY.fullmatch(text.strip())
-    if match is None:
+    """Return `256`, `256m` or `1.5g` in MB, rounded up. Raises ValueError."""
+    given = text.strip()
+    if bare := _BARE.fullmatch(given):
+        return int(bare[1] or 0)
+    if (found := number_for("_mb", given)) is None:
         raise ValueError(f'"{text}" is not a valid size. Use a value such as 256 (MB) or 1g')
-    factor = 1024 if (match[2] or "m").lower().startswith("g") else 1
-    return int(match[1]) * factor
+    return found
 
 
 def age(seconds: float) -> str:

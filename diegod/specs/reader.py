@@ -62,7 +62,7 @@ def read_document(node: Node) -> SpecDocument:
     heads = [entry for entry in node.entries if entry.key.value == "kind"]
     is_compose = any(entry.key.value == "services" for entry in node.entries)
     kind, problem = _kind(
-        heads, node.line, "; for a Compose file, use diegod deploy" if is_compose else ""
+        heads, node.line, "; for a Compose file, use diegod compose up" if is_compose else ""
     )
     if problem:
         return SpecDocument(kind, node.line, None, (problem,))

@@ -198,7 +198,7 @@ def _without_subject(
         yield Alarm(
             kind=ReplicationAlarm.NEARLY_FULL,
             what=f"uses {folder.used_mb} of {volume.size_mb} MB, and writes fail at that limit",
-            command=f"diegod volume update {volume.name} --size-mb {2 * volume.size_mb}",
+            command=f"diegod volume update {volume.name} --size {2 * volume.size_mb}",
         )
     last = state.last_failover
     if last.HasField("at") and now - seconds(last.at) < RECENT_FAILOVER_S:

@@ -27,7 +27,7 @@ def commands() -> str:
 
 
 def overview() -> str:
-    """What `diegod` alone says, with the options that start roles."""
+    """Return `diegod --help`, with the options that start roles."""
     return f"```text\n{help_text().rstrip()}\n```"
 
 

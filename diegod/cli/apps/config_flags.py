@@ -1,13 +1,13 @@
 """The flags of `diegod push` and `diegod app env` that become part of a release's configuration."""
 
 from dataclasses import dataclass
-from typing import Annotated
+from typing import Annotated, ClassVar
 
 import typer
 
-from diegod.cli.definition.duration_flags import duration_ms
 from diegod.cli.definition.flags import EnvironmentFlags, environment, memory_of
 from diegod.cli.definition.secret_flags import secret_reference
+from diegod.cli.terminal.durations import duration_ms
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.models import limits
@@ -39,6 +39,8 @@ SkipReleaseOption = Annotated[
 
 @dataclass(frozen=True)
 class WebFlags:
+    heading: ClassVar = "Web process"
+
     replicas: Annotated[
         int | None,
         typer.Option(
@@ -54,8 +56,8 @@ class WebFlags:
         str,
         typer.Option(
             "-m",
-            "--memory-mb",
-            metavar="MB",
+            "--memory",
+            metavar="SIZE",
             help="Memory limit of each web instance, in MB or with a unit, such as 1g "
             "(default: unchanged, or 512).",
         ),
@@ -103,6 +105,8 @@ class WebFlags:
 
 @dataclass(frozen=True)
 class BuildFlags:
+    heading: ClassVar = "Build"
+
     builder: Annotated[
         str,
         typer.Option(
@@ -141,7 +145,7 @@ class BuildFlags:
         str,
         typer.Option(
             "--build-memory",
-            metavar="MB",
+            metavar="SIZE",
             help="Memory limit of builds, in MB or with a unit (default: unchanged, or 1024).",
         ),
     ] = ""

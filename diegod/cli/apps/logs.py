@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from diegod.client import Client
 
 _Labelled = list[tuple[str, ActualLrp]]
-#: Each index costs a request. For the others, there is `diegod lrp logs --previous`.
+#: Each index costs a request. For the others, there is `diegod logs --previous`.
 _PREVIOUS_INDEXES_MAX = 20
 
 

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, ClassVar
 
 import typer
 
@@ -11,6 +11,8 @@ from diegod.deploy.apps.manifest_file import ManifestOptions
 
 @dataclass(frozen=True)
 class ManifestFlags:
+    heading: ClassVar = "Manifest"
+
     manifest: Annotated[
         Path | None,
         typer.Option(

@@ -22,7 +22,7 @@ from diegod.models.hints.units import number_for
 app = single()
 
 
-@verb(app, "push", finds_names=True)
+@verb(app, "push", finds_names=True, common="--name -d -e --secret --route -n -m --dry-run")
 async def push(
     session: Session,
     directory: Annotated[

@@ -55,8 +55,8 @@ class AppRunFlags:
         str,
         typer.Option(
             "-m",
-            "--memory-mb",
-            metavar="MB",
+            "--memory",
+            metavar="SIZE",
             help="Memory limit, in MB or with a unit, such as 1g (default: that of the process).",
         ),
     ] = ""

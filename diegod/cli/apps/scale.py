@@ -20,7 +20,7 @@ from diegod.specs.apps.procfile import WEB
 _COUNT = re.compile(r"(?:([^=]+)=)?([0-9]{1,9})")
 
 
-@verb(app, "scale", finds_names=True)
+@verb(app, "scale", finds_names=True, common="-m -d --min-instances --max-instances --target-cpu")
 async def scale(
     session: Session,
     words: Annotated[
@@ -42,8 +42,8 @@ async def scale(
         str,
         typer.Option(
             "-m",
-            "--memory-mb",
-            metavar="MB",
+            "--memory",
+            metavar="SIZE",
             help="Memory limit of each instance, in MB or with a unit, such as 1g "
             "(default: unchanged).",
         ),

@@ -9,6 +9,7 @@ from diegod.cli.cell.drain_progress import Drain, Look
 from diegod.cli.cell.group import app, find
 from diegod.cli.record.cell_volumes import volume_warnings
 from diegod.cli.terminal.asking import YesOption, is_agreed
+from diegod.cli.terminal.durations import duration_option
 from diegod.cli.terminal.errors import FAILED, REFUSED, CliError
 from diegod.cli.terminal.render import print_row
 from diegod.cli.terminal.session import Output, Session
@@ -67,11 +68,10 @@ async def drain(
     ref: CellArgument,
     deadline_s: Annotated[
         float,
-        typer.Option(
-            "--deadline-s",
-            metavar="N",
-            min=1,
-            help="Seconds after which the remaining containers are stopped.",
+        duration_option(
+            "--deadline",
+            "Time after which the remaining containers are stopped (default: 10m).",
+            least_ms=1000,
         ),
     ] = 600,
     detach: Annotated[
@@ -92,7 +92,7 @@ async def drain(
         diegod cell drain cell-2
         diegod cell uncordon cell-2
         # Allow an hour, and do not wait
-        diegod cell drain cell-2 --deadline-s 3600 --detach
+        diegod cell drain cell-2 --deadline 1h --detach
     """
     async with session.client() as client:
         status = await find(client, ref, "diegod cell drain")

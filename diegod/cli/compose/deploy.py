@@ -23,7 +23,7 @@ from diegod.deploy.compose.selected_project import loaded_model, selected_projec
 app = single()
 
 
-@verb(app, "deploy")
+@verb(app, "deploy", hidden=True)
 async def deploy(
     session: Session,
     file: Annotated[

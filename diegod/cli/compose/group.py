@@ -1,8 +1,9 @@
 """The `diegod compose` group, and the flags that select a project."""
 
+import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Annotated
+from typing import Annotated, ClassVar
 
 import typer
 
@@ -65,11 +66,24 @@ ServicesArgument = Annotated[
 
 @dataclass(frozen=True)
 class ProjectFlags:
+    heading: ClassVar = "Project"
+
     files: FileOption = None
     project_name: ProjectNameOption = ""
     project_directory: ProjectDirectoryOption = ""
     profiles: ProfileOption = None
     env_files: EnvFileOption = None
+
+    def command_line(self) -> str:
+        """Return `diegod compose` with these flags."""
+        flags = (
+            *(("-f", each) for each in self.files or ()),
+            ("-p", self.project_name),
+            ("--project-directory", self.project_directory),
+            *(("--profile", each) for each in self.profiles or ()),
+            *(("--env-file", each) for each in self.env_files or ()),
+        )
+        return shlex.join(["diegod", "compose", *(word for e in flags if e[1] for word in e)])
 
     def options(
         self, services: Sequence[str] | None = None, *, with_dependencies: bool = True

@@ -32,6 +32,17 @@ class PsFormat(StrEnum):
     JSON = "json"
 
 
+FormatOption = Annotated[PsFormat, typer.Option("--format", help="Output format, as with -o.")]
+
+
+def with_format(session: Session, format_: PsFormat) -> Session:
+    """As in Docker Compose, -q prints only the names."""
+    if format_ is PsFormat.JSON:
+        return replace(session, output=Output.JSON)
+    is_names = session.quiet and session.output is Output.TABLE
+    return replace(session, output=Output.NAME) if is_names else session
+
+
 @verb(app, "ps")
 async def ps(
     session: Session,
@@ -43,9 +54,7 @@ async def ps(
     only_services: Annotated[
         bool, typer.Option("--services", help="Print only the names of the services.")
     ] = False,
-    format_: Annotated[
-        PsFormat, typer.Option("--format", help="Output format, as with -o.")
-    ] = PsFormat.TABLE,
+    format_: FormatOption = PsFormat.TABLE,
 ) -> None:
     """List the containers of the project.
 
@@ -59,11 +68,7 @@ async def ps(
         for name in dict.fromkeys(service for service, _ in rows):
             print(one_line(name))
         return
-    if format_ is PsFormat.JSON:
-        session = replace(session, output=Output.JSON)
-    elif session.quiet and session.output is Output.TABLE:
-        session = replace(session, output=Output.NAME)
-    print_rows(session, _view(deployed.name), rows)
+    print_rows(with_format(session, format_), _view(deployed.name), rows)
 
 
 def _rows(deployed: DeployedProject, now: float, *, finished_too: bool) -> list[_Row]:
@@ -102,13 +107,22 @@ def _stopped_row(lrp: DesiredLrp, now: float) -> ContainerRow:
     return replace(instance_row(absent, lrp, now), state="STOPPED", since="", note="")
 
 
+def _label(row: _Row) -> str:
+    """Return the container's name in `compose logs`, which counts from 1."""
+    service, container = row
+    record = container.record
+    return f"{service}-{record.index + 1}" if isinstance(record, ActualLrp) else container.name
+
+
 def _view(project: str) -> RecordView[_Row]:
     def column(inner: Column[ContainerRow]) -> Column[_Row]:
-        return Column(inner.title, lambda row: inner.text(row[1]), wide=inner.wide)
+        return Column(
+            inner.title, lambda row: inner.text(row[1]), wide=inner.wide or inner.title == "GUID"
+        )
 
-    name, *others = [column(each) for each in CONTAINER_VIEW.columns if each.title != "KIND"]
+    _, *others = [column(each) for each in CONTAINER_VIEW.columns if each.title != "KIND"]
     return RecordView(
-        columns=[name, Column("SERVICE", lambda row: row[0]), *others],
+        columns=[Column("NAME", _label), Column("SERVICE", lambda row: row[0]), *others],
         name=lambda row: CONTAINER_VIEW.name(row[1]),
         form=lambda row: {"service": row[0], **CONTAINER_VIEW.form(row[1])},
         nothing=f"project {project} has no running containers",

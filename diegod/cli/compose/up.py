@@ -2,15 +2,19 @@
 
 import asyncio
 import signal
+import sys
+from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
+from functools import partial
 from typing import Annotated
 
 import typer
 
 from diegod.cli.compose.deploying import deploy_and_print
 from diegod.cli.compose.group import ProjectFlags, ServicesArgument, app
+from diegod.cli.terminal.durations import duration_option
 from diegod.cli.terminal.errors import INTERRUPTED, USAGE, CliError
 from diegod.cli.terminal.log_lines import LogStyle
 from diegod.cli.terminal.output import prefixed
@@ -26,6 +30,7 @@ from diegod.deploy.compose.logs import prefix_width, read_project_logs
 from diegod.deploy.compose.selected_project import loaded_model, selected_project
 from diegod.deploy.logs.follower import LogFollower
 from diegod.models import limits
+from diegod.models.hints.printable import one_line
 from diegod.specs.compose.project import ComposeProject
 from diegod.v1.definition_pb2 import LrpDefinition
 
@@ -72,12 +77,20 @@ class UpFlags:
         typer.Option("--remove-orphans", help="Remove the services that are not in the file."),
     ] = False
     strict: StrictOption = True
+    grant: Annotated[
+        bool,
+        typer.Option(
+            "--grant",
+            help="Grant the host access that the project needs, and create its external volumes. "
+            "Without this option, the command asks on a terminal.",
+        ),
+    ] = False
     dry_run: Annotated[
         bool, typer.Option("--dry-run", help="Show the changes without making them.")
     ] = False
 
 
-@verb(app, "up")
+@verb(app, "up", common="-d --wait --build --remove-orphans --grant --dry-run")
 async def up(
     session: Session,
     project: ProjectFlags,
@@ -91,12 +104,11 @@ async def up(
     ] = False,
     wait_timeout: Annotated[
         float,
-        typer.Option(
+        duration_option(
             "--wait-timeout",
-            metavar="S",
-            min=0,
-            help="Fail if the services are not healthy this many seconds after they started; 0 "
-            "means no limit.",
+            "Fail if the services are not healthy this long after they started (default: no "
+            "limit). A number without a unit is in seconds.",
+            bare_unit="s",
         ),
     ] = 0,
     no_deps: NoDepsOption = False,
@@ -137,6 +149,8 @@ async def up(
         newer_images=ImagePolicy.LATEST if flags.pull is PullPolicy.ALWAYS else ImagePolicy.PULLED,
         start_stopped=True,
         force_recreate=(services or model.selected) if flags.force_recreate else (),
+        approve=partial(_is_approved, session, flags, asks=not yes),
+        command_line=f"{project.command_line()} up{' -d' * detach}{' --wait' * wait}",
     )
     began_at = session.clock.wall()
     status = await deploy_and_print(session, selected, options)
@@ -147,6 +161,16 @@ async def up(
     if wait or detach:
         return 0
     return await _attach(session, model.name, [*(services or model.selected)], began_at)
+
+
+def _is_approved(session: Session, flags: UpFlags, needs: Sequence[str], *, asks: bool) -> bool:
+    """--yes answers no question here, because a grant can give control of a machine."""
+    if not flags.grant and not (asks and sys.stdin.isatty() and not flags.dry_run):
+        return False
+    lines = "\n".join(["The project needs:", *(f"  {one_line(each)}" for each in needs)])
+    if flags.grant:
+        session.say(lines)
+    return flags.grant or typer.confirm(f"{lines}\nAdd these?", err=True)
 
 
 def _scale(project: ComposeProject, given: list[str]) -> None:
@@ -168,6 +192,7 @@ def _scale(project: ComposeProject, given: list[str]) -> None:
 
 async def _attach(session: Session, project: str, services: list[str], since: float) -> int:
     """Print the logs until the services are gone. The first Ctrl-C stops them."""
+    session = replace(session, shares_screen=True)
     loop, interrupted = asyncio.get_running_loop(), asyncio.Event()
     async with session.client() as client:
         deployed = (await deployed_project(client, project)).only(services)

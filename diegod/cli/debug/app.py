@@ -16,6 +16,7 @@ from diegod.cli.debug.machine_files import collect_machine
 from diegod.cli.remote.inventory import ClusterMachine, machines_of
 from diegod.cli.remote.shell import MachineShell
 from diegod.cli.remote.ssh_flags import SshFlags, local_node
+from diegod.cli.terminal.durations import duration_option
 from diegod.cli.terminal.errors import EXPECTED, REFUSED, CliError, as_cli_error
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import command_group, verb
@@ -40,7 +41,10 @@ async def bundle(
         bool, typer.Option("--all-machines", help="Also collect from all machines, over SSH.")
     ] = False,
     hours: Annotated[
-        int, typer.Option("--hours", metavar="N", min=1, help="Hours of the journal to collect.")
+        int,
+        duration_option(
+            "--since", "Period of the journal to collect (default: 24h).", unit="h", least_ms=1
+        ),
     ] = 24,
 ) -> None:
     """Collect status, versions, settings and logs.

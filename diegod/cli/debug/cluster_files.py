@@ -40,5 +40,5 @@ async def collect_dev_logs(bundle: DebugBundle, session: Session, name: str) -> 
 
 async def _diegod(session: Session, *arguments: str) -> ProcessOutput:
     context = ["--context", session.context] if session.context else []
-    options = [*context, "--timeout-s", f"{session.timeout_s:g}"]
+    options = [*context, "--request-timeout", f"{session.timeout_s:f}s"]
     return await capture([sys.executable, "-P", "-m", "diegod", *arguments, *options])

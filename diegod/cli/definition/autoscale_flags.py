@@ -1,11 +1,11 @@
 """Applies the flags that set, change or remove the autoscaling policy of an LRP."""
 
 from dataclasses import dataclass, replace
-from typing import Annotated
+from typing import Annotated, ClassVar
 
 import typer
 
-from diegod.cli.definition.duration_flags import duration_ms
+from diegod.cli.terminal.durations import duration_ms
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.models import limits
 from diegod.v1.definition_pb2 import AutoscalePolicy, LrpDefinition
@@ -13,6 +13,8 @@ from diegod.v1.definition_pb2 import AutoscalePolicy, LrpDefinition
 
 @dataclass(frozen=True)
 class AutoscaleFlags:
+    heading: ClassVar = "Autoscaling"
+
     min_instances: Annotated[
         int | None,
         typer.Option(

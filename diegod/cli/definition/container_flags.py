@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from typing import Annotated
+from typing import Annotated, ClassVar
 
 import typer
 
@@ -22,6 +22,8 @@ _CPUS = re.compile(r"[0-9]{1,6}(\.[0-9]{1,6})?|\.[0-9]{1,6}")
 
 @dataclass(frozen=True)
 class ContainerFlags:
+    heading: ClassVar = "Container"
+
     cpu: Annotated[
         str,
         typer.Option(
@@ -50,7 +52,7 @@ class ContainerFlags:
         str,
         typer.Option(
             "--shm-size",
-            metavar="MB",
+            metavar="SIZE",
             help="Size of /dev/shm, in MB or with a unit, such as 1g (default: 64).",
         ),
     ] = ""
@@ -82,7 +84,8 @@ class ContainerFlags:
         bool | None,
         typer.Option(
             "--new-privileges/--no-new-privileges",
-            help="Let sudo, setuid files and file capabilities raise privileges (default: off).",
+            help="Let sudo, setuid files and file capabilities raise privileges (default: off, "
+            "but on for diegod run).",
         ),
     ] = None
     privileged: Annotated[
@@ -211,7 +214,7 @@ def _run_action(definition: Work, flag: str) -> RunAction:
     if kind not in ("", "run"):
         raise CliError(
             f'{flag} needs a single command, but the action is of type "{kind}". '
-            "Edit the spec file and run diegod lrp apply",
+            "Edit the spec file and run diegod apply",
             USAGE,
         )
     return definition.action.run

@@ -2,7 +2,7 @@
 
 import re
 from dataclasses import dataclass
-from typing import Annotated
+from typing import Annotated, ClassVar
 
 import typer
 
@@ -16,6 +16,8 @@ _DEPENDENCY = re.compile(r"(lrp|task)/([^/:]+)(?::([a-z]+))?", re.IGNORECASE)
 
 @dataclass(frozen=True)
 class DependencyFlags:
+    heading: ClassVar = "Scheduling"
+
     depends_on: Annotated[
         list[str] | None,
         typer.Option(

@@ -7,7 +7,7 @@ import os
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, ClassVar
 
 import typer
 
@@ -24,6 +24,8 @@ DEFAULT_ROOTFS = "preloaded:busybox"
 
 @dataclass(frozen=True)
 class EnvironmentFlags:
+    heading: ClassVar = "Environment"
+
     env: Annotated[
         list[str] | None,
         typer.Option(
@@ -50,12 +52,14 @@ class EnvironmentFlags:
 
 @dataclass(frozen=True)
 class MemoryFlags:
+    heading: ClassVar = "Memory"
+
     memory: Annotated[
         str,
         typer.Option(
             "-m",
-            "--memory-mb",
-            metavar="MB",
+            "--memory",
+            metavar="SIZE",
             help="Memory limit, in MB or with a unit, such as 1g (default: 128). The cell "
             "reserves the same amount.",
         ),
@@ -65,7 +69,7 @@ class MemoryFlags:
         str,
         typer.Option(
             "--memory-limit",
-            metavar="MB",
+            metavar="SIZE",
             help="Memory limit above -m, which is then only the reservation. 0 means no limit "
             "(default: the same as -m).",
         ),

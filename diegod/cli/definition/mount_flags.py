@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, ClassVar
 
 import typer
 
@@ -47,6 +47,8 @@ _GIVEN_ANYWAY = ("rw", "nosuid", "nodev", "noexec")
 
 @dataclass(frozen=True)
 class MountFlags:
+    heading: ClassVar = "Storage"
+
     mount: Annotated[
         list[str] | None,
         typer.Option(

@@ -1,7 +1,7 @@
 """Applies `--hostname`, `--add-host`, `--network` and `--alias`. The flags have Docker's names."""
 
 from dataclasses import dataclass
-from typing import Annotated
+from typing import Annotated, ClassVar
 
 import typer
 
@@ -20,6 +20,8 @@ _MODES = {
 
 @dataclass(frozen=True)
 class NetworkFlags:
+    heading: ClassVar = "Network"
+
     hostname: Annotated[
         str | None,
         typer.Option(
@@ -41,8 +43,9 @@ class NetworkFlags:
         typer.Option(
             "--network",
             metavar="NAME",
-            help="Join this network of the domain (repeatable). Within a domain, containers reach "
-            "only workloads that share a network with them (default: the network default). "
+            help="Join this network, or DOMAIN/NAME for one of another domain (repeatable). Within "
+            "a domain, containers reach only workloads that share a network with them (default: "
+            "the network default). "
             "As in Docker, host, none, container:LRP and bridge select a network mode instead.",
         ),
     ] = None
@@ -71,6 +74,8 @@ def _set_mode(
 
 @dataclass(frozen=True)
 class AliasFlags:
+    heading: ClassVar = "Network"
+
     alias: Annotated[
         list[str] | None,
         typer.Option(

@@ -1,7 +1,7 @@
 """Applies `--priority` and `--preempt`, which decide what runs first when capacity is short."""
 
 from dataclasses import dataclass
-from typing import Annotated
+from typing import Annotated, ClassVar
 
 import typer
 
@@ -11,6 +11,8 @@ from diegod.models.validation.admission import Work
 
 @dataclass(frozen=True)
 class PriorityFlags:
+    heading: ClassVar = "Scheduling"
+
     priority: Annotated[
         int | None,
         typer.Option(

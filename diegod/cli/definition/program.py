@@ -10,6 +10,7 @@ from diegod.cli.definition.flags import DEFAULT_ROOTFS
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.models.definitions.actions import kind_of
 from diegod.models.definitions.image_reference import from_flag, is_image
+from diegod.models.hints.printable import one_line
 from diegod.models.validation.admission import Work
 
 
@@ -46,6 +47,13 @@ class ProgramFlags:
             help="Override the image's entrypoint. Use '' to run COMMAND without one.",
         ),
     ] = None
+
+    def image_hint(self) -> str:
+        """For a command that failed to start. In Docker, the first argument is the image."""
+        if self.image or self.rootfs or not self.command or self.command[0].startswith(("/", ".")):
+            return ""
+        word = one_line(self.command[0][:60])
+        return f"If {word} is an image, put --image before it, or use diegod run"
 
     def apply(self, definition: Work) -> None:
         """Interpret the flags as Docker does. The entrypoint and COMMAND are replaced together."""

@@ -5,7 +5,7 @@ from collections.abc import Callable, MutableMapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Annotated, Any, TypeVar
+from typing import Annotated, Any, ClassVar, TypeVar
 
 import typer
 
@@ -38,6 +38,8 @@ def _option(name: str, metavar: str, text: str) -> Any:
 
 @dataclass(frozen=True)
 class RouteOptionFlags:
+    heading: ClassVar = "Route options"
+
     https_redirect: Annotated[
         bool | None,
         _switch("https-redirect", "Redirect HTTP to HTTPS (default: the router's setting)."),

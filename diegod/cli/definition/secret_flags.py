@@ -1,7 +1,7 @@
 """Applies `--secret NAME/KEY=ENV|PATH` to a definition."""
 
 from dataclasses import dataclass
-from typing import Annotated
+from typing import Annotated, ClassVar
 
 import typer
 
@@ -12,6 +12,8 @@ from diegod.v1.definition_pb2 import SecretReference
 
 @dataclass(frozen=True)
 class SecretFlags:
+    heading: ClassVar = "Environment"
+
     secret: Annotated[
         list[str] | None,
         typer.Option(

@@ -1,5 +1,6 @@
 """Commands that list, show and remove domains, and set their freshness, quotas and host names."""
 
+import math
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -14,6 +15,7 @@ from diegod.cli.domain.views import (
     rule_view,
 )
 from diegod.cli.terminal.asking import YesOption, is_agreed
+from diegod.cli.terminal.durations import duration_option
 from diegod.cli.terminal.errors import FAILED, USAGE, CliError
 from diegod.cli.terminal.render import print_fields, print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
@@ -80,13 +82,8 @@ async def set_(
     session: Session,
     name: NameArgument,
     ttl_s: Annotated[
-        int,
-        typer.Option(
-            "--ttl-s",
-            metavar="N",
-            min=0,
-            help="Seconds for which the domain stays fresh (0: forever).",
-        ),
+        float,
+        duration_option("--ttl", "Time for which the domain stays fresh; 0 means forever."),
     ],
 ) -> None:
     """Mark a domain as fresh.
@@ -95,8 +92,8 @@ async def set_(
     then stopped.
     """
     async with session.client() as client:
-        domain = await client.domains.upsert(name, ttl_s, "diegod domain set")
-    how = f"for {ttl_s} s" if ttl_s else "indefinitely"
+        domain = await client.domains.upsert(name, math.ceil(ttl_s), "diegod domain set")
+    how = f"for {math.ceil(ttl_s)} s" if ttl_s else "indefinitely"
     session.say(f"domain {name} is fresh {how}")
     if session.output not in (Output.TABLE, Output.WIDE):
         print_row(session, row_view(), domain)
@@ -109,8 +106,8 @@ async def quota(
     memory: Annotated[
         str,
         typer.Option(
-            "--memory-mb",
-            metavar="MB",
+            "--memory",
+            metavar="SIZE",
             help="Maximum total memory of its LRPs and running tasks, in MB or with a unit, such "
             "as 8g.",
         ),
@@ -155,7 +152,7 @@ async def quota(
     have finished. Running containers are not stopped.
 
     Examples:
-        diegod domain quota shop --memory-mb 8g --instances 20
+        diegod domain quota shop --memory 8g --instances 20
     """
     async with session.client() as client:
         known = {status.domain.domain: status for status in await client.domains.list()}
@@ -218,7 +215,7 @@ def _memory_of(text: str) -> int:
     try:
         return min(memory_mb(text), QUOTA_MEMORY_MB_MAX + 1)  # more has no room in the message
     except ValueError as error:
-        raise CliError(f"--memory-mb: {error}", USAGE) from None
+        raise CliError(f"--memory: {error}", USAGE) from None
 
 
 @verb(app, "rm")

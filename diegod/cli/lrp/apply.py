@@ -7,22 +7,26 @@ import typer
 from diegod.cli.definition.files import SpecFilesArgument
 from diegod.cli.definition.flags import DEFAULT_ROOTFS
 from diegod.cli.definition.plans import WOULD_CHANGE, ExitCodeOption, print_plans
-from diegod.cli.lrp.command import NameThenOptions
 from diegod.cli.lrp.group import DetachOption, NameArgument, app, wait_and_print
 from diegod.cli.lrp.lrp_flags import LrpFlags
 from diegod.cli.lrp.removal_flags import RemovalFlags
 from diegod.cli.lrp.route_flags import lead_to_exposed_port
+from diegod.cli.terminal.asking import YesOption, is_agreed
 from diegod.cli.terminal.errors import USAGE, CliError
+from diegod.cli.terminal.help import NameThenOptions
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import WorkDomainOption, verb
 from diegod.deploy.checks.definitions import admitted
 from diegod.deploy.checks.grants import grant_obstacles, require_grants
+from diegod.deploy.checks.replacement import lost_settings
 from diegod.deploy.checks.route_warnings import lost_options
 from diegod.deploy.documents.files import read_lrps
 from diegod.deploy.documents.kinds import refuse
 from diegod.deploy.documents.lrp_plans import lrp_plan_of
 from diegod.deploy.documents.lrps import store, store_each
+from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import find_lrp, stored_lrp
+from diegod.models.errors import Reason
 from diegod.models.lifecycle.dependencies import latest_instances
 from diegod.models.network.routes import route_name
 from diegod.models.network.traffic_rules import no_stable_instance
@@ -39,19 +43,26 @@ AtOption = Annotated[
 ]
 
 
-@verb(app, "run", cls=NameThenOptions, runs_a_program=True)
+@verb(
+    app,
+    "run",
+    cls=NameThenOptions,
+    runs_a_program=True,
+    common="--image -n -e -m -v -p --route --check -d",
+)
 async def run(
     session: Session,
     name: Annotated[str, typer.Argument(metavar="NAME", help="Name of the LRP.")],
     flags: LrpFlags,
     domain: WorkDomainOption = None,
     detach: DetachOption = False,
+    yes: YesOption = False,
 ) -> None:
     """Create or replace an LRP, and wait until it is running.
 
     If an LRP with this name exists, its whole definition is replaced, but its routes retain their
-    basic authentication and allow-lists. To change only some fields, use `lrp update`. To change
-    only the number of instances, use `lrp scale`.
+    basic authentication and allow-lists. The command prints what it would remove, and asks for
+    confirmation on a terminal. To change only some fields, use `lrp update`.
 
     Examples:
         # Run three replicas of nginx
@@ -61,7 +72,7 @@ async def run(
         diegod lrp run web --image nginx:1.27 -p 80 --check http:80/ --route www.example.com
 
         # Run a command with a persistent volume and a memory limit
-        diegod volume create cache --size-mb 1g
+        diegod volume create cache --size 1g
         diegod lrp run cache --image redis:7 -v cache:/data -m 512 -p 6379 -- --appendonly yes
     """
     definition = LrpDefinition(process_guid=name, instances=1, rootfs=DEFAULT_ROOTFS)
@@ -79,12 +90,22 @@ async def run(
             )
         for line in lost_options(before.definition.routes, definition.routes):
             session.say(line)
+        if before.process_guid and (lost := [*lost_settings(before, definition)]):
+            session.say(f"{name} exists, and replacing it removes: {', '.join(lost)}")
+            question = f"Replace {name}? To change only some settings, use diegod lrp update"
+            if not is_agreed(question, yes=yes):
+                raise CliError("nothing was stored")
         revision = before.provenance.revision or None
         stored = [await store(session, client, definition, at=revision, cause="diegod lrp run")]
-        await wait_and_print(session, client, stored, detach=detach)
+        try:
+            await wait_and_print(session, client, stored, detach=detach)
+        except DeployError as error:
+            if error.reason is Reason.FAILED and (hint := flags.workload.program.image_hint()):
+                raise DeployError(error.reason, f"{error.message}. {hint}", error.details) from None
+            raise
 
 
-@verb(app, "apply")
+@verb(app, "apply", hidden=True)
 async def apply(
     session: Session,
     file: SpecFilesArgument,
@@ -111,7 +132,7 @@ async def apply(
         await wait_and_print(session, client, stored, detach=detach)
 
 
-@verb(app, "plan")
+@verb(app, "plan", hidden=True)
 async def plan(
     session: Session,
     file: SpecFilesArgument,
@@ -127,7 +148,14 @@ async def plan(
     return WOULD_CHANGE if exit_code and any(each.changes_something for each in plans) else 0
 
 
-@verb(app, "update", cls=NameThenOptions, runs_a_program=True, finds_names=True)
+@verb(
+    app,
+    "update",
+    cls=NameThenOptions,
+    runs_a_program=True,
+    finds_names=True,
+    common="--image -n -e --env-rm -m --route -d",
+)
 async def update(
     session: Session,
     name: NameArgument,
@@ -150,7 +178,7 @@ async def update(
     the containers, such as routes, restart nothing.
 
     To change only the number of instances, use `lrp scale`. To replace the whole definition from
-    a file, use `lrp apply`.
+    a file, use `diegod apply`.
 
     Examples:
         # Roll out a new image

@@ -35,7 +35,8 @@ async def rm(
             return FAILED
         for lrp in lrps:
             await client.lrps.remove(lrp.process_guid, cause="diegod lrp rm")
-            session.say(f"{name_of(lrp)} is removed; its instances are being stopped")
+            report = session.say if detach else session.step
+            report(f"{name_of(lrp)} is removed; its instances are being stopped")
         if not detach:
             waits = (wait_until_gone(session, client, lrp, removed=True) for lrp in lrps)
             await asyncio.gather(*waits)

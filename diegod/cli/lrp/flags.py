@@ -2,10 +2,11 @@
 
 import re
 from dataclasses import dataclass
-from typing import Annotated
+from typing import Annotated, ClassVar
 
 import typer
 
+from diegod.cli.terminal.durations import duration_option
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.models.definitions.repeated_fields import put_by_key
 from diegod.models.network.published_ports import claim_of
@@ -22,6 +23,8 @@ _CHECK = re.compile(r"(http|tcp|grpc):([0-9]{1,9})(/.*)?")
 
 @dataclass(frozen=True)
 class PortFlags:
+    heading: ClassVar = "Network"
+
     port: Annotated[
         list[str] | None,
         typer.Option(
@@ -47,6 +50,8 @@ class PortFlags:
 
 @dataclass(frozen=True)
 class CheckFlags:
+    heading: ClassVar = "Health checks"
+
     check: Annotated[
         list[str] | None,
         typer.Option(
@@ -57,20 +62,14 @@ class CheckFlags:
     ] = None
     check_interval_ms: Annotated[
         int | None,
-        typer.Option(
-            "--check-interval-ms",
-            metavar="MS",
-            min=1,
-            help="Time between health checks, in milliseconds (default: 10000).",
+        duration_option(
+            "--check-interval", "Time between health checks (default: 10s).", unit="ms", least_ms=1
         ),
     ] = None
     check_timeout_ms: Annotated[
         int | None,
-        typer.Option(
-            "--check-timeout-ms",
-            metavar="MS",
-            min=1,
-            help="Timeout of one health check, in milliseconds (default: 1000).",
+        duration_option(
+            "--check-timeout", "Timeout of one health check (default: 1s).", unit="ms", least_ms=1
         ),
     ] = None
     check_failures: Annotated[
@@ -90,8 +89,8 @@ class CheckFlags:
             into.ClearField("checks")
             into.checks.extend(check(each) for each in self.check)
         settings = [
-            ("--check-interval-ms", "interval_ms", self.check_interval_ms),
-            ("--check-timeout-ms", "timeout_ms", self.check_timeout_ms),
+            ("--check-interval", "interval_ms", self.check_interval_ms),
+            ("--check-timeout", "timeout_ms", self.check_timeout_ms),
             ("--check-failures", "failure_threshold", self.check_failures),
         ]
         checks = [*into.checks, *into.readiness_checks]

@@ -11,12 +11,10 @@ import typer
 from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import command_group
+from diegod.deploy.waiting.addresses import report_urls
 from diegod.deploy.waiting.workloads import wait_for_workloads
 from diegod.v1.record_pb2 import DesiredLrp
 from diegod.views.records import lrp_view
-
-if TYPE_CHECKING:
-    pass
 
 if TYPE_CHECKING:
     from diegod.client import Client
@@ -26,8 +24,8 @@ ABOUT = """Run, scale, update and roll back services (LRPs).
 An LRP (long-running process) is a replicated service: diegod keeps the requested number of
 instances running. `diegod service` is an alias of `diegod lrp`.
 
-`scale` changes the number of instances, `update` changes the fields that you pass as flags, and
-`apply` replaces the whole definition from a file. `plan` shows what `apply` would change.
+`scale` changes the number of instances, and `update` changes the fields that you pass as flags.
+To replace the whole definition from a file, use `diegod apply`. For logs, use `diegod logs`.
 """
 
 app = command_group(ABOUT)
@@ -56,4 +54,5 @@ async def wait_and_print(
 ) -> None:
     if not detach:
         await wait_for_workloads(session, client, stored)
+        await report_urls(session, client, stored)
     print_changed(session, stored)

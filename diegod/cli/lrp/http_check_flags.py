@@ -1,7 +1,7 @@
 """Applies the flags that set the request and the accepted statuses of an LRP's HTTP checks."""
 
 from dataclasses import dataclass
-from typing import Annotated
+from typing import Annotated, ClassVar
 
 import typer
 
@@ -11,6 +11,8 @@ from diegod.v1.definition_pb2 import HttpCheck, LrpDefinition
 
 @dataclass(frozen=True)
 class HttpCheckFlags:
+    heading: ClassVar = "Health checks"
+
     check_host: Annotated[
         str | None,
         typer.Option(

@@ -1,11 +1,11 @@
 """Applies `--restart` and the flags of an LRP's status check. The flags have Docker's names."""
 
 from dataclasses import dataclass
-from typing import Annotated
+from typing import Annotated, ClassVar
 
 import typer
 
-from diegod.cli.definition.duration_flags import duration_ms
+from diegod.cli.terminal.durations import duration_ms
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.models.lifecycle.docker_restarts import parse_restart, set_restart
 from diegod.v1.definition_pb2 import LrpDefinition, StatusCheck
@@ -13,13 +13,16 @@ from diegod.v1.definition_pb2 import LrpDefinition, StatusCheck
 
 @dataclass(frozen=True)
 class LifecycleFlags:
+    heading: ClassVar = "Restarts and status checks"
+
     restart: Annotated[
         str,
         typer.Option(
             "--restart",
             metavar="POLICY",
             help="Restart with Docker's short delays: no, always, or on-failure[:N], with which "
-            "exit status 0 is final (default: after any exit, with delays of 30 s to 16 min).",
+            "exit status 0 is final (default: on-failure for diegod run; otherwise after any "
+            "exit, with delays of 30 s to 16 min).",
         ),
     ] = ""
     health_cmd: Annotated[

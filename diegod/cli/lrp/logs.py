@@ -31,7 +31,7 @@ PreviousOption = Annotated[
 ]
 
 
-@verb(app, "logs", finds_names=True)
+@verb(app, "logs", finds_names=True, hidden=True)
 async def logs(
     session: Session,
     ref: Annotated[

@@ -2,16 +2,19 @@
 
 import re
 from dataclasses import dataclass
-from typing import Annotated
+from typing import Annotated, ClassVar
 
 import typer
 
+from diegod.cli.terminal.durations import duration_option
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.v1.definition_pb2 import LrpDefinition, UpdatePolicy
 
 
 @dataclass(frozen=True)
 class UpdatePolicyFlags:
+    heading: ClassVar = "Rolling updates"
+
     max_in_flight: Annotated[
         int | None,
         typer.Option(
@@ -52,12 +55,11 @@ class UpdatePolicyFlags:
     ] = ""
     min_healthy_ms: Annotated[
         int | None,
-        typer.Option(
-            "--min-healthy-ms",
-            metavar="MS",
-            min=0,
-            help="Time that a new instance must stay healthy before a rolling update continues, "
-            "in milliseconds (default: 5000).",
+        duration_option(
+            "--min-healthy",
+            "Time that a new instance must stay healthy before a rolling update continues "
+            "(default: 5s).",
+            unit="ms",
         ),
     ] = None
     order: Annotated[

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
-from typing import Annotated, Any
+from typing import Annotated, Any, ClassVar
 
 import typer
 
@@ -36,6 +36,8 @@ def _option(flag: str, metavar: str, what: str) -> Any:
 
 @dataclass(frozen=True)
 class RemovalFlags:
+    heading: ClassVar = "Removing entries"
+
     env_rm: Annotated[_Names, _option("--env-rm", "NAME", "an environment variable")] = None
     secret_rm: Annotated[
         _Names, _option("--secret-rm", "ENV|PATH", "the secret with this variable or path")

@@ -33,6 +33,7 @@ from diegod.deploy.waiting.lrps import (
 )
 from diegod.models.definitions.image_reference import registry_image, without_digest
 from diegod.models.lifecycle.dependencies import latest_instances
+from diegod.models.network.workload_names import name_of
 from diegod.specs.json_form import json_form
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.lrp_pb2 import ControlLrpReply, ControlLrpRequest
@@ -82,8 +83,8 @@ async def _roll(
         desired = reply.desired_lrp
         if before is not None and before.HasField("waiting") and before.version == desired.version:
             said = "{name}: the waiting version is discarded, and version {version} stays"
-        text = said.format(name=desired.process_guid, version=desired.version)
-        session.say(f"{desired.process_guid}: no change" if reply.unchanged else text)
+        text = said.format(name=name_of(desired), version=desired.version)
+        session.say(f"{name_of(desired)}: no change" if reply.unchanged else text)
         for line in lost_options(before.routes, desired.routes) if before else ():
             session.say(line)
         if not detach:
@@ -209,13 +210,14 @@ async def pause(session: Session, name: NameArgument) -> None:
 async def stop(session: Session, name: NameArgument, detach: DetachStopOption = False) -> None:
     """Stop all instances of an LRP without removing it.
 
-    Use `lrp start` to run it again.
+    Use `lrp start` to run it again. Files that its containers wrote outside of volumes are deleted.
     """
     async with session.client() as client:
         reply = await _control(client, name, ControlLrpRequest.STOP)
         desired = reply.desired_lrp
         was = "was already stopped" if reply.unchanged else "is stopped"
-        session.say(f"{desired.process_guid} {was}; its instances are being stopped")
+        report = session.say if detach else session.step
+        report(f"{name_of(desired)} {was}; its instances are being stopped")
         if not detach:
             await wait_until_gone(session, client, desired, removed=False)
     print_changed(session, [desired])
@@ -246,7 +248,7 @@ async def retire(
     print_changed(session, [desired])
 
 
-@verb(app, "wait", finds_names=True)
+@verb(app, "wait", finds_names=True, hidden=True)
 async def wait(
     session: Session,
     name: RefArgument,

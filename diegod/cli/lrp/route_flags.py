@@ -2,7 +2,7 @@
 
 import re
 from dataclasses import dataclass
-from typing import Annotated
+from typing import Annotated, ClassVar
 
 import typer
 
@@ -21,6 +21,8 @@ _PUBLISH = re.compile(r"([0-9]{1,9})(?::([0-9]{1,9}))?")
 
 @dataclass(frozen=True, kw_only=True)
 class RouteFlags:
+    heading: ClassVar = "Routes"
+
     route: Annotated[
         list[str] | None,
         typer.Option(
@@ -121,9 +123,9 @@ async def lead_to_exposed_port(session: Session, of: LrpDefinition) -> None:
     """Routes of a definition without ports lead to the lowest one that its image exposes."""
     if not _leads_nowhere(of):
         return
-    session.say(f"no --port given: pulling {of.rootfs} to find its exposed ports")
+    session.say(f"no port given: reading the exposed ports of {of.rootfs}")
     async with session.client() as client:
-        exposed = await client.images.exposed_ports(of.rootfs)
+        exposed = await client.images.exposed_ports(of.rootfs, domain=of.domain)
     if not exposed:
         raise _without_port(of)
     of.ports.add(container_port=exposed[0])
@@ -135,8 +137,8 @@ def _leads_nowhere(definition: LrpDefinition) -> bool:
 
 
 def _without_port(definition: LrpDefinition) -> CliError:
-    flag = "--route" if definition.routes.http else "--publish"
-    return CliError(f"{flag} needs a container port. Specify one, such as --port 8080", USAGE)
+    flag, example = ("--route", "HOST=8080") if definition.routes.http else ("--publish", "80:8080")
+    return CliError(f"{flag} needs a container port. Specify one, as in {flag} {example}", USAGE)
 
 
 def remove_routes(of: LrpDefinition, routes: list[str] | None, publish: list[str] | None) -> None:

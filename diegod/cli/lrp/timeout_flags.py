@@ -1,16 +1,18 @@
 """Applies the flags that limit how long an instance may take to start, drain and stop."""
 
 from dataclasses import dataclass
-from typing import Annotated
+from typing import Annotated, ClassVar
 
 import typer
 
-from diegod.cli.definition.duration_flags import duration_ms
+from diegod.cli.terminal.durations import duration_ms
 from diegod.v1.definition_pb2 import LrpDefinition
 
 
 @dataclass(frozen=True)
 class TimeoutFlags:
+    heading: ClassVar = "Timeouts"
+
     start_timeout: Annotated[
         str,
         typer.Option(
@@ -44,4 +46,6 @@ class TimeoutFlags:
         if self.drain_timeout:
             definition.drain_timeout_ms = duration_ms("--drain-timeout", self.drain_timeout)
         if self.stop_timeout:
-            definition.stop_timeout_ms = duration_ms("--stop-timeout", self.stop_timeout)
+            definition.stop_timeout_ms = duration_ms(
+                "--stop-timeout", self.stop_timeout, bare_unit="s"
+            )

@@ -13,10 +13,12 @@ from diegod.cli.machine.ca_steps import rotation_step
 from diegod.cli.machine.renew import local_issuer
 from diegod.cli.remote.ssh_flags import SshFlags
 from diegod.cli.terminal.asking import YesOption
+from diegod.cli.terminal.durations import duration_option
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.render import print_row, print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import command_group, verb
+from diegod.models.limits import DAY_MS
 from diegod.security.authority import CERTIFICATE_DAYS, create_authority, load_authority, sign_file
 from diegod.security.authority import issue as issue_certificate
 from diegod.security.certificate import (
@@ -65,7 +67,12 @@ HostOption = Annotated[
         help="Host name or IP address that clients connect to (repeatable).",
     ),
 ]
-DaysOption = Annotated[int, typer.Option("--days", min=1, help="Validity period in days.")]
+DaysOption = Annotated[
+    int,
+    duration_option(
+        "--valid-for", f"Validity period (default: {CERTIFICATE_DAYS}d).", unit="d", least_ms=DAY_MS
+    ),
+]
 
 Row = dict[str, str]
 _FILE_VIEW: RecordView[Row] = RecordView(
@@ -211,11 +218,12 @@ async def import_(
     directory: DirOption = Path("ca"),
     days: Annotated[
         int,
-        typer.Option(
-            "--days",
-            min=1,
-            max=3650,
-            help="Validity period of the certificates that it issues, in days.",
+        duration_option(
+            "--valid-for",
+            "Validity period of the certificates that it issues (default: 90d).",
+            unit="d",
+            least_ms=DAY_MS,
+            most_ms=3650 * DAY_MS,
         ),
     ] = 90,
 ) -> None:

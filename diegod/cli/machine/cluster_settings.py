@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from diegod.cli.machine.settings_rollout import offer_mesh_first, wait_until_applied
+from diegod.cli.terminal.durations import duration_option
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Output, Session
@@ -43,11 +44,10 @@ SettingCellsOption = Annotated[
 ]
 RolloutWaitOption = Annotated[
     float,
-    typer.Option(
-        "--wait-s",
-        metavar="S",
-        min=0,
-        help="Seconds to wait until the machines have applied the change; 0: do not wait.",
+    duration_option(
+        "--wait-timeout",
+        "How long to wait until the machines have applied the change (default: 5m). "
+        "With 0, the command does not wait.",
     ),
 ]
 

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, ClassVar
 
 import typer
 
@@ -22,6 +22,8 @@ app = single()
 
 @dataclass(frozen=True)
 class RestoreFlags:
+    heading: ClassVar = "Restore"
+
     restore: Annotated[
         Path | None,
         typer.Option(

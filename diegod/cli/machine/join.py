@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from diegod.cli.terminal.durations import duration_option
 from diegod.cli.terminal.errors import FAILED, USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import single, verb
@@ -59,9 +60,7 @@ BackendOption = Annotated[
 ]
 WaitOption = Annotated[
     float,
-    typer.Option(
-        "--wait-s", metavar="S", min=0, help="Seconds to wait for the cell to become ready."
-    ),
+    duration_option("--wait-timeout", "How long to wait until the cell is ready (default: 2m)."),
 ]
 
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from diegod.cli.terminal.durations import duration_option
 from diegod.cli.terminal.errors import FAILED, USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.config import rules
@@ -41,8 +42,10 @@ async def set_address(
     ] = DEFAULT_FILE,
     wait_s: Annotated[
         float,
-        typer.Option(
-            "--wait-s", metavar="S", min=1, help="Seconds to wait until the machine is ready."
+        duration_option(
+            "--wait-timeout",
+            "How long to wait until the machine is ready (default: 2m).",
+            least_ms=1000,
         ),
     ] = 120.0,
 ) -> None:

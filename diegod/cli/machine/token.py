@@ -81,7 +81,7 @@ async def create(
     ttl: Annotated[
         str,
         typer.Option(
-            "--ttl", metavar="TIME", help="Time until the token expires, such as 30m or 2d."
+            "--ttl", metavar="DURATION", help="Time until the token expires, such as 30m or 2d."
         ),
     ] = "1h",
 ) -> None:

@@ -12,6 +12,7 @@ from diegod.cli.observe.conditions import (
     ConditionResult,
     WatchedRows,
 )
+from diegod.cli.terminal.durations import duration_option
 from diegod.cli.terminal.errors import FAILED, TIMED_OUT, USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import single, verb
@@ -43,11 +44,8 @@ async def wait(
     ] = "",
     timeout_s: Annotated[
         float,
-        typer.Option(
-            "--timeout-s",
-            metavar="S",
-            min=0.1,
-            help="Seconds to wait before exiting with status 124.",
+        duration_option(
+            "--timeout", "Exit with status 124 after this time (default: 1d).", least_ms=100
         ),
     ] = _DAY_S,
 ) -> None:
@@ -59,7 +57,7 @@ async def wait(
     Exits with status 1 if the condition can no longer be met, and 124 on a timeout.
 
     Examples:
-        diegod wait web --for rolled-out --timeout-s 300
+        diegod wait web --for rolled-out --timeout 5m
     """
     last: dict[str, str] = {}
     async with session.client() as client:

@@ -4,7 +4,7 @@ import os
 import shlex
 import shutil
 from dataclasses import dataclass
-from typing import Annotated
+from typing import Annotated, ClassVar
 
 import typer
 
@@ -21,6 +21,8 @@ _TIMEOUTS = ("-o", "ConnectTimeout=15", "-o", "ServerAliveInterval=15")
 
 @dataclass(frozen=True)
 class SshFlags:
+    heading: ClassVar = "SSH"
+
     user: Annotated[
         str,
         typer.Option(

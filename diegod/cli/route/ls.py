@@ -11,6 +11,7 @@ from diegod.cli.terminal.verbs import verb
 from diegod.models.errors import DomainError
 from diegod.models.lifecycle.canaries import canary_percent
 from diegod.models.network.certificate_states import CertificatesByHost
+from diegod.models.network.exposure import automatic_routes
 from diegod.models.network.maintenance import entry_for
 from diegod.models.network.route_option_text import options_summary
 from diegod.models.network.routes import claims, http_claim
@@ -86,12 +87,14 @@ _VIEW: RecordView[RouteRow] = RecordView(
 async def ls(session: Session) -> None:
     """List all routes and their target LRPs.
 
-    If routers serve HTTPS, each route shows the issuer and the expiry of its certificate. The
-    problems of certificates and routers follow the list, on standard error.
+    The list includes automatic host names. If routers serve HTTPS, each route shows the issuer and
+    the expiry of its certificate. The problems of certificates and routers follow the list, on
+    standard error.
     """
     async with session.client() as client:
         lrps, ingress = await client.lrps.list(), await read_ingress(session, client)
         rows = [row for lrp in lrps for row in _routes(lrp)]
+        rows += _automatic(lrps, ingress, {row.route for row in rows})
         rows = _with_maintenance(rows, await client.domains.list() if rows else [])
     now = session.clock.wall()
     rows = _with_certificates(rows, lrps, ingress, now)
@@ -116,6 +119,17 @@ def _routes(lrp: DesiredLrp) -> Iterator[RouteRow]:
             canary_percent(lrp),
             options=tuple(options.get(claim, ())),
         )
+
+
+def _automatic(
+    lrps: Sequence[DesiredLrp], ingress: GetIngressReply, taken: set[str]
+) -> Iterator[RouteRow]:
+    for lrp in sorted(lrps, key=lambda each: bool(each.name)):  # as in the routers' table
+        for route in automatic_routes(lrp, ingress.routers):
+            if (claim := http_claim(route.hostname, route.path)) not in taken:
+                taken.add(claim)
+                target = (lrp.process_guid, route.port, lrp.domain, running_of(lrp), name_of(lrp))
+                yield RouteRow(claim, *target, options=("automatic",))
 
 
 def _with_maintenance(rows: list[RouteRow], domains: Sequence[DomainStatus]) -> list[RouteRow]:

@@ -22,7 +22,12 @@ from diegod.v1.definition_pb2 import LrpDefinition
 _COMMAND = "diegod route set"
 
 
-@verb(app, "set", finds_names=True)
+@verb(
+    app,
+    "set",
+    finds_names=True,
+    common="--https-redirect --basic-auth --allow-from --redirect-to --unset",
+)
 async def set_options(session: Session, ref: RouteArgument, flags: RouteOptionFlags) -> None:
     """Change a route's redirects, access rules and limits.
 

@@ -31,7 +31,7 @@ async def run_array(session: Session, definition: TaskDefinition, *, remove: boo
         reply = await client.tasks.desire(definition, cause=_CAUSE, by_name=True)
         guid = reply.task.task_guid
         there = "already exists" if reply.already_there else "is stored"
-        session.say(f"array {guid} {there}. To see its output: diegod task logs -f {guid}")
+        session.say(f"array {guid} {there}. To see its output: diegod logs -f {guid}")
         interrupted_by = await _follow(session, client, guid)
         if interrupted_by is not None:
             await client.tasks.cancel(guid, cause=f"{interrupted_by.name} to {_CAUSE}")

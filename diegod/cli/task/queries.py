@@ -87,7 +87,7 @@ async def show(session: Session, ref: RefArgument) -> None:
         print_fields(task_fields(task))
 
 
-@verb(app, "logs", finds_names=True)
+@verb(app, "logs", finds_names=True, hidden=True)
 async def logs(session: Session, ref: RefArgument, flags: LogFlags) -> None:
     """Print the logs of a task.
 

@@ -5,7 +5,7 @@ Does not belong here: attaching the terminal to it (`definition/attached.py`).
 
 import shutil
 import sys
-from typing import Annotated, Any
+from typing import Annotated
 
 import typer
 
@@ -13,6 +13,7 @@ from diegod.cli.definition.flags import DEFAULT_ROOTFS
 from diegod.cli.definition.workload_flags import WorkloadFlags
 from diegod.cli.task.group import app
 from diegod.cli.task.submit import desired
+from diegod.cli.terminal.durations import duration_option
 from diegod.cli.terminal.errors import (
     COULD_NOT_RUN,
     NO_SUCH_PROGRAM,
@@ -20,7 +21,6 @@ from diegod.cli.terminal.errors import (
     USAGE,
     CliError,
 )
-from diegod.cli.terminal.help import Command
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import WorkDomainOption, verb
 from diegod.deploy.checks.definitions import admitted
@@ -29,19 +29,6 @@ from diegod.models.hints.printable import one_line
 from diegod.models.limits import ARRAY_SIZE_MAX
 from diegod.v1.definition_pb2 import TaskDefinition
 from diegod.world import RandomIds
-
-
-class _Run(Command):
-    """Warns if the value of -d looks like a command, because -d means --detach in Docker."""
-
-    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
-        given = list(args)  # parsing takes them away
-        try:
-            return super().parse_args(ctx, args)
-        except typer.TyperException:
-            if "-d" in given[:-1]:
-                _say_what_d_is(given[given.index("-d") + 1])
-            raise
 
 
 def _say_what_d_is(domain: str) -> None:
@@ -67,14 +54,14 @@ def _set_array(definition: TaskDefinition, indexes: str | None, max_running: int
     definition.array.indexes, definition.array.max_running = indexes, max_running
 
 
-@verb(app, "run", cls=_Run, runs_a_program=True)
+@verb(app, "run", runs_a_program=True, common="--image --name -e -m -v -i -t --rm --detach -d")
 async def run(
     session: Session,
     workload: WorkloadFlags,
     guid: Annotated[
         str,
         typer.Option(
-            "--guid", metavar="NAME", help="Name of the task (default: a generated name)."
+            "--name", metavar="NAME", help="Name of the task (default: a generated name)."
         ),
     ] = "",
     interactive: Annotated[
@@ -85,12 +72,7 @@ async def run(
     ] = False,
     timeout_s: Annotated[
         float,
-        typer.Option(
-            "--timeout-s",
-            metavar="S",
-            min=0,
-            help="Stop the task after this many seconds; 0 means no timeout.",
-        ),
+        duration_option("--timeout", "Stop the task after this time (default: no limit)."),
     ] = 0,
     cell: Annotated[
         str, typer.Option("--on", metavar="CELL", help="Run on this cell (default: any cell).")
@@ -154,7 +136,7 @@ async def run(
         diegod task run -it --rm --image alpine:3 sh
 
         # Run a named job in the background, with a volume and a secret
-        diegod task run --detach --guid load -v data:/data --secret db/url=DB_URL --image etl:2
+        diegod task run --detach --name load -v data:/data --secret db/url=DB_URL --image etl:2
 
         # Run 100 elements, 10 at a time
         diegod task run --array 1-100 --max-running 10 sh -c 'echo $DIEGOD_ARRAY_INDEX'
@@ -192,4 +174,6 @@ async def run(
     status = await run_attached(session, definition, remove=remove)
     if domain and status in (COULD_NOT_RUN, NOT_EXECUTABLE, NO_SUCH_PROGRAM):
         _say_what_d_is(domain)
+    if status == NO_SUCH_PROGRAM and (hint := workload.program.image_hint()):
+        session.say(hint)
     return status

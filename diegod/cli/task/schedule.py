@@ -7,6 +7,7 @@ import typer
 
 from diegod.cli.task.group import app
 from diegod.cli.task.submit import WaitOption
+from diegod.cli.terminal.durations import duration_option
 from diegod.cli.terminal.errors import FAILED, USAGE, CliError
 from diegod.cli.terminal.groups import OptionsReachVerbs
 from diegod.cli.terminal.render import print_fields, print_json, print_row, print_rows, print_yaml
@@ -105,12 +106,10 @@ async def define(
     ] = None,
     retry_backoff_ms: Annotated[
         int | None,
-        typer.Option(
-            "--retry-backoff-ms",
-            metavar="MS",
-            min=0,
-            help="Delay before the first retry, in milliseconds (default: 60000). It doubles "
-            "with each retry.",
+        duration_option(
+            "--retry-backoff",
+            "Delay before the first retry (default: 1m). It doubles with each retry.",
+            unit="ms",
         ),
     ] = None,
 ) -> None:

@@ -31,7 +31,7 @@ WaitOption = Annotated[bool, typer.Option("--wait", help="Wait for the tasks to 
 _RERUN = re.compile(r"-rerun-[0-9a-f]{6}$")
 
 
-@verb(app, "submit")
+@verb(app, "submit", hidden=True)
 async def submit(
     session: Session,
     file: SpecFilesArgument,

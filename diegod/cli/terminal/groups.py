@@ -14,20 +14,9 @@ import typer
 from typer.main import get_command, get_group
 
 from diegod.cli.terminal.help import Group
-from diegod.models.hints.did_you_mean import closest
-from diegod.models.hints.printable import one_line
+from diegod.cli.terminal.other_tools import unknown_command
 
 _GIVEN = "diegod.options_before_the_verb"
-#: Verbs of Docker and kubectl whose equivalent here has a dissimilar name.
-_OTHER_TOOLS = {
-    "create": "run",
-    "inspect": "show",
-    "describe": "show",
-    "get": "ls",
-    "remove": "rm",
-    "delete": "rm",
-    "stack": "compose",
-}
 
 
 @dataclass(frozen=True)
@@ -87,21 +76,19 @@ def command_of(app: typer.Typer) -> Any:
 class OptionsReachVerbs(Group):
     """A group that hands its options on."""
 
+    def shown(self, ctx: Any) -> list[str]:
+        """Return the commands to suggest."""
+        return [name for name in self.list_commands(ctx) if not self.commands[name].hidden]
+
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
         if self.get_command(ctx, args[0]) is None and not ctx.resilient_parsing:
-            ctx.fail(_unknown_command(args[0], self.list_commands(ctx)))
+            ctx.fail(unknown_command(args[0], self.shown(ctx), is_top_level=ctx.parent is None))
         name, command, rest = super().resolve_command(ctx, args)
         given = ctx.meta.setdefault(_GIVEN, [])
         given += [_Given(each, ctx.params[each.name]) for each in self.params if _typed(ctx, each)]
         if name and given and not isinstance(command, Group):
             ctx.default_map = {name: _defaults(ctx, given, command, name)}
         return name, command, rest
-
-
-def _unknown_command(word: str, known: list[str]) -> str:
-    near = _OTHER_TOOLS[word] if _OTHER_TOOLS.get(word) in known else closest(word, known)
-    hint = f' Did you mean "{near}"?' if near else ""
-    return f'unknown command "{one_line(word)}".{hint}'
 
 
 def _typed(ctx: Any, option: Any) -> bool:

@@ -14,6 +14,6 @@ class LogFlags:
     tail: Annotated[
         int,
         typer.Option(
-            "--tail", metavar="N", min=0, help="Print only the last N lines; 0 means all."
+            "-n", "--tail", metavar="N", min=0, help="Print only the last N lines; 0 means all."
         ),
     ] = 0

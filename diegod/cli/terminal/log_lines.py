@@ -5,13 +5,12 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from datetime import datetime
 
+from diegod.cli.terminal.durations import duration_in_ms
 from diegod.models.timestamps import NS_PER_S
 from diegod.v1.stream_pb2 import LogChunk
 
 #: A longer line is printed in parts, so that output without newlines does not fill the memory.
 _LINE_BYTES_MAX = 1 << 20
-_UNITS_S = {"h": 3600.0, "m": 60.0, "s": 1.0, "ms": 0.001}
-_DURATION_PART = re.compile(r"([0-9]{1,9}(?:\.[0-9]{1,9})?)(ms|h|m|s)")
 _UNIX_TIME = re.compile(r"[0-9]{1,11}(\.[0-9]{1,9})?")
 
 
@@ -19,8 +18,8 @@ def parse_moment(text: str, now: float) -> float:
     """Return the Unix time of `1h30m` (ago), an ISO 8601 time or a Unix time. Raises ValueError."""
     if _UNIX_TIME.fullmatch(text):
         return float(text)
-    if text and not _DURATION_PART.sub("", text):
-        return now - sum(float(n) * _UNITS_S[unit] for n, unit in _DURATION_PART.findall(text))
+    if (ago_ms := duration_in_ms(text)) is not None:
+        return now - ago_ms / 1000
     try:
         return datetime.fromisoformat(text).timestamp()
     except (ValueError, OverflowError):

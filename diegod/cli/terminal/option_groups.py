@@ -8,7 +8,8 @@
     async def ls(session: Session, paging: Paging) -> None: ...
 
 typer sees one parameter for each field, and the command receives one instance. A field may be
-another group. Field names must be unique within a command.
+another group. Field names must be unique within a command. A class variable `heading` puts the
+options of a group under that heading in the help.
 """
 
 from collections.abc import Iterable, Iterator
@@ -24,6 +25,16 @@ def expand_groups(parameters: Iterable[Parameter]) -> Iterator[Parameter]:
             yield from expand_groups(_fields_as_parameters(each.annotation))
         else:
             yield each.replace(kind=Parameter.KEYWORD_ONLY)
+
+
+def headings_of(parameters: Iterable[Parameter], outer: str = "") -> Iterator[tuple[str, str]]:
+    """Yield the name of each expanded parameter, and its heading."""
+    for each in parameters:
+        if is_dataclass(each.annotation):
+            heading = getattr(each.annotation, "heading", outer)
+            yield from headings_of(_fields_as_parameters(each.annotation), heading)
+        else:
+            yield each.name, outer
 
 
 def collect_groups(parameters: Iterable[Parameter], values: dict[str, Any]) -> dict[str, Any]:

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from diegod.cli.terminal.errors import NO_ANSWER, REFUSED, CliError
 from diegod.cli.terminal.meter import Meter
+from diegod.cli.terminal.progress import ProgressLines
 from diegod.deploy import events
 from diegod.deploy.caller import Caller
 from diegod.deploy.lookup.selected_domain import FlaggedDomain
@@ -23,7 +24,7 @@ if TYPE_CHECKING:  # each takes a moment to import, and `diegod --help` needs no
     from diegod.client import Client
     from diegod.config.contexts import ClusterTarget, TlsFiles
 
-#: A person at a terminal waits this long for an answer unless --timeout-s says otherwise.
+#: A person at a terminal waits this long for an answer by default.
 TIMEOUT_S = 5.0
 #: Once the cluster has answered a command that makes many calls: it is there, and may be busy.
 BUSY_TIMEOUT_S = 60.0
@@ -45,6 +46,7 @@ class Invocation:
     debug: bool = False
     passes_status: bool = False  # a program's status is passed on: our own failures are 125
     expiry_checked: bool = False  # a command may open several clients, but warns only once
+    progress: ProgressLines = field(default_factory=ProgressLines)
 
 
 @dataclass(frozen=True)
@@ -55,6 +57,8 @@ class Session(Caller):
     context: str | None = None
     timeout_s: float = TIMEOUT_S
     quiet: bool = False
+    verbose: bool = False
+    shares_screen: bool = False  # logs are printed at the same time, so no line can be rewritten
     no_color: bool = False
     selected_domain: str | None = None  # of -d; it replaces the context's domain
     invocation: Invocation = field(default_factory=Invocation)
@@ -98,7 +102,7 @@ class Session(Caller):
     def say(self, message: str) -> None:
         """A message for a person: on stderr, and not at all with -q."""
         if not self.quiet:
-            print(message, file=sys.stderr, flush=True)
+            self.invocation.progress.say(message)
 
     @cached_property
     def meter(self) -> Meter:
@@ -114,8 +118,35 @@ class Session(Caller):
             self.say(f"-----> {one_line(event.text)}")
         elif isinstance(event, events.StepDetail):
             self.say(f"       {one_line(event.text)}")
-        elif event.text:
+        elif isinstance(event, events.WorkloadStatus):
+            self._show(event.name, event.text, is_over=event.is_over, has_failed=event.has_failed)
+        elif isinstance(event, events.WorkloadReady):
+            self._show(event.name, event.text, is_over=True)
+        elif not event.text or self.quiet:
+            pass
+        elif isinstance(event, events.InternalStep | events.InstanceProgress) and self._hides(
+            event
+        ):
+            self.invocation.progress.remember(event.name, event.text)
+        else:
             self.say(event.text)
+
+    def _hides(self, event: events.InternalStep | events.InstanceProgress) -> bool:
+        is_urgent = isinstance(event, events.InstanceProgress) and event.needs_attention
+        return not (self.verbose or is_urgent)
+
+    def _show(self, name: str, text: str, *, is_over: bool, has_failed: bool = False) -> None:
+        is_plain = self.environ.get("CI") or self.environ.get("TERM") == "dumb"
+        is_plain = is_plain or self.verbose or self.shares_screen or sys.platform == "win32"
+        if not self.quiet:
+            self.invocation.progress.update(
+                name,
+                text,
+                self.clock.monotonic(),
+                is_over=is_over,
+                has_failed=has_failed,
+                in_place=sys.stderr.isatty() and not is_plain,
+            )
 
     @asynccontextmanager
     async def client(self) -> AsyncIterator["Client"]:

@@ -17,10 +17,11 @@ from typing import Annotated, Any, TypeVar
 
 import typer
 
+from diegod.cli.terminal.durations import duration_option
 from diegod.cli.terminal.errors import BROKEN_PIPE
 from diegod.cli.terminal.groups import OptionsReachVerbs
-from diegod.cli.terminal.help import Command
-from diegod.cli.terminal.option_groups import collect_groups, expand_groups
+from diegod.cli.terminal.help import GLOBAL, Command, OptionLayout
+from diegod.cli.terminal.option_groups import collect_groups, expand_groups, headings_of
 from diegod.cli.terminal.session import TIMEOUT_S, Invocation, Output, Session
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -38,10 +39,18 @@ ContextOption = Annotated[
     ),
 ]
 TimeoutOption = Annotated[
-    float, typer.Option("--timeout-s", metavar="S", min=0.1, help="Request timeout, in seconds.")
+    float,
+    duration_option(
+        "--request-timeout",
+        "Time limit of each request to the cluster (default: 5s).",
+        least_ms=100,
+    ),
 ]
 QuietOption = Annotated[
     bool, typer.Option("-q", "--quiet", help="Print only data and errors, no status messages.")
+]
+VerboseOption = Annotated[
+    bool, typer.Option("--verbose", help="Print every step, with guids, revisions and states.")
 ]
 DebugOption = Annotated[
     bool, typer.Option("--debug", help="Print a traceback if the command fails.")
@@ -81,7 +90,8 @@ NameDomainOption = Annotated[
 _COMMON: dict[str, tuple[Any, Any]] = {
     "output": (OutputOption, Output.TABLE),
     "context": (ContextOption, None),
-    "timeout_s": (TimeoutOption, TIMEOUT_S),
+    "request_timeout_s": (TimeoutOption, TIMEOUT_S),
+    "verbose": (VerboseOption, False),
     "quiet": (QuietOption, False),
     "debug": (DebugOption, False),
     "no_color": (NoColorOption, False),
@@ -120,7 +130,7 @@ def single() -> typer.Typer:
 #: Of whole numbers in messages: a count, and what is in milliseconds or grows for ever.
 _COUNT_MAX = 2**32 - 1
 _WIDE_MAX = 2**63 - 1
-_WIDE = ("MS", "REVISION")
+_WIDE = ("DURATION", "REVISION")
 
 
 def verb(
@@ -131,19 +141,22 @@ def verb(
     cls: type[Command] = Command,
     runs_a_program: bool = False,
     finds_names: bool = False,
+    common: str = "",
+    hidden: bool = False,
 ) -> Callable[[F], F]:
     """Register a function as a command of `app`, with the common options.
 
     `finds_names`: it accepts names of LRPs or tasks. It gets the option -d, unless it has its own
-    `domain`, and its client has that domain.
+    `domain`, and its client has that domain. `common`: the options that -h shows, if not all fit.
+    `hidden`: another command has replaced it. It prints every step, as it always has.
     """
     settings: dict[str, Any] = {"cls": cls}
     if runs_a_program:
         settings["context_settings"] = COMMAND_LINE
 
     def register(function: F) -> F:
-        command = _with_session(function, finds_names=finds_names)
-        app.command(name, **settings)(command)
+        command = _with_session(function, common.split(), finds_names=finds_names, hidden=hidden)
+        app.command(name, hidden=hidden, **settings)(command)
         for alias in aliases:
             app.command(alias, hidden=True, **settings)(command)
         return function
@@ -151,7 +164,9 @@ def verb(
     return register
 
 
-def _with_session(function: Callable[..., Any], *, finds_names: bool) -> Callable[..., None]:
+def _with_session(
+    function: Callable[..., Any], shown: Sequence[str], *, finds_names: bool, hidden: bool
+) -> Callable[..., None]:
     """Wrap a function for typer: its own parameters, then the common ones that it lacks."""
     declared = [
         each
@@ -165,6 +180,8 @@ def _with_session(function: Callable[..., Any], *, finds_names: bool) -> Callabl
     @wraps(function)
     def command(ctx: typer.Context, **given: Any) -> None:
         options = {name: given.pop(name) for name in common}
+        options["timeout_s"] = options.pop("request_timeout_s")
+        options["verbose"] |= hidden
         if finds_names:
             options["selected_domain"] = options.pop("domain", given.get("domain"))
         given |= _fitting(ctx, given)
@@ -183,6 +200,8 @@ def _with_session(function: Callable[..., Any], *, finds_names: bool) -> Callabl
     ]
     command.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]
     command.__annotations__ = {each.name: each.annotation for each in parameters}
+    headings = dict(headings_of(declared)) | {name: GLOBAL for name in common if name in _COMMON}
+    command.layout = OptionLayout(headings, shown)  # type: ignore[attr-defined]
     return command
 
 

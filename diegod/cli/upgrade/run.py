@@ -11,6 +11,7 @@ from diegod.cli.remote.inventory import ClusterMachine, machines_of
 from diegod.cli.remote.package_files import require_package
 from diegod.cli.remote.ssh_flags import SshFlags
 from diegod.cli.terminal.asking import YesOption, is_agreed
+from diegod.cli.terminal.durations import duration_option
 from diegod.cli.terminal.errors import DONE, FAILED, NOT_FOUND, CliError
 from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Session
@@ -51,17 +52,15 @@ async def run(
     ] = None,
     stable_s: Annotated[
         float,
-        typer.Option(
-            "--stable-s",
-            metavar="S",
-            min=0,
-            help="Seconds that the cluster must stay healthy after each machine.",
+        duration_option(
+            "--stable-for",
+            "Time for which the cluster must stay healthy after each machine (default: 30s).",
         ),
     ] = 30,
     wait_s: Annotated[
         float,
-        typer.Option(
-            "--wait-s", metavar="S", min=0, help="Seconds to wait for health after each machine."
+        duration_option(
+            "--wait-timeout", "How long to wait for health after each machine (default: 5m)."
         ),
     ] = 300,
     dry_run: Annotated[

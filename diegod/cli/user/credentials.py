@@ -35,7 +35,7 @@ async def credentials(
         str | None,
         typer.Option(
             "--ttl",
-            metavar="TIME",
+            metavar="DURATION",
             help=f"Time until the credential expires, {_TTL_RANGE} (default: {_DEFAULT_TTL}).",
         ),
     ] = None,

@@ -144,10 +144,10 @@ async def create(
     size_mb: Annotated[
         str,
         typer.Option(
-            "--size-mb",
-            metavar="MB",
-            help="Size, in MB or with a unit, such as 10g. For a replicated volume, it is enforced "
-            f"(default: {DEFAULT_VOLUME_MB}). For other volumes, it is required but not enforced.",
+            "--size",
+            metavar="SIZE",
+            help=f"Size, in MB or with a unit, such as 10g (default: {DEFAULT_VOLUME_MB}). It is "
+            "enforced only for a replicated volume.",
         ),
     ] = "",
     replicas: ReplicasOption = None,
@@ -181,27 +181,22 @@ async def create(
 
     Examples:
         # Create a volume, and mount it in an LRP
-        diegod volume create data --size-mb 10g
+        diegod volume create data --size 10g
         diegod lrp run cache --image redis:7 -v data:/data
         # Store the data on a specific cell
-        diegod volume create data --size-mb 1024 --cell cell-2
+        diegod volume create data --size 1024 --cell cell-2
         # Store a second copy, and fail over to it if the first cell is lost
-        diegod volume create data --size-mb 10g --replicas 2
+        diegod volume create data --size 10g --replicas 2
     """
     max_loss_ms, has_replicas = parse_max_loss_ms(max_loss), (replicas or 1) > 1
     if max_loss_ms and not has_replicas:
         raise CliError("--max-loss requires --replicas 2 or more", USAGE)
-    if not size_mb and not has_replicas:
-        raise CliError(
-            "the volume's size is required. Specify it with --size-mb, such as --size-mb 1024",
-            USAGE,
-        )
     options = dict(_option(each) for each in option or ())
     async with session.client() as client:
         try:
             volume = await client.volumes.create(
                 name,
-                memory_of(size_mb, "--size-mb") if size_mb else DEFAULT_VOLUME_MB,
+                memory_of(size_mb, "--size") if size_mb else DEFAULT_VOLUME_MB,
                 cell_id=cell,
                 domain=session.domain(domain),
                 driver=driver,

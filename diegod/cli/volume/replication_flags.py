@@ -4,8 +4,8 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from diegod.cli.definition.duration_flags import duration_ms
 from diegod.cli.definition.flags import memory_of
+from diegod.cli.terminal.durations import duration_ms
 from diegod.cli.terminal.errors import USAGE, CliError
 from diegod.cli.terminal.session import Session
 from diegod.deploy.lookup.replica_cells import replication_warning
@@ -53,9 +53,9 @@ def parse_max_loss_ms(text: str) -> int:
 
 def parse_size_mb(text: str) -> int:
     """Return 0 if the option is not set."""
-    size_mb = memory_of(text, "--size-mb") if text else 0
+    size_mb = memory_of(text, "--size") if text else 0
     if text and not size_mb:
-        raise CliError("--size-mb must be at least 1", USAGE)
+        raise CliError("--size must be at least 1", USAGE)
     return size_mb
 
 
@@ -68,7 +68,7 @@ async def report_replication(session: Session, client: "Client", volume: Volume)
     session.say(f"it is set to {volume.replicas} copies{'' if warning else failover}")
     session.say(
         f"its size is limited to {amount_mb(volume.size_mb)}, and each copy reserves about twice "
-        f"that on disk. To change it: diegod volume update {volume.name} --size-mb SIZE"
+        f"that on disk. To change it: diegod volume update {volume.name} --size SIZE"
     )
     if warning:
         session.say(warning)

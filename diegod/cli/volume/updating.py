@@ -35,8 +35,8 @@ async def update(
     size_mb: Annotated[
         str,
         typer.Option(
-            "--size-mb",
-            metavar="MB",
+            "--size",
+            metavar="SIZE",
             help="Size, in MB or with a unit, such as 10g. It is enforced for a replicated volume.",
         ),
     ] = "",
@@ -53,12 +53,12 @@ async def update(
     Examples:
         # Convert a volume, so that it fails over when its machine is lost
         diegod volume update data --replicas 2
-        diegod volume update data --size-mb 20g
+        diegod volume update data --size 20g
         # Turn replication off, and delete the replicas
         diegod volume update data --replicas 1
     """
     if not (replicas or max_loss or size_mb):
-        raise CliError("nothing to change: specify --replicas, --max-loss or --size-mb", USAGE)
+        raise CliError("nothing to change: specify --replicas, --max-loss or --size", USAGE)
     size, max_loss_ms = parse_size_mb(size_mb), parse_max_loss_ms(max_loss)
     async with session.client() as client:
         question = _question(await find(client, name, _CAUSE), replicas)

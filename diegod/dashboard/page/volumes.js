@@ -104,7 +104,7 @@ export function volumeTable(source, isMeant) {
 export function volumesPage() {
   const source = volumeSource();
   const filter = filterBox("Filter volumes");
-  const nothing = ["No volumes. To create one, run:", "diegod volume create data --size-mb 1g"];
+  const nothing = ["No volumes. To create one, run:", "diegod volume create data --size 1g"];
   const table = liveTable("Volumes", [...columns, { title: "Domain", text: (row) => row.domain }], nothing);
   const matches = (row) => filter.matches(row.name, row.domain, row.failure ? "failed" : "", ...row.lrps, ...row.directories.map((each) => each.cell));
   return page([source], heading("Volumes", [], filter.element), {

@@ -80,7 +80,7 @@ async def _wait(app: LockedApp, lrp: DesiredLrp) -> None:
         message = f"{summary}. Its log has: {cause}" if cause else error.message
         raise DeployError(error.reason, message, log) from None
     hint = f". To start it: {app.command('start')}" if progress.desired.stopped else ""
-    app.caller.report(WorkloadReady(f"  {one_line(result.message)}{hint}", name_of(lrp)))
+    app.caller.report(WorkloadReady(f"{one_line(result.message)}{hint}", name_of(lrp)))
 
 
 async def _crash_log(app: LockedApp, instances: Iterable[ActualLrp]) -> tuple[str, list[str]]:

@@ -37,6 +37,23 @@ class _Workload:
     is_global: bool
 
 
+@dataclass(frozen=True)
+class WantedGrants:
+    domain: str
+    cell_ids: Sequence[str]
+    grants: Sequence[Grant]
+
+    @property
+    def command(self) -> str:
+        return set_command(GRANTS, self.domain, self.cell_ids, self.grants)
+
+
+@dataclass(frozen=True)
+class MissingGrants:
+    lines: Sequence[str] = ()  # one for each workload that lacks a grant, then the commands to run
+    wanted: Sequence[WantedGrants] = ()  # empty if the cluster cannot store grants
+
+
 async def require_grants(client: "Client", documents: Iterable[Document]) -> None:
     """Raise DeployError if a workload has its grants on no cell that could run it."""
     if obstacles := await grant_obstacles(client, documents):
@@ -45,16 +62,23 @@ async def require_grants(client: "Client", documents: Iterable[Document]) -> Non
 
 async def grant_obstacles(client: "Client", documents: Iterable[Document]) -> list[str]:
     """Return a line for each workload that lacks a grant, followed by the commands to run."""
+    return [*(await grants_to_add(client, documents)).lines]
+
+
+async def grants_to_add(client: "Client", documents: Iterable[Document]) -> MissingGrants:
     workloads = [each for document in documents for each in _workloads(document)]
     if not workloads:
-        return []
+        return MissingGrants()
     cells = [status.cell for status in await client.cells.list()]
     statuses = await client.volumes.list() if any(each.needs.volumes for each in workloads) else ()
     volumes = {status.volume.name: status.volume for status in statuses}
-    needs, commands = _GrantPlan(workloads, cells, volumes, await settings_of(client)).lines()
+    needs, wanted = _GrantPlan(workloads, cells, volumes, await settings_of(client)).missing()
     if needs and (await client.bbs_status()).cluster_format < SETTINGS_FORMAT:
-        return [*needs, _NOT_YET]
-    return [*needs, *commands]
+        return MissingGrants([*needs, _NOT_YET])
+    commands = [f"an admin can run: {each.command}" for each in wanted]
+    if commands and len(cells) > 1:
+        commands.append("if the data or the device is on another cell, change --cell")
+    return MissingGrants([*needs, *commands], wanted)
 
 
 async def settings_of(client: "Client") -> SettingsTable:
@@ -105,8 +129,8 @@ class _GrantPlan:
         #: For each workload: the cells that could run it, and the grants that it lacks on each.
         self._missing = [self._missing_by_cell(each) for each in workloads]
 
-    def lines(self) -> tuple[list[str], list[str]]:
-        """Return what each workload lacks, and the commands that grant it."""
+    def missing(self) -> tuple[list[str], list[WantedGrants]]:
+        """Return what each workload lacks, and what to grant."""
         needs: list[str] = []
         wanted: dict[tuple[str, str], set[Grant]] = {}
         ranks = {cell_id: self._rank(cell) for cell_id, cell in self._cells.items()}
@@ -120,13 +144,7 @@ class _GrantPlan:
         cells_of: dict[tuple[str, tuple[Grant, ...]], list[str]] = {}
         for (domain, cell_id), grants in sorted(wanted.items()):
             cells_of.setdefault((domain, _widest(grants)), []).append(cell_id)
-        commands = [
-            f"an admin can run: {set_command(GRANTS, domain, cell_ids, grants)}"
-            for (domain, grants), cell_ids in cells_of.items()
-        ]
-        if commands and len(self._cells) > 1:
-            commands.append("if the data or the device is on another cell, change --cell")
-        return needs, commands
+        return needs, [WantedGrants(d, ids, grants) for (d, grants), ids in cells_of.items()]
 
     def _rank(self, cell: Cell) -> tuple[bool, int, int, str]:
         lacking = [each[cell.cell_id] for each in self._missing if cell.cell_id in each]

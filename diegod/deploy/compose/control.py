@@ -1,7 +1,7 @@
 """Stops, starts and restarts a project's services without changing their definitions."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -55,7 +55,7 @@ async def cancel_tasks(caller: Caller, client: "Client", tasks: Sequence[Task], 
             if error.reason not in _ALREADY_FINISHED:
                 raise
         else:
-            caller.note(f"task {name_of(task)} is cancelled")
+            caller.status(service_of(task), "is cancelled", is_over=True)
 
 
 async def start_services(
@@ -65,7 +65,9 @@ async def start_services(
     *,
     restart: bool,
     with_dependants: bool = False,
+    confirm: Callable[[Sequence[DesiredLrp]], None] = lambda lrps: None,
 ) -> None:
+    """`confirm` receives the chosen services first, and may raise an error."""
     cause = f"diegod compose {'restart' if restart else 'start'}"
     async with caller.client() as client:
         _check_deployed(await find_project(caller, client, model, services), services or ())
@@ -74,7 +76,9 @@ async def start_services(
         if services and with_dependants:
             names = _with_dependants(model, services, deployed)
         graph = _with_dependencies(deployed, names, of_stopped_only=restart)
-        _report_copies(caller, [each for each in graph.lrps if service_of(each) in names])
+        chosen = [each for each in graph.lrps if service_of(each) in names]
+        _report_copies(caller, chosen)
+        confirm(chosen)
         await start_in_order(
             caller, caller.patient(client), graph, cause, restart=names if restart else ()
         )

@@ -10,7 +10,7 @@ from diegod.deploy.compose.selected_project import loaded_model
 from diegod.deploy.compose.service_graph import ServiceGraph
 from diegod.deploy.errors import DeployError
 from diegod.deploy.lookup.workloads import or_none
-from diegod.models.errors import Reason
+from diegod.models.errors import DomainError, Reason
 from diegod.models.hints.did_you_mean import unknown
 from diegod.specs.compose.conversion_report import Conversion
 from diegod.specs.compose.model import ComposeModel
@@ -80,6 +80,19 @@ async def deployed_project(client: "Client", name: str) -> DeployedProject:
             key=lambda task: task.created_at.ToNanoseconds(),
         ),
     )
+
+
+async def deployed_projects(client: "Client") -> list[DeployedProject]:
+    """Return the projects of all domains that the user may read."""
+    projects = []
+    for status in await client.domains.list():
+        try:
+            if status.lrps or status.tasks:
+                projects.append(await deployed_project(client, status.domain.domain))
+        except DomainError as error:
+            if error.reason is not Reason.PERMISSION_DENIED:
+                raise
+    return [each for each in projects if each.lrps or each.jobs]
 
 
 def _belongs(record: DesiredLrp | Task, project: str) -> bool:

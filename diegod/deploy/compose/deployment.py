@@ -7,11 +7,12 @@ single step, which gets a module next to this one.
 from collections.abc import Callable, Collection, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.cluster_support import names_obstacle
-from diegod.deploy.checks.grants import grant_obstacles
+from diegod.deploy.checks.grants import grants_to_add
 from diegod.deploy.compose.cluster_limits import adapt_to_cluster
 from diegod.deploy.compose.differences import DifferenceReporter
 from diegod.deploy.compose.exposed_ports import ask_images, keep_exposed, with_image_ports
@@ -26,6 +27,7 @@ from diegod.deploy.compose.network_owners import absent_network_owners
 from diegod.deploy.compose.network_steps import complete_network
 from diegod.deploy.compose.newer_options import remove_unsupported_options
 from diegod.deploy.compose.port_conflicts import port_conflicts
+from diegod.deploy.compose.prerequisites import Prerequisites
 from diegod.deploy.compose.private_ports import close_unpublished_ports, closing_notes
 from diegod.deploy.compose.project_parts import build_images, import_images, orphans, set_secrets
 from diegod.deploy.compose.published_images import prefer_published
@@ -38,6 +40,7 @@ from diegod.deploy.compose.terminals import drop_unsupported_terminals
 from diegod.deploy.compose.unapplied_files import report_unapplied
 from diegod.deploy.compose.unchanged_services import start_unchanged
 from diegod.deploy.compose.volume_steps import create_volumes, plan_volumes
+from diegod.deploy.compose.without_docker import commands_without_docker
 from diegod.deploy.documents.apply import store_documents
 from diegod.deploy.documents.kinds import ordered, plans_of
 from diegod.deploy.documents.plan_texts import plan_lines
@@ -45,6 +48,7 @@ from diegod.deploy.documents.volumes import store_volume
 from diegod.deploy.errors import DeployError
 from diegod.deploy.events import DeployEvent, DocumentStored
 from diegod.deploy.images.builders import BuiltImage
+from diegod.deploy.waiting.addresses import report_urls
 from diegod.deploy.waiting.workloads import wait_for_workloads
 from diegod.models.definitions.features import SCOPED_NAMES, used_by
 from diegod.models.errors import Reason
@@ -79,6 +83,9 @@ class DeployOptions:
     newer_images: ImagePolicy = ImagePolicy.DEPLOYED
     start_stopped: bool = False  # also start the services that a user has stopped
     force_recreate: Collection[str] = ()  # services to replace even if they have not changed
+    #: Receives a line for each missing grant or external volume, and returns whether to add them.
+    approve: Callable[[Sequence[str]], bool] | None = None
+    command_line: str = ""  # of `compose up`, without its services; for hints
 
 
 @dataclass(frozen=True)
@@ -90,6 +97,7 @@ class _Changes:
     volumes: Sequence[ComposeVolume]  # to create
     orphans: Sequence[DesiredLrp]
     volume_plans: Sequence[Plan]  # one for each volume that has `x-diegod`
+    prerequisites: Prerequisites
 
     @property
     def volume_updates(self) -> list[Plan]:
@@ -112,7 +120,11 @@ async def deploy_project(
     caller: Caller, project: ComposeProject, options: DeployOptions
 ) -> ProjectResult:
     differences = DifferenceReporter(
-        caller, project.log, strict=options.strict, every_field=options.every_field
+        caller,
+        project.log,
+        strict=options.strict,
+        every_field=options.every_field,
+        alternatives=commands_without_docker(project, options.command_line),
     )
     differences.report()
     async with caller.client() as client:
@@ -125,6 +137,7 @@ async def deploy_project(
         await order.report_unordered(client, changes.plans)
         differences.report()
         plans = [*changes.volume_updates, *changes.plans]
+        deployment.require_approval(changes.prerequisites)
         deployment.report_plan(changes)
         if options.dry_run:
             return ProjectResult(plans)
@@ -143,9 +156,12 @@ async def deploy_project(
             )
         if not options.detach:
             settled = await settled_guids(caller.patient(client), lrps, changes.plans)
+            for name in (name_of(each) for each in lrps if each.process_guid in settled):
+                caller.status(name, "is up to date", is_over=True)
             awaited = [each for each in lrps if each.process_guid not in settled]
             await wait_for_workloads(caller, client, awaited, order.jobs())
             await report_unapplied(caller, client, changes.changed)
+            await report_urls(caller, client, lrps)
     return ProjectResult(plans, lrps)
 
 
@@ -179,6 +195,10 @@ async def _needed_builds(
 ) -> list[ImageBuild]:
     if options.pull_first:
         await prefer_published(caller, client, project)
+    if options.dry_run:
+        for build in project.builds if options.build else ():
+            caller.note(f"image {build.name}: build. The plan assumes that it does not change")
+        return []
     if options.build:
         return project.builds
     earlier = await earlier_builds(client, project) if options.build_missing else project.builds
@@ -204,7 +224,7 @@ class _Deployment:
         each build's image. Stores nothing."""
         client, project = self.client, self.project
         names = {build: name for build, (name, _) in self.built.items()}
-        if not self.options.build:
+        if self.options.dry_run or not self.options.build:
             names = await earlier_builds(client, project) | names
         await complete_network(client, project)
         await join_networks(client, project)
@@ -248,18 +268,27 @@ class _Deployment:
         obstacles += await port_conflicts(client, documents, leaving)
         volumes = await plan_volumes(client, self.project)
         obstacles += volumes.obstacles
-        obstacles += await grant_obstacles(client, documents)
-        if obstacles:
+        needed = Prerequisites(
+            self.project, await grants_to_add(client, documents), volumes.external
+        )
+        if obstacles or (needed.obstacles() and not (self.options.approve and needed.can_be_added)):
+            obstacles += needed.obstacles()
             raise DeployError(Reason.RESOURCE_CONFLICT, "nothing was stored", obstacles)
         gone = await orphans(client, self.project, documents)
-        return _Changes(documents, plans, volumes.missing, gone, volumes.plans)
+        return _Changes(documents, plans, volumes.missing, gone, volumes.plans, needed)
+
+    def require_approval(self, needed: Prerequisites) -> None:
+        approve = self.options.approve
+        if approve and needed.obstacles() and not approve(needed.offer()):
+            message = "nothing was stored. To add these and deploy in one step, use --grant"
+            raise DeployError(Reason.RESOURCE_CONFLICT, message, needed.obstacles())
 
     def report_plan(self, changes: _Changes) -> None:
         """The plans of a dry run are its result, and are not reported."""
         caller = self.caller
         notes = {each.name: each.notes for each in changes.volume_plans}
         for volume in changes.volumes:
-            caller.note(f"volume {volume.name}: create")
+            (caller.note if self.options.dry_run else caller.step)(f"volume {volume.name}: create")
             for note in notes.get(volume.name, ()):
                 caller.note(f"  {note}")
         plans = [*changes.volume_updates, *changes.plans]
@@ -276,9 +305,10 @@ class _Deployment:
             if plan.kind == "domain" and not plan.changes_something:
                 continue
             headline, *lines = plan_lines(plan)
-            caller.note(headline)
+            report = caller.note if plan.kind == "volume" else partial(caller.step, name=plan.name)
+            report(headline)
             for line in lines if plan.action is not Action.CREATE else ():
-                caller.note(f"  {line.strip()}")
+                report(f"  {line.strip()}")
 
     def is_confirmed(self, changes: _Changes) -> bool:
         removes = changes.orphans and self.options.remove_orphans
@@ -299,6 +329,7 @@ class _Deployment:
     async def store(self, changes: _Changes, order: DeploymentOrder) -> list[DesiredLrp]:
         """Store what the workloads need, and then the workloads. Return the LRPs."""
         caller, client, cause = self.caller, self.client, self.options.command
+        await changes.prerequisites.add(caller, client, cause)
         for plan in changes.volume_updates:
             await store_volume(caller, client, self.project.volume_options[plan.name], cause)
         await self.store_resources(changes)
@@ -309,16 +340,10 @@ class _Deployment:
         lrps = await store_documents(
             _WithoutResults(caller), client, order.without_existing_tasks(), cause
         )
-        created = {e.name for e in changes.plans if e.kind == "lrp" and e.action is Action.CREATE}
-        for lrp in lrps:
-            if lrp.process_guid != name_of(lrp) and name_of(lrp) in created:
-                caller.note(
-                    f"{name_of(lrp)} in domain {lrp.domain} has the guid {lrp.process_guid}"
-                )
         lrps = await order.restart_dependants(caller, client, lrps, changes.plans, cause)
         for lrp in changes.orphans if self.options.remove_orphans else ():
             await client.lrps.remove(lrp.process_guid, cause=cause)
-            caller.note(f"{name_of(lrp)} is removed; its instances are being stopped")
+            caller.status(name_of(lrp), "is removed; its instances are being stopped", is_over=True)
         return lrps
 
     async def _has_scoped_names(self, documents: Sequence[Document]) -> bool:

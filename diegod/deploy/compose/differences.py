@@ -1,11 +1,13 @@
 """Reports how a project will differ from Docker, and rejects it if it must not be deployed."""
 
+from collections.abc import Sequence
+
 from diegod.deploy.caller import Caller
 from diegod.deploy.errors import DeployError
 from diegod.models.errors import Reason
 from diegod.models.hints.printable import one_line
 from diegod.specs.compose.conversion_report import Conversion, ConversionReport, FieldConversion
-from diegod.specs.compose.report_text import breaking_lines, report_lines
+from diegod.specs.compose.report_text import applied_line, breaking_lines, report_lines
 
 
 class DifferenceReporter:
@@ -19,7 +21,10 @@ class DifferenceReporter:
         strict: bool,
         only_breaking: bool = False,
         every_field: bool = False,
+        alternatives: Sequence[str] = (),
     ) -> None:
+        """`alternatives`: lines that follow the differences for which the project is rejected."""
+        self._alternatives = alternatives
         self._only_breaking = only_breaking
         self._caller = caller
         self._log = log
@@ -38,11 +43,13 @@ class DifferenceReporter:
                 Reason.INVALID_REQUEST,
                 "nothing was stored, because the project would not behave as under Docker. "
                 "Change the file, or add --no-strict to deploy it anyway",
-                breaking,
+                [*breaking, *self._alternatives],
             )
         harmless = () if self._only_breaking else report_lines(new, all_of_them=self._every_field)
         for line in breaking:
             self._caller.warn(one_line(line))
+        if not (self._only_breaking or self._every_field) and (line := applied_line(new)):
+            self._caller.step(line)
         for line in harmless:
             self._caller.note(one_line(line))
         if errors:

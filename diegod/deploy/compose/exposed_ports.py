@@ -46,7 +46,7 @@ async def ask_images(caller: Caller, client: "Client", services: Iterable[LrpDef
 
     async def ask(service: LrpDefinition) -> None:
         name = service.process_guid
-        caller.note(f"{name}: pulling the image to find its exposed ports")
+        caller.step(f"{name}: reading the exposed ports of its image", name)
         try:
             exposed = await client.images.exposed_ports(service.rootfs, domain=service.domain)
             ports = exposed[:PORTS_MAX]
@@ -56,7 +56,7 @@ async def ask_images(caller: Caller, client: "Client", services: Iterable[LrpDef
             return
         _expose(service, ports)
         if ports:
-            caller.note(f"{name}: the image exposes port {', '.join(map(str, ports))}")
+            caller.step(f"{name}: the image exposes port {', '.join(map(str, ports))}", name)
 
     await asyncio.gather(*map(ask, services))
 

@@ -27,7 +27,7 @@ async def wait_until_healthy(
             async with asyncio.timeout(timeout_s or None):
                 while pending:
                     await _healthy(client, pending[0])
-                    caller.note(f"{service_of(pending.pop(0))} is healthy")
+                    caller.status(service_of(pending.pop(0)), "is healthy", is_over=True)
         except TimeoutError:
             name = service_of(pending[0])
             why = f"{name} is not healthy after {timeout_s:g} s. See diegod compose logs {name}"

@@ -1,7 +1,8 @@
 """Reads the `VOLUME`s of the services' images."""
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -17,7 +18,7 @@ if TYPE_CHECKING:
     from diegod.client import Client
 
 _PULLS_AT_ONCE = 4
-_QUIET_S = 1.0  # a cached image needs no message
+_QUIET_S = 2.0  # a cached image needs no message
 
 
 @dataclass(frozen=True)
@@ -55,14 +56,21 @@ class ImageVolumeReader:
         if not self.may_pull:
             return ImageVolumes(is_known=False)
         async with self._pulls:
-            notice = f"{service.name}: pulling the image to find its volumes"
-            timer = asyncio.get_running_loop().call_later(_QUIET_S, self.caller.note, notice)
             try:
-                domain = service.definition.domain
-                return ImageVolumes(await self.client.images.volumes(image, domain=domain))
+                with slow_read_reported(self.caller, service.name):
+                    domain = service.definition.domain
+                    return ImageVolumes(await self.client.images.volumes(image, domain=domain))
             except DomainError as error:
                 if error.reason is Reason.PERMISSION_DENIED and stored is None:
                     raise
                 return ImageVolumes(is_known=False, problem=one_line(error.message))
-            finally:
-                timer.cancel()
+
+
+@contextmanager
+def slow_read_reported(caller: Caller, name: str) -> Iterator[None]:
+    notice = f"{name} waits for its image"
+    timer = asyncio.get_running_loop().call_later(_QUIET_S, caller.note, notice)
+    try:
+        yield
+    finally:
+        timer.cancel()

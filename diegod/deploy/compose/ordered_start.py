@@ -52,7 +52,8 @@ async def start_in_order(
                 if deploying:
                     needed += [each for each in lrp.definition.depends_on if each not in needed]
                 gate = Task(domain=lrp.domain, state=Task.PENDING, depends_on=needed)
-                await waits.during(_met(waits, gate), name, lambda: gate)
+                with caller.awaiting(name):
+                    await waits.during(_met(waits, gate), name, lambda: gate)
             current = await _started(client, lrp, cause, restart=restarts)
             if not deploying:
                 await wait_until_up(caller, client, current, waits)

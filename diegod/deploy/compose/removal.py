@@ -37,4 +37,6 @@ async def remove_services(
     await forget_jobs(client, deployed.name, services, DOWN_CAUSE)
     for task in deployed.tasks:
         await or_none(client.tasks.delete(task.task_guid, DOWN_CAUSE))
-        caller.note(f"task {name_of(task)} of service {service_of(task)} is removed")
+        caller.step(f"task {name_of(task)} of service {service_of(task)} is removed")
+    for name in dict.fromkeys(map(service_of, deployed.jobs)):
+        caller.status(name, "is removed", is_over=True)

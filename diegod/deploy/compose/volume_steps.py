@@ -5,6 +5,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
+from diegod.deploy.compose.moved_project import report_moved_data
 from diegod.deploy.documents.volumes import replication_obstacles, stored_volumes
 from diegod.deploy.lookup.replica_cells import replication_warning
 from diegod.models.validation.volume_options import DEFAULT_VOLUME_MB
@@ -27,6 +28,7 @@ class VolumePlan:
     missing: Sequence[ComposeVolume]  # to create
     obstacles: Sequence[str]  # why the project cannot be deployed
     plans: Sequence[Plan]  # one for each mounted volume that has `x-diegod`
+    external: Sequence[ComposeVolume]  # that do not exist
 
 
 async def plan_volumes(client: "Client", project: ComposeProject) -> VolumePlan:
@@ -43,7 +45,8 @@ async def plan_volumes(client: "Client", project: ComposeProject) -> VolumePlan:
         if not each.is_external
     ]
     missing = [each for each in own if each.name not in known]
-    new = {each.name: Volume(domain=project.name) for each in missing if not each.driver}
+    external = [each for each in project.volumes if each.is_external and each.name not in known]
+    new = {e.name: Volume(domain=project.name) for e in (*missing, *external) if not e.driver}
     split = split_groups([each.definition for each in project.services], known | new)
     options = [found for each in own if (found := project.volume_options.get(each.name))]
     plans = [plan_volume(known.get(each.name), each) for each in options]
@@ -55,7 +58,8 @@ async def plan_volumes(client: "Client", project: ComposeProject) -> VolumePlan:
     obstacles = [*_obstacles(project, known)] or [each.refusal for each in plans if each.refusal]
     combinations = [*combination_obstacles(project.services, after)]
     obstacles += combinations or [*split, *await replication_obstacles(client, known, after)]
-    return VolumePlan(missing, obstacles, plans)
+    await report_moved_data(client, project, missing, known)
+    return VolumePlan(missing, obstacles, plans, external)
 
 
 async def create_volumes(
@@ -78,6 +82,8 @@ async def create_volumes(
             max_loss_ms=options.max_loss_ms,
             cause=cause,
         )
+        if each.origin == Volume.NAMED:
+            caller.note(f"volume {each.name} is created")
         if warning := await replication_warning(client, volume):
             caller.warn(warning)
 
@@ -86,12 +92,8 @@ def _obstacles(project: ComposeProject, known: Mapping[str, Volume]) -> Iterator
     for each in project.volumes:
         name, stored = each.name, known.get(each.name)
         if stored is None:
-            if each.is_external:
-                yield (
-                    f"{each.place} the external volume {name} does not exist. Create it: "
-                    f"diegod volume create {name} --size-mb {DEFAULT_VOLUME_MB} -d {project.name}"
-                )
-        elif stored.domain != project.name:
+            continue
+        if stored.domain != project.name:
             yield (
                 f"volume {name} belongs to domain {stored.domain}, and volume names are unique in "
                 "the cluster: give it another `name` in the Compose file"

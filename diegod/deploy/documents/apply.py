@@ -10,6 +10,7 @@ from diegod.deploy.documents.kinds import apply_one, ordered, plans_of, refuse, 
 from diegod.deploy.documents.lrps import report_progress
 from diegod.deploy.documents.volume_placement import place_volumes_together
 from diegod.deploy.documents.volumes import volume_obstacles
+from diegod.deploy.waiting.addresses import report_urls
 from diegod.deploy.waiting.jobs import jobs_of
 from diegod.deploy.waiting.workloads import wait_for_workloads
 from diegod.models.errors import DomainError, Reason
@@ -46,6 +47,7 @@ async def apply_documents(
         if wait:
             jobs = [each for each in jobs_of(documents) if each.must_complete]
             await wait_for_workloads(caller, client, lrps, jobs)
+            await report_urls(caller, client, lrps)
     return lrps
 
 

@@ -9,14 +9,7 @@ from diegod.specs.apply_order import DocumentKey, key_of
 from diegod.specs.files import SpecFile, read_spec_file
 from diegod.v1.definition_pb2 import LrpDefinition, TaskDefinition, TaskScheduleDefinition
 
-_OTHER_COMMAND = {
-    "task": "diegod task submit",
-    "lrp": "diegod lrp apply",
-    "task_schedule": "diegod apply",
-    "domain": "diegod apply",
-    "volume": "diegod apply",
-}
-
+_KINDS = ("task", "lrp", "task_schedule", "domain", "volume")
 #: What a schedule's document may leave out, since the command line has it.
 _GIVEN_BY_NAME = ("task_guid", "name")
 
@@ -51,7 +44,7 @@ def read_schedule(file: str, name: str) -> TaskScheduleDefinition:
     problems += [
         f"{file}:{document.line} kind: {document.kind} is neither task nor task_schedule"
         for document in read.documents
-        if document.kind in _OTHER_COMMAND and document.kind not in ("task", "task_schedule")
+        if document.kind in _KINDS and document.kind not in ("task", "task_schedule")
     ]
     if problems or len(read.documents) != 1:
         many = [] if problems else [f"{file} has {len(read.documents)} documents, expected one"]
@@ -100,7 +93,7 @@ def _given_twice(files: Sequence[SpecFile]) -> Iterator[str]:
 def _of_other_kind(file: SpecFile, kind: str) -> list[str]:
     return [
         f"{file.name}:{document.line} kind: {document.kind} is not supported by this command. "
-        f"Use {_OTHER_COMMAND[document.kind]} {file.name}"
+        f"Use diegod apply {file.name}"
         for document in file.documents
-        if document.kind in _OTHER_COMMAND and document.kind != kind
+        if document.kind in _KINDS and document.kind != kind
     ]

@@ -50,11 +50,9 @@ async def store(
         )
     else:
         reply = await _desire_after(client, definition, found, cause)
-    stored, text = reply.desired_lrp, ""
-    if reply.already_there:
-        text = f"{guid}: no change"
-    elif not revision and stored.process_guid != definition.process_guid:
-        text = f"{guid} in domain {stored.domain} has the guid {stored.process_guid}"
+    stored, text = reply.desired_lrp, f"{guid}: no change" if reply.already_there else ""
+    if not revision and stored.process_guid != definition.process_guid:
+        caller.step(f"{guid} in domain {stored.domain} has the guid {stored.process_guid}", guid)
     caller.report(DocumentStored(text, "lrp", guid, not reply.already_there))
     _note_ignored_instances(caller, definition, reply.desired_lrp, found)
     await warn_about_routes(caller, client, found.desired_lrp if found else None, reply.desired_lrp)

@@ -1,9 +1,11 @@
 """Builds an image from a Dockerfile on this machine, with buildah or else with Docker."""
 
 import json
+import os
 import platform
 import shutil
 import tempfile
+import tomllib
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
@@ -17,6 +19,7 @@ from diegod.v1.record_pb2 import Cell
 from diegod.world.programs import run_program
 
 _BUILDAH, _DOCKER = "buildah", "docker"
+_REGISTRIES = Path("containers/registries.conf")
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 
 
@@ -118,9 +121,30 @@ def build_command(
     options += ["--file", str(dockerfile)] if dockerfile else []
     options += ["--target", target] if target else []
     if _name_of(builder) == _BUILDAH:  # OCI's own format has no place for a HEALTHCHECK
-        options += ["--format", "docker", "--layers"]
+        options += ["--format", "docker", "--layers", *_docker_hub_options(id_file.parent)]
     options += _extra_options(extras, id_file.parent, _name_of(builder))
     return [builder, "build", "--iidfile", str(id_file), *options, str(context)]
+
+
+def _docker_hub_options(scratch: Path) -> list[str]:
+    """Make `FROM nginx` mean Docker Hub, unless the machine's settings name other registries.
+
+    Debian's buildah knows only a few short names. Its drop-in files still apply after this file.
+    """
+    given = os.environ.get("CONTAINERS_REGISTRIES_CONF") or os.environ.get("REGISTRIES_CONFIG_PATH")
+    files = (
+        [Path(given)] if given else [Path.home() / ".config" / _REGISTRIES, "/etc" / _REGISTRIES]
+    )
+    try:
+        text = next((each.read_text() for each in files if each.exists()), "")
+        settings = tomllib.loads(text)
+    except (OSError, ValueError):
+        return []  # buildah reports it
+    if "unqualified-search-registries" in settings or "registries" in settings:
+        return []
+    file = scratch / _REGISTRIES.name
+    file.write_text(f'unqualified-search-registries = ["docker.io"]\n{text}')
+    return [f"--registries-conf={file}"]
 
 
 def _extra_options(extras: BuildExtras, scratch: Path, builder: str) -> Iterator[str]:

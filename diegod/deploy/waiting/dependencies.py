@@ -52,10 +52,12 @@ class DependencyWait:
         self.reader = DependencyReader(client)
         self._reported: set[str] = set()
 
-    async def during(self, waiting: Awaitable[_T], name: str, row: WaitingRow) -> _T:
+    async def during(
+        self, waiting: Awaitable[_T], name: str, row: WaitingRow, label: str = ""
+    ) -> _T:
         """Return the result of `waiting`. Raises DeployError if a dependency fails first."""
         main = asyncio.ensure_future(waiting)
-        observer = asyncio.ensure_future(self._observe(name, row))
+        observer = asyncio.ensure_future(self._observe(name, label or name, row))
         try:
             await asyncio.wait((main, observer), return_when=asyncio.FIRST_COMPLETED)
             return main.result() if main.done() else observer.result()
@@ -79,7 +81,7 @@ class DependencyWait:
         for line in lines:
             self._caller.note(f"  | {one_line(line[:_LOG_LINE_CHARS])}")
 
-    async def _observe(self, name: str, current: WaitingRow) -> NoReturn:
+    async def _observe(self, name: str, label: str, current: WaitingRow) -> NoReturn:
         clock, poll_s = self._caller.clock, _POLL_FIRST_S
         reported: set[str] = set()
         stuck_since: float | None = None
@@ -87,16 +89,17 @@ class DependencyWait:
             row = current()
             unmet = await self.reader.unmet(row) if row is not None else []
             for each in unmet:
-                if each.status.state is DependencyState.PENDING and str(each) not in reported:
-                    reported.add(str(each))
-                    self._caller.note(f"{name} waits for {each}")
+                awaited = each.label if isinstance(each.found, Task) else str(each)
+                if each.status.state is DependencyState.PENDING and awaited not in reported:
+                    reported.add(awaited)
+                    self._caller.status(name, f"waits for {awaited}", label=label)
             obstacle, now = await self._obstacle(unmet, set()), clock.monotonic()
             if obstacle is None or row is None:
                 stuck_since = None
             else:
                 stuck_since = now if stuck_since is None else stuck_since
                 if obstacle.reason == Reason.FAILED or now - stuck_since >= PLACEMENT_PATIENCE_S:
-                    await self._fail(name, row, obstacle)
+                    await self._fail(label, row, obstacle)
             await asyncio.sleep(poll_s)
             poll_s = min(poll_s * 1.2, _POLL_LAST_S)
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from diegod.deploy.caller import Caller
 from diegod.deploy.errors import DeployError
-from diegod.deploy.events import WorkloadReady
+from diegod.deploy.events import WorkloadReady, WorkloadStatus
 from diegod.deploy.waiting.dependencies import DependencyWait, failure_text
 from diegod.deploy.waiting.progress import PLACEMENT_PATIENCE_S, is_refused
 from diegod.models.errors import Reason
@@ -62,14 +62,23 @@ async def wait_for_job(
         if awaited.status.is_met:
             return
         raise DeployError(Reason.FAILED, f"{awaited.label} was deleted during the wait")
-    progress = _JobProgress(caller, awaited.label, awaited.found)
+    with caller.awaiting(job.task, awaited.label):
+        await _wait(client, dependencies, job, _JobProgress(caller, awaited.label, awaited.found))
+
+
+async def _wait(
+    client: "Client", dependencies: DependencyWait, job: DeployedJob, progress: "_JobProgress"
+) -> None:
+    caller, label = progress.caller, progress.label
     had_completed = has_completed(progress.task)
     if not had_completed:
-        waiting = progress.follow(client, must_complete=job.must_complete)
-        await dependencies.during(waiting, awaited.label, lambda: progress.task)
-    task, label = progress.task, awaited.label
+        caller.status(job.task, "is starting", label=label)
+        waiting = progress.follow(client, job)
+        await dependencies.during(waiting, job.task, lambda: progress.task, label)
+    task = progress.task
     if not has_completed(task):
-        caller.note(f"{label} is still running. To wait for it: diegod task wait {task.task_guid}")
+        state = f"is still running. To wait for it: diegod task wait {task.task_guid}"
+        caller.status(job.task, state, label=label, is_over=True)
     elif not task.failed:
         is_earlier = had_completed and not job.is_new
         text = f"{label} has already succeeded" if is_earlier else f"{label} succeeded"
@@ -77,9 +86,10 @@ async def wait_for_job(
     else:
         await dependencies.report_logs(label, task)
         if not job.may_fail:
-            logs = f". Logs: diegod task logs {task.task_guid}" if task.cell_id else ""
+            logs = f". Logs: diegod logs {task.task_guid}" if task.cell_id else ""
             raise DeployError(Reason.FAILED, f"{failure_text(label, task)}{logs}")
-        caller.note(f"{failure_text(label, task)}; nothing requires its success")
+        text = f"{failure_text(label, task)}; nothing requires its success"
+        caller.report(WorkloadStatus(text, job.task, is_over=True))
 
 
 @dataclass
@@ -88,7 +98,7 @@ class _JobProgress:
     label: str
     task: Task
 
-    async def follow(self, client: "Client", *, must_complete: bool) -> None:
+    async def follow(self, client: "Client", job: DeployedJob) -> None:
         """Return when the task has completed, or has run for as long as a command waits."""
         following = asyncio.ensure_future(self._record_changes(client))
         state, since = (Task.INVALID, False), 0.0
@@ -98,14 +108,16 @@ class _JobProgress:
                 if state != (task.state, is_refused(task)):
                     state, since = (task.state, is_refused(task)), now
                     if task.state == Task.RUNNING:
-                        self.caller.note(f"{self.label} is running on {task.cell_id}")
+                        self.caller.status(
+                            job.task, f"is running on {task.cell_id}", label=self.label
+                        )
                 if is_refused(task) and now - since >= PLACEMENT_PATIENCE_S:
                     why = f"{self.label} could not be placed: {task.placement_error}"
                     raise DeployError(
                         Reason.NOT_PLACED, f"{why}. For details: diegod explain {task.task_guid}"
                     )
                 is_long = task.state == Task.RUNNING and now - since >= _UNAWAITED_JOB_S
-                if is_long and not must_complete:
+                if is_long and not job.must_complete:
                     return
                 await asyncio.wait([following], timeout=_POLL_S)
             following.result()

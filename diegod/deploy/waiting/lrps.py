@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from diegod.deploy.caller import Caller
 from diegod.deploy.checks.limits import warn_of_unenforced_limit
-from diegod.deploy.events import DeployEvent, InstanceProgress, WorkloadReady
+from diegod.deploy.events import InstanceProgress, WorkloadReady, WorkloadStatus
 from diegod.deploy.lookup.dependencies import has_unplaced
 from diegod.deploy.texts import instances_text
 from diegod.deploy.waiting.dependencies import DependencyWait
@@ -30,7 +30,12 @@ if TYPE_CHECKING:
 class LrpWatcher(Protocol):
     """Looks at one change after the other. `now` is any clock that does not jump."""
 
+    desired: DesiredLrp
+
     def observe(self, change: Change, now: float) -> list[str]: ...
+
+    def state(self) -> str:
+        """Return what follows the LRP's name in a line of progress, or "" for none."""
 
     def verdict(self, now: float) -> WaitResult | None: ...
 
@@ -49,20 +54,21 @@ async def wait_until_up(
 
     `latest`: if it has a waiting version, wait for that one instead of the current one.
     """
-    guid = desired.process_guid
+    guid, name = desired.process_guid, name_of(desired)
     awaited = desired.waiting.definition_revision if latest else 0
     if awaited:
-        caller.note(f"{guid}  version {desired.version} stays until the dependencies are met")
+        caller.step(f"{guid}  version {desired.version} stays until the dependencies are met", name)
     else:
-        caller.note(f"{guid}  {_headline(desired)}")
+        caller.step(f"{guid}  {_headline(desired)}", name)
     progress = RolloutProgress(desired, caller.clock.monotonic(), awaited_revision=awaited)
     with _interruption_reported(caller, guid):
         verdict = await follow_rollout(caller, client, progress, dependencies)
     cell_id = next((row.cell_id for row in progress.rows.values() if row.cell_id), "")
     await warn_of_unenforced_limit(caller, client, guid, desired.needs, cell_id)
-    logs = f". Logs: diegod lrp logs {guid} -f" if verdict.runs else ""
-    text = f"{verdict.message}{logs}"
-    caller.report(WorkloadReady(text, name_of(desired)) if verdict.runs else DeployEvent(text))
+    if verdict.runs:
+        caller.report(WorkloadReady(verdict.message, name))
+    else:
+        caller.report(WorkloadStatus(verdict.message, name, is_over=True))
 
 
 async def follow_rollout(
@@ -80,9 +86,11 @@ async def follow_rollout(
         return row if has_unplaced(progress.rows.values()) and progress.rows else None
 
     lrp = progress.desired
-    return await (dependencies or DependencyWait(caller, client)).during(
-        _outcome(caller, client, progress, lrp.process_guid), name_of(lrp), waiting_row
-    )
+    caller.status(name_of(lrp), f"is {progress.activity}")
+    with caller.awaiting(name_of(lrp)):
+        return await (dependencies or DependencyWait(caller, client)).during(
+            _outcome(caller, client, progress), name_of(lrp), waiting_row
+        )
 
 
 async def wait_until_replaced(
@@ -92,8 +100,7 @@ async def wait_until_replaced(
     gone = frozenset([old.instance_guid]) if was_running(old) else frozenset()
     began_at = caller.clock.monotonic()
     progress = InstanceReplaced(desired, began_at, must_go=gone, index=old.index)
-    verdict = await _watched(caller, client, progress, desired.process_guid)
-    caller.note(verdict.message)
+    await _watch(caller, client, progress)
 
 
 def was_running(row: ActualLrp) -> bool:
@@ -106,8 +113,8 @@ async def wait_until_gone(
 ) -> None:
     """Until no instance is left; with `removed`, nor the LRP itself."""
     ending = LrpRemoval(desired, caller.clock.monotonic(), removed=removed)
-    verdict = await _watched(caller, client, ending, desired.process_guid)
-    caller.note(verdict.message)
+    caller.status(name_of(desired), ending.state())
+    await _watch(caller, client, ending)
 
 
 def _headline(desired: DesiredLrp) -> str:
@@ -119,9 +126,11 @@ def _headline(desired: DesiredLrp) -> str:
     return f"{version}{wanted}  (revision {desired.definition_revision})"
 
 
-async def _watched(caller: Caller, client: "Client", watcher: LrpWatcher, guid: str) -> WaitResult:
-    with _interruption_reported(caller, guid):
-        return await _outcome(caller, client, watcher, guid)
+async def _watch(caller: Caller, client: "Client", watcher: LrpWatcher) -> None:
+    name = name_of(watcher.desired)
+    with _interruption_reported(caller, watcher.desired.process_guid), caller.awaiting(name):
+        verdict = await _outcome(caller, client, watcher)
+    caller.report(WorkloadStatus(verdict.message, name, is_over=True))
 
 
 @contextmanager
@@ -133,16 +142,17 @@ def _interruption_reported(caller: Caller, guid: str) -> Iterator[None]:
         raise
 
 
-async def _outcome(caller: Caller, client: "Client", watcher: LrpWatcher, guid: str) -> WaitResult:
-    verdict = await _verdict(caller, client, watcher, guid)
+async def _outcome(caller: Caller, client: "Client", watcher: LrpWatcher) -> WaitResult:
+    verdict = await _verdict(caller, client, watcher)
     verdict.check()
     return verdict
 
 
-async def _verdict(caller: Caller, client: "Client", watcher: LrpWatcher, guid: str) -> WaitResult:
+async def _verdict(caller: Caller, client: "Client", watcher: LrpWatcher) -> WaitResult:
     """Observe until there is one; also while nothing happens, at the watcher's own deadline."""
+    guid, name = watcher.desired.process_guid, name_of(watcher.desired)
     clock, replies = caller.clock, client.lrps.watch(guid)
-    begun = False
+    begun, state = False, ""
     slow = SlowInstances()
     coming = asyncio.ensure_future(anext(replies))
     try:
@@ -151,23 +161,29 @@ async def _verdict(caller: Caller, client: "Client", watcher: LrpWatcher, guid: 
             at = min((each for each in deadlines if each is not None), default=None)
             timeout_s = None if at is None else max(0.0, at - clock.monotonic())
             await asyncio.wait((coming,), timeout=timeout_s)
-            lines: list[str] = []
+            lines: list[tuple[str, bool]] = []
             if coming.done():
                 reply = coming.result()
                 coming = asyncio.ensure_future(anext(replies))
                 begun = begun or reply.rows_end
                 lines += _observe(watcher, slow, reply, clock.monotonic())
-            for line in (*lines, *slow.due_lines(clock.monotonic())):
-                caller.report(InstanceProgress(line, guid))
+            lines += ((line, True) for line in slow.due_lines(clock.monotonic()))
+            for line, needs_attention in lines:
+                caller.report(InstanceProgress(line, guid, name, needs_attention))
             verdict = watcher.verdict(clock.monotonic())
             if begun and verdict is not None:
                 return verdict
+            if begun and watcher.state() not in ("", state):
+                state = watcher.state()
+                caller.status(name, state)
     finally:
         coming.cancel()
 
 
 def _observe(
     watcher: LrpWatcher, slow: SlowInstances, reply: WatchReply, now: float
-) -> Iterator[str]:
+) -> Iterator[tuple[str, bool]]:
+    """Yield each line, and whether it needs the user's attention."""
     for change in [*reply.rows, *reply.changes]:
-        yield from (*watcher.observe(change, now), *slow.observe(change, now))
+        yield from ((line, False) for line in watcher.observe(change, now))
+        yield from ((line, True) for line in slow.observe(change, now))

@@ -18,6 +18,7 @@ from diegod.models.lifecycle.listening import listening_problem
 from diegod.models.lifecycle.restart import RestartAt, fails_update, restart
 from diegod.models.lifecycle.retirement import starts_first
 from diegod.models.lifecycle.standbys import are_all_standbys, is_ready_or_standby
+from diegod.models.network.workload_names import name_of
 from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, PlacementObstacle, Rollout, Task
 
@@ -63,6 +64,26 @@ class RolloutProgress:
         self._note_up(row, now)
         self._note_refusal(row, now)
         return self._lines(row, now)
+
+    @property
+    def activity(self) -> str:
+        if self._is_rolled_back():
+            return "rolling back"
+        return "updating" if self.awaited_revision or self._is_rolling() else "starting"
+
+    def state(self) -> str:
+        """Describe the progress. While the LRP waits for a dependency, that wait describes it."""
+        ours = sorted((r for r in self.rows.values() if self._is_ours(r)), key=lambda r: r.index)
+        waits = (r.placement_obstacle == PlacementObstacle.WAITS_FOR_DEPENDENCY for r in ours)
+        if self.awaited_revision or any(waits):
+            return ""
+        up, wanted = len({row.index for row in ours if self._is_up(row)}), self._wanted()
+        if up >= wanted:
+            return ""  # the result follows
+        count = f": {up} of {wanted} running" if up else ""
+        problem = next(filter(None, (_problem(r) for r in ours if not self._is_up(r))), "")
+        problem = self._reason() if self._is_rolled_back() else problem
+        return f"is {self.activity}{count}" + (f" ({problem})" if problem else "")
 
     def _observe_desired(self, change: Change) -> list[str]:
         self.removed = change.verb == Change.REMOVED
@@ -267,8 +288,8 @@ class RolloutProgress:
     def _up_message(self, count: int, wanted: int) -> str:
         exited = sum(row.finished for row in self.rows.values() if self._is_up(row))
         if exited and exited == count:
-            return f"{self.desired.process_guid} {EXITED}"
-        message = f"{self.desired.process_guid} is running: {count - exited} of {wanted}"
+            return f"{name_of(self.desired)} {EXITED}"
+        message = f"{name_of(self.desired)} is running: {count - exited} of {wanted}"
         message += f", {exited} {EXITED}" if exited else ""
         if not self.desired.update.allow_standbys:
             return message
@@ -381,7 +402,19 @@ class InstanceReplaced(RolloutProgress):
         return None
 
     def _up_message(self, count: int, wanted: int) -> str:
-        return f"{self.desired.process_guid}/{self.index} is running again"
+        return f"{name_of(self.desired)}/{self.index} is running again"
+
+
+def _problem(row: ActualLrp) -> str:
+    if is_refused(row):
+        return row.placement_error
+    if row.crash_count and row.state != ActualLrp.RUNNING:
+        return f"it crashed: {row.crash_reason}"
+    return (
+        f"not ready: {row.unready_reason}"
+        if row.state == row.RUNNING and row.unready_reason
+        else ""
+    )
 
 
 def is_refused(row: ActualLrp | Task) -> bool:

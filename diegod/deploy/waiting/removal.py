@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from diegod.deploy.texts import instance_ref
 from diegod.deploy.waiting.result import WaitResult
 from diegod.models.errors import Reason
+from diegod.models.network.workload_names import name_of
 from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp
 
 
@@ -43,8 +44,11 @@ class LrpRemoval:
         if self.rows or (self.removed and not self.is_removed):
             return None
         return WaitResult(
-            None, f"{guid} is fully removed" if self.removed else f"{guid} has no instances left"
+            None, f"{name_of(self.desired)} is {'removed' if self.removed else 'stopped'}"
         )
+
+    def state(self) -> str:
+        return "is stopping"
 
     def _is_wanted_again(self) -> bool:
         """Somebody has started or applied it meanwhile. Whoever only waits for its end waits on."""

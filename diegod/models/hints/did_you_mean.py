@@ -6,8 +6,9 @@ from difflib import get_close_matches
 
 def closest(word: str, known: Iterable[str]) -> str | None:
     """The known name that is most like `word`; None when nothing is near."""
-    matches = get_close_matches(word, list(known), n=1, cutoff=0.6)
-    return matches[0] if matches else None
+    matches = get_close_matches(word, list(known), n=5, cutoff=0.6)
+    swapped = (each for each in matches if sorted(each) == sorted(word))  # `stauts` is not `stats`
+    return next(swapped, matches[0] if matches else None)
 
 
 def unknown(word: str, known: Iterable[str]) -> str:

@@ -12,6 +12,7 @@ _MILLISECONDS = {
     **dict.fromkeys(["m", "min", "mins", "minute", "minutes"], Fraction(60_000)),
     **dict.fromkeys(["h", "hr", "hrs", "hour", "hours"], Fraction(3_600_000)),
     **dict.fromkeys(["d", "day", "days"], Fraction(86_400_000)),
+    **dict.fromkeys(["w", "week", "weeks"], Fraction(604_800_000)),
 }
 _MEGABYTES = {
     **dict.fromkeys(["b", "byte", "bytes"], Fraction(1, 1024 * 1024)),

@@ -5,13 +5,14 @@ definition asks for it. Before cluster format 5, everything was public, so an up
 the setting `publish-all`, which applies wherever a definition does not decide.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from ipaddress import ip_address, ip_network
 
 from google.protobuf.message import Message
 
 from diegod.internal.v1.ring_pb2 import Service
-from diegod.v1.definition_pb2 import LrpDefinition, PortMapping
+from diegod.models.network.services import automatic_names
+from diegod.v1.definition_pb2 import HttpRoute, LrpDefinition, PortMapping
 from diegod.v1.ingress_pb2 import IngressRouter
 from diegod.v1.record_pb2 import DesiredLrp
 
@@ -35,6 +36,15 @@ def has_automatic_hostname(
     if lrp.HasField("automatic_hostname") or naming == IngressRouter.ON_REQUEST:
         return lrp.automatic_hostname
     return is_public_port(lrp.ports[0], is_private_by_default=False)
+
+
+def automatic_routes(lrp: DesiredLrp, routers: Iterable[IngressRouter]) -> Iterator[HttpRoute]:
+    """Yield the LRP's shortest automatic host name in each domain of the routers."""
+    names = automatic_names(lrp.process_guid, lrp.name, lrp.domain)
+    naming = (each for each in routers if has_automatic_hostname(lrp, each.naming))
+    for suffix in sorted({each.domain for each in naming} - {""}) if names else ():
+        name = names[-1] if lrp.name else names[0]  # the name, and not a generated guid
+        yield HttpRoute(hostname=f"{name}.{suffix}", path="/", port=lrp.ports[0].container_port)
 
 
 def depends_on_publish_all(lrp: DesiredLrp, *, has_router_domain: bool) -> bool:

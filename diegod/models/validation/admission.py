@@ -90,7 +90,7 @@ def _schedule(schedule: definition_pb2.TaskScheduleDefinition) -> Iterator[Probl
             yield Problem(f"{path}.output_image", "cannot be used in a schedule")
         if task.HasField("array"):
             yield Problem(
-                f"{path}.array", "cannot be used in a schedule: use steps, or `task submit`"
+                f"{path}.array", "cannot be used in a schedule: use steps, or `diegod apply`"
             )
         if task.name:
             yield Problem(f"{path}.name", "must be omitted: a schedule generates its tasks' names")

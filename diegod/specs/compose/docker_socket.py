@@ -2,7 +2,7 @@
 
 import posixpath
 import shlex
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from diegod.models.network.host_names import ascii_hostname
 from diegod.models.network.network_modes import can_have_ports
@@ -11,7 +11,7 @@ from diegod.models.network.routes import wildcard_problem
 from diegod.models.validation import admission
 from diegod.specs.compose.parts import ComposePart, ComposeText
 from diegod.specs.compose.proxy_labels import ProxyRoute, proxy_routes
-from diegod.specs.compose.service import ComposeService
+from diegod.specs.compose.service import ComposeService, DockerUse
 from diegod.specs.compose.traefik_options import Flag
 from diegod.v1.definition_pb2 import HttpRoute, LrpDefinition
 
@@ -23,6 +23,7 @@ _PROXY = (
     "the proxy cannot find containers without the Docker socket. diegod's router replaces it: "
     "remove this service, and add routes with `diegod lrp update NAME --route HOST`"
 )
+_API = "programs use diegod's API, with a credential from `diegod user credentials`"
 #: Parts of an image's name -> what replaces the image.
 _ALTERNATIVES = {
     ("acme-companion", "letsencrypt-nginx"): "the router obtains certificates: see [router.acme]",
@@ -34,6 +35,19 @@ _ALTERNATIVES = {
     ("autoheal",): "a liveness check in a spec restarts an unhealthy container",
     ("ofelia",): "run commands on a schedule with `diegod task schedule`",
     ("cadvisor",): "each cell exports the metrics of its containers",
+    ("socket-proxy",): _API,
+    ("docker-volume-backup",): "back up volumes with `diegod backup`",
+}
+#: The same, for images that need the socket for only one of their functions.
+_PARTIAL_ALTERNATIVES = {
+    ("promtail", "alloy", "vector", "fluent", "filebeat", "opentelemetry-collector"): (
+        "cells store the logs, and `diegod compose logs -f` streams them to another program"
+    ),
+    ("netdata", "telegraf", "glances", "beszel", "datadog", "prometheus"): (
+        "each cell exports the metrics of its containers, and `diegod stats` shows them"
+    ),
+    ("homepage", "homarr", "uptime-kuma"): "`diegod dashboard` shows the state of containers",
+    ("runner", "jenkins", "woodpecker", "drone"): "run jobs in containers with `diegod run`",
 }
 
 
@@ -41,22 +55,29 @@ def report_docker_socket(
     service: ComposeService, part: ComposePart, path: str, source: str
 ) -> bool:
     """If a bind mount's source is Docker's socket or data directory, report it and return True."""
-    if posixpath.normpath(source) in _DATA_DIRECTORIES:
-        why = "Docker's data directory has none of diegod's containers and logs"
-        service.left_out(part, path, _with_hint(why, _image_name(service)), breaking=True)
-        return True
-    if posixpath.basename(source) not in _SOCKETS:
+    is_data = posixpath.normpath(source) in _DATA_DIRECTORIES
+    if not is_data and posixpath.basename(source) not in _SOCKETS:
         return False
-    why = _PROXY if _is_proxy(service) else _with_hint(_NO_SOCKET, _image_name(service))
+    why = (
+        "Docker's data directory has none of diegod's containers and logs"
+        if is_data
+        else _NO_SOCKET
+    )
+    image, service.docker_use = _image_name(service), DockerUse.ESSENTIAL
+    if _is_proxy(service) and not is_data:
+        why = _PROXY
+    elif alternative := _alternative(image, _ALTERNATIVES):
+        why += f", so remove this service: {alternative}"
+    else:
+        service.docker_use = DockerUse.UNKNOWN
+        instead = _alternative(image, _PARTIAL_ALTERNATIVES) or _API
+        why += f": remove the mount if the service can work without it. In its place, {instead}"
     service.left_out(part, path, why, breaking=True)
     return True
 
 
-def _with_hint(why: str, image: str) -> str:
-    for names, alternative in _ALTERNATIVES.items():
-        if any(name in image for name in names):
-            return f"{why}, so remove this service: {alternative}"
-    return f"{why}: remove the mount if the service can work without it"
+def _alternative(image: str, known: Mapping[tuple[str, ...], str]) -> str:
+    return next((text for names, text in known.items() if any(e in image for e in names)), "")
 
 
 def _image_name(service: ComposeService) -> str:
@@ -74,13 +95,13 @@ def _is_proxy(service: ComposeService) -> bool:
     )
 
 
-def report_proxy_routes(services: Mapping[str, ComposeService]) -> None:
+def report_proxy_routes(services: Mapping[str, ComposeService], selected: Collection[str]) -> None:
     """Print the command that gives each service the routes of its labels.
 
-    That is breaking if the project has the proxy. Otherwise, the service is no more reachable
-    under Docker.
+    That is breaking if the proxy is among the `selected` services. Otherwise, the service is no
+    more reachable under Docker.
     """
-    has_proxy = any(map(_is_proxy, services.values()))
+    has_proxy = any(_is_proxy(services[name]) for name in selected if name in services)
     shared = {name: value for each in services.values() for name, value in each.labels.items()}
     for service in services.values():
         found = proxy_routes(service.labels, service.definition.environment_variables, shared)

@@ -85,11 +85,11 @@ def exported(
             if each.domain == definition.domain
         }
         service = _Exported(definition, name, names | own)
-        for each in definition.networks:
-            if is_shared(each):
-                networks[_network_key(each)] = {"name": each.partition("/")[2], "external": True}
-            elif each != DEFAULT_NETWORK:
-                networks.setdefault(each, {})
+        for network in definition.networks:
+            if is_shared(network):
+                networks[_network_key(network)] = {"name": network.partition("/")[2]}
+            elif network != DEFAULT_NETWORK:
+                networks.setdefault(network, {})
         services[name] = service.fields()
         volumes |= service.volumes
         secrets |= service.secrets

@@ -125,6 +125,7 @@ class _Project:
         self._name = model.name
         self._whole = model.document
         self._log = model.log
+        self._selected = model.selected
         self._earlier_tasks = model.earlier_tasks
         self._services = model.section("services")
         parts = {
@@ -156,7 +157,7 @@ class _Project:
         mark_shared(services)
         convert_tmpfs_volumes(services.values())
         share_builds(services.values())
-        report_proxy_routes(services)
+        report_proxy_routes(services, self._selected)
         report_static_addresses(services.values())
         self._check_unique_names(services.values())
         dependencies = order.dependencies(services)

@@ -13,6 +13,14 @@ def breaking_lines(conversions: Iterable[FieldConversion]) -> Iterator[str]:
     return _grouped(_BREAKING_LABEL, [each for each in conversions if each.is_breaking])
 
 
+def applied_line(conversions: Iterable[FieldConversion]) -> str:
+    """Count the fields that mean what they do in Docker. Return "" if there are none."""
+    taken = [each for each in conversions if each.conversion is Conversion.TAKEN]
+    services = _count(len({each.path.split(".")[1] for each in taken}), "service")
+    fields = _count(len(taken), "field")
+    return f"{Conversion.TAKEN.value:<8}  {fields} unchanged, in {services}" if taken else ""
+
+
 def report_lines(
     conversions: Iterable[FieldConversion], *, all_of_them: bool = False
 ) -> Iterator[str]:
@@ -25,12 +33,6 @@ def report_lines(
     if all_of_them:
         yield from (f"{each.conversion.value:<8}  {each}" for each in harmless)
         return
-    taken = [each for each in harmless if each.conversion is Conversion.TAKEN]
-    if taken:
-        services = len({each.path.split(".")[1] for each in taken})
-        label = Conversion.TAKEN.value
-        fields = _count(len(taken), "field")
-        yield f"{label:<8}  {fields} unchanged, in {_count(services, 'service')}"
     for kind in (Conversion.CHANGED, Conversion.LEFT_OUT):
         yield from _grouped(kind.value, [each for each in harmless if each.conversion is kind])
 

@@ -5,6 +5,7 @@ The field readers are in `program.py`, `resources.py`, `network.py`, `checks.py`
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from enum import IntEnum
 from pathlib import Path
 
 from diegod.specs.compose.conversion_report import Conversion, ConversionReport
@@ -57,6 +58,14 @@ class ComposeSurroundings:
     directory: Path  # the project directory
 
 
+class DockerUse(IntEnum):
+    """How much a service depends on the Docker socket."""
+
+    NONE = 0
+    UNKNOWN = 1  # it may work without the mount
+    ESSENTIAL = 2
+
+
 @dataclass(frozen=True)
 class HostMount:
     """A bind mount of a path on the cell."""
@@ -86,6 +95,7 @@ class ComposeService:
     local_mounts: list[LocalMount] = field(default_factory=list)  # not in the definition yet
     #: It must run on one machine with the project's other such services, to meet them at localhost.
     shares_localhost: bool = False
+    docker_use: DockerUse = DockerUse.NONE
 
     @property
     def path(self) -> str:

@@ -18,8 +18,8 @@ SUMMARY_MAX = 60
 EVERY = {context.command_path: context.command for context in reference.all_commands()}
 EXAMPLES = {path: parse_help(command.help).examples for path, command in EVERY.items()}
 MOST_USED = [
-    *("task run", "task schedule", "task logs", "deploy", "apply", "exec", "cp", "ps", "logs"),
-    *("lrp run", "lrp update", "lrp scale", "lrp rollback", "lrp logs", "lrp ps"),
+    *("run", "task run", "task schedule", "compose up", "apply", "exec", "cp", "ps", "logs"),
+    *("lrp run", "lrp update", "lrp scale", "lrp rollback", "lrp ps"),
 ]
 
 

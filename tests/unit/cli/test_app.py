@@ -46,9 +46,8 @@ def test_a_usage_error_of_a_process(tmp_path: Path) -> None:
     assert done.stderr == 'diegod: unknown command "tsk". Did you mean "task"?\n'
 
 
-@pytest.mark.parametrize("words", [[], ["-h"], ["--help"]])
-def test_the_root_prints_its_help(words: list[str], run: Run) -> None:
-    result = run(*words)
+def test_the_long_help_lists_every_command(run: Run) -> None:
+    result = run("--help")
     assert (result.status, result.err) == (0, "")
     for rows in COMMANDS.values():
         for name, _, about in rows:
@@ -94,9 +93,16 @@ def test_a_bare_noun_prints_its_help(noun: str, run: Run) -> None:
     + [["events"], ["doctor"], ["version"]],
 )
 def test_every_command_has_help_and_the_common_options(words: list[str], run: Run) -> None:
-    result = run(*words, "-h")
+    result = run(*words, "--help")
     assert (result.status, result.err) == (0, "")
-    for option in ("--output", "--context", "--quiet", "--debug", "--no-color", "--timeout-s"):
+    for option in (
+        "--output",
+        "--context",
+        "--quiet",
+        "--debug",
+        "--no-color",
+        "--request-timeout",
+    ):
         assert option in result.text
 
 

@@ -143,7 +143,7 @@ def test_every_instances_option_accepts_replicas() -> None:
 
 
 def test_help_lists_the_names(run: Run) -> None:
-    names = [line.strip().partition("  ")[0] for line in run("-h").text.splitlines()]
+    names = [line.strip().partition("  ")[0] for line in run("--help").text.splitlines()]
     assert {"ps", "logs", "lrp, service", "cell, node"} <= set(names)
     assert run("node", "drain", "-h").text.startswith("Usage: diegod node drain ")
 

@@ -88,7 +88,6 @@ def test_create_has_a_default_size_and_warns_of_too_few_cells(run: Run, cluster:
 @pytest.mark.parametrize(
     "arguments",
     [
-        "create data --replicas 1",
         "create data --replicas 6",
         "create data --size-mb 9 --max-loss 1m",
         "create data --replicas 2 --max-loss 0",

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from diegod.cli.terminal.errors import REFUSED, CliError
-from diegod.cli.verify import dev_layout, report, seconds, unknown_rows
+from diegod.cli.verify import dev_layout, report, unknown_rows
 from diegod.config.contexts import ClusterTarget, TlsFiles
 from diegod.dev import provision
 from diegod.dev.layout import Layout
@@ -58,19 +58,6 @@ def test_a_dev_cluster_that_does_not_run_is_said(
     assert result.status == 1
     assert "no dev cluster is running in" in result.err
     assert not list(layout.directory.glob("*.lines"))
-
-
-@pytest.mark.parametrize(
-    ("text", "expected"), [("60s", 60), ("15", 15), ("2m", 120), ("1.5s", 1.5)]
-)
-def test_times(text: str, expected: float) -> None:
-    assert seconds(text) == expected
-
-
-@pytest.mark.parametrize("text", ["", "soon", "-3s", "1h"])
-def test_what_is_no_time(text: str) -> None:
-    with pytest.raises(CliError, match="is not a valid duration"):
-        seconds(text)
 
 
 def test_what_must_not_be_is_named() -> None:

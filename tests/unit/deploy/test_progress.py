@@ -352,7 +352,7 @@ def test_the_end_of_an_lrp() -> None:
     assert ending.observe(gone, 3.0) == ["  web/0  cell-1  stopped after 2.0 s"]
     assert ending.verdict(3.0) is None, "its own row is there still"
     ending.observe(Change(verb=Change.REMOVED, desired_lrp=removing), 3.0)
-    assert ending.verdict(3.0) == WaitResult(None, "web is fully removed")
+    assert ending.verdict(3.0) == WaitResult(None, "web is removed")
 
 
 def test_a_stop_that_is_taken_back() -> None:
@@ -360,7 +360,7 @@ def test_a_stop_that_is_taken_back() -> None:
     stopped.stopped = True
     ending = LrpRemoval(stopped, began_at=0.0, removed=False)
     ending.observe(Change(desired_lrp=stopped), 0.0)
-    assert ending.verdict(0.0) == WaitResult(None, "web has no instances left")
+    assert ending.verdict(0.0) == WaitResult(None, "web is stopped")
     ending.observe(Change(verb=Change.CHANGED, desired_lrp=an_lrp_row()), 0.0)
     assert ending.verdict(0.0) == WaitResult(
         Reason.FAILED, "web was started again: diegod lrp apply"

@@ -38,7 +38,7 @@ async def admit_update(handle: MemberHandle, name: str, replicas: int, size_mb: 
             return
         volume.replicas, volume.size_mb = replicas, size_mb or volume.size_mb
         if problem := conversion_size_problem(volume):
-            raise DomainError(Reason.RESOURCE_CONFLICT, f"{problem}: set a larger --size-mb")
+            raise DomainError(Reason.RESOURCE_CONFLICT, f"{problem}: set a larger --size")
         await _check_mounts(state, volume)
 
 

@@ -258,7 +258,7 @@ def test_services_of_other_profiles_are_not_gone(shop: FakeCluster, run: Run) ->
 
 
 def test_each_command_knows_the_files_of_the_other(shop: FakeCluster, run: Run) -> None:
-    assert "for a Compose file, use diegod deploy" in run("apply", "compose.yaml").err
+    assert "for a Compose file, use diegod compose up" in run("apply", "compose.yaml").err
     Path("web.yaml").write_text("kind: lrp\nprocess_guid: web\n")
     assert (
         "web.yaml:1 kind: this looks like a diegod spec, not a Compose file: use `diegod apply`"

@@ -70,6 +70,7 @@ cell:
   - scoped-names
   - secrets
   - separate-limits
+  - shared-networks
   - standard-input
   - status-checks
   - subpaths

@@ -70,6 +70,7 @@ cell:
   - scoped-names
   - secrets
   - separate-limits
+  - shared-networks
   - standard-input
   - status-checks
   - subpaths
@@ -161,6 +162,7 @@ cell:
   - scoped-names
   - secrets
   - separate-limits
+  - shared-networks
   - standard-input
   - status-checks
   - subpaths

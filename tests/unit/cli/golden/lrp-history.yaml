@@ -128,4 +128,5 @@ definition:
   app: ""
   autoscale:
   automatic_hostname:
+  dns_mode: VIRTUAL_IP
 scheduling:

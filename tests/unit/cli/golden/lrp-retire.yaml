@@ -34,6 +34,7 @@ needs:
   grants: []
   grant_domain: ""
   writes_host_path: false
+  network_domains: []
 crash_policy:
   immediate_restarts: 2
   backoff_ms: 30000
@@ -168,6 +169,7 @@ definition:
   app: ""
   autoscale:
   automatic_hostname:
+  dns_mode: VIRTUAL_IP
 counts:
   unclaimed: 0
   claimed: 0
@@ -237,3 +239,4 @@ app: ""
 autoscale:
 last_autoscale:
 automatic_hostname:
+dns_mode: VIRTUAL_IP

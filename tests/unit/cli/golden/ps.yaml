@@ -189,6 +189,7 @@ needs:
   - "capability=NET_BIND_SERVICE"
   grant_domain: shop
   writes_host_path: false
+  network_domains: []
 placed_cell_id: cell-1
 attempt: 40
 placed_at:
@@ -293,6 +294,7 @@ needs:
   - "capability=NET_BIND_SERVICE"
   grant_domain: shop
   writes_host_path: false
+  network_domains: []
 placed_cell_id: cell-1
 attempt: 40
 placed_at:
@@ -397,6 +399,7 @@ needs:
   - "capability=NET_BIND_SERVICE"
   grant_domain: shop
   writes_host_path: false
+  network_domains: []
 placed_cell_id: ""
 attempt: 0
 placed_at:

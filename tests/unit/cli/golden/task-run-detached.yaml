@@ -37,6 +37,7 @@ needs:
   - "capability=NET_BIND_SERVICE"
   grant_domain: shop
   writes_host_path: false
+  network_domains: []
 placed_cell_id: cell-1
 attempt: 40
 placed_at:

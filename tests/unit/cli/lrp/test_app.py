@@ -5,6 +5,7 @@ import pytest
 from diegod.deploy.waiting import progress
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.event_pb2 import WatchReply
+from diegod.v1.ingress_pb2 import GetIngressReply, IngressRouter
 from diegod.v1.lrp_pb2 import DesireLrpReply, GetLrpReply, RemoveLrpReply
 from diegod.v1.record_pb2 import ActualLrp, Change
 from diegod.v1.stream_pb2 import LogChunk, ReadLogsReply
@@ -71,12 +72,30 @@ def test_options_stand_before_and_after_the_name(
 
 
 def test_run_shows_how_it_comes_up(empty: FakeCluster, run: Run) -> None:
+    router = IngressRouter(domain="localhost", http_port=8880)
+    empty.calls["IngressService/Get"] = GetIngressReply(routers=[router])
     result = run("lrp", "run", "web", "--", "true")
     assert (result.status, result.out) == (0, b"")
-    first, second, last = result.err.splitlines()
-    assert first == "web  1 instance  (revision 10)"
-    assert second.startswith("  web/0  cell-1  RUNNING  after ")
-    assert last == "web is running: 1 of 1. Logs: diegod lrp logs web -f"
+    assert result.err.splitlines() == [
+        "web is starting",
+        "web is running: 1 of 1",
+        "web: http://web.example.com:8880",
+    ]
+
+
+@pytest.mark.parametrize("words", [["--verbose", "lrp", "run"], ["lrp", "run", "--verbose"]])
+def test_verbose_adds_revisions_and_states(words: list[str], empty: FakeCluster, run: Run) -> None:
+    empty.calls["IngressService/Get"] = GetIngressReply()
+    lines = run(*words, "web", "--", "true").err.splitlines()
+    assert lines[0] == "web  1 instance  (revision 10)"
+    assert lines[2].startswith("  web/0  cell-1  RUNNING  after ")
+
+
+def test_a_failure_prints_the_steps_and_suggests_an_image(empty: FakeCluster, run: Run) -> None:
+    empty.watched = [rows(an_instance(0, state=ActualLrp.CRASHED, crash_count=3))]
+    *_, step, error = run("lrp", "run", "web", "nginx").err.splitlines()
+    assert step == "web  1 instance  (revision 10)"
+    assert error.endswith("If nginx is an image, put --image before it, or use diegod run")
 
 
 def test_run_that_crashes_is_1(empty: FakeCluster, run: Run) -> None:
@@ -128,7 +147,7 @@ def test_apply_of_a_file_with_faults_stores_nothing(empty: FakeCluster, run: Run
         "web.yaml:8 task_guid: is required",
         "web.yaml:8 rootfs: is required: docker://IMAGE, preloaded:NAME, dir:/PATH",
         "web.yaml:8 action: is required: set action.run to the command to run",
-        "web.yaml:8 kind: task is not supported by this command. Use diegod task submit web.yaml",
+        "web.yaml:8 kind: task is not supported by this command. Use diegod apply web.yaml",
         "diegod: nothing was stored",
     ]
 
@@ -162,10 +181,7 @@ def test_rm_removes_all_that_were_named_or_none(empty: FakeCluster, run: Run) ->
     empty.watched = [rows(an_instance(0)), gone(an_instance(0))]
     result = run("lrp", "rm", "-y", "web")
     assert result.status == 0
-    first, second, last = result.err.splitlines()
-    assert first == "web is removed; its instances are being stopped"
-    assert second.startswith("  web/0  cell-1  stopped after ")
-    assert last == "web is fully removed"
+    assert result.err.splitlines() == ["web is stopping", "web is removed"]
     assert [request.process_guid for request in empty.asked("LrpService/Remove")] == ["web"]
 
 

@@ -167,7 +167,7 @@ def test_help_says_which_verb_is_for_what(run: Run) -> None:
     text = " ".join(run("lrp", "-h").text.split())
     assert "`scale` changes the number of instances" in text
     for verb in ("apply", "update"):
-        assert "`lrp scale`" in " ".join(run("lrp", verb, "-h").text.split())
+        assert "`lrp scale`" in " ".join(run("lrp", verb, "--help").text.split())
 
 
 @pytest.mark.parametrize(
@@ -202,8 +202,7 @@ def test_restart_waits_until_it_is_up(web: FakeCluster, run: Run) -> None:
     assert result.status == 0
     lines = result.err.splitlines()
     assert lines[0] == "web is restarting as version 2"
-    assert lines[1] == "web  version 2 · 1 instance  (revision 10)"
-    assert lines[-1] == "web is running: 1 of 1. Logs: diegod lrp logs web -f"
+    assert lines[-1] == "web is running: 1 of 1"
 
 
 def test_what_is_so_already_is_said(web: FakeCluster, run: Run) -> None:
@@ -230,8 +229,7 @@ def test_stop_waits_until_nothing_is_left(web: FakeCluster, run: Run) -> None:
     web.watched = [begin, WatchReply(changes=[end])]
     result = run("lrp", "stop", "web")
     assert result.status == 0
-    assert result.err.splitlines()[0] == "web is stopped; its instances are being stopped"
-    assert result.err.splitlines()[-1] == "web has no instances left"
+    assert result.err.splitlines() == ["web is stopping", "web is stopped"]
 
 
 def test_retire_waits_for_the_one_that_takes_its_place(web: FakeCluster, run: Run) -> None:
@@ -243,7 +241,7 @@ def test_retire_waits_for_the_one_that_takes_its_place(web: FakeCluster, run: Ru
         WatchReply(changes=[Change(verb=Change.CREATED, actual_lrp=new)]),
         WatchReply(changes=[Change(verb=Change.REMOVED, actual_lrp=old)]),
     ]
-    result = run("lrp", "retire", "web/0")
+    result = run("lrp", "retire", "web/0", "--verbose")
     assert result.status == 0
     assert "  web/0  cell-2  RUNNING  after " in result.err
     assert web.asked("LrpService/Retire")[0].index == 0

@@ -61,7 +61,7 @@ def test_routes_and_the_ports_that_they_name() -> None:
     [
         (["=80"], [], r'^--route: "=80" is not HOST\[/PATH\]\[=PORT\]$'),
         ([], ["80/tcp"], r'^--publish: "80/tcp" is not PORT or PORT:PORT$'),
-        (["a.b"], [], r"^--route needs a container port.* --port 8080$"),
+        (["a.b"], [], r"^--route needs a container port.* --route HOST=8080$"),
     ],
 )
 def test_a_route_that_is_none(routes: list[str], publish: list[str], said: str) -> None:

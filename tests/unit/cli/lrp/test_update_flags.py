@@ -227,9 +227,9 @@ def differences(first: dict[str, Any], second: dict[str, Any]) -> set[str]:
 
 
 def test_lrp_run_has_every_container_flag_of_task_run() -> None:
-    only_for_tasks = {"--guid", "-i", "-t", "--on", "--result-file", "--callback", "--rm"}
+    only_for_tasks = {"--name", "-i", "-t", "--on", "--result-file", "--callback", "--rm"}
     only_for_tasks |= {"--array", "--max-running"}
-    other_meaning = {"--detach", "--timeout-s"}
+    other_meaning = {"--detach", "--timeout"}
     found = differences(declarations(task_app, "run"), declarations(lrp_app, "run"))
     assert found == only_for_tasks | other_meaning
 
@@ -239,8 +239,8 @@ def test_task_run_has_every_container_flag_of_lrp_run() -> None:
         *("--start-timeout", "--drain-timeout", "--stop-timeout"),
         *("--check-host", "--check-header", "--check-status"),
         *("name", "-n", "-p", "--route", "--publish", "--alias", "--automatic-hostname"),
-        *("--check", "--check-interval-ms", "--check-timeout-ms", "--check-failures"),
-        *("--max-in-flight", "--max-unavailable", "--canaries", "--min-healthy-ms"),
+        *("--check", "--check-interval", "--check-timeout", "--check-failures"),
+        *("--max-in-flight", "--max-unavailable", "--canaries", "--min-healthy", "-y"),
         "--canary-percent",
         *("--min-instances", "--max-instances", "--target-cpu", "--target-rps"),
         *("--scale-up-window", "--scale-down-window", "--no-autoscale"),
@@ -254,5 +254,5 @@ def test_task_run_has_every_container_flag_of_lrp_run() -> None:
 
 def test_lrp_update_has_every_flag_of_lrp_run_but_the_domain() -> None:
     run, update = declarations(lrp_app, "run"), declarations(lrp_app, "update")
-    assert differences(run, update) - {"name"} == {"-d"}
+    assert differences(run, update) - {"name"} == {"-d", "-y"}
     assert {name for name in update.keys() - run if not name.endswith("-rm")} == {"--annotation"}

@@ -289,7 +289,7 @@ def test_flags_of_where_and_of_what_comes_of_it(cluster: FakeCluster, run: Run) 
 )
 def test_d_is_the_domain_and_not_detach(words: list[str], running: FakeCluster, run: Run) -> None:
     running.watched = [BEGINNING, ended(failed=True, failure_reason="can't run hello: not found")]
-    hint = '"echo" was read as a domain name. To run in the background, use --detach\n'
+    hint = "run in the background, use --detach"
     assert hint in run("task", "run", *words).err
     assert hint not in run("task", "run", "-d", "shop", "hello").err
 

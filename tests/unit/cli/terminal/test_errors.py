@@ -115,8 +115,8 @@ def test_a_guid_that_nobody_has(
             '--check: "udp:1" is not tcp:PORT, http:PORT[/PATH] or grpc:PORT[/SERVICE]',
         ),
         (
-            ["lrp", "run", "web", "-m", "1t", "x"],
-            '-m: "1t" is not a valid size. Use a value such as 256 (MB) or 1g',
+            ["lrp", "run", "web", "-m", "1x", "x"],
+            '-m: "1x" is not a valid size. Use a value such as 256 (MB) or 1g',
         ),
         (["lrp", "logs", "web/x"], '"web/x" is neither NAME nor NAME/INDEX'),
         (

@@ -47,13 +47,23 @@ def test_a_message_of_many_lines_becomes_one() -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "mb"), [("256", 256), ("256m", 256), ("1g", 1024), ("2GiB", 2048), (" 3 ", 3)]
+    ("text", "mb"),
+    [
+        ("256", 256),
+        ("256m", 256),
+        ("1g", 1024),
+        ("2GiB", 2048),
+        (" 3 ", 3),
+        ("1.5g", 1536),
+        ("1t", 2**20),
+        ("0g", 0),
+    ],
 )
 def test_memory(text: str, mb: int) -> None:
     assert memory_mb(text) == mb
 
 
-@pytest.mark.parametrize("text", ["", "1t", "-1", "1.5g", "g"])
+@pytest.mark.parametrize("text", ["", "1x", "-1", "1.5", "g"])
 def test_what_is_no_memory(text: str) -> None:
     with pytest.raises(ValueError, match="not a valid size"):
         memory_mb(text)

@@ -99,7 +99,7 @@ WITH_A_FEATURE |= dict.fromkeys(
     features.ROUTE_OPTIONS,
 )
 #: Fields since format 3 that an older cell may ignore, because the workload still works there.
-OPTIONAL_FOR_CELLS = {"LrpDefinition.resolve_to_self"}
+OPTIONAL_FOR_CELLS = {"LrpDefinition.resolve_to_self", "LrpDefinition.dns_mode"}
 
 
 @pytest.mark.parametrize(
@@ -118,6 +118,7 @@ OPTIONAL_FOR_CELLS = {"LrpDefinition.resolve_to_self"}
         (LrpDefinition(process_guid="db-1", name="db"), ["scoped-names"]),
         (LrpDefinition(aliases=["kv"]), ["scoped-names"]),
         (TaskDefinition(networks=["back"]), ["scoped-names"]),
+        (TaskDefinition(networks=["front/edge"]), ["scoped-names", "shared-networks"]),
         (TaskDefinition(secrets=[{"name": "db"}]), ["secrets"]),
         (LrpDefinition(ports=[{"container_port": 80, "host_port": 80}]), ["port-options"]),
         (

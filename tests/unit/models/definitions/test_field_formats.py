@@ -1,7 +1,10 @@
 """The fields that are rejected while the cluster has format 3."""
 
+import pytest
+
 from diegod.models.definitions import features
-from diegod.models.definitions.field_formats import FIELDS_OF_FEATURE
+from diegod.models.definitions.field_formats import FIELDS_OF_FEATURE, newer_fields
+from diegod.v1.definition_pb2 import LrpDefinition
 from diegod.v1.record_pb2 import Cell
 
 
@@ -10,4 +13,9 @@ def test_every_feature_that_a_cell_of_format_3_lacks_is_listed() -> None:
     without_fields = {features.EXEC_OVERRIDES, features.HOST_ACCESS, features.GRANTS}
     without_fields |= {features.PORT_FORWARD, features.VOLUME_REFILLS, features.PORT_FILTER}
     without_fields |= {features.ROUTE_OPTIONS, features.DETACHED_EXEC, features.FILE_CONTENT}
-    assert FIELDS_OF_FEATURE.keys() == newer - without_fields
+    assert FIELDS_OF_FEATURE.keys() == newer - without_fields - {features.SHARED_NETWORKS}
+
+
+@pytest.mark.parametrize("fields", [{"networks": ["front/edge"]}, {"dns_mode": "ROUND_ROBIN"}])
+def test_shared_networks_and_dns_modes_need_format_5(fields) -> None:
+    assert newer_fields(LrpDefinition(**fields)).cluster_format == 5

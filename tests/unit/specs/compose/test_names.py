@@ -42,7 +42,7 @@ def test_every_name_of_a_service_is_converted(tmp_path):
         "services.cache.networks.back.ipv4_address",
         "services.client.links",  # kv is a name of cache
     }
-    assert "networks.proxy.external" in paths(found, Conversion.CHANGED)
+    assert "networks.proxy.external" not in paths(found, Conversion.CHANGED)
 
 
 def test_an_exported_project_has_the_same_names(tmp_path):

@@ -152,7 +152,7 @@ def test_a_service_is_internal_if_all_its_networks_are(
         ("environment: {DB_HOST: job}", True),
         ("environment: {MODE: job}, command: [run, job]", False),
         ("environment: {TARGET: 's3://job/dump', DB_HOST: db}", False),
-        ("environment: {URL: 'postgres://app:pw@db/app'}, networks: [outer]", True),
+        ("environment: {URL: 'postgres://app:pw@db/app'}, networks: [outer]", False),
         ("environment: {A_HOST: resolver, B_HOST: db.other.internal}, networks: [outer]", False),
         ("dns: 10.5.0.2", True),
         ("environment: {UPSTREAM: '10.5.0.2#53'}", True),

@@ -1,0 +1,62 @@
+"""Gives one container the defaults of `docker run`: its name, its limits and its volumes."""
+
+import re
+from typing import TYPE_CHECKING
+
+from diegod.deploy.caller import Caller
+from diegod.deploy.compose.image_volumes import slow_read_reported
+from diegod.models.definitions.image_reference import is_image, without_digest
+from diegod.models.validation.admission import Work
+from diegod.models.validation.volume_options import DEFAULT_VOLUME_MB
+from diegod.specs.compose.memory import FALLBACK_LIMIT_MB, RESERVED_MB
+from diegod.v1.definition_pb2 import LrpDefinition
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+_STEM_CHARS_MAX = 40
+
+
+def generated_name(image: str, suffix: str) -> str:
+    """Return a name such as `nginx-3fa912c4`."""
+    last = without_digest(image).removeprefix("preloaded:").rpartition("/")[2].partition(":")[0]
+    stem = re.sub(r"[^a-zA-Z0-9_-]+", "-", last)[:_STEM_CHARS_MAX].strip("-")
+    return f"{stem or 'run'}-{suffix}"
+
+
+async def set_default_limits(client: "Client", definition: Work) -> None:
+    """As in Compose, the memory has no limit unless the domain has a quota."""
+    definition.max_pids = 0
+    if definition.memory_mb:
+        return
+    if (await client.domains.quota(definition.domain)).memory_mb:
+        definition.memory_mb = FALLBACK_LIMIT_MB
+    else:
+        definition.memory_mb, definition.container.memory_limit_mb = RESERVED_MB, 0
+
+
+async def create_missing_volumes(
+    caller: Caller, client: "Client", definition: Work, cause: str
+) -> None:
+    names = {each.volume for each in definition.volume_mounts} - {""}
+    known = {each.volume.name for each in await client.volumes.list()} if names else set()
+    for name in sorted(names - known):
+        await client.volumes.create(name, DEFAULT_VOLUME_MB, domain=definition.domain, cause=cause)
+        caller.note(f"volume {name} is created")
+
+
+async def warn_of_unsaved_data(caller: Caller, client: "Client", lrp: LrpDefinition) -> None:
+    """Docker restarts the same container, and gives each `VOLUME` of the image a volume.
+
+    Raises DomainError if the image is not available, so that no service is stored for a typo.
+    """
+    if not is_image(lrp.rootfs):
+        return
+    with slow_read_reported(caller, lrp.process_guid):
+        declared = await caller.patient(client).images.volumes(lrp.rootfs, domain=lrp.domain)
+    mounted = tuple(f"{each.path.rstrip('/')}/" for each in lrp.volume_mounts)
+    for path in (each for each in declared if not f"{each}/".startswith(mounted)):
+        caller.warn(
+            f"warning: the image stores data in {path}, which is deleted whenever the container is "
+            f"replaced. To keep it, add -v {lrp.process_guid}-data:{path}"
+        )
