@@ -9,8 +9,11 @@ import asyncio
 import os
 import shutil
 import sys
+from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 
+from diegod.cellruntime.records.store import FileRecords
 from diegod.config.errors import ConfigError
 from diegod.config.load import load_settings
 from diegod.contracts.backend import BackendError
@@ -43,10 +46,19 @@ async def sweep(config: Path) -> None:
             finally:
                 await backend.close()
         await stop_replication(settings, data)
+        await _record_shutdown(data)
         shutil.rmtree(data / "containers", ignore_errors=True)
         folder.note_clean(data)
     finally:
         held.release()
+
+
+async def _record_shutdown(data: Path) -> None:
+    """The next agent then reports the containers as after a reboot, and not as crashed."""
+    records = FileRecords(data / "records", lambda function: asyncio.to_thread(function))
+    with suppress(OSError):  # a full disk must not keep anything from being removed
+        started = (each for each in await records.load() if each.boot_id)
+        await records.change({each.handle: replace(each, boot_id="swept") for each in started})
 
 
 async def sweep_all(configs: list[Path]) -> list[str]:
