@@ -63,6 +63,8 @@ CONNECTIONS, REFUSALS = "connections", "refusals"
 
 #: The conntrack mark of an open connection that the policy no longer permits.
 CUT_MARK = 0x0D1E0000
+#: The port on which the agent receives truncated DNS responses, and the mark of its own ones.
+REFILL_PORT, REFILL_MARK = 9997, 0x0D1E0002
 
 _SETS = {
     SCOPES: "map type ipv4_addr : mark",
@@ -96,6 +98,7 @@ _SETS = {
     CONNECTIONS: "set type ipv4_addr; flags dynamic, timeout; timeout 1m",
     REFUSALS: "set type ipv4_addr; flags dynamic, timeout; timeout 1m",
     "dns_clients": "set type ipv4_addr; flags dynamic, timeout; timeout 10s",
+    "refilling": "set type inet_proto; flags dynamic, timeout; timeout 5s",  # not empty: it is on
 }
 #: These sets also exist for IPv6, in which containers reach only host ports and the outside.
 _DUAL_STACK = (
@@ -176,7 +179,7 @@ def table_text(frame: RuleFrame, elements: Iterable[Element]) -> str:
     for name, declaration in _SETS.items():
         kind, _, properties = declaration.partition(" ")
         lines.append(f"  {kind} {name} {{ {properties}; }}")
-    for name, rules in (*_nat_chains(frame), *_filter_chains(frame)):
+    for name, rules in (*_nat_chains(frame), *_filter_chains(frame), *_refill_chains(frame)):
         lines += [f"  chain {name} {{", *(f"    {rule}" for rule in rules if rule), "  }"]
     table = "\n".join([*lines, "}\n"])
     return removal("inet", frame.table) + table + changes_text(frame.table, (), elements)
@@ -353,6 +356,24 @@ def _source_rules(frame: RuleFrame) -> Iterator[str]:
     for each in () if frame.routes_bridges else frame.bridges:
         yield f"ip saddr {each.subnet} ip daddr {each.subnet} ct status dnat masquerade"
     yield f"{own} ip daddr @{SUBNETS} snat ip to ip saddr"
+
+
+def _refill_chains(frame: RuleFrame) -> Iterator[tuple[str, list[str]]]:
+    """See `services.truncated_answers`. The DNS header follows 8 bytes of UDP header."""
+    if frame.dns_address:
+        is_heartbeat = f"ip daddr {frame.dns_address} udp dport {REFILL_PORT} udp length 8"
+        is_empty = "@th,86,1 1 @th,112,32 0 @th,144,16 0"  # the flag TC, and no records
+        yield (
+            "diverting",
+            [
+                "type route hook output priority -300;",
+                f"{is_heartbeat} update @refilling {{ meta l4proto }}",
+                f"udp sport {frame.dns_port} {is_empty} meta mark != {REFILL_MARK} "
+                f"ip saddr 127.0.0.0/8 ip daddr @{RESOLVERS} meta l4proto @refilling notrack "
+                f"ip saddr set ip daddr ip daddr set {frame.dns_address} "
+                f"udp sport set udp dport udp dport set {REFILL_PORT}",
+            ],
+        )
 
 
 def _filter_chains(frame: RuleFrame) -> Iterator[tuple[str, list[str]]]:

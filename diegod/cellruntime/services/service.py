@@ -21,6 +21,7 @@ from diegod.cellruntime.services import dns_servers, dnsmasq, known_hosts, servi
 from diegod.cellruntime.services.dns_servers import DNS_PORT, DnsServers
 from diegod.cellruntime.services.dns_updates import DnsResult, DnsUpdates
 from diegod.cellruntime.services.service_proxy import RedirectingBackend, ServiceProxy
+from diegod.cellruntime.services.truncated_answers import keep_refilling
 from diegod.cellruntime.services.variables import named_place, service_variables
 from diegod.contracts.adapters import as_service_routing, as_udp_forwarding
 from diegod.contracts.backend import BackendError, ContainerBackend, PortSpec
@@ -72,6 +73,7 @@ class CellServices:
         self._dns: DnsServers | None = None
         self._dns_updates = DnsUpdates(feed.directory, feed.news.set)
         self._admitted: Mapping[str, LocalContainer] = {}  # the containers that have their rules
+        self._resolvers: Mapping[Scope, str] = {}
         self._has_new_hosts = self._has_own_rules = False
         self._progress = asyncio.Event()  # set for a moment after each pass
         self._problem = ""
@@ -167,6 +169,8 @@ class CellServices:
         if self.is_open:
             loops += [self._feed.follow(), self._keep_applying(report, containers)]
             loops += [self._keep_checking(report), self._ledger.keep_saving()]
+        if self._network.is_active:
+            loops.append(self._keep_refilling())
         try:
             async with asyncio.TaskGroup() as group:
                 for loop in loops:
@@ -292,7 +296,7 @@ class CellServices:
         dns = DnsResult(containers=served)
         if self._dns is not None:
             dns = await self._dns_updates.update(self._dns, scopes, served)
-        resolvers = {scope: dns.resolvers.get(scope, "") for scope in scopes}
+        resolvers = self._resolvers = {scope: dns.resolvers.get(scope, "") for scope in scopes}
         try:
             if self._network.is_active and not await self._apply_network(local, resolvers):
                 return dns.problem
@@ -310,6 +314,17 @@ class CellServices:
         dns = (self._dns.shared_address if self._dns is not None else "", DNS_PORT)
         async with self.preparing():
             return await self._network.apply([*local.values()], resolvers, dns)
+
+    async def _keep_refilling(self) -> None:
+        while self._dns is None:
+            await self._progress.wait()
+        await keep_refilling(self._dns.shared_address, DNS_PORT, self._resolver_of)
+
+    def _resolver_of(self, address: str) -> str:
+        containers = self._ledger.containers.by_handle.values()
+        return next(
+            (self._resolvers.get(c.scope, "") for c in containers if c.address == address), ""
+        )
 
     async def _keep_checking(self, report: Callable[[str], None]) -> None:
         """Restart the programs that have exited, and restore the rules that were removed."""

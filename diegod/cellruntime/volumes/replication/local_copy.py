@@ -208,7 +208,7 @@ class LocalCopy:
             used_mb = await parts.plain.plain_used_mb(self.record.folder_id)
             if used_mb >= view.volume.size_mb:
                 size = f"{view.volume.size_mb} MB"
-                raise PoolError(f"it uses {used_mb} MB, but its size is {size}: raise --size-mb")
+                raise PoolError(f"it uses {used_mb} MB, but its size is {size}: raise --size")
             await self._reserve(view)
         if view.folder.replication.quiescing:
             if task := parts.users.task_using(key):  # it started just before the quiesce
