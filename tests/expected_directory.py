@@ -22,8 +22,9 @@ def differences(directory: ServiceDirectory, cell_id: str, state: StateView) -> 
     ]
     workloads: list[ActualLrp | Task] = [*instances, *tasks]
     for row in workloads:
-        if cell_id in (row.cell_id, row.placed_cell_id) and not directory.serves(row.domain):
-            yield f"domain {row.domain} is not served"
+        for domain in (row.domain, *row.needs.network_domains):
+            if cell_id in (row.cell_id, row.placed_cell_id) and not directory.serves(domain):
+                yield f"domain {domain} is not served"
     policy = network_policy(state)
     access = AccessPolicy(policy)
     closed = {
@@ -36,7 +37,7 @@ def differences(directory: ServiceDirectory, cell_id: str, state: StateView) -> 
         if at:
             policy.closed_host_ports.add(cell_id=at, port=port)
     callers = {rule.from_domain for domain in policy.domains for rule in domain.allow_rules}
-    served = {each for each in callers | {row.domain for row in lrps} if directory.serves(each)}
+    served = {each for each in callers.union(*map(_domains, lrps)) if directory.serves(each)}
     visible = {row.process_guid: row for row in lrps if _is_reachable(row, served, access)}
     guids = {row.process_guid for row in lrps} | {row.process_guid for row in instances}
     present = {cell.cell_id for cell in state.scan(Cell) if cell.state == Cell.PRESENT}
@@ -71,7 +72,7 @@ def differences(directory: ServiceDirectory, cell_id: str, state: StateView) -> 
             {
                 row.task_guid: row.container_address
                 for row in tasks
-                if row.container_address and directory.serves(row.domain)
+                if row.container_address and any(map(directory.serves, _domains(row)))
             },
         ),
         "peers": (
@@ -88,11 +89,17 @@ def differences(directory: ServiceDirectory, cell_id: str, state: StateView) -> 
             yield f"{what}: {found}, expected {expected}"
 
 
+def _domains(row: DesiredLrp | Task) -> set[str]:
+    return {row.domain, *(each.split("/")[0] for each in row.networks if "/" in each)}
+
+
 def _is_reachable(row: DesiredLrp, served: set[str], access: AccessPolicy) -> bool:
     scope = Scope.of(row.domain, row.networks)
     callee = Callee(scope, row.name or row.process_guid, declared_ports(row.ports))
-    callers = (Scope.of(domain, row.networks) for domain in (*served, "any other domain"))
-    return any(access.access(caller, callee).is_any for caller in callers)
+    callers = (Scope.of(domain) for domain in (*served, "any other domain"))
+    return bool(served & _domains(row)) or any(
+        access.access(caller, callee).is_any for caller in callers
+    )
 
 
 def _state(row: ActualLrp) -> int:

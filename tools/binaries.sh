@@ -44,6 +44,7 @@ wg            wireguard-tools  cell
 wireguard-go  wireguard-go     cell
 crun          crun             tests
 bwrap         bubblewrap       tests
+tmux          tmux             tests
 END
 }
 

@@ -273,6 +273,7 @@ def test_killed_taken_up_begun_anew_and_stopped(terminal: Terminal) -> None:
         await_ready(last)
         assert last.run("lrp", "ls", "-o", "name").succeeded().out == "kept\n"
         until("the instances again", lambda: len(container_pids(last)) == 2)
+        assert [row["crash_count"] for row in instances(last, "kept")] == [0, 0]
     assert not last.directory.exists()
     assert terminal.run("task", "ls").status == 2, "its context went with it"
 

@@ -1,22 +1,27 @@
 """DNS as containers use it: nginx's own resolver, and upstream names next to services' names."""
 
 import os
+import subprocess
 import urllib.error
 import urllib.request
 from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
 from diegod.cellruntime.images import tools
+from diegod.cellruntime.services import dnsmasq
 from diegod.contracts.backend import DNS_QUERIES_PER_S_MAX
 from tests.cluster.dev import Dev, dev_cluster
+from tests.cluster.leftovers import container_pids
 from tests.cluster.terminal import Terminal
 from tests.cluster.test_lrps import ps
 from tests.cluster.waiting import until
-from tests.dns_client import Upstream, upstream_server
+from tests.dns_client import Upstream, resolve, upstream_server
 from tests.images import debian, nginx
 from tests.images.packing import run
+from tests.namespaces import Namespace
 
 pytestmark = [
     pytest.mark.root,
@@ -75,9 +80,15 @@ def upstream() -> Iterator[Upstream]:
 
 @pytest.fixture
 def cluster(terminal: Terminal, tmp_path: Path, upstream: Upstream) -> Iterator[Dev]:
+    with cell_using(terminal, tmp_path, upstream.address.partition("#")[0]) as dev:
+        yield dev
+
+
+@contextmanager
+def cell_using(terminal: Terminal, tmp_path: Path, name_server: str) -> Iterator[Dev]:
     """A cell whose host uses the test's DNS server."""
     resolv_conf = tmp_path / "resolv.conf"
-    resolv_conf.write_text(f"nameserver {upstream.address.partition('#')[0]}\n")
+    resolv_conf.write_text(f"nameserver {name_server}\n")
     resolv_conf.chmod(0o644)
     script = 'mount --bind "$0" /etc/resolv.conf && exec "$@"'
     under = ("unshare", "--mount", "sh", "-c", script, str(resolv_conf))
@@ -143,3 +154,46 @@ def test_one_failing_dns_server_does_not_block_other_domains(cluster: Dev) -> No
     assert lookup(cluster, "shop", "db")["db"].startswith("24")
     obstacle.rmdir()
     assert lookup(cluster, "blog", "wiki")["wiki"].startswith("24")
+
+
+#: Sends a query without EDNS and never uses TCP, as musl before 1.2.4 does.
+PLAIN_QUERY = r"""
+use IO::Socket;
+my $socket = IO::Socket::INET->new(Proto => "udp", PeerAddr => "127.0.0.11:53") or die;
+$socket->send(pack("n6", 7, 0x100, 1, 0, 0, 0) . "\3big\4test\0" . pack("n2", 1, 1));
+alarm 5;
+$socket->recv(my $response, 512);
+my ($id, $flags, $questions, $answers) = unpack "n4", $response;
+printf "truncated=%d answers=%d ", ($flags >> 9) & 1, $answers;
+print join(".", unpack "C3", substr $response, -4), "\n";
+"""
+
+
+@pytest.mark.ci
+def test_a_name_with_many_addresses_resolves_without_tcp(
+    terminal: Terminal, tmp_path: Path
+) -> None:
+    address = f"127.{129 + (os.getpid() >> 16)}.{os.getpid() >> 8 & 255}.{os.getpid() & 255}"
+    (tmp_path / "hosts").write_text("".join(f"192.0.2.{n} big.test\n" for n in range(1, 121)))
+    options = [f"--listen-address={address}", f"--addn-hosts={tmp_path}/hosts", "--local=/test/"]
+    options += ["--no-daemon", "--conf-file=/dev/null", "--no-resolv", "--bind-interfaces"]
+    with subprocess.Popen([dnsmasq.find(), *options], stderr=subprocess.DEVNULL) as server:
+        try:
+            with cell_using(terminal, tmp_path, address) as dev:
+                script = 'perl -e "$0"; getent hosts big.test | wc -l'
+                words = ("task", "run", "--rootfs", "dir:/", "--", "sh", "-c", script, PLAIN_QUERY)
+                filled = "truncated=1 answers=30 192.0.2\n"
+                until("the agent fills responses", lambda: dev.run(*words).out.startswith(filled))
+                assert dev.run(*words).out == f"{filled}120\n"  # a client that uses TCP gets all
+
+                dev.run("lrp", "run", "idle", "--", "sleep", "600").succeeded()
+                [pid] = container_pids(dev).values()
+                dev.run("dev", "kill", "cell-1").succeeded()
+                with Namespace(pid).entered():
+                    until("dnsmasq answers without the agent", lambda: _plain_answer() == "")
+        finally:
+            server.kill()
+
+
+def _plain_answer() -> str:
+    return resolve(("127.0.0.11", 53), "big.test", timeout_s=1)

@@ -81,7 +81,7 @@ def _brief(versions: list[tuple[int, str, int]]) -> list[tuple[int, str]]:
 
 def gone(dev: Dev, *names: str) -> None:
     done = dev.run("lrp", "rm", "-y", *names).succeeded()
-    assert all(f"{name} is fully removed" in done.err for name in names)
+    assert all(f"{name} is removed" in done.err for name in names)
 
 
 @ONLY_EXEC

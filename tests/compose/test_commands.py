@@ -92,7 +92,7 @@ def test_up_prints_progress_only_for_the_services_that_it_starts(project: Projec
     project.up(services).succeeded()
     until("the rollouts are done", lambda: "rollout" not in project.up(services, "--dry-run").out)
     again = project.up(services).succeeded().err
-    assert "web: no change" in again
+    assert "web is up to date" in again
     assert "job migrate has already succeeded" in again
     assert "is running" not in again
 

@@ -216,6 +216,8 @@ def _lrp(
         status.interval_ms, status.retries = 2000, 2
     if guid.startswith("shop"):
         definition.domain = DOMAIN
+        if version % 3:  # it joins and leaves a network of the other domain
+            definition.networks.extend(["default", "default/edge"])
     if guid.startswith("app"):
         definition.depends_on.add(lrp="web-0")
     network_mode_check.set_network(definition)

@@ -249,6 +249,7 @@ class ForwardingPlan:
             or before.isolate_by_default != after.isolate_by_default
         ):
             outdated.domains.update(each.domain for each in directory.services.values())
+            outdated.domains.update(each.domain for each in directory.tasks.values())
         self._policy, self._callers, self.has_new_policy = policy, {}, True
         return True
 

@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from diegod.models.hints.printable import one_line
 
 _DETAILS_MAX = 20  # for each workload
-#: Move up and erase. Wrapping is off while a line may still change, so that it takes one row.
-_ERASE, _NO_WRAP, _WRAP = "\r\x1b[{}A\x1b[J", "\x1b[?7l", "\x1b[?7h"
+#: Erase the row above. Wrapping is off while a line may still change, so that it takes one row.
+_ERASE, _NO_WRAP, _WRAP = "\r\x1b[A\x1b[2K", "\x1b[?7l", "\x1b[?7h"
 _WORKING, _DONE, _FAILED, _UNKNOWN = "…", "✔", "✘", "-"
 
 
@@ -66,7 +66,7 @@ class ProgressLines:
         self._draw()
 
     def _draw(self, message: str = "") -> None:
-        erased = _ERASE.format(self._rows) if self._rows else ""
+        erased = _ERASE * self._rows
         lines, self._rows = [*self._lines.values()], 0
         if any(each.mark == _WORKING for each in lines):
             columns, rows = shutil.get_terminal_size()

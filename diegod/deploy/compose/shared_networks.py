@@ -53,24 +53,29 @@ async def join_networks(client: "Client", project: ComposeProject) -> None:
             project.log.add(place, path, Conversion.LEFT_OUT, how)
             continue
         with project.log.refusing(place, path):
-            network = chosen_network(project.name, names[key], lrps)
+            external = is_external(declared.members[key])
+            network = chosen_network(project.name, names[key], lrps, is_external=external)
             _check_distinct(project.name, network, key, declared, names)
             for service in _members(project, key):
                 own = service.definition.networks or [DEFAULT_NETWORK]
                 service.definition.networks[:] = sorted({*own, network})
-            external = is_external(declared.members[key])
-            for how in _notes(project.name, network, lrps, policy, is_external=external):
+            for how in _notes(
+                project.name, names[key], network, lrps, policy, is_external=external
+            ):
                 project.log.add(place, path, Conversion.CHANGED, how)
 
 
-def chosen_network(domain: str, name: str, lrps: Sequence[DesiredLrp]) -> str:
+def chosen_network(domain: str, name: str, lrps: Sequence[DesiredLrp], *, is_external: bool) -> str:
     """Return the full name of the network that Docker calls `name`. Raises ComposeError.
 
-    A project stays in the network that it is in, so that no other one can take it over.
+    A project stays in the network that it is in, so that no other one can take it over. It leaves
+    an external one only if it has created it in advance, and is still alone in it.
     """
     if is_shared(name):
         return name
     found = _candidates(name, lrps)
+    if is_external and len(found) > 1 and found.get(f"{domain}/{name}") == {domain}:
+        del found[f"{domain}/{name}"]
     joined = sorted(network for network, domains in found.items() if domain in domains)
     if len(found) > 1 and not joined:
         raise ComposeError(
@@ -104,13 +109,14 @@ def _check_distinct(
 
 def _notes(
     domain: str,
+    name: str,
     network: str,
     lrps: Sequence[DesiredLrp],
     policy: AccessPolicy,
     *,
     is_external: bool,
 ) -> Iterator[str]:
-    owner, _, name = network.partition("/")
+    owner = network.partition("/")[0]
     members = {e.domain for e in lrps if network in Scope.of(e.domain, e.networks).full_networks}
     is_new = not any(network in each.networks for each in lrps if each.domain == domain)
     if is_new and owner != domain:
@@ -120,6 +126,9 @@ def _notes(
             f"none of your projects has the network {name}, so this one creates it. Others join "
             "it at their next `up`"
         )
+    for other, domains in sorted(_candidates(name, lrps).items()):
+        if other != network and domain not in domains:
+            yield f"{other} is another network with this name. To join it, set `name: {other}`"
     for other in sorted(members - {domain}):
         for caller, callee in ((domain, other), (other, domain)):
             if policy.is_isolated(callee) and not policy.has_allow_rules(caller, callee):

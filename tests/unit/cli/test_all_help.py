@@ -1,5 +1,6 @@
 """Rules for the help of every command: summaries, option texts and examples."""
 
+import re
 import shlex
 from collections.abc import Iterator
 from typing import Any
@@ -8,8 +9,9 @@ import pytest
 import typer
 
 from diegod.cli.app import COMMANDS, app
+from diegod.cli.terminal.arguments import FORMER_OPTIONS
 from diegod.cli.terminal.groups import command_of
-from diegod.cli.terminal.help import Group, parse_help
+from diegod.cli.terminal.help import SCREEN_LINES, Group, parse_help
 from tests.unit.cli.conftest import Run
 from tools.reference import commands as reference
 from tools.reference import manual
@@ -126,3 +128,52 @@ def test_every_settings_file_option_reads_the_same_variable() -> None:
     }
     assert {name for name, is_config in variables if is_config} <= {"", "DIEGOD_CONFIG"}
     assert [name for name, _ in variables if " " in name] == []
+
+
+@pytest.mark.parametrize("path", ["diegod", *EVERY])
+def test_the_short_help_fits_on_one_screen(
+    path: str, run: Run, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("COLUMNS", "80")
+    result = run(*path.replace("NAME…", "nightly").split()[1:], "-h")
+    assert result.status == 0
+    assert len(result.text.splitlines()) <= SCREEN_LINES
+    assert all(line in result.text for line in EXAMPLES.get(path, ()))
+
+
+def test_the_first_screen_names_real_commands_and_no_duplicates(run: Run) -> None:
+    rows = [line[2:20].strip() for line in run().text.splitlines() if line.startswith("  ")]
+    assert {"push", "compose up", "run IMAGE"} <= set(rows)
+    for name in (each for row in rows for each in row.split(", ")):
+        assert run(*filter(str.islower, name.split()), "-h").status == 0
+    assert "deploy " not in run("--help").text.replace("and deploy ", "")
+    assert "\n  apply " not in run("lrp", "--help").text
+
+
+def test_common_options_exist() -> None:
+    for path, command in EVERY.items():
+        known = {name for each in command.params for name in each.opts}
+        assert isinstance(command, Group) or set(command.layout.common) <= known, path
+
+
+def test_the_long_help_has_every_option_in_groups(run: Run) -> None:
+    text = run("lrp", "update", "--help").text
+    assert [
+        e.opts for e in EVERY["diegod lrp update"].params if e.opts[-1] not in text.lower()
+    ] == []
+    sections = text.split("\n\n")
+    assert max(len(re.findall(r"^  -", each, re.MULTILINE)) for each in sections) <= 20
+
+
+def test_no_option_has_a_unit_in_its_name_or_a_bare_number_as_its_amount() -> None:
+    options = [(path, e) for path, command in EVERY.items() for e in command.params if not e.hidden]
+    names = {name for _, each in options for name in each.opts}
+    assert [name for name in names if re.search(r"-(s|ms|mb|days|hours)$", name)] == []
+    amounts = [
+        (path, each.opts)
+        for path, each in options
+        if re.search(r"timeout|interval|ttl|memory|size|deadline|window", each.opts[-1])
+        and each.metavar not in ("DURATION", "SIZE")
+    ]
+    assert amounts == []
+    assert [old for old, (new, _) in FORMER_OPTIONS.items() if not names.issuperset(new)] == []

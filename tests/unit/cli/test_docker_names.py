@@ -1,7 +1,9 @@
 """The names that Docker users type: `ps`, `logs`, `service`, `node` and `--replicas`."""
 
+import io
 import json
 import os
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -9,9 +11,10 @@ from pathlib import Path
 import pytest
 
 from diegod.cli.app import ALIASES
+from diegod.cli.terminal import other_tools
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.cell_pb2 import GetCellReply, ListCellsReply
-from diegod.v1.lrp_pb2 import DesireLrpReply, ListInstancesReply, ListLrpsReply
+from diegod.v1.lrp_pb2 import DesireLrpReply, GetLrpReply, ListInstancesReply, ListLrpsReply
 from diegod.v1.record_pb2 import Task
 from diegod.v1.stream_pb2 import LogChunk, ReadLogsReply
 from diegod.v1.task_pb2 import GetTaskReply, ListTasksReply, ListTasksRequest
@@ -194,3 +197,48 @@ def test_shell_completion(line: str, completions: list[str], tmp_path: Path) -> 
         env=environment,
     )
     assert done.stdout.split() == completions
+
+
+@pytest.mark.parametrize(
+    ("line", "command"),
+    [
+        ("rm -f web", "diegod lrp rm NAME"),
+        ("stop web", "diegod lrp stop NAME"),
+        ("restart web", "diegod lrp restart NAME"),
+        ("inspect web", "diegod lrp show NAME"),
+        ("images", "diegod image ls"),
+        ("build -t a .", "diegod image build"),
+        ("up -d", "diegod compose up"),
+        ("stauts", '"status"'),
+        ("compose rm", '"down"'),
+    ],
+)
+def test_a_command_of_docker_names_its_equivalent(line: str, command: str, run: Run) -> None:
+    result = run(*line.split())
+    assert (result.status, command in result.err) == (2, True), result.err
+
+
+def test_every_suggested_command_exists(run: Run) -> None:
+    for hint in set(other_tools._COMMANDS.values()):
+        for words in re.findall(r"diegod((?: [a-z]+(?=[ ,]|$))+)", hint):
+            assert run(*words.split(), "-h").status == 0, hint
+
+
+@pytest.mark.parametrize("answer", ["y", "n"])
+def test_lrp_run_lists_what_it_removes_and_asks(
+    busy: FakeCluster, run: Run, monkeypatch: pytest.MonkeyPatch, answer: str
+) -> None:
+    stored = busy.calls["LrpService/Desire"].desired_lrp
+    stored.definition.environment_variables["KEY"] = "hush"
+    stored.definition.routes.http.add(hostname="shop.test", path="/")
+    busy.calls["LrpService/Get"] = GetLrpReply(desired_lrp=stored)
+    typed = io.StringIO(f"{answer}\n")
+    monkeypatch.setattr(typed, "isatty", lambda: True, raising=False)
+    monkeypatch.setattr(sys, "stdin", typed)
+    result = run("lrp", "run", "web", "--detach", "true")
+    for lost in ("2 instances of 3", "the route shop.test/", "environment_variables.KEY", "ports"):
+        assert lost in result.err
+    assert "hush" not in result.err
+    assert (result.status, len(busy.asked("LrpService/Desire"))) == (
+        (0, 1) if answer == "y" else (1, 0)
+    )

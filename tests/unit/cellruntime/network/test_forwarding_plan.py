@@ -165,12 +165,32 @@ def test_an_isolated_lrp_on_host_port_53_cuts_no_queries_to_the_cells_dns_server
     assert plan.judge_access(to_lrp._replace(destination="192.168.7.3")) is FlowAction.KEEP
 
 
+@pytest.mark.parametrize(
+    ("caller", "policy", "open_ports"),
+    [
+        (container(2, "blog", ["shop/edge"]), NetworkPolicy(), [80, 9, 10]),
+        (container(2, "blog", ["edge"]), NetworkPolicy(), [80]),
+        (container(2, "blog", ["shop/default"]), NetworkPolicy(), [80]),
+        (container(2, "blog", ["shop/edge"]), isolated(), []),
+        (container(2, "blog", ["shop/edge"]), isolated(AllowRule(from_domain="blog", port=9)), [9]),
+    ],
+)
+def test_a_shared_network_opens_every_port_unless_the_domain_is_isolated(
+    caller, policy, open_ports
+):
+    plan = ClusterView([caller]).receive(service(networks=["edge"]), instance(2, 5), policy=policy)
+    flows = (
+        TrackedFlow("tcp", caller.address, VIP, port, "10.48.2.5", port) for port in (80, 9, 10)
+    )
+    assert [e.port for e in flows if plan.judge_access(e) is FlowAction.KEEP] == open_ports
+
+
 def random_changes(view, chance, count):
     """Change services, instances, containers, paths and the policy, and yield after each."""
     domains, vips = ("shop", "blog"), {"web": VIP, "db": "240.0.16.0"}
     for _ in range(count):
         guid, cell, slot = chance.choice([*vips]), chance.randint(1, 3), chance.randint(5, 8)
-        networks = chance.sample(["default", "back"], chance.randint(0, 2))
+        networks = chance.sample(["default", "back", "shop/back", "x/edge"], chance.randint(0, 2))
         rows, fields = [], {}
         match chance.randrange(10):
             case 0:

@@ -8,9 +8,9 @@ from hypothesis import strategies as st
 from diegod.cellruntime.services.dns_names import ClusterNames
 from diegod.internal.v1.ring_pb2 import Service, ServiceInstance, WatchServicesReply
 from diegod.models.network.feed_rows import service_callee
-from diegod.models.network.reachability import AccessPolicy, Scope
+from diegod.models.network.reachability import AccessPolicy, Scope, share_network
 from diegod.models.network.service_directory import ServiceDirectory
-from diegod.v1.definition_pb2 import PortMapping
+from diegod.v1.definition_pb2 import LrpDefinition, PortMapping
 from diegod.v1.record_pb2 import AllowRule, Domain, NetworkPolicy
 
 SHOP, BLOG = Scope.of("shop"), Scope.of("blog")
@@ -134,8 +134,55 @@ def test_names_that_dns_cannot_carry_are_left_out() -> None:
     assert set(view(SHOP, long_guid)) == {"db", "db.internal", "db.shop.internal"}
 
 
+def test_a_shared_network_has_the_names_of_other_domains_but_own_names_win() -> None:
+    edge = {"networks": ["front/edge"], "has_port": False}
+    names = view(
+        Scope.of("front", ["edge"]),
+        service("blog-1a", "blog", 1, name="blog", aliases=["www", "db.shop.internal"], **edge),
+        service("db-1a", "blog", 2, name="db", aliases=["www"], **edge),
+        service("db", "front", 3, networks=["edge"]),
+        service("cache-1a", "blog", 4, name="cache", **edge),
+        service("cache", "front", 5, networks=["back"]),
+        service("private", "blog", 6, has_port=False),
+        service("blog", "stranger", 7),
+    )
+    assert names["blog"] == names["blog.internal"] == names["blog.blog.internal"] == "240.1.0.0"
+    assert (names["db"], names["db.blog.internal"]) == ("240.3.0.0", "240.2.0.0")
+    assert names["www"] == "240.1.0.0 240.2.0.0"
+    assert not {"cache", "cache.internal", "private", "db.shop.internal"} & names.keys()
+
+
+def container(index: int, address: str, state: str = "SERVING", **fields) -> ServiceInstance:
+    return ServiceInstance(
+        instance_guid=address,
+        process_guid="web",
+        index=index,
+        state=state,
+        container_address=address,
+        **fields,
+    )
+
+
+def test_the_names_of_docker_resolve_to_containers() -> None:
+    web = service("web", "shop", 1, instances=3)
+    web.dns_mode = LrpDefinition.CONTAINER_NAMES
+    rows = [container(0, "10.0.0.1", stopping=True), container(0, "10.0.0.2")]
+    rows += [container(1, "10.0.0.3", "STARTING"), container(2, "1.1.1.1 example.com")]
+    names = view(SHOP, web, instances=rows)
+    assert names["web"] == names["web.shop_default"] == "240.1.0.0"
+    assert names["shop-web-1"] == names["web-0"] == names["tasks.web"] == "10.0.0.2"
+    assert (names["shop-web-2"], names["shop-web-3"]) == ("10.0.0.3", "240.1.0.3")
+    assert names["shop-web-1.shop_default"] == "10.0.0.2 10.0.0.1"
+    assert not view(BLOG, web, instances=rows).keys() & {"shop-web-1", "tasks.web"}
+
+    web.dns_mode = LrpDefinition.ROUND_ROBIN
+    assert view(SHOP, web, instances=rows)["web"] == "10.0.0.2"
+    assert view(SHOP, web, instances=rows[2:])["web"] == "10.0.0.3"  # none is ready
+    assert "web" not in view(SHOP, web)
+
+
 _WORDS = st.sampled_from(["a", "b", "c", "0"])
-_NETWORKS = st.lists(st.sampled_from(["front", "back"]), max_size=2)
+_NETWORKS = st.lists(st.sampled_from(["front", "back", "a/back"]), max_size=2)
 
 
 @st.composite
@@ -168,4 +215,5 @@ def test_no_name_resolves_to_a_service_that_the_scope_may_not_reach(
         for address in addresses.split():
             target = services[int(address.split(".")[1])]
             assert policy.access(scope, service_callee(target)).is_any
-            assert name.endswith(".internal") or target.domain == scope.domain
+            is_neighbour = share_network(scope, service_callee(target).scope)
+            assert name.endswith(".internal") or is_neighbour

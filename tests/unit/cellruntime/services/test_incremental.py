@@ -8,11 +8,13 @@ from diegod.cellruntime.services.dns_names import ClusterNames
 from diegod.internal.v1.ring_pb2 import Service, ServiceInstance, WatchServicesReply
 from diegod.models.network.reachability import Scope
 from diegod.models.network.service_directory import ChangeReader, DirectoryChanges, ServiceDirectory
+from diegod.v1.definition_pb2 import LrpDefinition
 from tests.unit.cellruntime.services.test_directory import directory, instance, reply
 from tests.unit.cellruntime.services.test_dns_names import BLOG, SHOP, service
 
 GUIDS, DOMAINS = ("db", "DB", "web", "shop", "0"), ("shop", "Shop", "blog")
 SCOPES = (None, SHOP, BLOG, Scope.of("shop", ["back"]), Scope.of("other"))
+SCOPES += (Scope.of("blog", ["other/edge"]), Scope.of("blog", ["default", "shop/back"]))
 
 
 def random_reply(generator):
@@ -25,7 +27,8 @@ def random_reply(generator):
                 row = service(guid, choice(DOMAINS), GUIDS.index(guid), has_port=choice((0, 1, 1)))
                 row.name, row.instances = choice(("", "db", "web")), choice((0, 1, 2))
                 row.aliases.extend(choice(([], ["db"], ["web.blog.internal"])))
-                row.networks.extend(choice(([], [], ["back"])))
+                row.networks.extend(choice(([], [], ["back"], ["shop/back"], ["other/edge"])))
+                row.dns_mode = choice((0, 1, 2))
                 result.services.append(choice((row, row, row, Service(process_guid=guid))))
             case 3:
                 result.policy.Clear()
@@ -42,12 +45,13 @@ def random_reply(generator):
                     instance(choice("abc"), choice((0, 1)), choice((0, 3)), guid)
                 )
                 result.instances[-1].address = host
+                result.instances[-1].container_address = choice(("", "10.0.0.1", "10.0.0.2"))
     return result
 
 
 def contents(known):
     instances = {g: {e.instance_guid: e for e in known.instances(g)} for g in GUIDS}
-    domains = [known.services_in(each) for each in DOMAINS]
+    domains = [(known.services_in(each), known.guests_of(each)) for each in DOMAINS]
     return known.services, instances, domains, known.hosts, known.peers, known.missing_cells
 
 
@@ -90,6 +94,16 @@ def test_a_change_affects_only_the_servers_that_have_its_names():
         known.take(reply(row))
         assert names.update(known) == affected
         read(names, affected)
+
+
+def test_a_new_container_does_not_reload_the_public_names():
+    web, started = service("web", "shop", 1, instances=1), instance("a")
+    web.dns_mode, started.container_address = LrpDefinition.CONTAINER_NAMES, "10.0.0.9"
+    known, names = directory(web), ClusterNames()
+    names.update(known)
+    read(names, (SHOP, BLOG))
+    known.take(reply(started))
+    assert names.update(known) == {SHOP}
 
 
 def test_rows_that_return_unchanged_are_no_change():

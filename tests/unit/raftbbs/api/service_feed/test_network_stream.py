@@ -147,6 +147,19 @@ async def test_a_cell_receives_a_domain_when_a_workload_of_it_is_placed(
         assert directory.tasks["other"].container_address == "10.48.2.2"
 
 
+async def test_the_members_of_a_shared_network_receive_each_other(tmp_path: Path) -> None:
+    joining = {"networks": ["front/edge"], "needs": {"network_domains": ["front"]}}
+    async with cluster_in(tmp_path) as cluster, cluster.stream() as stream:
+        await cluster.desire("proxy", "front", networks=["edge"])
+        await cluster.desire("blog", "blog", **joining)
+        await cluster.desire("wiki", "wiki", **joining)
+        await cluster.desire("db", "wiki")
+        await cluster.claim("blog", C1)
+        await stream.catch_up()
+        assert sorted(stream.directory.services) == ["blog", "proxy", "wiki"]
+        assert sorted(stream.directory.guests_of("front")) == ["blog", "wiki"]
+
+
 async def test_a_domain_stays_served_for_a_while(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

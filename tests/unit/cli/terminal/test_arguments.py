@@ -1,0 +1,111 @@
+"""Durations, the former names of options, and options where a name is expected."""
+
+import pytest
+from hypothesis import HealthCheck, given, settings
+from hypothesis import strategies as st
+
+from diegod.cli.app import app
+from diegod.cli.terminal.groups import command_of
+
+
+def parsed(line):
+    """Return the values of a command's parameters, without running it."""
+    command, words = command_of(app), line.split()
+    while hasattr(command, "list_commands"):
+        command = command.get_command(None, words.pop(0))
+    return command.make_context("diegod", words).params
+
+
+@pytest.mark.parametrize(
+    ("command", "former", "current"),
+    [
+        ("ps", "--timeout-s 2.5", "--request-timeout 2500ms"),
+        ("wait web", "--timeout-s=90", "--timeout 1m30s"),
+        ("task run", "--timeout-s 0 --guid a", "--timeout 0 --name a"),
+        ("task run", "--timeout-s 1e3", "--timeout 1000s"),
+        (
+            "lrp run web",
+            "--check-interval-ms 1500 --memory-mb 2g",
+            "--check-interval 1.5s --memory 2g",
+        ),
+        (
+            "lrp update web",
+            "--min-healthy-ms 0 --check-timeout-ms 7",
+            "--min-healthy 0s --check-timeout 7ms",
+        ),
+        ("ca issue user ann", "--days 14", "--valid-for 2w"),
+        ("debug bundle", "--hours 48", "--since 2d"),
+        ("cell drain a", "--deadline-s 3600", "--deadline 1h"),
+        ("domain set a", "--ttl-s 60", "--ttl 1m"),
+        ("upgrade run", "--stable-s 5 --wait-s 600", "--stable-for 5s --wait-timeout 10m"),
+        ("volume create a", "--size-mb 10g", "--size 10g"),
+        ("compose up", "--wait-timeout 120", "--wait-timeout 2m"),
+    ],
+)
+def test_a_former_name_means_what_it_did(command, former, current):
+    assert (
+        parsed(f"{command} {former}") == parsed(f"{command} {current}") != parsed_or_none(command)
+    )
+
+
+def parsed_or_none(command):
+    return None if command.startswith("domain set") else parsed(command)
+
+
+def test_the_words_of_a_program_are_not_translated():
+    for line in ("task run echo", "lrp run web echo", "lrp run web -- echo"):
+        words = ("echo", "--timeout-s", "5", "-d", "-x")
+        assert parsed(f"{line} {' '.join(words[1:])}")["command"] == words
+
+
+@pytest.mark.parametrize(
+    ("line", "hint"),
+    [
+        ("ps --request-timeout 5", "Add a unit, as in 5s"),
+        ("ps --request-timeout 5x", "Use 30s, 5m or 1h30m"),
+        ("ps --timeout-s 0", "the minimum is 100ms"),
+        ("ps --timeout-s nan", "is not a duration"),
+        ("cell drain a --deadline-s -1", "is not a duration"),
+        ("ca import --days 3651", "the maximum is 3650d"),
+        ("task run -d --image alpine:3 sleep 5", "use --detach"),
+        ("lrp run web -d --port 80", "use --detach"),
+        ("exec -d web ls", "use --detach"),
+        ("push --name -q", "--name needs a value (APP)"),
+        ("ps -qd -x", "-d needs a value (DOMAIN)"),
+        ("lrp run web --image", "requires an argument"),
+        ("lrp rm -f web", "Did you mean --yes?"),
+        ("ps --format json", "Did you mean --output?"),
+    ],
+)
+def test_a_mistake_names_its_fix(line, hint, cluster, run):
+    result = run(*line.split())
+    assert (result.status in (2, 125), cluster.requests) == (True, [])
+    assert hint in result.err
+
+
+def test_a_value_may_start_with_a_dash_where_it_is_no_name():
+    found = parsed("lrp update web --oom-score-adj -5 --annotation --detach --domain=-x")
+    assert (found["oom_score_adj"], found["annotation"], found["domain"]) == (-5, "--detach", "-x")
+
+
+WORDS = [
+    "-d",
+    "--",
+    "-",
+    "-qd",
+    "--timeout-s",
+    "--timeout-s=",
+    "--days=1",
+    "inf",
+    "9" * 30,
+    "web",
+    "",
+]
+
+
+@settings(suppress_health_check=[HealthCheck.function_scoped_fixture], max_examples=60)
+@given(
+    st.sampled_from(["lrp update", "wait", "exec"]), st.lists(st.sampled_from(WORDS), max_size=4)
+)
+def test_no_command_line_is_an_internal_error(run, command, words):
+    assert "internal error" not in run(*command.split(), *words).err
