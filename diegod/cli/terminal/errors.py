@@ -16,9 +16,9 @@ REFUSED = 4  # rejected: the resource exists or has changed, or the request is n
 NO_ANSWER = 5  # the cluster did not respond or has no leader, or a certificate is invalid
 NOT_PLACED = 6  # no cell can run the workload
 TIMED_OUT = 124  # `task run`: the task timed out
-COULD_NOT_RUN = 125  # `task run`, `exec`: the command could not run, or its outcome is unknown
-NOT_EXECUTABLE = 126  # `task run`, `exec`: the command is not executable
-NO_SUCH_PROGRAM = 127  # `task run`, `exec`: the command was not found
+COULD_NOT_RUN = 125  # `run`, `exec`: the command could not run, or its outcome is unknown
+NOT_EXECUTABLE = 126  # `run`, `exec`: the command is not executable
+NO_SUCH_PROGRAM = 127  # `run`, `exec`: the command was not found
 INTERRUPTED = 130  # interrupted by Ctrl-C; changes already submitted continue in the cluster
 BROKEN_PIPE = 141  # broken pipe: the reader of the output exited
 
