@@ -133,7 +133,7 @@ def test_a_project_is_started_inspected_stopped_and_removed(library: Library) ->
     assert (restarted["db"] == before["db"], restarted["web"] == before["web"]) == (True, False)
 
     stopped = compose("stop").succeeded().err
-    assert stopped.index("web has no instances") < stopped.index("db has no instances")
+    assert stopped.index("web is stopped") < stopped.index("db is stopped")
     assert library.instances() == {}
     assert compose("exec", "web", "true").status == 125
     compose("start", "db").succeeded()

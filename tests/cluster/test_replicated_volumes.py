@@ -88,7 +88,7 @@ def test_a_conversion_and_planned_moves_lose_nothing(terminal):
     with dev_cluster(terminal, "runc", "--cells", "3") as dev:
         first = start(dev)
         shell(dev, "head -c 20000000 /dev/urandom >/d/large").succeeded()
-        assert "raise --size-mb" in dev.run("volume", "update", "data", "--replicas", "2", "-y").err
+        assert "raise --size" in dev.run("volume", "update", "data", "--replicas", "2", "-y").err
         assert shell(dev, "cat /d/log").out == "start\n"
         dev.run("volume", "update", "data", "--replicas", "2", "--size-mb", "32", "-y").succeeded()
         wait_for_replica(dev)

@@ -57,7 +57,7 @@ async def wait_until_up(
     guid, name = desired.process_guid, name_of(desired)
     awaited = desired.waiting.definition_revision if latest else 0
     if awaited:
-        caller.step(f"{guid}  version {desired.version} stays until the dependencies are met", name)
+        caller.step(f"{guid}  version {desired.version} stays until the dependencies are met")
     else:
         caller.step(f"{guid}  {_headline(desired)}", name)
     progress = RolloutProgress(desired, caller.clock.monotonic(), awaited_revision=awaited)
