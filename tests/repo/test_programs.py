@@ -16,7 +16,7 @@ ROOT = Path(__file__).parents[2]
 #: Debian builds it without a version number.
 WITHOUT_VERSION = {"lego"}
 #: tools/binaries.sh installs these for tests only.
-NOT_RUN_BY_DIEGOD = {"bwrap"}
+NOT_RUN_BY_DIEGOD = {"bwrap", "tmux"}
 
 
 def test_every_installed_program_prints_a_supported_version() -> None:

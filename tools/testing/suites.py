@@ -65,6 +65,7 @@ USING_PROGRAMS = (
     "tests/cluster/test_actions.py",
     "tests/cluster/test_compose.py",
     "tests/cluster/test_database.py",
+    "tests/cluster/test_dns.py",
     "tests/cluster/test_image_configs.py",
     "tests/cluster/test_images.py",
     "tests/cluster/test_imported_images.py",

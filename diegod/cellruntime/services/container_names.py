@@ -17,7 +17,7 @@ from diegod.models.network.workload_names import generated_hostname
 NamedAddresses = tuple[str, tuple[str, ...]]
 
 
-class Container(NamedTuple):
+class ContainerAddress(NamedTuple):
     """Of the containers with one index, the smallest is the one that clients should use."""
 
     number: int  # its index
@@ -26,17 +26,19 @@ class Container(NamedTuple):
     address: str
 
 
-def containers_of(instances: Iterable[ServiceInstance]) -> tuple[Container, ...]:
+def containers_of(instances: Iterable[ServiceInstance]) -> tuple[ContainerAddress, ...]:
     """Return the instances that have an address of their own, sorted."""
     found = (
-        Container(i.index, i.stopping or i.suspect, i.state != i.SERVING, i.container_address)
+        ContainerAddress(
+            i.index, i.stopping or i.suspect, i.state != i.SERVING, i.container_address
+        )
         for i in instances
         if i.container_address != i.address and _is_address(i.container_address)
     )
     return tuple(sorted(found))
 
 
-def ready_addresses(containers: Sequence[Container]) -> tuple[str, ...]:
+def ready_addresses(containers: Sequence[ContainerAddress]) -> tuple[str, ...]:
     """If no container is ready, return all: peers that start together must find each other."""
     ready = [each for each in containers if not (each.is_stopping or each.is_unready)]
     return tuple(each.address for each in ready or containers)
@@ -55,7 +57,7 @@ def network_suffixes(caller: Scope, callee: Scope) -> list[str]:
 
 def container_names(
     service: Service,
-    containers: Sequence[Container],
+    containers: Sequence[ContainerAddress],
     virtual_ips: Mapping[int, str],
     suffixes: Sequence[str],
 ) -> Iterator[NamedAddresses]:

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from diegod.cellruntime.services.container_names import (
-    Container,
+    ContainerAddress,
     container_names,
     containers_of,
     network_suffixes,
@@ -42,7 +42,7 @@ _NAME_BYTES_MAX = 253
 class _Entry:
     service: Service
     surplus: frozenset[int]  # the indexes of instances beyond the desired number
-    containers: tuple[Container, ...] = ()  # only with a `dns_mode`
+    containers: tuple[ContainerAddress, ...] = ()  # only with a `dns_mode`
 
     @cached_property
     def addresses(self) -> tuple[str, ...]:

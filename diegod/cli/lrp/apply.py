@@ -170,6 +170,7 @@ async def update(
     """Change an LRP's settings with a rolling update.
 
     Settings that you do not pass stay as they are; the defaults below apply only to `lrp run`.
+
     A repeatable flag adds an entry, or replaces the entry with the same name, path or port. The
     --*-rm flags remove entries. --check replaces all liveness checks. COMMAND and --entrypoint
     are replaced together.
@@ -184,16 +185,12 @@ async def update(
         # Roll out a new image
         diegod lrp update web --image nginx:1.28
 
-        # Set one environment variable and remove another
-        diegod lrp update web -e LOG_LEVEL=debug --env-rm DEBUG
+        # Add a host name, and set an environment variable
+        diegod lrp update web --route shop.example.com -e LOG_LEVEL=debug
 
-        # Try a new image on one canary instance, then update the others
-        diegod lrp update web --image nginx:1.29 --canaries 1
-        diegod lrp promote web
-
-        # Send 5% of the requests to the canary, and later 25%
+        # Send 5% of the requests to one canary instance, then update the others
         diegod lrp update web --image nginx:1.29 --canaries 1 --canary-percent 5
-        diegod lrp update web --canary-percent 25
+        diegod lrp promote web
     """
     async with session.client() as client:
         before = (await find_lrp(client, name, "diegod lrp update")).desired_lrp

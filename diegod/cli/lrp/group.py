@@ -34,7 +34,7 @@ app = command_group(ABOUT)
 RefArgument = Annotated[
     str, typer.Argument(metavar="NAME", help="LRP name, or a unique prefix of it.")
 ]
-NameArgument = Annotated[str, typer.Argument(metavar="NAME", help="Full LRP name.")]
+NameArgument = Annotated[str, typer.Argument(metavar="NAME", help="Name of the LRP (service).")]
 DetachOption = Annotated[
     bool, typer.Option("--detach", help="Do not wait until the instances are running.")
 ]

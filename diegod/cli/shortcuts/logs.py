@@ -21,7 +21,7 @@ async def logs(
         str,
         typer.Argument(
             metavar="NAME",
-            help="An LRP, an instance such as web/0, or a task. If an LRP and a task have the "
+            help="A service (LRP), an instance such as web/0, or a task. If two have the "
             "same name, write lrp:NAME or task:NAME.",
         ),
     ],

@@ -44,7 +44,7 @@ app = single()
 
 
 @dataclass(frozen=True, kw_only=True)
-class RunFlags:
+class SharedRunFlags:
     """The flags that a task and a service share."""
 
     memory: Annotated[
@@ -125,7 +125,7 @@ async def run(
             "--domain", metavar="DOMAIN", help="Domain (namespace) to use (default: the context's)."
         ),
     ] = None,
-    flags: RunFlags,
+    flags: SharedRunFlags,
     service: ServiceFlags,
 ) -> int:
     """Run one image: once, or with -d as a service.

@@ -115,8 +115,9 @@ async def define(
 ) -> None:
     """Create or replace a schedule.
 
-    FILE contains a task without a task_guid, or a complete task_schedule. If neither --cron nor
-    the file has a cron expression, the schedule runs only when you call `task dispatch`.
+    FILE contains a task without a task_guid, or a complete task_schedule. To run an image, one
+    line is enough: `{kind: task, rootfs: docker://acme/report:1}`. If neither --cron nor the file
+    has a cron expression, the schedule runs only when you call `task dispatch`.
 
     Examples:
         # Run every hour, and retry a failed run twice

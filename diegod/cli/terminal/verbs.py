@@ -83,7 +83,7 @@ NameDomainOption = Annotated[
         "-d",
         "--domain",
         metavar="DOMAIN",
-        help='Domain in which to find the name (default: the context\'s domain, or "default").',
+        help='Domain (namespace) of the name (default: the context\'s, or "default").',
     ),
 ]
 

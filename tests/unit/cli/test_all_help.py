@@ -3,6 +3,7 @@
 import re
 import shlex
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -12,6 +13,8 @@ from diegod.cli.app import COMMANDS, app
 from diegod.cli.terminal.arguments import FORMER_OPTIONS
 from diegod.cli.terminal.groups import command_of
 from diegod.cli.terminal.help import SCREEN_LINES, Group, parse_help
+from diegod.deploy.checks.definitions import admitted
+from diegod.deploy.documents.files import read_schedule
 from tests.unit.cli.conftest import Run
 from tools.reference import commands as reference
 from tools.reference import manual
@@ -177,3 +180,15 @@ def test_no_option_has_a_unit_in_its_name_or_a_bare_number_as_its_amount() -> No
     ]
     assert amounts == []
     assert [old for old, (new, _) in FORMER_OPTIONS.items() if not names.issuperset(new)] == []
+
+
+def test_the_spec_in_the_help_of_a_schedule_is_valid(tmp_path: Path) -> None:
+    [spec] = re.findall(r"`(\{.*\})`", EVERY["diegod task schedule NAME…"].help)
+    (tmp_path / "report.yaml").write_text(spec)
+    schedule = read_schedule(str(tmp_path / "report.yaml"), "report")
+    admitted(schedule)
+    assert schedule.task.rootfs == "docker://acme/report:1"
+
+
+def test_the_short_help_of_an_update_says_that_other_settings_stay(run: Run) -> None:
+    assert b"Settings that you do not pass stay as they are" in run("lrp", "update", "-h").out
