@@ -23,6 +23,7 @@ from diegod.deploy.compose.image_volumes import ImageVolumeReader
 from diegod.deploy.compose.kept_routes import keep_routes, taken_routes
 from diegod.deploy.compose.local_files import PackedLayers, prepare_local_files, upload_layers
 from diegod.deploy.compose.localhost_group import pin_localhost_group
+from diegod.deploy.compose.moved_project import mark_directory
 from diegod.deploy.compose.network_owners import absent_network_owners
 from diegod.deploy.compose.network_steps import complete_network
 from diegod.deploy.compose.newer_options import remove_unsupported_options
@@ -333,6 +334,7 @@ class _Deployment:
         for plan in changes.volume_updates:
             await store_volume(caller, client, self.project.volume_options[plan.name], cause)
         await self.store_resources(changes)
+        mark_directory(self.project)
         if inferred := with_image_ports(changes.changed):
             await ask_images(caller, client, inferred)
             await close_unpublished_ports(client, inferred)

@@ -2,8 +2,12 @@
 
 Under Docker, `./data` moves with the project's directory. Here it is a volume of the project, and
 the project is named after its directory, so a renamed directory would start with an empty volume.
+An extended attribute of the directory holds the project's name, because it moves with it.
 """
 
+import errno
+import os
+import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -22,6 +26,29 @@ from diegod.v1.record_pb2 import Volume
 if TYPE_CHECKING:
     from diegod.client import Client
 
+_ATTRIBUTE = "user.diegod.project"
+
+
+def mark_directory(project: ComposeProject) -> None:
+    """Record the project's name on its directory, if its data depends on that name."""
+    if sys.platform == "linux" and any(e.origin == Volume.BIND_MOUNT for e in project.volumes):
+        directory = project.services[0].around.directory
+        if _name_of(directory) == project.name:
+            with suppress(OSError):
+                os.setxattr(directory, _ATTRIBUTE, project.name.encode())
+
+
+def _marked_name(directory: Path) -> str | None:
+    """Return "" if the directory has no mark, and None if it could not have received one."""
+    if sys.platform == "linux":
+        with suppress(OSError):
+            return os.getxattr(directory, _ATTRIBUTE).decode(errors="replace")
+        try:  # it has none, so this changes nothing
+            os.setxattr(directory, _ATTRIBUTE, b"", os.XATTR_REPLACE)
+        except OSError as error:
+            return "" if error.errno == errno.ENODATA else None
+    return None
+
 
 async def report_moved_data(
     client: "Client",
@@ -29,9 +56,10 @@ async def report_moved_data(
     missing: Sequence[ComposeVolume],
     known: Mapping[str, Volume],
 ) -> None:
-    """Report each new volume whose path has data in another project that has no directory here.
+    """Report each new volume whose path has data in the project that this directory was before.
 
-    That is breaking if the other project is down, as it is after a rename.
+    Where no mark is possible, that can be any project without a directory next to this one. The
+    difference is breaking if the other project is down, as it is after a rename.
     """
     new = {each.name for each in missing if each.origin == Volume.BIND_MOUNT}
     if not new or any(each.domain == project.name for each in known.values()):
@@ -40,6 +68,8 @@ async def report_moved_data(
     if _name_of(directory) != project.name:
         return
     others = {v.domain for v in known.values() if v.folders and v.origin == Volume.BIND_MOUNT}
+    if (marked := _marked_name(directory)) is not None:
+        others &= {marked}
     with suppress(OSError):
         others -= {_name_of(each) for each in directory.parent.iterdir() if each.is_dir()}
     for other in sorted(others):

@@ -156,7 +156,7 @@ _GUARD = (
 
 def test_a_renamed_directory_does_not_start_without_its_data(compare: Comparison) -> None:
     def scenario(project: Project) -> Observations:
-        file = "services: {db: {image: 'shell:1', volumes: ['./rows-of-moved:/data']}}\n"
+        file = "services: {db: {image: 'shell:1', volumes: ['./data:/data']}}\n"
         project.write("compose.yaml", file)
         project.up()
         project.shell("db", "echo saved > /data/row")
@@ -170,6 +170,24 @@ def test_a_renamed_directory_does_not_start_without_its_data(compare: Comparison
         return {"first status": first.status, "row": moved.shell("db", "cat /data/row")}
 
     compare(scenario, {"first status": 0, "row": "saved"}, {"first status": 2})
+
+
+def test_an_unrelated_project_can_have_the_same_data_path(compare: Comparison) -> None:
+    def scenario(project: Project) -> Observations:
+        file = "services: {db: {image: 'shell:1', volumes: ['./data:/data']}}\n"
+        project.write("compose.yaml", file)
+        project.up()
+        project.shell("db", "echo saved > /data/row")
+        project.run("down")
+        project.directory.rename(project.directory.with_name(f"{project.directory.name}archived"))
+        other = beside(project, "other")
+        other.write("compose.yaml", file)
+        other.up()
+        files = other.shell("db", "ls /data")
+        other.run("down")
+        return {"files": files}
+
+    compare(scenario, {"files": ""})
 
 
 def test_up_ps_and_ls_use_the_words_of_compose(compare: Comparison) -> None:

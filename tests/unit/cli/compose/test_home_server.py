@@ -1,7 +1,9 @@
 """Shared networks, grants, renamed directories and the Docker socket, against a fake cluster."""
 
+import errno
 import io
 import os
+import re
 import shlex
 import sys
 from pathlib import Path
@@ -17,6 +19,7 @@ from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.lrp_pb2 import ListLrpsReply
 from diegod.v1.record_pb2 import DesiredLrp
 from diegod.v1.setting_pb2 import ListSettingsReply, SetSettingReply
+from diegod.v1.volume_pb2 import ListVolumesReply
 from tests.unit.cli.compose.test_commands import deployed, writes
 from tests.unit.cli.compose.test_deploy import shop  # noqa: F401 - a fixture
 
@@ -217,3 +220,21 @@ def test_a_dry_run_builds_and_pulls_nothing(cluster, run, monkeypatch, home, wor
     result = run(*words, "--dry-run")
     assert (result.status, "image shop-app: build" in result.err) == (0, True), result.err
     assert [*writes(cluster), *cluster.asked("ImageService/Pull")] == []
+
+
+def test_without_extended_attributes_any_stopped_project_can_be_the_former_one(
+    cluster, run, monkeypatch
+):
+    def unsupported(*_):
+        raise OSError(errno.ENOTSUP, "not supported")
+
+    monkeypatch.setattr(os, "getxattr", unsupported)
+    monkeypatch.setattr(os, "setxattr", unsupported)
+    Path("new").mkdir()
+    Path("new/compose.yaml").write_text("services: {db: {image: app, volumes: ['./data:/data']}}")
+    plan = run("compose", "-f", "new/compose.yaml", "-p", "old", "up", "--dry-run")
+    [name] = re.findall(r"volume (old_\S+): create", plan.err)
+    volume = {"name": name, "domain": "old", "origin": "BIND_MOUNT", "folders": [{}]}
+    cluster.calls["VolumeService/List"] = ListVolumesReply(volumes=[{"volume": volume}])
+    result = run("compose", "-f", "new/compose.yaml", "up", "-d")
+    assert (result.status, "add `name: old`" in result.err) == (2, True), result.err
