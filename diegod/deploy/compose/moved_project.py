@@ -7,7 +7,6 @@ An extended attribute of the directory holds the project's name, because it move
 
 import errno
 import os
-import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -27,11 +26,12 @@ if TYPE_CHECKING:
     from diegod.client import Client
 
 _ATTRIBUTE = "user.diegod.project"
+_HAS_ATTRIBUTES = hasattr(os, "setxattr")  # only on Linux
 
 
 def mark_directory(project: ComposeProject) -> None:
     """Record the project's name on its directory, if its data depends on that name."""
-    if sys.platform == "linux" and any(e.origin == Volume.BIND_MOUNT for e in project.volumes):
+    if _HAS_ATTRIBUTES and any(e.origin == Volume.BIND_MOUNT for e in project.volumes):
         directory = project.services[0].around.directory
         if _name_of(directory) == project.name:
             with suppress(OSError):
@@ -40,7 +40,7 @@ def mark_directory(project: ComposeProject) -> None:
 
 def _marked_name(directory: Path) -> str | None:
     """Return "" if the directory has no mark, and None if it could not have received one."""
-    if sys.platform == "linux":
+    if _HAS_ATTRIBUTES:
         with suppress(OSError):
             return os.getxattr(directory, _ATTRIBUTE).decode(errors="replace")
         try:  # it has none, so this changes nothing
