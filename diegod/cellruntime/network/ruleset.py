@@ -98,7 +98,7 @@ _SETS = {
     CONNECTIONS: "set type ipv4_addr; flags dynamic, timeout; timeout 1m",
     REFUSALS: "set type ipv4_addr; flags dynamic, timeout; timeout 1m",
     "dns_clients": "set type ipv4_addr; flags dynamic, timeout; timeout 10s",
-    "refilling": "set type inet_proto; flags dynamic, timeout; timeout 5s",  # not empty: it is on
+    "refilling": "set type mark; flags dynamic, timeout; timeout 5s",  # has 0 while that is on
 }
 #: These sets also exist for IPv6, in which containers reach only host ports and the outside.
 _DUAL_STACK = (
@@ -359,7 +359,10 @@ def _source_rules(frame: RuleFrame) -> Iterator[str]:
 
 
 def _refill_chains(frame: RuleFrame) -> Iterator[tuple[str, list[str]]]:
-    """See `services.truncated_answers`. The DNS header follows 8 bytes of UDP header."""
+    """See `services.truncated_answers`. The DNS header follows 8 bytes of UDP header.
+
+    nft 1.1 rejects `udp` after a lookup of `meta l4proto`, so the heartbeat's key is its mark.
+    """
     if frame.dns_address:
         is_heartbeat = f"ip daddr {frame.dns_address} udp dport {REFILL_PORT} udp length 8"
         is_empty = "@th,86,1 1 @th,112,32 0 @th,144,16 0"  # the flag TC, and no records
@@ -367,9 +370,9 @@ def _refill_chains(frame: RuleFrame) -> Iterator[tuple[str, list[str]]]:
             "diverting",
             [
                 "type route hook output priority -300;",
-                f"{is_heartbeat} update @refilling {{ meta l4proto }}",
+                f"{is_heartbeat} update @refilling {{ meta mark }}",
                 f"udp sport {frame.dns_port} {is_empty} meta mark != {REFILL_MARK} "
-                f"ip saddr 127.0.0.0/8 ip daddr @{RESOLVERS} meta l4proto @refilling notrack "
+                f"ip saddr 127.0.0.0/8 ip daddr @{RESOLVERS} meta mark @refilling notrack "
                 f"ip saddr set ip daddr ip daddr set {frame.dns_address} "
                 f"udp sport set udp dport udp dport set {REFILL_PORT}",
             ],
