@@ -285,7 +285,7 @@ def test_ctrl_c_stops_watching_and_nothing_else(dev: Dev) -> None:
     process = dev.terminal.start("lrp", "run", "far", "-n", "3", "-m", "8000000", "true")
     stderr = process.stderr
     assert stderr is not None
-    until("the command waits", lambda: stderr.readline().startswith(b"far  version 1"), 60)
+    until("the command waits", lambda: stderr.readline().startswith(b"far is starting"), 60)
     process.send_signal(signal.SIGINT)
     done = ended(process)
     assert done.status == 130, done.shown

@@ -24,7 +24,8 @@ async def client(dev):
     async with dev.client() as client:
         yield client
         for lrp in await client.lrps.list():
-            await client.lrps.remove(lrp.process_guid)
+            if not lrp.removing:  # otherwise its record can disappear at any moment
+                await client.lrps.remove(lrp.process_guid)
 
 
 async def test_a_moved_route_is_removed_only_by_a_client_that_has_seen_it(client):
