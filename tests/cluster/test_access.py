@@ -1,5 +1,6 @@
 """Who may do what, over real gRPC with real certificates: the table, and what no table can say."""
 
+import asyncio
 from collections.abc import AsyncIterator, Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -125,6 +126,11 @@ async def test_each_role_may_call_what_the_table_allows(
             addresses(site)[server], site.ca / "ca.crt", folder, role
         ) as channel:
             refused = await outcome_of(channel, row.path)
+            # A new brain rejects every user until it has learned that the cluster has none.
+            async with asyncio.timeout(30):
+                while refused and refused.details.startswith("send this request to a BBS member"):
+                    await asyncio.sleep(0.05)
+                    refused = await outcome_of(channel, row.path)
         if refused is None or f"may not call {row.name}" not in refused.details:
             assert refused is None or refused.code not in NO_ANSWER, refused
             allowed.add(role)
