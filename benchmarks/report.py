@@ -2,6 +2,18 @@
 
 from collections.abc import Sequence
 from statistics import median
+from typing import NamedTuple
+
+
+class Figure(NamedTuple):
+    """A result that `benchmarks.compare` can read back from its line."""
+
+    name: str
+    value: float
+    unit: str
+
+    def __str__(self) -> str:
+        return f"{self.name:<58} {self.value:10.{0 if self.value >= 100 else 2}f} {self.unit}"
 
 
 def percentile(samples: Sequence[float], share: float) -> float:

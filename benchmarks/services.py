@@ -4,12 +4,12 @@ service's name and to the nginx's own address. Also the memory of the DNS server
 import json
 import re
 import shutil
-import subprocess
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from statistics import median
 
+from benchmarks import wrk
 from benchmarks.report import ratio
 from benchmarks.two_machines import SERVER_CELL, start_clients, two_machines
 from tests.cluster import probes
@@ -17,22 +17,17 @@ from tests.cluster.idle_workloads import Workload, start_idle
 from tests.cluster.site_on_machines import SiteOnMachines
 from tests.cluster.steady_asking import in_container
 from tests.cluster.waiting import until
-from tests.images import nginx
 
 _TURNS = 7
-_SECONDS = 2
 _MORE_DOMAINS = 10
 #: A client's TCP timestamps depend on the destination address. On one port, the server's TIME_WAIT
 #: sockets from one way would reject SYNs of the other, and each would cost a second.
-_DIRECT_PORT = 81
+_DIRECT_PORT = wrk.SECOND_PORT
 _LOADS = {
     "keep-alive, 1 connection": ("-c1",),
     "keep-alive, 16 connections": ("-c16",),
     "new connections, 16 at a time": ("-c16", "-H", "Connection: close"),
 }
-_UNITS_MS = {"us": 1e-3, "ms": 1.0, "s": 1e3}
-_P99 = re.compile(r"99%\s+([\d.]+)(us|ms|s)")
-_RATE = re.compile(r"Requests/sec:\s+([\d.]+)")
 
 
 async def run() -> Iterator[str]:
@@ -58,44 +53,24 @@ def _lines() -> Iterator[str]:
 
 
 def _start_nginx(site: SiteOnMachines) -> str:
-    """Return its container address. Its access log is off: it would hide the network's cost."""
+    """Return its container address."""
     directory = site.site.folder
-    nginx.make(directory / "layout", "nginx", directory / "packages", directory / "scratch")
-    edits = f"s/access_log .*/access_log off;/; s/listen 80;/& listen {_DIRECT_PORT};/"
-    script = f"sed -i '{edits}' $(find /etc/nginx -type f)"
-    spec = {
-        "kind": "lrp",
-        "process_guid": "web",
-        "rootfs": f"oci:{directory / 'layout'}:nginx",
-        "action": {"run": {"path": "sh", "args": ["-c", f"{script}; exec nginx -g 'daemon off;'"]}},
-        "ports": [{"container_port": 80}],
-        "check_definition": {"checks": [{"tcp_check": {"port": 80}}]},
-        "placement": {"cell_id": SERVER_CELL},
-    }
+    spec = wrk.nginx_spec(directory) | {"placement": {"cell_id": SERVER_CELL}}
     (directory / "web.json").write_text(json.dumps(spec))
     site.run("apply", str(directory / "web.json"))
     [instance] = site.records("lrp", "ps", "web")
     return str(instance["net_info"]["instance_address"])
 
 
-def _compared(wrk: Sequence[str], hosts: Mapping[str, str]) -> Iterator[str]:
-    turns = [{way: _measured(wrk, host) for way, host in hosts.items()} for _ in range(_TURNS)]
-    rates = {way: median(turn[way][0] for turn in turns) for way in hosts}
+def _compared(command: Sequence[str], hosts: Mapping[str, str]) -> Iterator[str]:
+    turns = [
+        {way: wrk.measure(command, host) for way, host in hosts.items()} for _ in range(_TURNS)
+    ]
+    rates = {way: median(turn[way].per_s for turn in turns) for way in hosts}
     for way in hosts:
-        p99_ms = median(turn[way][1] for turn in turns)
+        p99_ms = median(turn[way].p99_ms for turn in turns)
         yield f"  {way:<56} {rates[way]:8.0f} requests/s   p99 {p99_ms:6.2f} ms"
     yield ratio("  requests per second, by name / direct", rates["by name"], rates["direct"])
-
-
-def _measured(wrk: Sequence[str], host: str) -> tuple[float, float]:
-    """Return the requests per second, and the p99 latency in milliseconds."""
-    command = [*wrk, "-t1", f"-d{_SECONDS}s", "--latency", f"http://{host}/"]
-    output = subprocess.run(command, capture_output=True, text=True, check=True).stdout
-    p99, rate = _P99.search(output), _RATE.search(output)
-    assert p99, output
-    assert rate, output
-    assert "Socket errors" not in output, output
-    return float(rate[1]), float(p99[1]) * _UNITS_MS[p99[2]]
 
 
 def _dns_memory(site: SiteOnMachines, case: str) -> str:
