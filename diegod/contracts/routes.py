@@ -111,6 +111,7 @@ class HttpOptions:
     protected_paths: tuple[str, ...] = ()
     #: Statuses and HTML pages, for the responses that the proxy creates.
     error_pages: tuple[tuple[int, str], ...] = field(default=(), repr=False)
+    close_connections: bool = False  # every request has its own connection to the application
 
 
 #: The names of all options in this release. List your emitter's options instead of using this.

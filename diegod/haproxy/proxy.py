@@ -101,6 +101,13 @@ class Haproxy:
             return str(error)
         return ""
 
+    async def accepts_line(self, line: str) -> bool:
+        """Whether the installed program accepts this text at the end of a frontend."""
+        with suppress(OSError):  # `apply` reports why the program cannot run
+            if program := background.find_program(PROGRAM):
+                return await asyncio.to_thread(checking.accepts_line, program, line)
+        return False
+
     def is_running(self) -> bool:
         if self._pid:  # earlier ones may still end their connections
             return background.is_one(self._pid, PROGRAM, self._file)

@@ -10,8 +10,8 @@ from diegod.models.network.traffic_split import WEIGHT_MAX
 from diegod.router.rules.parts import RouteRules
 
 #: Only connection failures are retried. HAProxy has one counter for all kinds of retries, so it
-#: would send a request that crashes its handler to one instance after another. Each request has
-#: its own connection, because an application may close an idle one while a request is on its way.
+#: would send a request that crashes its handler to one instance after another.
+#: `rules.connections` turns the reuse of connections on.
 _HTTP = ("mode http", "option http-server-close")
 #: HAProxy's consistent hash uses only the lowest 20 bits of a server's number.
 _SERVER_NUMBERS = 1_000_000

@@ -25,6 +25,7 @@ from diegod.router.haproxy_rejections import Rejections
 from diegod.router.haproxy_routes import RouteBackends, port_name
 from diegod.router.haproxy_state import RouterProxy, route_context, router_proxy
 from diegod.router.haproxy_upgrade import taking_over
+from diegod.router.rules.connections import POOL_NAME_PROBE
 from diegod.router.rules.https import HttpsDefaults
 from diegod.security.https_certificates import new_placeholder
 from diegod.world import RandomIds, SystemClock
@@ -165,7 +166,8 @@ class HaproxyEmitter:
         if table.certificates and not (self._listeners.placeholder or self._listeners.strict_sni):
             placeholder = await asyncio.to_thread(new_placeholder)
             self._listeners = replace(self._listeners, placeholder=placeholder)
-        listeners = self._listeners
+        has_pool_names = await self._proxy.accepts_line(POOL_NAME_PROBE)
+        listeners = replace(self._listeners, has_pool_names=has_pool_names)
         if not table.certificates:
             listeners = replace(listeners, https_port=0)
         tcp_ports = [each.external_port for each in table.tcp]

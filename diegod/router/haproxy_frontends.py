@@ -9,7 +9,14 @@ from diegod.router.access_log import log_format
 from diegod.router.haproxy_backends import tcp_backend
 from diegod.router.haproxy_certificates import CERTIFICATE_LIST
 from diegod.router.haproxy_forwarded import client_rules, header_rules
-from diegod.router.haproxy_handover import IS_TLS, handover_binds, handover_choices, handover_rules
+from diegod.router.haproxy_handover import (
+    IS_TLS,
+    handover_binds,
+    handover_choices,
+    handover_rules,
+    new_connection_rules,
+)
+from diegod.router.rules import connections
 from diegod.router.rules.https import HttpsDefaults
 
 #: How long a program may take for an answer, and a client for reading it.
@@ -63,6 +70,7 @@ class Listeners:
     passthrough_port: int = 0  # the HTTPS port while a route has TLS passthrough, or 0
     has_access_log: bool = False
     https_defaults: HttpsDefaults = field(default_factory=HttpsDefaults)
+    has_pool_names: bool = False  # the installed HAProxy; see `rules.connections`
 
     @property
     def ports(self) -> frozenset[int]:
@@ -105,8 +113,12 @@ def http_frontend(
         IDLE_CLOSE_ON_RESPONSE,
         *handover_rules(),
         *client_rules(listeners.trusted_proxies, IS_TLS),
+        *connections.FRONTEND_LINES,
+    ]
+    routed = [
+        *(connections.OWN_POOL_LINES if listeners.has_pool_names else new_connection_rules()),
         *header_rules(has_trusted_proxies=bool(listeners.trusted_proxies)),
-        *handover_choices(),
+        *log_format.SPLIT_MAP_VALUE,
     ]
     found = "{ var(txn.to) -m found }"
     look = f"map_beg({map_file})"
@@ -117,7 +129,7 @@ def http_frontend(
         "    http-request set-var(txn.path) path",
         # Removes the port and a trailing dot.
         "    http-request set-var(txn.host)"
-        """ 'req.hdr(host),regsub(":[0-9]*$",""),regsub("[.]$",""),lower'""",
+        """ 'req.hdr(host),regsub("[.]?(:[0-9]*)?$",""),lower'""",
         *(passthrough.host_rules(names_file) if names_file else []),
         *([challenge] if acme_thumbprint else []),
         f"    http-request set-var(txn.reason) str(bad_request) if {_HAS_INVALID_HOST}",
@@ -127,10 +139,11 @@ def http_frontend(
         "    http-request set-var(txn.to) "
         f'\'var(txn.host),regsub("^[^.]+","*"),concat(,txn.path,/),{look}\' unless {found}',
         f"    http-request set-var(txn.to) str(/),{look} unless {found}",
-        *(f"    {line}" for line in log_format.SPLIT_MAP_VALUE),
+        *(f"    {line}" for line in routed),
         *(passthrough.misdirected_rules() if names_file else []),
         "    http-request return status 404 content-type text/plain"
         f' string "no route matches this request\\n" unless {found}',
+        *(f"    {line}" for line in handover_choices()),
         "    use_backend %[var(txn.to)]",
     ]
 

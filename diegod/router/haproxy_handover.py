@@ -4,14 +4,19 @@ After a reload, clients with open connections stay on the old process, whose rou
 longer change. So it applies none of them: it forwards each new request through a unix socket that
 every reload hands to the new process. The PROXY protocol carries the client's address, and the
 choice of socket says whether the client used TLS.
+
+Before version 3.0, the current process also forwards requests to itself. See `rules.connections`.
 """
 
 from diegod.haproxy.state import ProxyBackend
+from diegod.router.rules.connections import NEEDS_NEW_CONNECTION
 
 #: The condition that the client's connection to the router is encrypted.
 IS_TLS = "{ var(txn.tls) -m found }"
 #: For a process of release 0.2, which reports TLS in X-Forwarded-Proto. See `haproxy_upgrade`.
 UPGRADE_SOCKET = "handover-upgrade"
+#: Ends the map value of a route to an HTTP/2 application, whose requests must remain HTTP/2.
+HTTP2_MARK = "|h2"
 _FORWARDS = "{ var(txn.handover) -m found }"
 #: The largest timeout that HAProxy accepts. The current process applies the route's own.
 _FOREVER = "24d"
@@ -28,7 +33,20 @@ def handover_rules() -> list[str]:
     return [
         "http-request set-var(txn.tls) bool(1)"
         f" if {{ ssl_fc }} || {{ so_name handover-https }} || {upgrade}",
-        "http-request set-var(txn.handover) bool(1) if { stopping }",
+        *_forward("current", "{ stopping }"),
+    ]
+
+
+def new_connection_rules() -> list[str]:
+    """These must follow the lookup of the route, and precede all rules that change the request."""
+    is_http1 = f"{{ var(txn.to) -m found }} !{{ var(txn.to) -m end {HTTP2_MARK} }}"
+    conditions = (f"{each} !{{ http_first_req }} {is_http1}" for each in NEEDS_NEW_CONNECTION)
+    return _forward("itself", " || ".join(conditions))
+
+
+def _forward(to: str, condition: str) -> list[str]:
+    return [
+        f"http-request set-var(txn.handover) str({to}) if {condition}",
         f"http-request set-log-level silent if {_FORWARDS}",
         f"http-request allow if {_FORWARDS}",
     ]
@@ -37,6 +55,7 @@ def handover_rules() -> list[str]:
 def handover_choices() -> list[str]:
     """These must precede all other `use_backend` rules. gRPC needs HTTP/2 all the way."""
     is_h2 = "{ fc_http_major 2 } !{ req.hdr(upgrade) -m found }"
+    is_h2 += " { var(txn.handover) -m str current }"
     return [
         f"use_backend handover-https-h2 if {_FORWARDS} {IS_TLS} {is_h2}",
         f"use_backend handover-https if {_FORWARDS} {IS_TLS}",

@@ -13,6 +13,8 @@ from diegod.haproxy.state import ProxyBackend
 from diegod.router import haproxy_passthrough as passthrough
 from diegod.router.access_log.log_format import map_value
 from diegod.router.haproxy_backends import REJECTED, http_backends, route_backend, slot_backend
+from diegod.router.haproxy_handover import HTTP2_MARK
+from diegod.router.rules.connections import connection_rules
 from diegod.router.rules.https import RouterHttps, https_rules
 from diegod.router.rules.order import rules_of
 from diegod.router.rules.parts import RouteRules
@@ -26,10 +28,12 @@ class RouteContext:
     https: RouterHttps
     tls_port: int
     rejected: frozenset[str]  # the backend names of routes whose rules HAProxy does not accept
+    has_pool_names: bool
 
     @property
     def default_rules(self) -> RouteRules:
-        return https_rules(HttpOptions(), self.https)
+        reuse = connection_rules(HttpOptions(), has_pool_names=self.has_pool_names)
+        return https_rules(HttpOptions(), self.https) + reuse
 
 
 def port_name(port: ServicePort) -> str:
@@ -112,6 +116,7 @@ class RouteBackends:
         name = counted = route_backend(route)
         is_rejected = name in context.rejected
         rules = https_rules(route.options, context.https) + rules_of(route, name)
+        rules += connection_rules(route.options, has_pool_names=context.has_pool_names)
         if is_rejected:
             rules = REJECTED
         if passthrough.is_passthrough(route):
@@ -129,7 +134,8 @@ class RouteBackends:
         self._users.update(self._names[key])
         self.backends.update(backends)
         self.owners[counted] = route.to.process_guid
-        self.entries[key] = map_value(name, route.to.domain, route.hostname, route.path)
+        mark = HTTP2_MARK if route.options.protocol == "http2" else ""
+        self.entries[key] = map_value(name, route.to.domain, route.hostname, route.path) + mark
 
     def _remove(self, key: str) -> None:
         self.entries.pop(key, None)

@@ -30,6 +30,7 @@ from diegod.router.haproxy_frontends import (
 )
 from diegod.router.haproxy_handover import handover_backends
 from diegod.router.haproxy_routes import RouteBackends, RouteContext, port_name
+from diegod.router.rules import connections
 from diegod.router.rules.https import RouterHttps, certified_names_file
 from diegod.router.rules.parts import RouteRules
 
@@ -50,7 +51,9 @@ def route_context(listeners: Listeners, rejected: Collection[str]) -> RouteConte
         listeners.https_port,
         behind_proxy=bool(listeners.trusted_proxies),
     )
-    return RouteContext(https, listeners.passthrough_port, frozenset(rejected))
+    return RouteContext(
+        https, listeners.passthrough_port, frozenset(rejected), listeners.has_pool_names
+    )
 
 
 def router_proxy(
@@ -102,6 +105,7 @@ def router_proxy(
         *http_frontend(listeners, map_file, table.acme_thumbprint, names_file),
         *tcp_frontends(listeners, [each for each in ports if each.external_port != tls_port]),
         *tls_frontend,
+        connections.SECTION,
         *all_rules.sections,
     ]
     header_kb = max(listeners.max_header_kb, _ERROR_PAGE_KB if http.routes_with_pages else 0)

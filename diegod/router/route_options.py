@@ -33,6 +33,7 @@ def options_of(route: HttpRoute) -> HttpOptions:
         allow_from=tuple(route.allow_from),
         rate_limit=_rate_limit(route),
         error_pages=tuple(sorted(route.error_pages.items())),
+        close_connections=route.close_connections,
     )
 
 

@@ -44,6 +44,7 @@ _ONE_OPTION_EACH = {
     "sticky": HttpOptions(sticky=True),
     "compress": HttpOptions(compress=True),
     "strip_prefix": HttpOptions(strip_prefix=True),
+    "close_connections": HttpOptions(close_connections=True),
     "request_headers": HttpOptions(request_headers=(("X-A", _AWKWARD_TEXT), ("X-B", ""))),
     "response_headers": HttpOptions(response_headers=(("X-A", _AWKWARD_TEXT), ("Server", ""))),
     "timeout_ms": HttpOptions(timeout_ms=1500),

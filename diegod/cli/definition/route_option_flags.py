@@ -77,6 +77,10 @@ class RouteOptionFlags:
         bool | None,
         _switch("strip-prefix", "Remove the route's path from each request (default: off)."),
     ] = None
+    close_connections: Annotated[
+        bool | None,
+        _switch("close-connections", "Never reuse a connection to an instance (default: off)."),
+    ] = None
     request_header: Annotated[
         list[str] | None,
         _option(
@@ -192,7 +196,7 @@ class RouteOptionFlags:
                 route.ClearField(field)  # type: ignore[arg-type]
 
     def _set_switches(self, route: HttpRoute) -> None:
-        for field in ("https_redirect", "sticky", "compress", "strip_prefix"):
+        for field in ("https_redirect", "sticky", "compress", "strip_prefix", "close_connections"):
             if (value := getattr(self, field)) is not None:
                 setattr(route, field, value)
 

@@ -193,7 +193,7 @@ _OF_ROUTE_FIELD: Mapping[str, str] = {
             *("https_redirect", "hsts_ms", "redirect_to", "sticky", "compress", "strip_prefix"),
             *("request_headers", "response_headers", "timeout_ms", "websocket_timeout_ms"),
             *("max_body_mb", "protocol", "basic_auth_secret", "allow_from", "rate_limit"),
-            "error_pages",
+            *("error_pages", "close_connections"),
         ),
         ROUTE_OPTIONS,
     ),

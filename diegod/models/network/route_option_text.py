@@ -27,6 +27,7 @@ OPTION_NAMES = {
     "allow_from": "allow-from",
     "rate_limit": "rate-limit",
     "error_pages": "error-page",
+    "close_connections": "close-connections",
 }
 _UNITS_MS = ((limits.DAY_MS, "d"), (limits.HOUR_MS, "h"), (limits.MINUTE_MS, "m"), (1000, "s"))
 

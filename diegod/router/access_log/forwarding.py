@@ -10,6 +10,7 @@ from contextvars import copy_context
 from queue import SimpleQueue
 
 import structlog
+from structlog.typing import FilteringBoundLogger
 
 from diegod.router.access_log.log_format import parse_line, parse_tag
 from diegod.v1.access_log_pb2 import AccessLogLine
@@ -63,14 +64,14 @@ class LogForwarder:
 
     def _write_all(self) -> None:
         for tag, lines in iter(self._queue.get, None):
-            route = parse_tag(tag)
+            route, log = parse_tag(tag), _log.bind()  # the lazy logger would bind for each line
             for line in filter(None, map(parse_line, lines)):
-                self._write(line.message(route))
+                self._write(log, line.message(route))
             self._written_lines += len(lines)
 
-    def _write(self, line: AccessLogLine) -> None:
+    def _write(self, log: FilteringBoundLogger, line: AccessLogLine) -> None:
         self._name_instance(line)
-        _log.info(
+        log.info(
             "route.request",
             at=line.at.ToJsonString(),
             client=line.client,

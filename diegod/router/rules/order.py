@@ -8,7 +8,6 @@ from diegod.router.rules.basic_auth import basic_auth_rules
 from diegod.router.rules.body_size import body_size_rules
 from diegod.router.rules.compression import compression_rules
 from diegod.router.rules.headers import header_rules
-from diegod.router.rules.http2 import http2_rules
 from diegod.router.rules.maintenance import maintenance_rules
 from diegod.router.rules.parts import RouteRules
 from diegod.router.rules.prefix import prefix_rules
@@ -34,7 +33,6 @@ _IN_ORDER: tuple[Callable[[HttpRoute, str], RouteRules], ...] = (
     header_rules,
     compression_rules,
     timeout_rules,
-    http2_rules,
 )
 
 

@@ -55,11 +55,12 @@ DIRECTIVES = {
     *("balance hdr", "hash-type consistent", "use-server", "http-response add-header"),
     *("compression algo gzip", "compression type", "http-reuse always", "option http-keep-alive"),
     *("http-request set-path", "http-request deny", "http-request wait-for-body"),
+    "http-response set-var",
     *("http-after-response set-header", "http-after-response del-header"),
 }
 CONVERTERS = {"bytes", "concat", "field", "json", "lower", "map_beg", "map_str", "regsub", "strcmp"}
 CONVERTERS |= {"hex", "hmac", "ipmask", "length", "secure_memcmp", "sha1", "table_gpc0_rate"}
-CONVERTERS |= {"url_dec"}
+CONVERTERS |= {"url_dec", "table_gpc0", "table_conn_cur"}
 
 OPTIONS = HttpOptions(
     https_redirect=True,
@@ -123,6 +124,6 @@ def test_the_oldest_version_knows_every_directive() -> None:
 
 
 def test_the_oldest_version_knows_every_converter() -> None:
-    rules = [line for line in generated_lines() if not line.startswith("bind")]
+    rules = [line for line in generated_lines() if not line.startswith(("bind", "stick-table"))]
     without_arguments = re.sub(r"\([^()]*\)", "", "\n".join(rules))
     assert set(re.findall(r",([a-z_0-9]+)", without_arguments)) == CONVERTERS

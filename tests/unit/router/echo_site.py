@@ -5,7 +5,7 @@ import json
 import ssl
 import threading
 from collections.abc import Iterator, Mapping
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from http.client import HTTPConnection, HTTPMessage, HTTPSConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -21,6 +21,10 @@ class _Echo(BaseHTTPRequestHandler):
     """A request header X-Reply-NAME becomes the response header NAME. /silent gets no response."""
 
     protocol_version = "HTTP/1.1"
+
+    def handle(self) -> None:
+        with suppress(ConnectionResetError):  # HAProxy closes an idle connection with a reset
+            super().handle()
 
     def do_GET(self) -> None:
         if self.path == "/silent":

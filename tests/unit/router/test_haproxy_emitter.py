@@ -11,6 +11,7 @@ import pytest
 
 from diegod.contracts.routes import (
     Certificate,
+    HttpOptions,
     HttpRoute,
     RouteEmitterError,
     RouteTable,
@@ -151,7 +152,9 @@ def test_settings_that_are_wrong(tmp_path: Path, settings: dict[str, object], sa
         HaproxyEmitter(tmp_path, settings)
 
 
-async def test_a_program_may_end_its_idle_connections_at_any_moment(folder: Path) -> None:
+async def test_without_reuse_an_application_may_close_connections_at_any_moment(
+    folder: Path,
+) -> None:
     """As many do after some seconds. Here it is right after each answer, which names no end."""
     port, connections = free_port(), 0
 
@@ -183,6 +186,7 @@ async def test_a_program_may_end_its_idle_connections_at_any_moment(folder: Path
         target = RouteTarget("a", 0, "127.0.0.1", server.sockets[0].getsockname()[1])
         web = ServicePort("web", "default", "http", 8080, (target,))
         emitter = HaproxyEmitter(folder, {"address": "127.0.0.1", "http_port": port})
-        await emitter.emit(RouteTable(http=(HttpRoute("a", "/", web),)))
+        route = HttpRoute("a", "/", web, HttpOptions(close_connections=True))
+        await emitter.emit(RouteTable(http=(route,)))
         heard = await asyncio.gather(*(ask(method) for method in ("GET", "POST") * 4))
         assert set().union(*heard) == {b"HTTP/1.1 200 OK"}

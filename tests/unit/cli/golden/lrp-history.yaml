@@ -114,6 +114,7 @@ definition:
       allow_from: []
       rate_limit:
       error_pages: {}
+      close_connections: false
     tcp: []
   priority:
   preempt: false

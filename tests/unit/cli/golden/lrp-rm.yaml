@@ -155,6 +155,7 @@ definition:
       allow_from: []
       rate_limit:
       error_pages: {}
+      close_connections: false
     tcp: []
   priority:
   preempt: false
@@ -228,6 +229,7 @@ routes:
     allow_from: []
     rate_limit:
     error_pages: {}
+    close_connections: false
   tcp: []
 name: ""
 aliases: []

@@ -29,6 +29,7 @@ def test_every_option_has_a_flag_and_can_be_reset(tmp_path):
         sticky=True,
         compress=True,
         strip_prefix=True,
+        close_connections=True,
         request_header=["x-token: old", "X-Token: hush $HOME", "X-Debug:"],
         response_header=["X-Count:010", "Server: "],
         response_timeout="1.5s",

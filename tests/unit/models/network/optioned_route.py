@@ -14,6 +14,7 @@ def every_option() -> HttpRoute:
         sticky=True,
         compress=True,
         strip_prefix=True,
+        close_connections=True,
         request_headers={"X-Token": "hush $HOME", "X-Debug": ""},
         response_headers={"X-Count": "010", "Server": ""},
         timeout_ms=1500,
