@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
-A, MX, TXT, AAAA, HTTPS = 1, 15, 16, 28, 65
+A, PTR, MX, TXT, AAAA, HTTPS = 1, 12, 15, 16, 28, 65
 NXDOMAIN, TIMEOUT = "NXDOMAIN", "TIMEOUT"
 _ERRORS = {2: "SERVFAIL", 3: NXDOMAIN, 5: "REFUSED"}
 _A_RECORD = struct.Struct(">HHHIH4s")  # with a compressed name
@@ -43,8 +43,17 @@ def resolve_with(client: socket.socket, name: str, kind: int = A) -> str:
         return TIMEOUT
     if code := response[3] & 15:
         return _ERRORS[code]
+    if kind == PTR:
+        return _first_name(response, len(question) + 12) if response[7] else ""
     records = response[len(question) :][: response[7] * _A_RECORD.size]
     return " ".join(sorted(socket.inet_ntoa(each[-1]) for each in _A_RECORD.iter_unpack(records)))
+
+
+def _first_name(message: bytes, at: int) -> str:
+    if message[at] >= 0xC0:
+        return _first_name(message, int.from_bytes(message[at : at + 2]) & 0x3FFF)
+    end = at + 1 + message[at]
+    return f"{message[at + 1 : end].decode()}.{_first_name(message, end)}" if message[at] else ""
 
 
 @dataclass

@@ -58,7 +58,7 @@ def network_suffixes(caller: Scope, callee: Scope) -> list[str]:
 def container_names(
     service: Service,
     containers: Sequence[ContainerAddress],
-    virtual_ips: Mapping[int, str],
+    virtual_ips: Mapping[str, str],
     suffixes: Sequence[str],
 ) -> Iterator[NamedAddresses]:
     """`virtual_ips`: by index. An index without a container resolves to its virtual IP."""
@@ -66,7 +66,8 @@ def container_names(
     by_index: dict[int, list[str]] = {}
     for each in containers:
         by_index.setdefault(each.number, []).append(each.address)
-    for index, virtual_ip in virtual_ips.items():
+    for number, virtual_ip in virtual_ips.items():
+        index = int(number)
         addresses = tuple(by_index.get(index, [virtual_ip]))
         own = f"{service.domain}-{name}-{index + 1}"
         # While a container is replaced, both the old and the new one need a reverse name.

@@ -62,14 +62,14 @@ class _Entry:
         return domain != domain.lower(), name != name.lower(), self.service.process_guid
 
     @cached_property
-    def instances(self) -> Mapping[int, str]:
-        """The virtual IP of each index.
+    def instances(self) -> Mapping[str, str]:
+        """The virtual IP of each index, by its label.
 
         It includes instances that have not started, so that no client caches a negative answer.
         """
         vip, count = self.service.virtual_address, self.service.instances
         indexes = self.surplus.union(range(min(count, INSTANCE_INDEX_MAX + 1)))
-        return {i: address for i in sorted(indexes) if (address := instance_address(vip, i))}
+        return {str(i): ip for i in sorted(indexes) if (ip := instance_address(vip, i))}
 
 
 @dataclass(frozen=True)
@@ -90,6 +90,7 @@ class ClusterNames:
         self._entries: dict[str, _Entry] = {}  # by process guid
         self._by_domain: dict[str, dict[str, _Entry]] = {}  # including the guests of its networks
         self._public: dict[str, _Entry] = {}  # by name
+        self._public_addresses: dict[str, tuple[str, ...]] = {}  # including those of instances
         self._claims: dict[str, dict[str, _Entry]] = {}  # all services that want each public name
         self._sources: dict[Scope, _Sources] = {}
 
@@ -121,7 +122,7 @@ class ClusterNames:
         return {*outdated, None} if names else {*outdated}
 
     def public(self) -> DnsNames:
-        return _addresses(self._public)
+        return dict(self._public_addresses)
 
     def of_scope(self, scope: Scope) -> DnsNames:
         """Return the names that take precedence over the public ones for this scope."""
@@ -223,6 +224,7 @@ class ClusterNames:
         return names
 
     def _choose_owner(self, name: str) -> None:
+        earlier = self._public.get(name)
         match [*self._claims[name].values()]:
             case []:
                 del self._claims[name], self._public[name]
@@ -230,6 +232,20 @@ class ClusterNames:
                 self._public[name] = only
             case several:
                 self._public[name] = _foreign(_by_priority(several))[name]
+        self._resolve_public(name)
+        for entry in filter(None, (earlier, self._public.get(name))):
+            for instance_name, _ in _instance_names(name, entry):
+                self._resolve_public(instance_name)
+
+    def _resolve_public(self, name: str) -> None:
+        """A service's name wins over an instance's."""
+        label, _, parent = name.partition(".")
+        if name in self._public:
+            self._public_addresses[name] = (self._public[name].service.virtual_address,)
+        elif parent in self._public and (address := self._public[parent].instances.get(label)):
+            self._public_addresses[name] = (address,)
+        else:
+            self._public_addresses.pop(name, None)
 
 
 def _entry(directory: ServiceDirectory, guid: str) -> _Entry | None:

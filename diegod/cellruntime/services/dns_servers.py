@@ -7,6 +7,8 @@ on its own loopback address, to which the cell redirects the containers' queries
 A scope has its own server even while it has no names. Clients such as nginx keep one UDP socket,
 and conntrack would keep sending their queries to the shared server after the scope got names.
 
+A server with many names keeps most of them in a second process. See `dns_overlay`.
+
 The servers outlive the agent and keep their last names until the next `update`.
 """
 
@@ -22,6 +24,7 @@ from pathlib import Path
 
 from diegod.cellruntime.services import dnsmasq
 from diegod.cellruntime.services.dns_names import ClusterNames, DnsNames
+from diegod.cellruntime.services.dns_overlay import BaseNames, DnsOverlay
 from diegod.cellruntime.services.dnsmasq import Dnsmasq
 from diegod.models.network.reachability import Scope
 from diegod.models.network.service_directory import ServiceDirectory
@@ -35,7 +38,12 @@ HANDOVER_S = 10.0
 _PREVIOUS_CONFIG = "dnsmasq.conf"
 _SUBDIRECTORY = "dns"
 _SHARED, _GATEWAYS, _SCOPE_PREFIX = "shared", "gateways", "scope-"
+_BASE_SUFFIX = "-base"
 _ADDRESS_ATTEMPTS_MAX = 32
+#: From this many names, a server has a base. Reloading them takes about 30 ms.
+BASE_FROM_NAMES = 3000
+#: The base is reloaded when this share of the names has changed.
+_OVERLAY_SHARE_MAX = 0.05
 
 
 class DnsServers:
@@ -60,6 +68,7 @@ class DnsServers:
         self._servers: dict[str, Dnsmasq] = {}  # by name
         self._owners: dict[str, str] = {}  # the server that has, or last had, each address
         self._served: set[str] = set()  # the servers that have loaded their current names
+        self._bases: dict[str, BaseNames] = {}  # what each base has loaded
         self._clock: Clock = SystemClock()  # it times real processes
         self._is_exact = True
         self._handover_at_s: float | None = None
@@ -122,7 +131,8 @@ class DnsServers:
     def _update(self, scopes: Collection[Scope]) -> None:
         """The scopes come first, so that they hide a new public name before it exists."""
         wanted = {_server_name(scope): scope for scope in scopes}
-        unused = [n for n in self._servers if n.startswith(_SCOPE_PREFIX) and n not in wanted]
+        of_scopes = (name for name in self._servers if name.startswith(_SCOPE_PREFIX))
+        unused = [name for name in of_scopes if name.removesuffix(_BASE_SUFFIX) not in wanted]
         outdated = [name for name in (*wanted, _SHARED) if name not in self._served]
         steps = [partial(self._serve, name, wanted.get(name)) for name in outdated]
         _run_all([*steps, *(partial(self._remove, name) for name in unused)])
@@ -130,23 +140,39 @@ class DnsServers:
             self._handover_at_s = self._clock.monotonic() + HANDOVER_S
 
     def _serve(self, name: str, scope: Scope | None) -> None:
-        if scope is None:
-            self._serve_public(self._names.public())
-        else:
-            self._serve_scope(name, self._names.of_scope(scope))
-        self._served.add(name)
-
-    def _serve_scope(self, name: str, names: DnsNames) -> None:
         """dnsmasq 2.85 can claim a name only with its subdomains. There, a scope claims only its
         names in the zone, and the shared server claims none, so no domain hides another's names."""
-        if self._is_exact:
-            claims = dnsmasq.exact_claims(names)
+        if scope is None:
+            names, options = self._names.public(), dnsmasq.upstream_options(self._name_servers)
+            server = self._servers[_SHARED]
         else:
-            claims = dnsmasq.subtree_claims([each for each in names if each.endswith(f".{ZONE}")])
-        self._configure(name, self._relay_options()).serve(names, claims)
+            names, options = self._names.of_scope(scope), self._relay_options()
+            server = self._configure(name, options)
+        base = name + _BASE_SUFFIX
+        if not self._is_exact:
+            claimed = [each for each in names if scope is not None and each.endswith(f".{ZONE}")]
+            server.serve(names, dnsmasq.subtree_claims(claimed))
+        elif len(names) >= BASE_FROM_NAMES:
+            self._serve_with_base(server, base, names, options)
+        else:
+            server.serve(names, dnsmasq.exact_claims(names))
+            if base in self._servers:
+                self._remove(base)
+        self._served.add(name)
 
-    def _serve_public(self, names: DnsNames) -> None:
-        self._servers[_SHARED].serve(names, dnsmasq.exact_claims(names) if self._is_exact else "")
+    def _serve_with_base(
+        self, server: Dnsmasq, name: str, names: DnsNames, options: Sequence[str]
+    ) -> None:
+        base, loaded = self._configure(name, options), self._bases.get(name)
+        overlay = loaded.overlay_for(names) if loaded else DnsOverlay()
+        if loaded is None or len(overlay) > _OVERLAY_SHARE_MAX * len(names):
+            self._bases.pop(name, None)
+            base.serve(names, dnsmasq.exact_claims(names))
+            loaded, overlay = self._bases.setdefault(name, BaseNames(names)), DnsOverlay()
+        base.keep_running()
+        claims = dnsmasq.overlay_claims(overlay, loaded.zones, base.addresses[0], DNS_PORT)
+        # The comment makes the server reload with its base, which clears its cache.
+        server.serve(overlay.names, f"# {base.loaded.hex()}\n{claims}")
 
     def _keep_running(self) -> None:
         for server in self._servers.values():
@@ -197,6 +223,7 @@ class DnsServers:
 
     def _remove(self, name: str) -> None:
         self._served.discard(name)
+        self._bases.pop(name, None)
         self._servers[name].remove()
         del self._servers[name]
 

@@ -1,6 +1,6 @@
 """Updates the DNS servers in the background if that takes long.
 
-dnsmasq reloads all of its names at each change, which can take a second. The removal of an
+A reload of all names of a large cluster can take a second. The removal of an
 instance from the rotation must not wait for that.
 """
 

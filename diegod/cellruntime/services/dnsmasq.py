@@ -18,6 +18,7 @@ from pathlib import Path
 import structlog
 
 from diegod.cellruntime.services.dns_names import DnsNames
+from diegod.cellruntime.services.dns_overlay import DnsOverlay
 from diegod.contracts.backend import DNS_QUERIES_PER_S_MAX
 from diegod.world import Clock, SystemClock, background
 from diegod.world.atomic_files import write_atomically
@@ -92,7 +93,7 @@ class Dnsmasq:
         self._pid_file = directory / f"{name}.pid"
         self._port = port
         self._clock: Clock = SystemClock()  # it times a real process
-        self._loaded = b""  # the digest of the files that the process has loaded
+        self.loaded = b""  # the digest of the files that the process has loaded
         self._outdated_since_s: dict[int, float] = {}  # by the pid of a child process
         self._silent_ticks: int | None = None
         self._silent_since_s = 0.0
@@ -113,10 +114,10 @@ class Dnsmasq:
         """Return when the process answers with these names. Raises BackgroundError."""
         hosts = "".join(f"{ip} {name}\n" for name, addresses in names.items() for ip in addresses)
         digest = _digest(hosts, servers_text)
-        if self._loaded == digest:
+        if self.loaded == digest:
             self.keep_running()
             return
-        self._loaded = b""
+        self.loaded = b""
         self._write_names(hosts, servers_text, digest)
         if pid := self._pid():
             with suppress(ProcessLookupError):
@@ -126,7 +127,7 @@ class Dnsmasq:
         else:
             for child in _read(Path(f"/proc/{pid}/task/{pid}/children")).split():
                 self._outdated_since_s.setdefault(int(child), self._clock.monotonic())
-        self._loaded = digest
+        self.loaded = digest
 
     def is_running(self) -> bool:
         return bool(self._pid())
@@ -248,6 +249,14 @@ def exact_claims(names: DnsNames) -> str:
     Without it, dnsmasq forwards the query types that the hosts file lacks, such as AAAA.
     """
     return "".join(f"server=/{name}/\nserver=/*.{name}/#\n" for name in names)
+
+
+def overlay_claims(overlay: DnsOverlay, zones: Sequence[str], address: str, port: int) -> str:
+    """Return a servers file that forwards the other names in these zones to the base server."""
+    base = f"{address}#{port}"
+    targets = dict.fromkeys(overlay.names, "") | dict.fromkeys(overlay.removed, "#")
+    own = (f"server=/{name}/{to}\nserver=/*.{name}/{base}\n" for name, to in targets.items())
+    return "".join([*own, *(f"server=/{each}/{base}\n" for each in zones if each not in targets)])
 
 
 def subtree_claims(names: Sequence[str]) -> str:

@@ -6,6 +6,7 @@ import signal
 import socket
 from collections.abc import AsyncIterator, Iterator, Sequence
 from pathlib import Path
+from random import Random
 
 import pytest
 import pytest_asyncio
@@ -27,6 +28,7 @@ from tests.dns_client import (
     HTTPS,
     MX,
     NXDOMAIN,
+    PTR,
     TXT,
     A,
     Upstream,
@@ -42,6 +44,7 @@ pytestmark = [
 ]
 
 SHOP, BLOG, BACK = Scope.of("shop"), Scope.of("blog"), Scope.of("shop", ["back"])
+CORP = Scope.of("corp")
 OUTSIDE = {
     "primary.corp.internal": "192.0.2.7",
     "example.com": "192.0.2.8",
@@ -342,3 +345,75 @@ async def test_a_slow_reload_delays_only_new_containers(
     await asyncio.wait_for(has_finished.wait(), 30)
     assert (await updates.update(servers, [SHOP], containers)).containers == containers
     assert lookup(first.resolvers[SHOP], "db") == "240.1.0.0"
+
+
+needs_patterns = pytest.mark.skipif(
+    not (background.find_program(dnsmasq.PROGRAM) and dnsmasq.has_subdomain_patterns()),
+    reason="needs dnsmasq 2.86",
+)
+
+
+@needs_patterns
+@pytest.mark.parametrize("seed", range(3))
+async def test_a_server_with_a_base_answers_like_one_without(
+    directory: Path, upstream: Upstream, monkeypatch: pytest.MonkeyPatch, seed: int
+) -> None:
+    """The services take and release names that the upstream server has too."""
+    random, labels = Random(seed), ("primary", "wiki", "corp", "db")
+    names = [*OUTSIDE, "db.example.com", *(f"{x}.corp.internal" for x in labels), *labels]
+    names += [f"{index}.{name}" for name in names for index in (0, 1)]
+    reverse = [f"0.0.{block}.240.in-addr.arpa" for block in range(1, 6)]
+    questions = [*((n, kind) for n in names for kind in (A, AAAA)), *((n, PTR) for n in reverse)]
+    monkeypatch.setattr(dns_servers, "_OVERLAY_SHARE_MAX", 0.5)
+    fixed = [service(f"fixed-{n}", "corp", 10 + n) for n in range(4)]
+    pair = [
+        DnsServers(each, str(each), [upstream.address]) for each in (directory, directory / "b")
+    ]
+    current: dict[str, Service] = {}
+    try:
+        for each in pair:
+            await each.open()
+        for _ in range(12):
+            label, aliases = random.choice(labels), random.sample(["db.example.com", "wiki"], 1)
+            block = random.choice(sorted({*range(1, 6)} - {*map(_block, current.values())}))
+            if current.pop(label, None) is None or random.random() < 0.5:
+                current[label] = service(label, "corp", block, "", aliases, random.randint(1, 2))
+            answers = []
+            for each, base_from in zip(pair, (1, 10**6), strict=True):
+                monkeypatch.setattr(dns_servers, "BASE_FROM_NAMES", base_from)
+                at = await each.update(directory_of(*fixed, *current.values()), [CORP, SHOP])
+                answers.append({(s, *q): lookup(at[s], *q) for s in at for q in questions})
+            for each in answers:  # a public address has several reverse names, in no fixed order
+                each |= {key: each[key] != NXDOMAIN for key in each if key[::2] == (SHOP, PTR)}
+            assert answers[0] == answers[1]
+    finally:
+        dns_servers.remove(directory / "b")
+
+
+def _block(of: Service) -> int:
+    return int(of.virtual_address.split(".")[1])
+
+
+@needs_patterns
+async def test_a_change_among_many_names_does_not_reload_them(
+    servers: DnsServers, directory: Path, upstream: Upstream
+) -> None:
+    def bases() -> dict[str, int]:
+        return {each.name: each.stat().st_ino for each in directory.glob("dns/*-base.hosts")}
+
+    many = [service(f"web-{n}", "shop", 1 + n, count=50) for n in range(60)]
+    await servers.update(directory_of(*many), [SHOP])
+    before = bases()
+    changed = directory_of(service("db", "shop", 99), *many[1:])
+    address = (await servers.update(changed, [SHOP]))[SHOP]
+    assert len(before) == 2
+    assert bases() == before
+    expected = {"db": "240.99.0.0", "web-1": "240.2.0.0", "web-0.shop.internal": NXDOMAIN}
+    assert {name: lookup(address, name) for name in expected} == expected
+    assert upstream.names == ["web-0.shop.internal"]
+
+    restarted = DnsServers(directory, str(directory), [upstream.address])
+    await restarted.open()
+    assert lookup(address, "web-1.shop.internal", tcp=True) == "240.2.0.0"
+    await restarted.update(directory_of(many[0]), [])
+    assert pids(directory).keys() == {"shared"}
