@@ -3,70 +3,30 @@
 import asyncio
 import os
 import sys
+from importlib import import_module
 
-from benchmarks import (
-    at_rest,
-    builds,
-    convergence,
-    dashboard,
-    docker,
-    failover,
-    first_container,
-    images,
-    instances,
-    lost,
-    machine,
-    many_services,
-    nginx,
-    pgbench,
-    push,
-    ring,
-    rotation,
-    router,
-    scheduler,
-    services,
-    slices,
-    tasks,
-    writes,
-)
-from benchmarks.scale import scenarios
 from diegod.telemetry import logs
 
-_SECTIONS = {
-    "writes": writes.run,
-    "tasks": tasks.run,
-    "first_container": first_container.run,
-    "instances": instances.run,
-    "docker": docker.run,
-    "at_rest": at_rest.run,
-    "convergence": convergence.run,
-    "dashboard": dashboard.run,
-    "lost": lost.run,
-    "machine": machine.run,
-    "ring": ring.run,
-    "scheduler": scheduler.run,
-    "slices": slices.run,
-    "images": images.run,
-    "nginx": nginx.run,
-    "push": push.run,
-    "builds": builds.run,
-    "router": router.run,
-    "services": services.run,
-    "many_services": many_services.run,
-    "rotation": rotation.run,
-    "failover": failover.run,
-    "scale": scenarios.run,
+#: Each is the function `run` of a module. They are imported on demand, because `compare` runs some
+#: with the packages of an earlier release.
+_SECTIONS = (
+    *("writes", "tasks", "sandbox", "first_container", "instances", "docker", "at_rest"),
+    *("convergence", "dashboard", "lost", "machine", "ring", "scheduler", "slices", "images"),
+    *("nginx", "push", "builds", "router", "services", "many_services", "rotation", "failover"),
+    "scale",
+)
+#: The sections with another function. Except for `scale`, they run only when they are named.
+_FUNCTIONS = {
+    "scale": "scale.scenarios.run",
+    "scale_full": "scale.scenarios.run_full",
+    "scale_one_domain": "scale.scenarios.run_one_domain",
+    "failover_times": "failover.run_faults",
+    "pgbench": "pgbench.run",
+    "router_alone": "router.run_alone",
+    "many_services_full": "many_services.run_full_size",
 }
-#: These run only when they are named: they take long, or are a part of another section.
-_NAMED_ONLY = {
-    "scale_full": scenarios.run_full,
-    "scale_one_domain": scenarios.run_one_domain,
-    "failover_times": failover.run_faults,
-    "pgbench": pgbench.run,
-    "many_services_full": many_services.run_full_size,
-}
-#: This one has its own arguments, so it runs alone.
-_BBS = "bbs"
+#: These have their own arguments, so they run alone.
+_PROGRAMS = ("compare", "bbs")
 #: Rough durations on two cores. Other sections take at most `_SHORT_MINUTES`.
 _MINUTES = {
     "scale": 5,
@@ -79,26 +39,31 @@ _MINUTES = {
     "builds": 10,
     "many_services_full": 5,
     "slices": 5,
-    _BBS: 20,
+    "compare": 9,
+    "bbs": 20,
 }
 _SHORT_MINUTES = 2
 
 
 def main(arguments: list[str]) -> int:
-    if arguments[:1] == [_BBS]:
-        print(f"all parts take about {_minutes(_BBS)} min", file=sys.stderr, flush=True)
-        os.execv(sys.executable, [sys.executable, "-m", "benchmarks.bbs", *arguments[1:]])
-    sections, chosen = _SECTIONS | _NAMED_ONLY, arguments or list(_SECTIONS)
+    if arguments and (name := arguments[0]) in _PROGRAMS:
+        print(f"all parts take about {_minutes(name)} min", file=sys.stderr, flush=True)
+        os.execv(sys.executable, [sys.executable, "-m", f"benchmarks.{name}", *arguments[1:]])
+    sections = {name: f"{name}.run" for name in _SECTIONS} | _FUNCTIONS
+    chosen = arguments or _SECTIONS
     if unknown := [name for name in chosen if name not in sections]:
         if unknown != ["--list"]:
             print(f'There is no benchmark "{unknown[0]}". Choose from these:', file=sys.stderr)
-        print(*(f"  {name:<20}{_minutes(name):>4} min" for name in (*sections, _BBS)), sep="\n")
+        print(
+            *(f"  {name:<20}{_minutes(name):>4} min" for name in (*sections, *_PROGRAMS)), sep="\n"
+        )
         return 0 if unknown == ["--list"] else 2
     logs.configure("console", "error")
     for number, name in enumerate(chosen):
         remaining = sum(map(_minutes, chosen[number:]))
         print(f"\n{name}: about {_minutes(name)} of the remaining {remaining} min", flush=True)
-        for line in asyncio.run(sections[name]()):
+        module, _, function = sections[name].rpartition(".")
+        for line in asyncio.run(getattr(import_module(f"benchmarks.{module}"), function)()):
             print(f"  {line}", flush=True)
     return 0
 

@@ -59,12 +59,20 @@ class BareRunc:
 
     def run_many(self, count: int, argv: Sequence[str] = ("sleep", "3600")) -> float:
         """`count` containers, started from a loop with some at once; until all were started."""
-        names = [f"many-{number}" for number in range(count)]
+        names = [f"{self._folder.parent.name}-many-{number}" for number in range(count)]
         bundles = [self._bundle(name, argv) for name in names]
         self._started += names
         began = time.perf_counter()
         with ThreadPoolExecutor(AT_ONCE) as pool:
             list(pool.map(self._start, names, bundles))
+        return time.perf_counter() - began
+
+    def exec_once(self) -> float:
+        """`true` in a running container, from the call of runc to its end."""
+        if not self._started:
+            self.run_many(1)
+        began = time.perf_counter()
+        self._runc("exec", self._started[0], "true")
         return time.perf_counter() - began
 
     def _start(self, name: str, bundle: Path) -> None:

@@ -2,13 +2,12 @@
 
 import asyncio
 import time
-from collections.abc import Iterator
 
 from benchmarks.bare import BareRunc
-from benchmarks.cluster import cluster
-from benchmarks.report import ratio
+from benchmarks.dev import running_dev
+from benchmarks.report import figure, ratio
 from benchmarks.specs import an_lrp
-from diegod.rpc.client import ClusterClient
+from diegod.client.ports import Cluster
 from diegod.v1.event_pb2 import WatchRequest
 from diegod.v1.lrp_pb2 import DesireLrpRequest
 from diegod.v1.record_pb2 import ActualLrp
@@ -17,29 +16,26 @@ from diegod.v1.stream_pb2 import ReadLogsRequest
 INSTANCES = 50
 
 
-async def run() -> Iterator[str]:
-    async with cluster(members=1, cells=1) as bench:
-        desired_at = time.clock_gettime(time.CLOCK_BOOTTIME)
-        await bench.client.call(
-            "diegod.v1.LrpService/Desire", DesireLrpRequest(definition=an_lrp("many", INSTANCES))
-        )
-        guids = await _all_running(bench.client, "many", INSTANCES)
-        running_s = time.clock_gettime(time.CLOCK_BOOTTIME) - desired_at
-        first_lines = await asyncio.gather(*(_first_line(bench.client, guid) for guid in guids))
-        with BareRunc(bench.dev.layout.directory) as bare:
+async def run() -> list[str]:
+    with running_dev() as dev:
+        async with dev.client() as public:
+            client, desired_at = public.connection.cluster, time.clock_gettime(time.CLOCK_BOOTTIME)
+            request = DesireLrpRequest(definition=an_lrp("many", INSTANCES))
+            await client.call("diegod.v1.LrpService/Desire", request)
+            guids = await _all_running(client, "many", INSTANCES)
+            running_s = time.clock_gettime(time.CLOCK_BOOTTIME) - desired_at
+            first_lines = await asyncio.gather(*(_first_line(client, guid) for guid in guids))
+        with BareRunc(dev.terminal.home) as bare:
             bare_s = bare.run_many(INSTANCES)
-    last_s = max(first_lines) - desired_at
-    return iter(
-        [
-            f"{INSTANCES} instances, desired to all RUNNING {'':<20} {running_s:8.2f} s",
-            f"  the last one's own first line {'':<26} {last_s:8.2f} s",
-            f"{INSTANCES} × runc run --detach, a parallel loop {'':<17} {bare_s:8.2f} s",
-            ratio("  ratio", running_s, bare_s),
-        ]
-    )
+    return [
+        figure(f"{INSTANCES} instances, desired to all RUNNING", running_s, "s"),
+        figure("  the last one's own first line", max(first_lines) - desired_at, "s"),
+        figure(f"{INSTANCES} × runc run --detach, a parallel loop", bare_s, "s"),
+        ratio("  ratio", running_s, bare_s),
+    ]
 
 
-async def running_after(client: ClusterClient, request: DesireLrpRequest) -> float:
+async def running_after(client: Cluster, request: DesireLrpRequest) -> float:
     """Seconds from the request until all its instances run."""
     began = time.monotonic()
     await client.call("diegod.v1.LrpService/Desire", request)
@@ -48,7 +44,7 @@ async def running_after(client: ClusterClient, request: DesireLrpRequest) -> flo
     return time.monotonic() - began
 
 
-async def _all_running(client: ClusterClient, guid: str, count: int) -> list[str]:
+async def _all_running(client: Cluster, guid: str, count: int) -> list[str]:
     running: dict[str, None] = {}
     async for reply in client.watch(WatchRequest(guid=guid, kinds=["actual_lrp"])):
         for change in (*reply.rows, *reply.changes):
@@ -59,7 +55,7 @@ async def _all_running(client: ClusterClient, guid: str, count: int) -> list[str
     raise AssertionError("a watch has no end")
 
 
-async def _first_line(client: ClusterClient, instance_guid: str) -> float:
+async def _first_line(client: Cluster, instance_guid: str) -> float:
     """Seconds since boot, as the container itself said."""
     request = ReadLogsRequest(instance_guid=instance_guid, follow=True)
     async for reply in client.stream("diegod.v1.LogService/Read", request):

@@ -1,19 +1,15 @@
 """How numbers are shown: the middle and the tail, and the ratio to what they stand beside."""
 
+import re
 from collections.abc import Sequence
 from statistics import median
-from typing import NamedTuple
+
+#: Finds the name, the value and the unit in a line of `figure`, `row` or `rounds`.
+RESULT = re.compile(r"\s*(.+?) +(?:p50 +)?([\d.]+) (ms|s|\w+/s)(?:$|   )")
 
 
-class Figure(NamedTuple):
-    """A result that `benchmarks.compare` can read back from its line."""
-
-    name: str
-    value: float
-    unit: str
-
-    def __str__(self) -> str:
-        return f"{self.name:<58} {self.value:10.{0 if self.value >= 100 else 2}f} {self.unit}"
+def figure(name: str, value: float, unit: str) -> str:
+    return f"{name:<58} {value:8.{0 if value >= 100 else 2}f} {unit}"
 
 
 def percentile(samples: Sequence[float], share: float) -> float:

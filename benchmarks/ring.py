@@ -4,17 +4,17 @@ cells with a backend that does nothing. So what is measured is ours, and no cont
 
 import os
 import time
-from collections.abc import Awaitable, Iterator
+from collections.abc import Awaitable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 
-from benchmarks.cluster import Bench, cluster
+from benchmarks.dev import running_dev
+from benchmarks.report import figure
 from benchmarks.specs import a_task
-from diegod.client.tasks import Tasks
-from diegod.world import RandomIds
+from diegod.client import Client
+from diegod.v1.definition_pb2 import TaskDefinition
 
 _COUNT = 3_000
-_ARRAY_SIZE = 10_000
 
 #: Found by the processes of the cluster as any plugin is, by its entry point.
 _MODULE = """
@@ -32,53 +32,50 @@ def diegod_backends():
 """
 
 
-async def run() -> Iterator[str]:
-    with _plugin(Path(__file__).parents[1] / ".cache" / "bench-plugin"):
-        async with cluster(members=3, cells=2, backend="nothing") as bench:
-            await _completed(bench, "warm", 20)
-            lines = await _measured(bench, "tasks", _COUNT, _completed(bench, "task", _COUNT))
-            lines += await _measured(bench, "array elements", _ARRAY_SIZE, _array_completed(bench))
-    return iter(lines)
+async def run() -> list[str]:
+    plugin = Path(__file__).parents[1] / ".cache" / "bench-plugin"
+    with _plugin(plugin), running_dev("nothing", members=3, cells=2) as dev:
+        pids = {name: part["pid"] for name, part in dev.parts().items() if name != "router"}
+        async with dev.client() as client:
+            await _completed(client, "warm", 20)
+            lines = await _measured(pids, "tasks", _completed(client, "task", _COUNT))
+            if "array" in TaskDefinition.DESCRIPTOR.fields_by_name:  # not before release 0.3
+                lines += await _measured(pids, "array elements", _array_completed(client))
+    return lines
 
 
-async def _measured(bench: Bench, noun: str, count: int, running: Awaitable[None]) -> list[str]:
-    before, began = _cpu_s(bench), time.perf_counter()
+async def _measured(pids: Mapping[str, int], noun: str, running: Awaitable[None]) -> list[str]:
+    before, began = {name: _cpu_s(pid) for name, pid in pids.items()}, time.perf_counter()
     await running
     took_s = time.perf_counter() - began
-    each_ms = {part: 1000 * (after - before[part]) / count for part, after in _cpu_s(bench).items()}
+    each_ms = {name: 1000 * (_cpu_s(pid) - before[name]) / _COUNT for name, pid in pids.items()}
     return [
-        f"{count / took_s:,.0f} {noun} a second from desire to COMPLETED",
-        f"{sum(each_ms.values()):.2f} ms of CPU each: "
-        + ", ".join(f"{part} {ms:.2f}" for part, ms in sorted(each_ms.items())),
+        figure(f"{noun}, from submission to completion", _COUNT / took_s, "tasks/s"),
+        figure(f"  CPU time for each of the {noun}", sum(each_ms.values()), "ms"),
+        "    of which: " + ", ".join(f"{part} {ms:.2f}" for part, ms in sorted(each_ms.items())),
     ]
 
 
-async def _array_completed(bench: Bench) -> None:
-    tasks, definition = Tasks(bench.client, RandomIds(), timeout_s=60.0), a_task("array")
-    definition.array.indexes = f"1-{_ARRAY_SIZE}"
-    await tasks.desire(definition)
-    array = await tasks.wait("array")
-    assert array.array.succeeded == _ARRAY_SIZE, array.failure_reason
+async def _array_completed(client: Client) -> None:
+    definition = a_task("array")
+    definition.array.indexes = f"1-{_COUNT}"
+    await client.tasks.desire(definition)
+    array = await client.tasks.wait("array")
+    assert array.array.succeeded == _COUNT, array.failure_reason
 
 
-async def _completed(bench: Bench, name: str, count: int) -> None:
-    """Desired in bulk, and seen to be over."""
-    tasks = Tasks(bench.client, RandomIds(), timeout_s=60.0)
+async def _completed(client: Client, name: str, count: int) -> None:
+    """Submit the tasks in bulk, and wait for all of them."""
     guids = [f"{name}-{number}" for number in range(count)]
-    async for reply in tasks.desire_many(map(a_task, guids)):
+    async for reply in client.tasks.desire_many(map(a_task, guids)):
         assert not reply.error_reason, reply.error_message
-    async for task in tasks.as_completed(guids):
+    async for task in client.tasks.ends(guids):
         assert not task.failed, task.failure_reason
 
 
-def _cpu_s(bench: Bench) -> dict[str, float]:
-    """Of each part of the cluster so far."""
-    ticks = os.sysconf("SC_CLK_TCK")
-    found = {}
-    for name, child in bench.dev.supervisor.children.items():
-        fields = Path(f"/proc/{child.pid}/stat").read_text().rpartition(")")[2].split()
-        found[name] = (int(fields[11]) + int(fields[12])) / ticks
-    return found
+def _cpu_s(pid: int) -> float:
+    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 @contextmanager

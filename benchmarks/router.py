@@ -7,19 +7,17 @@ import json
 import os
 import shutil
 import subprocess
-import tempfile
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from statistics import median
 
 from benchmarks import wrk
-from benchmarks.report import Figure
+from benchmarks.dev import running_dev
+from benchmarks.report import figure
 from diegod.process.ports import free_ports
-from tests.cluster import ready_program
-from tests.cluster.dev import Dev, dev_cluster
+from tests.cluster.dev import Dev
 from tests.cluster.router_process import router
-from tests.cluster.terminal import new_terminal
 from tests.cluster.waiting import until
 
 _TURNS = 3
@@ -36,24 +34,30 @@ listen web
 """
 
 
-async def run() -> Iterator[str | Figure]:
+async def run() -> Iterator[str]:
+    return _lines(with_baselines=True)
+
+
+async def run_alone() -> Iterator[str]:
+    return _lines(with_baselines=False)
+
+
+def _lines(*, with_baselines: bool) -> Iterator[str]:
     if shutil.which("wrk") is None:
-        return iter(["needs wrk: apt-get install wrk"])
-    return _figures()
-
-
-def _figures() -> Iterator[str | Figure]:
+        yield "needs wrk: apt-get install wrk"
+        return
     with ExitStack() as stack:
-        directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="diegod-bench.")))
-        stack.callback(ready_program.close)
-        dev = stack.enter_context(dev_cluster(new_terminal(directory / "home"), "runc"))
+        dev = stack.enter_context(running_dev())
+        directory = dev.terminal.home
         app = _start_nginx(dev, directory)
         ours = stack.enter_context(router(dev, directory, *free_ports(1)))
-        ports = {"router": ours.port, "plain HAProxy": stack.enter_context(_plain(directory, app))}
-        if shutil.which("traefik"):
-            ports["Traefik"] = stack.enter_context(_traefik(directory, app))
-        else:
-            yield "Traefik is not in PATH"
+        ports = {"router": ours.port}
+        if with_baselines:
+            ports["plain HAProxy"] = stack.enter_context(_plain(directory, app))
+            if shutil.which("traefik"):
+                ports["Traefik"] = stack.enter_context(_traefik(directory, app))
+            else:
+                yield "Traefik is not in PATH"
         for port in ports.values():
             until("the proxy answers", lambda: wrk.answers(port, _HOST))  # noqa: B023
         (directory / "post.lua").write_text('wrk.method = "POST"\nwrk.body = "{}"\n')
@@ -61,17 +65,17 @@ def _figures() -> Iterator[str | Figure]:
         yield from _compared("POST", ports, "-s", str(directory / "post.lua"))
 
 
-def _compared(method: str, ports: Mapping[str, int], *options: str) -> Iterator[Figure]:
+def _compared(method: str, ports: Mapping[str, int], *options: str) -> Iterator[str]:
     command = ["wrk", "-c16", "-H", f"Host: {_HOST}", *options]
     turns = [
         {name: wrk.measure(command, f"127.0.0.1:{port}").per_s for name, port in ports.items()}
         for _ in range(_TURNS)
     ]
     for name in ports:
-        yield Figure(f"{method}, {name}", median(each[name] for each in turns), "requests/s")
+        yield figure(f"{method}, {name}", median(each[name] for each in turns), "requests/s")
     for name in [*ports][1:]:
         ratio = median(each["router"] / each[name] for each in turns)
-        yield Figure(f"{method}, router / {name}", ratio, "×")
+        yield figure(f"{method}, router / {name}", ratio, "×")
 
 
 def _start_nginx(dev: Dev, directory: Path) -> str:

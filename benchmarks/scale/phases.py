@@ -6,7 +6,7 @@ import sys
 import time
 from statistics import median
 
-from benchmarks.report import row
+from benchmarks.report import ratio, row
 from diegod.client.domains import Domains
 from diegod.world import RandomIds
 
@@ -55,10 +55,15 @@ async def start_all(scale, seen):
         probing = group.create_task(_probe(scale, probes, reads))
         for _ in range(_CLIENTS):
             group.create_task(desire())
-        await _until(scale, seen, lambda: len(seen.running) >= total)
+        tenths = []
+        for tenth in range(1, 11):
+            reached = _until(scale, seen, lambda: 10 * len(seen.running) >= tenth * total)  # noqa: B023
+            await _timed(reached, tenths)
         probing.cancel()
     used, up, status = await scale.usage() - before, len(seen.running), await scale.dev.status()
     say(f"{up:,} of {total:,} RUNNING in {used.seconds:.0f} s ({up / used.seconds:.0f} a second)")
+    say(f"starts a second in each tenth: {' '.join(f'{total / 10 / s:.0f}' for s in tenths)}")
+    say(ratio("the last tenth / the first", tenths[0], tenths[-1]))
     say(f"leases lost {len(seen.missing_cells)}, elections {status.term - term}")
     say(f"CPU ms each ({status.leader_id} leads): {_each(used.cpu_s, 1000 / up, 2)}")
     say(f"rows each: {seen.changes / up:.2f} stored, {used.counts['feed rows'] / up:.0f} delivered")

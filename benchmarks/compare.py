@@ -1,0 +1,80 @@
+"""`make bench ARGS='compare [COMMIT [SECTION…]]'` shows what has become slower since a release.
+
+It runs today's short benchmarks alternately on that commit's code and on the working tree.
+"""
+
+import os
+import subprocess
+import sys
+import tempfile
+from collections import defaultdict
+from collections.abc import Sequence
+from pathlib import Path
+from statistics import median
+
+from benchmarks.report import RESULT
+from tests.packages.releases import PREVIOUS_RELEASE
+
+SECTIONS = ("ring", "tasks", "instances", "router_alone")
+_ROOT = Path(__file__).parents[1]
+_ROUNDS = 3
+#: Smaller differences occur between two runs of the same code.
+_NOISE = 0.15
+
+
+def main(arguments: Sequence[str]) -> int:
+    commit, sections = (*arguments, PREVIOUS_RELEASE)[0], arguments[1:] or SECTIONS
+    archive = subprocess.run(
+        ["git", "archive", commit, "diegod", "plugins"], cwd=_ROOT, capture_output=True
+    )
+    if archive.returncode:
+        print(f'There is no commit "{commit}". Try: git fetch --unshallow', file=sys.stderr)
+        return 2
+    with tempfile.TemporaryDirectory(prefix="diegod-bench-") as directory:
+        subprocess.run(["tar", "-x", "-C", directory], input=archive.stdout, check=True)
+        trees = Path(directory), _ROOT
+        for tree in trees:
+            compile_all = [sys.executable, "-m", "compileall", "-q", "diegod", "plugins"]
+            subprocess.run(compile_all, cwd=tree, check=True)
+        print(f"{'medians of ' + str(_ROUNDS):<58} {commit:>10.10} {'now':>10}")
+        for section in sections:
+            results: defaultdict[tuple[str, str], tuple[list[float], ...]]
+            results = defaultdict(lambda: ([], []))
+            for number in range(2 * _ROUNDS):
+                for name, value, unit in _run(section, trees[number % 2]):
+                    results[name, unit][number % 2].append(float(value))
+            lines = (comparison(*key, *values) for key, values in results.items())
+            print("", *lines, sep="\n", flush=True)
+    return 0
+
+
+def comparison(name: str, unit: str, before: Sequence[float], now: Sequence[float]) -> str:
+    columns = (f"{median(each):10.2f}" if each else f"{'-':>10}" for each in (before, now))
+    line = f"{name:<58} {' '.join(columns)} {unit:<10}"
+    if not (before and now):
+        return line.rstrip()
+    ratio = median(now) / median(before)
+    speed = ratio if unit.endswith("/s") else 1 / ratio
+    verdict = "SLOWER" if 1 / speed > 1 + _NOISE else "faster" if speed > 1 + _NOISE else ""
+    return f"{line} {ratio:5.2f} × {verdict}".rstrip()
+
+
+def _run(section: str, tree: Path) -> list[tuple[str, ...]]:
+    """The packages of `tree` hide those of the working tree, which supplies the benchmarks."""
+    path = os.pathsep.join(map(str, (tree, *tree.glob("plugins/*"), _ROOT)))
+    output = subprocess.run(
+        [sys.executable, "-m", "benchmarks", section],
+        cwd=tree,
+        env=os.environ | {"PYTHONPATH": path},
+        stdout=subprocess.PIPE,
+        text=True,
+    )
+    lines = output.stdout.splitlines()
+    results = [found.groups() for found in map(RESULT.match, lines) if found]
+    if output.returncode or not results:
+        raise SystemExit(f"{section} has no result in {tree}: {' '.join(lines[-1:]).strip()}")
+    return results
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))
