@@ -9,6 +9,7 @@ then register the cell and accept workloads.
 """
 
 import asyncio
+import logging
 from collections import deque
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import suppress
@@ -488,8 +489,9 @@ class Agent:
             is_news = move.after is State.RUNNING or (
                 move.after in LEAVING and move.before not in LEAVING
             )
-            say = self._log.info if is_news else self._log.debug
-            say("container.state_changed", handle=move.handle, to=str(move.after), why=move.why)
+            if is_news or self._log.is_enabled_for(logging.DEBUG):
+                say = self._log.info if is_news else self._log.debug
+                say("container.state_changed", handle=move.handle, to=str(move.after), why=move.why)
         notes = self.machine.take_notes()
         for note in notes:
             self._story.put(note, self._clock.wall())

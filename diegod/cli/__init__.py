@@ -12,7 +12,7 @@ import sys
 def main() -> None:
     """Run the `diegod` command and exit with its status."""
     # With Python's default threshold of 700, garbage collection takes a tenth of the start-up time.
-    gc.set_threshold(10_000)
+    gc.set_threshold(100_000)
     # gRPC reads this at import. Without it, gRPC logs to the user's terminal.
     os.environ.setdefault("GRPC_VERBOSITY", "NONE")
     from diegod.cli.app import run

@@ -13,8 +13,8 @@ from diegod.models.cluster.probe_failures import ROUND_S, ProbeFailures
 from diegod.models.cluster.size import timeout_factor
 from diegod.models.errors import DomainError
 from diegod.raftbbs.api.member_handle import MemberHandle
+from diegod.raftbbs.change_detector import ChangeDetector
 from diegod.raftbbs.core.clocks.clock_alarms import CLOCK_SKEW_S_MAX
-from diegod.raftbbs.store.change_detector import ChangeDetector
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.methods import method
 from diegod.v1.cluster_pb2 import Alarm
@@ -42,7 +42,7 @@ class CellChecks:
         self._dialer = dialer
         self._clock = clock
         self._failures = ProbeFailures()
-        self._changes = ChangeDetector("cell")
+        self._changes = ChangeDetector(handle.member.feed, "cell")
         self._present: dict[str, Cell] = {}
         self._alarms: list[Alarm] = []
         handle.member.alarm_sources.append(lambda: self._alarms)

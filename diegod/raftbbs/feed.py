@@ -93,6 +93,7 @@ class Feed:
 
     def __init__(self) -> None:
         self.revision = 0
+        self._changed_at: dict[str | None, int] = {}  # by kind
         #: Each is called with every entry, before the watchers receive it.
         self.listeners: dict[Callable[[int, Sequence[Change]], None], None] = {}
         #: For streams without a watcher: the calls of `end_all` so far, and who is notified.
@@ -105,6 +106,14 @@ class Feed:
 
     def __len__(self) -> int:
         return len(self._watchers) + len(self.on_close)
+
+    def start_at(self, revision: int) -> None:
+        self.revision = revision
+        self._changed_at = dict.fromkeys(KINDS, revision)
+
+    def has_changed(self, kinds: Iterable[str], since: int) -> bool:
+        """Whether a row of these kinds may have changed between that revision and `revision`."""
+        return any(self._changed_at.get(kind, 0) > since for kind in kinds)
 
     def subscribe(self, interest: Interest) -> FeedWatcher:
         watcher = FeedWatcher(interest)
@@ -127,6 +136,8 @@ class Feed:
     def publish(self, revision: int, changes: Sequence[Change]) -> None:
         """Tell everybody concerned; called once an entry, after its transaction is on disk."""
         self.revision = revision
+        for change in changes:
+            self._changed_at[change.WhichOneof("row")] = revision
         for listener in self.listeners:
             listener(revision, changes)
         if not self._watchers:

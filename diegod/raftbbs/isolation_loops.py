@@ -8,10 +8,10 @@ from diegod.internal.v1.command_pb2 import Command, ReviewCellIsolation, SetIsol
 from diegod.models.errors import DomainError
 from diegod.raftbbs.api.internal.isolation_default import submit_setting
 from diegod.raftbbs.api.member_handle import MemberHandle
+from diegod.raftbbs.change_detector import ChangeDetector
 from diegod.raftbbs.core.cells.isolation import isolates_any, with_isolation_block
 from diegod.raftbbs.core.cluster.isolation_default import after_report, isolating_members
 from diegod.raftbbs.core.formats import FORMAT_4
-from diegod.raftbbs.store.change_detector import ChangeDetector
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.methods import method
 from diegod.v1.record_pb2 import Cell
@@ -66,7 +66,8 @@ async def _send(handle: MemberHandle, dialer: Dialer, report: SetIsolationDefaul
 
 async def review_cells(handle: MemberHandle) -> None:
     """As the leader, block or unblock cells after the policy or their network node has changed."""
-    member, changes = handle.member, ChangeDetector("cell", "domain", "network_node")
+    member = handle.member
+    changes = ChangeDetector(member.feed, "cell", "domain", "network_node")
     is_due = was_default = False
     while True:
         await asyncio.sleep(_REVIEW_EVERY_S)

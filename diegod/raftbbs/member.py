@@ -111,7 +111,7 @@ class Member:
         self._transferring: dict[int, asyncio.Future[None]] = {}
         with environment.begin_read() as transaction:
             state = StateView(tables, transaction)
-            self.feed.revision = state.counters().revision
+            self.feed.start_at(state.counters().revision)
             self.members = effective(identity, state.members())
 
     @property

@@ -134,9 +134,9 @@ class Replica:
         context = CommandContext(now.revision + 1, now.at_ns, by, command.cell_incarnation, cause)
         decision = _decided(state, command, context)
         if isinstance(decision, Changed):
-            provenance = Provenance(
-                revision=context.revision, by=by, cause=cause, request_id=command.request_id
-            )
+            provenance = Provenance()  # field by field: quicker than by keywords
+            provenance.revision, provenance.by, provenance.cause = context.revision, by, cause
+            provenance.request_id = command.request_id
             if decision.records:
                 state.keep_records(decision.records, context.revision)
             for record in decision.forgotten:

@@ -33,7 +33,7 @@ def configure(
             renderer,
         ],
         wrapper_class=structlog.make_filtering_bound_logger(_LEVELS[log_level]),
-        logger_factory=structlog.PrintLoggerFactory(sys.stderr) if to is None else _only(to),
+        logger_factory=structlog.WriteLoggerFactory(sys.stderr) if to is None else _only(to),
     )
     structlog.contextvars.clear_contextvars()
     structlog.contextvars.bind_contextvars(**bound)

@@ -34,13 +34,16 @@ class CellBuilds:
         self._outputs = TaskOutputs(directory / "outputs", trash, images, imported, run_blocking)
         self._mounts = ImageMounts(directory / "images", trash, images, run_blocking)
         self._caches = TaskCaches(directory / "caches", trash, clock, boot_id(), CacheLimits())
+        self._users: set[str] = set()  # the containers that may have directories here
 
     def open(self, handles: Collection[str]) -> None:
+        self._users.update(handles)
         self._outputs.open(handles)
         self._mounts.open(handles)
         self._caches.open(handles)
 
     async def prepare(self, work: ContainerWork) -> None:
+        self._users.add(work.handle)
         if builds_image(work.definition):
             await self._outputs.prepare(work.handle, work.definition)
         await self._mounts.prepare(work)
@@ -63,12 +66,15 @@ class CellBuilds:
             raise BackendError(str(error)) from None
 
     def release_caches(self, handle: str) -> None:
-        self._caches.release(handle)
+        if handle in self._users:
+            self._caches.release(handle)
 
     async def release(self, handle: str) -> None:
-        self._mounts.release(handle)
-        self._caches.release(handle)
-        await self._outputs.release(handle)
+        if handle in self._users:
+            self._mounts.release(handle)
+            self._caches.release(handle)
+            await self._outputs.release(handle)
+            self._users.discard(handle)
 
     async def free_space(self, wanted_bytes: int) -> None:
         await self._caches.free_space(wanted_bytes)

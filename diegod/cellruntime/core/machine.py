@@ -57,9 +57,11 @@ class CellMachine:
         """What is to be done now that this has happened."""
         watched_before, gone_before = self.state.watched_revision, len(self.state.gone)
         _HANDLERS[type(event)](self.state, event, now)
-        shared_networks.stop_orphans(self.state)
+        if self.state.network_guests:
+            shared_networks.stop_orphans(self.state)
         starting.admit_waiting(self.state)
-        _drop_gone(self.state, watched_before, gone_before)
+        if self.state.gone:
+            _drop_gone(self.state, watched_before, gone_before)
         self._index.update(self.state, event)
         out, self.state.out = self.state.out, []
         return out

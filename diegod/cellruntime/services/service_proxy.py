@@ -43,6 +43,7 @@ class ServiceProxy:
         self._feed = feed
         self._directory = directory
         self._own_host = own_host
+        self._may_run: bool | None = None  # None: an earlier agent may have started HAProxy
         self._loopback = loopback_address(owner_id)
         self._haproxy = Haproxy(directory)
         files = MapFiles(self._haproxy.map_file("services"), self._haproxy.map_file("instances"))
@@ -78,7 +79,9 @@ class ServiceProxy:
         slots, directory = self._slots, self._feed.directory
         state = self._state_builder.state(directory, slots.numbers, slots.count(), self._listeners)
         # A cell without services saves the proxy's memory.
-        if bool(slots.numbers) or await asyncio.to_thread(self._haproxy.is_running):
+        if slots.numbers or self._may_run is None:
+            self._may_run = bool(slots.numbers) or await asyncio.to_thread(self._haproxy.is_running)
+        if self._may_run:
             await self._haproxy.apply(state)
         for routing, udp in self._backends:
             if udp is not None:

@@ -82,8 +82,11 @@ class InstanceIndex:
 
     async def keep_current(self, handle: MemberHandle) -> None:
         """Advance in the background, so that a request has only a few changes left to read."""
+        feed = handle.member.feed
         while True:
-            if handle.member.feed.revision > self._revision:
+            if not feed.has_changed(["actual_lrp"], self._revision):
+                self._revision = max(self._revision, feed.revision)
+            else:
                 async with handle.snapshot() as state:
                     await self._advance(state)
             await asyncio.sleep(_UPDATE_EVERY_S)

@@ -34,6 +34,7 @@ from diegod.raftbbs.core.cluster.load_limits import NEW_WORK, QUEUE_DELAY_S_MAX,
 from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_5
 from diegod.raftbbs.core.record_kind import KEY_BYTES_MAX
 from diegod.raftbbs.member import Member
+from diegod.raftbbs.store.counters import CLUSTER_FORMAT
 from diegod.raftbbs.store.envelope import EnvelopeError
 from diegod.raftbbs.store.state import StateView
 from diegod.security.identity import Principal
@@ -137,7 +138,12 @@ class MemberHandle:
         """Raises InvalidRequest with every problem at once, also of secrets that are not there."""
         found = admission.problems(definition)
         found += self._too_new(definition)
-        if (newer := newer_fields(definition)) and not self.has_format(newer.cluster_format):
+        is_older = self.member.leadership.cluster_format < CLUSTER_FORMAT
+        if (
+            is_older
+            and (newer := newer_fields(definition))
+            and not self.has_format(newer.cluster_format)
+        ):
             found.append(Problem("", str(newer)))
         # Every LRP waits for an imminent format 5. Otherwise a new cluster would count as upgraded.
         if isinstance(definition, LrpDefinition) and not self.has_format(FORMAT_5):

@@ -23,8 +23,8 @@ _TASK_STATES = {number: name for name, number in Task.State.items()}
 
 def transition_of(row: Row, verb: Change.Verb.ValueType, at: Timestamp) -> Transition:
     """The version of a row that came to be at this time, or what was removed then."""
-    said = row.provenance
-    line = Transition(revision=said.revision, verb=verb, by=said.by, cause=said.cause)
+    said, line = row.provenance, Transition()  # field by field: quicker than by keywords
+    line.revision, line.verb, line.by, line.cause = said.revision, verb, said.by, said.cause
     line.at.CopyFrom(at)
     match row:
         case Task():

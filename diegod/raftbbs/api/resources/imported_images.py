@@ -15,8 +15,8 @@ from diegod.models.validation import field_rules as rules
 from diegod.raftbbs.api.auth.permissions import require_domains
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid
 from diegod.raftbbs.api.resources.unused_images import unused_digests
+from diegod.raftbbs.change_detector import ChangeDetector
 from diegod.raftbbs.core.formats import FORMAT_4
-from diegod.raftbbs.store.change_detector import ChangeDetector
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.dialer import Dialer
 from diegod.rpc.handlers import Handlers
@@ -36,7 +36,7 @@ class ImportedImageService:
         self._wall = wall
         self._handle = handle
         self._dialer = dialer
-        self._cell_changes = ChangeDetector("cell")
+        self._cell_changes = ChangeDetector(handle.member.feed, "cell")
         self._holders = api.ListImportedImagesReply()  # every cell requests the same list
 
     def handlers(self) -> Handlers:

@@ -1,14 +1,13 @@
 """Detects whether rows of some kinds have changed, so that a caller can skip scanning them."""
 
+from diegod.raftbbs.feed import Feed
 from diegod.raftbbs.store.state import StateView
-
-#: Reading a longer history would cost as much as the scan that it might save.
-_REVISIONS_MAX = 1000
 
 
 class ChangeDetector:
-    def __init__(self, *kinds: str) -> None:
+    def __init__(self, feed: Feed, *kinds: str) -> None:
         """`kinds` are names of fields in `Change.row`."""
+        self._feed = feed
         self._kinds = kinds
         self._revision = -1
 
@@ -16,6 +15,8 @@ class ChangeDetector:
         """Compare with the state of the previous call. The first call returns True."""
         counters, before = state.counters(), self._revision
         self._revision = counters.revision
-        if before < counters.compacted or not 0 <= counters.revision - before <= _REVISIONS_MAX:
+        if self._feed.has_changed(self._kinds, before) or counters.revision < before:
             return True
-        return any(each.WhichOneof("row") in self._kinds for each in state.changes_after(before))
+        published = max(before, self._feed.revision)  # a state can be ahead of the feed
+        recent = (each.WhichOneof("row") for each in state.changes_after(published))
+        return published < counters.compacted or any(each in self._kinds for each in recent)
