@@ -34,7 +34,7 @@ _MINUTES = {
     "scale_one_domain": 20,
     "failover": 15,
     "failover_times": 10,
-    "pgbench": 5,
+    "pgbench": 9,
     "push": 10,
     "builds": 10,
     "many_services_full": 5,
