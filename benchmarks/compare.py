@@ -49,13 +49,16 @@ def main(arguments: Sequence[str]) -> int:
 
 
 def comparison(name: str, unit: str, before: Sequence[float], now: Sequence[float]) -> str:
+    """A verdict needs that every run of one tree is faster than every run of the other."""
     columns = (f"{median(each):10.2f}" if each else f"{'-':>10}" for each in (before, now))
     line = f"{name:<58} {' '.join(columns)} {unit:<10}"
     if not (before and now):
         return line.rstrip()
     ratio = median(now) / median(before)
-    speed = ratio if unit.endswith("/s") else 1 / ratio
-    verdict = "SLOWER" if 1 / speed > 1 + _NOISE else "faster" if speed > 1 + _NOISE else ""
+    is_clear = min(now) > max(before) or max(now) < min(before)
+    verdict = "faster" if (ratio > 1) == unit.endswith("/s") else "SLOWER"
+    if not is_clear or max(ratio, 1 / ratio) <= 1 + _NOISE:
+        verdict = ""
     return f"{line} {ratio:5.2f} × {verdict}".rstrip()
 
 

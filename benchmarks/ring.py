@@ -14,7 +14,7 @@ from benchmarks.specs import a_task
 from diegod.client import Client
 from diegod.v1.definition_pb2 import TaskDefinition
 
-_COUNT = 3_000
+_COUNT = 2_000
 
 #: Found by the processes of the cluster as any plugin is, by its entry point.
 _MODULE = """

@@ -12,7 +12,7 @@ from diegod.client import Client
 from tests.cluster.dev import Dev
 from tests.cluster.terminal import PROGRAM
 
-_COUNT = 20
+_COUNT = 15
 
 
 async def run() -> Iterator[str]:
