@@ -30,7 +30,7 @@ _PROGRAMS = ("compare", "bbs")
 #: Rough durations on two cores. Other sections take at most `_SHORT_MINUTES`.
 _MINUTES = {
     "scale": 5,
-    "scale_full": 100,
+    "scale_full": 40,
     "scale_one_domain": 20,
     "failover": 15,
     "failover_times": 10,
@@ -39,7 +39,7 @@ _MINUTES = {
     "builds": 10,
     "many_services_full": 5,
     "slices": 5,
-    "compare": 9,
+    "compare": 8,
     "bbs": 20,
 }
 _SHORT_MINUTES = 2
