@@ -89,8 +89,8 @@ async def curl(
     """Return the statuses. curl repeats a request after a closed connection or a refused stream."""
     port = router.https_port
     command = ["curl", "-sk", protocol, "-X", method, "-w", "%{stderr}%{http_code} ", *more]
-    command += ["--noproxy", "*", "--resolve", f"web.test:{port}:127.0.0.1"]
-    command += [f"https://web.test:{port}{path}" for path in paths]
+    command += ["--noproxy", "*", "-H", "Host: web.test"]
+    command += [f"https://127.0.0.1:{port}{path}" for path in paths]
     done = await asyncio.to_thread(subprocess.run, command, capture_output=True, timeout=30)
     return done.stderr.decode().split()
 
