@@ -92,22 +92,25 @@ def test_options_that_change_or_limit_requests(site: Site, app: str, tmp_path) -
     assert site.request(host, "/v1/slow?s=0.1").status == 200
     assert site.request(host, "/v1/slow?s=5").status == 504
 
-    def upload(size_kb: int, *options: str) -> str:
+    def upload(size_kb: int, *options: str, path: str = "") -> str:
         (tmp_path / "body").write_bytes(b"x" * size_kb * 1024)
         body = ("--data-binary", f"@{tmp_path / 'body'}")
-        return curl(site, url, *body, "-o", "/dev/null", "-w", "%{http_code}", *options)
+        return curl(site, url + path, *body, "-o", "/dev/null", "-w", "%{http_code}", *options)
 
     streamed = ("-H", "Transfer-Encoding: chunked")
     for version in ("--http1.1", "--http2"):
         assert upload(1024, version) == upload(1, version, *streamed) == "200"
     assert upload(1025, "--http1.1", "-H", "Expect: 100-continue") == "413"
     # A client that is still sending may see a reset instead of the response, so check the log.
-    for options in (("--http2",), ("--http2", *streamed), ("--http1.1", *streamed)):
+    # With HAProxy 2.6, it may also send the request again.
+    cases = (("--http2",), ("--http2", *streamed), ("--http1.1", *streamed))
+    for number, options in enumerate(cases):
         with suppress(subprocess.CalledProcessError):
-            upload(1025, *options)
+            upload(1025, *options, path=f"/large/{number}")
 
-    def rejected() -> list[int]:
-        lines = site.run("route", "logs", host, "--status", "4xx", "-o", "json").records
-        return sorted(each["status"] for each in lines)
+    def logged() -> set[tuple[str, int]]:
+        lines = site.run("route", "logs", host, "-o", "json").records
+        return {(each["path"], each["status"]) for each in lines if "/large/" in each["path"]}
 
-    until("each large request is rejected", lambda: rejected() == [411, 411, 413, 413])
+    rejected = {("/v1/large/0", 413), ("/v1/large/1", 411), ("/v1/large/2", 411)}
+    until("each large request is rejected", lambda: logged() == rejected)
