@@ -248,8 +248,14 @@ def an_lrp(guid: str) -> definition_pb2.LrpDefinition:
 @pytest_asyncio.fixture
 async def stage(site: Site, member: Node) -> AsyncIterator[Stage]:
     async with CertifiedClients(site, member) as clients:
-        lock = done(await clients.say("brain/one", acquire_lock=c.AcquireLock(name=LOCK))).lock
-        incarnation = {}
+        # A brain that was stopped while it acquired the lock holds it until its lease expires.
+        async with asyncio.timeout(60):
+            while True:
+                acquired = await clients.say("brain/one", acquire_lock=c.AcquireLock(name=LOCK))
+                if acquired.reason != Reason.LOCK_COLLISION:
+                    break
+                await asyncio.sleep(0.2)
+        lock, incarnation = done(acquired).lock, {}
         for cell in ("a", "b"):
             row = record_pb2.Cell(cell_id=cell, zone="z1", address="127.0.0.1:1")
             said = await clients.say(f"cell/{cell}", register_cell=c.RegisterCell(cell=row))
