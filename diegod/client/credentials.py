@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from hashlib import sha256
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -10,6 +11,7 @@ from diegod.client.machines import Machines
 from diegod.client.users import Users
 from diegod.config import rules
 from diegod.config.credentials_variable import Credentials, InlineTls, encode_credentials
+from diegod.models import limits
 from diegod.models.errors import DomainError, Reason
 from diegod.models.validation import field_rules
 from diegod.security.credential_identity import to_der_parts
@@ -76,6 +78,25 @@ class UserCredentials:
         record, tls = await self._issue(request, self._load_ca(ca_dir) if ca_dir else None)
         value = encode_credentials(Credentials(addresses, domain, tls))
         return NewCredential(value, record, owner, addresses, domain)
+
+    async def create_link(self, user: str, cause: str = "") -> str:
+        """Return the token of a one-time link, with which the user can sign in to the dashboard.
+
+        The link is https://HOST/#/sign-in/TOKEN. The cluster stores only the token's digest.
+        """
+        await self._find_user(user)
+        token = self._ids.new_id() + self._ids.new_id()
+        request = api.CreateCredentialRequest(
+            request_id=self._ids.new_id(),
+            credential_id=token[:CREDENTIAL_ID_DIGITS],
+            user=user,
+            ttl_s=limits.SIGN_IN_S,
+            description="sign-in link",
+            link_sha256=sha256(token.encode()).digest(),
+            cause=cause,
+        )
+        await self._call("CreateCredential", request)
+        return token
 
     async def list(self, user: str = "") -> list[api.Credential]:
         """Return the records of one user's credentials, or of all that the caller may see."""

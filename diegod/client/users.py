@@ -19,12 +19,20 @@ class Users:
         self._timeout_s = timeout_s
 
     async def set(
-        self, name: str, role: str, domains: Sequence[str] = (), cause: str = ""
+        self,
+        name: str,
+        role: str,
+        domains: Sequence[str] = (),
+        cause: str = "",
+        *,
+        emails: Sequence[str] = (),
+        groups: Sequence[str] = (),
     ) -> user_pb2.SetUserReply:
         """Add a user, or replace a user's role and domains. Return the result.
 
         `role` is "reader", "operator" or "admin". Without `domains`, the role applies to all
-        domains.
+        domains. `emails` and `groups` can sign in as the user with OpenID Connect, and replace the
+        previous ones.
         """
         request = user_pb2.SetUserRequest(
             request_id=self._ids.new_id(),
@@ -32,6 +40,8 @@ class Users:
             role=user_pb2.User.Role.Value(role.upper()),
             domains=domains,
             cause=cause,
+            emails=emails,
+            groups=groups,
         )
         reply: user_pb2.SetUserReply = await self._call("Set", request)
         return reply

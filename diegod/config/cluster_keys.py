@@ -14,6 +14,7 @@ from typing import Any
 from diegod.config import rules
 from diegod.config.schema import ROLES, Settings
 from diegod.models import limits
+from diegod.models.settings.keys import KEYS
 
 MESH = "network.mesh"
 MIRRORS = "cell.images.mirrors"
@@ -120,7 +121,7 @@ def is_within(key: str, section: str) -> bool:
 
 def is_file_key(key: str) -> bool:
     """Return whether the key belongs to a section of `diegod.toml`, unlike `grants`."""
-    return key.partition(".")[0] in _SECTIONS
+    return key.partition(".")[0] in _SECTIONS and key not in KEYS
 
 
 def cluster_key(key: str) -> ClusterKey | None:
@@ -156,6 +157,8 @@ def is_file_only(key: str) -> bool:
 
 def is_secret(key: str) -> bool:
     """A key that only a later release knows may be secret, too."""
+    if key in KEYS:
+        return KEYS[key].is_secret
     declared = cluster_key(key)
     return declared.scope.is_secret if declared else is_file_key(key)
 

@@ -15,10 +15,12 @@ from diegod.models.network.container_ranges import DEFAULT_CONTAINER_RANGES
 from diegod.process.live_value import LiveValue
 from diegod.raftbbs.api.auth.credentials import CredentialService
 from diegod.raftbbs.api.auth.permissions import Permissions
+from diegod.raftbbs.api.auth.sign_in import SignInService
 from diegod.raftbbs.api.auth.users import UserService
 from diegod.raftbbs.api.cluster.audit import AuditService
 from diegod.raftbbs.api.cluster.backup import BackupService
 from diegod.raftbbs.api.cluster.cells import CellService
+from diegod.raftbbs.api.cluster.dashboard_settings import GetIngress
 from diegod.raftbbs.api.cluster.earlier_routers import EarlierRouters
 from diegod.raftbbs.api.cluster.ingress import IngressService
 from diegod.raftbbs.api.cluster.machines import MachineService
@@ -44,6 +46,7 @@ from diegod.raftbbs.api.relays.access_logs import AccessLogRelay
 from diegod.raftbbs.api.relays.brain import BrainRelay
 from diegod.raftbbs.api.relays.cached_images import CachedImages
 from diegod.raftbbs.api.relays.containers import ContainerRelay
+from diegod.raftbbs.api.relays.dashboard import DashboardRelay
 from diegod.raftbbs.api.relays.logs import LogRelay
 from diegod.raftbbs.api.relays.usage import UsageOfCells
 from diegod.raftbbs.api.resources.images import ImageNames
@@ -137,6 +140,7 @@ class BbsMember:
     caller_rules: CallerRules  # for its servers
     loops: Callable[[], list[Coroutine[Any, Any, None]]]
     """The loops that must run for the member's lifetime."""
+    dashboard: DashboardRelay
 
 
 def assemble(
@@ -224,6 +228,7 @@ def assemble(
     earlier_routers = EarlierRouters(clock.monotonic)
     traffic = TrafficService(MemberHandle(member), clock.monotonic, earlier_routers)
     ingress = IngressService(MemberHandle(member), clock, earlier=earlier_routers)
+    dashboard = DashboardRelay(member)
     api = permissions.guarded(
         {
             **handlers(
@@ -235,7 +240,9 @@ def assemble(
                 earlier_routers,
                 check_setting,
                 instances,
+                ingress.get,
             ),
+            **dashboard.handlers(),
             **MachineService(MemberHandle(member), clock.wall, links.up).handlers(),
             **NetworkNodeService(MemberHandle(member), container_ranges).handlers(),
             **NodeAlarmService(MemberHandle(member), clock.monotonic).handlers(),
@@ -250,7 +257,7 @@ def assemble(
         }
     )
     raft: Handlers = {EXCHANGE: gate.exchange, RAFT_PROBE: probes.on_raft_probe}
-    return BbsMember(member, log, tables, api, raft, caller_rules, loops)
+    return BbsMember(member, log, tables, api, raft, caller_rules, loops, dashboard)
 
 
 def handlers(
@@ -262,6 +269,7 @@ def handlers(
     earlier_routers: EarlierRouters | None = None,
     check_setting: PluginValueCheck | None = None,
     instances: InstanceIndex | None = None,
+    get_ingress: GetIngress | None = None,
 ) -> Handlers:
     """Every method of a member's API."""
     handle = MemberHandle(member)
@@ -274,7 +282,8 @@ def handlers(
         **SecretService(handle).handlers(),
         **UserService(handle).handlers(),
         **CredentialService(handle, wall).handlers(),
-        **SettingService(handle, check_setting).handlers(),
+        **SignInService(handle, wall).handlers(),
+        **SettingService(handle, check_setting, get_ingress).handlers(),
         **AuditService(handle).handlers(),
         **AppService(handle).handlers(),
         **TaskService(handle, images).handlers(),

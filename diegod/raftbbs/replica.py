@@ -37,6 +37,7 @@ from diegod.raftbbs.store.environment import ReadTransaction, StoreFailed, Write
 from diegod.raftbbs.store.state import StateView, StateWriter
 from diegod.raftbbs.store.tables import Tables
 from diegod.v1.record_pb2 import Change, Provenance
+from diegod.v1.user_pb2 import Credential
 
 HISTORY_CHANGES = 100_000
 
@@ -158,7 +159,9 @@ class Replica:
                 provenance = Provenance(revision=context.revision, by=by, cause=cause)
                 changes.extend(state.record(decision.changes, provenance))
         if context.role == core.USER and _has_effect(decision):
-            audits.note(command, decision, state.now.revision, state.now.at_ns)
+            credential = state.get(Credential, command.credential_id)
+            person = credential.person if credential else ""
+            audits.note(command, decision, state.now.revision, state.now.at_ns, person)
         return decision
 
 

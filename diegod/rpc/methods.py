@@ -13,6 +13,7 @@ from diegod.internal.v1 import (
     backup_member_pb2,
     blob_pb2,
     command_pb2,
+    dashboard_pb2,
     member_probe_pb2,
     raft_pb2,
     ring_pb2,
@@ -56,6 +57,7 @@ CLIENTS = frozenset({"user"})
 ROLES = frozenset({"brain", "cell"})
 ROUTERS = frozenset({"router"})
 MEMBERS = frozenset({"bbs"})
+DASHBOARDS = frozenset({"dashboard"})
 READERS = CLIENTS | {"brain"}  # a cell sees nothing but its own rows, through Watch
 EVERYONE = CLIENTS | ROLES | MEMBERS
 
@@ -171,6 +173,7 @@ _MACHINE = "diegod.v1.MachineService"
 _SETTINGS = "diegod.v1.SettingService"
 _USERS = "diegod.v1.UserService"
 _RING = "diegod.internal.v1.RingService"
+_DASHBOARD = "diegod.internal.v1.DashboardService"
 
 _ROWS: Iterable[Method] = (
     _write(
@@ -443,6 +446,18 @@ _ROWS: Iterable[Method] = (
         f"{_RING}/ServeAccessLog", ring_pb2.AccessLogAnswer, ring_pb2.AccessLogQuery,
         ROUTERS | {"cell"}, None, repeatable=True, leader_only=True, request_stream=True,
         reply_stream=True, request_bytes_max=4 * MIB,
+    ),
+    Method(
+        f"{_DASHBOARD}/Connect", dashboard_pb2.DashboardData, dashboard_pb2.DashboardData,
+        ROUTERS | {"cell"}, None, repeatable=False, request_stream=True, reply_stream=True,
+    ),
+    Method(
+        f"{_DASHBOARD}/BeginSignIn", dashboard_pb2.BeginSignInRequest,
+        dashboard_pb2.BeginSignInReply, DASHBOARDS, 30.0, repeatable=False,
+    ),
+    Method(
+        f"{_DASHBOARD}/SignIn", dashboard_pb2.SignInRequest, dashboard_pb2.SignInReply, DASHBOARDS,
+        45.0, repeatable=False, leader_only=True,
     ),
     Method(
         f"{_RING}/AuditPortForward", ring_pb2.AuditPortForwardRequest,

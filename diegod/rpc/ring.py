@@ -87,6 +87,10 @@ class RingClient:
         self.versions = ListVersions()
         self._mesh = PolledList(self._read_mesh, lambda: self.versions.mesh, lambda _: _MESH_AGE_S)
 
+    @property
+    def cluster(self) -> ClusterClient:
+        return self._client
+
     async def submit(self, commands: Sequence[Command]) -> Sequence[Outcome]:
         """One outcome each, in order. Raises UNAVAILABLE (nothing applied) or UNKNOWN_OUTCOME."""
         request = SubmitRequest(commands=commands)

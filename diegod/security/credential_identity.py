@@ -25,7 +25,7 @@ from diegod.security.certificate import (
 from diegod.security.credentials import MemoryIdentity
 from diegod.security.errors import SecurityError
 from diegod.security.expiry import ends_soon
-from diegod.security.identity import principal_from_certificate
+from diegod.security.identity import Role, principal_from_certificate
 
 _DAMAGED = (
     "DIEGOD_CREDENTIALS has an invalid key or certificate. Create a new value: "
@@ -87,7 +87,8 @@ def _parse(parts: Sequence[bytes]) -> MemoryIdentity:
         raise ValueError("the certificate is from another CA")
     key = load_der_private_key(key_der, password=None)
     principal = principal_from_certificate(certificate)
-    if key.public_key() != certificate.public_key() or not principal.credential_id:
+    is_in_memory = principal.credential_id or principal.role is Role.DASHBOARD
+    if key.public_key() != certificate.public_key() or not is_in_memory:
         raise ValueError("the certificate is not that of the credential")
     return MemoryIdentity(
         principal,

@@ -371,9 +371,10 @@ def _check_issuer(
 def _check_dates(folder: TlsFolder, certificate: x509.Certificate, now: float) -> None:
     start, end = not_before_s(certificate), not_after_s(certificate)
     if now > end:
+        is_sign_in = principal_from_certificate(certificate).credential_id
         raise CertificateDateError(
             f"your certificate {folder.certificate_file} expired {duration_text(now - end)} ago "
-            f"({utc_text(end)}). {folder.how_to_renew}"
+            f"({utc_text(end)}). {'Run diegod login again' if is_sign_in else folder.how_to_renew}"
         )
     if now < start:
         raise CertificateDateError(

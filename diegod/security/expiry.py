@@ -63,7 +63,7 @@ class ExpiryTracker:
 
     def note(self, caller: Principal, not_after_s: float) -> None:
         """The latest counts: what began before a renewal goes on with the old one for a while."""
-        if caller.role not in (Role.USER, Role.JOIN):
+        if caller.role not in (Role.USER, Role.JOIN, Role.DASHBOARD):
             before_s = self._ends.pop(caller, 0.0)  # anew: the caller knows since when it is good
             self._ends[caller] = max(not_after_s, before_s)
 

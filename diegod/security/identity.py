@@ -35,13 +35,14 @@ class Role(StrEnum):
     CELL = "cell"
     ROUTER = "router"
     JOIN = "join"  # whoever holds a token, until its machine has certificates of its own
+    DASHBOARD = "dashboard"  # the dashboard of a member, which can only relay sign-ins
     TASK = "task"  # reserved, as is LRP: no certificate of theirs is issued or accepted yet
     LRP = "lrp"
 
 
 SERVER_ROLES = (Role.BBS, Role.BRAIN, Role.CELL)
 ISSUED_ROLES = (Role.USER, *SERVER_ROLES, Role.ROUTER)
-_KNOWN_ROLES = (*ISSUED_ROLES, Role.JOIN)
+_KNOWN_ROLES = (*ISSUED_ROLES, Role.JOIN, Role.DASHBOARD)
 
 # A DNS label, so that a CA's name constraint can hold it (its URIs have the cluster as their host).
 _CLUSTER = re.compile(r"[a-z](?:[a-z0-9-]{0,61}[a-z0-9])?")

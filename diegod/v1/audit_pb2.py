@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from google.protobuf import timestamp_pb2 as google_dot_protobuf_dot_timestamp__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15\x64iegod/v1/audit.proto\x12\tdiegod.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa7\x01\n\nAuditEntry\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12&\n\x02\x61t\x18\x02 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\n\n\x02\x62y\x18\x03 \x01(\t\x12\x0f\n\x07\x63ommand\x18\x04 \x01(\t\x12\r\n\x05names\x18\x05 \x03(\t\x12\r\n\x05\x63ount\x18\x06 \x01(\r\x12\r\n\x05\x63\x61use\x18\x07 \x01(\t\x12\x15\n\rcredential_id\x18\x08 \x01(\t\"\x87\x01\n\x10ListAuditRequest\x12\x16\n\x0e\x61\x66ter_revision\x18\x01 \x01(\x04\x12)\n\x05since\x18\x02 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x0c\n\x04user\x18\x03 \x01(\t\x12\x13\n\x0b\x65ntries_max\x18\x04 \x01(\r\x12\r\n\x05stale\x18\x05 \x01(\x08\"J\n\x0eListAuditReply\x12&\n\x07\x65ntries\x18\x01 \x03(\x0b\x32\x15.diegod.v1.AuditEntry\x12\x10\n\x08revision\x18\x02 \x01(\x04\x32N\n\x0c\x41uditService\x12>\n\x04List\x12\x1b.diegod.v1.ListAuditRequest\x1a\x19.diegod.v1.ListAuditReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x15\x64iegod/v1/audit.proto\x12\tdiegod.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb7\x01\n\nAuditEntry\x12\x10\n\x08revision\x18\x01 \x01(\x04\x12&\n\x02\x61t\x18\x02 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\n\n\x02\x62y\x18\x03 \x01(\t\x12\x0f\n\x07\x63ommand\x18\x04 \x01(\t\x12\r\n\x05names\x18\x05 \x03(\t\x12\r\n\x05\x63ount\x18\x06 \x01(\r\x12\r\n\x05\x63\x61use\x18\x07 \x01(\t\x12\x15\n\rcredential_id\x18\x08 \x01(\t\x12\x0e\n\x06person\x18\t \x01(\t\"\x87\x01\n\x10ListAuditRequest\x12\x16\n\x0e\x61\x66ter_revision\x18\x01 \x01(\x04\x12)\n\x05since\x18\x02 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x0c\n\x04user\x18\x03 \x01(\t\x12\x13\n\x0b\x65ntries_max\x18\x04 \x01(\r\x12\r\n\x05stale\x18\x05 \x01(\x08\"J\n\x0eListAuditReply\x12&\n\x07\x65ntries\x18\x01 \x03(\x0b\x32\x15.diegod.v1.AuditEntry\x12\x10\n\x08revision\x18\x02 \x01(\x04\x32N\n\x0c\x41uditService\x12>\n\x04List\x12\x1b.diegod.v1.ListAuditRequest\x1a\x19.diegod.v1.ListAuditReplyB\x14Z\x12\x64iegod/v1;diegodv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -34,11 +34,11 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._loaded_options = None
   _globals['DESCRIPTOR']._serialized_options = b'Z\022diegod/v1;diegodv1'
   _globals['_AUDITENTRY']._serialized_start=70
-  _globals['_AUDITENTRY']._serialized_end=237
-  _globals['_LISTAUDITREQUEST']._serialized_start=240
-  _globals['_LISTAUDITREQUEST']._serialized_end=375
-  _globals['_LISTAUDITREPLY']._serialized_start=377
-  _globals['_LISTAUDITREPLY']._serialized_end=451
-  _globals['_AUDITSERVICE']._serialized_start=453
-  _globals['_AUDITSERVICE']._serialized_end=531
+  _globals['_AUDITENTRY']._serialized_end=253
+  _globals['_LISTAUDITREQUEST']._serialized_start=256
+  _globals['_LISTAUDITREQUEST']._serialized_end=391
+  _globals['_LISTAUDITREPLY']._serialized_start=393
+  _globals['_LISTAUDITREPLY']._serialized_end=467
+  _globals['_AUDITSERVICE']._serialized_start=469
+  _globals['_AUDITSERVICE']._serialized_end=547
 # @@protoc_insertion_point(module_scope)

@@ -31,6 +31,7 @@ class AuditEntry(_message.Message):
     COUNT_FIELD_NUMBER: _builtins.int
     CAUSE_FIELD_NUMBER: _builtins.int
     CREDENTIAL_ID_FIELD_NUMBER: _builtins.int
+    PERSON_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
     """The revision of the change, or of the last of several"""
     by: _builtins.str
@@ -42,7 +43,9 @@ class AuditEntry(_message.Message):
     cause: _builtins.str
     """The reason that the caller gave"""
     credential_id: _builtins.str
-    """Set if the caller used a credential of `diegod user credentials`"""
+    """Set if the caller used a pipeline's credential, or had signed in"""
+    person: _builtins.str
+    """Who had signed in with OpenID Connect"""
     @_builtins.property
     def at(self) -> _timestamp_pb2.Timestamp: ...
     @_builtins.property
@@ -60,10 +63,11 @@ class AuditEntry(_message.Message):
         count: _builtins.int = ...,
         cause: _builtins.str = ...,
         credential_id: _builtins.str = ...,
+        person: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["at", b"at"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["at", b"at", "by", b"by", "cause", b"cause", "command", b"command", "count", b"count", "credential_id", b"credential_id", "names", b"names", "revision", b"revision"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["at", b"at", "by", b"by", "cause", b"cause", "command", b"command", "count", b"count", "credential_id", b"credential_id", "names", b"names", "person", b"person", "revision", b"revision"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -50,6 +50,8 @@ class User(_message.Message):
     DOMAINS_FIELD_NUMBER: _builtins.int
     SINCE_FIELD_NUMBER: _builtins.int
     BY_FIELD_NUMBER: _builtins.int
+    EMAILS_FIELD_NUMBER: _builtins.int
+    GROUPS_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     """As in spiffe://CLUSTER/user/NAME"""
     role: Global___User.Role.ValueType
@@ -61,6 +63,16 @@ class User(_message.Message):
 
     @_builtins.property
     def since(self) -> _timestamp_pb2.Timestamp: ...
+    @_builtins.property
+    def emails(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Who can sign in to the dashboard as this user with OpenID Connect. Only admins see those of other users.
+        Verified e-mail addresses, in lower case
+        """
+
+    @_builtins.property
+    def groups(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Values of the claim `groups`"""
+
     def __init__(
         self,
         *,
@@ -69,10 +81,12 @@ class User(_message.Message):
         domains: _abc.Iterable[_builtins.str] | None = ...,
         since: _timestamp_pb2.Timestamp | None = ...,
         by: _builtins.str = ...,
+        emails: _abc.Iterable[_builtins.str] | None = ...,
+        groups: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["since", b"since"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["by", b"by", "domains", b"domains", "name", b"name", "role", b"role", "since", b"since"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["by", b"by", "domains", b"domains", "emails", b"emails", "groups", b"groups", "name", b"name", "role", b"role", "since", b"since"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -87,12 +101,18 @@ class SetUserRequest(_message.Message):
     ROLE_FIELD_NUMBER: _builtins.int
     DOMAINS_FIELD_NUMBER: _builtins.int
     CAUSE_FIELD_NUMBER: _builtins.int
+    EMAILS_FIELD_NUMBER: _builtins.int
+    GROUPS_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     name: _builtins.str
     role: Global___User.Role.ValueType
     cause: _builtins.str
     @_builtins.property
     def domains(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
+    @_builtins.property
+    def emails(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
+    @_builtins.property
+    def groups(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
     def __init__(
         self,
         *,
@@ -101,10 +121,12 @@ class SetUserRequest(_message.Message):
         role: Global___User.Role.ValueType = ...,
         domains: _abc.Iterable[_builtins.str] | None = ...,
         cause: _builtins.str = ...,
+        emails: _abc.Iterable[_builtins.str] | None = ...,
+        groups: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "domains", b"domains", "name", b"name", "request_id", b"request_id", "role", b"role"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "domains", b"domains", "emails", b"emails", "groups", b"groups", "name", b"name", "request_id", b"request_id", "role", b"role"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -116,19 +138,25 @@ class SetUserReply(_message.Message):
 
     USER_FIELD_NUMBER: _builtins.int
     CALLER_BECAME_ADMIN_FIELD_NUMBER: _builtins.int
+    UNMAPPED_FIELD_NUMBER: _builtins.int
     caller_became_admin: _builtins.bool
     """Adding the first user also makes the caller an admin"""
     @_builtins.property
     def user(self) -> Global___User: ...
+    @_builtins.property
+    def unmapped(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The e-mail addresses and groups that the user had, and the request omits"""
+
     def __init__(
         self,
         *,
         user: Global___User | None = ...,
         caller_became_admin: _builtins.bool = ...,
+        unmapped: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["user", b"user"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["caller_became_admin", b"caller_became_admin", "user", b"user"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["caller_became_admin", b"caller_became_admin", "unmapped", b"unmapped", "user", b"user"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -259,6 +287,9 @@ class Credential(_message.Message):
     REVOKED_BY_FIELD_NUMBER: _builtins.int
     EPOCH_FIELD_NUMBER: _builtins.int
     STATE_FIELD_NUMBER: _builtins.int
+    PERSON_FIELD_NUMBER: _builtins.int
+    GROUP_FIELD_NUMBER: _builtins.int
+    LINK_SHA256_FIELD_NUMBER: _builtins.int
     credential_id: _builtins.str
     """16 hexadecimal digits"""
     user: _builtins.str
@@ -271,6 +302,12 @@ class Credential(_message.Message):
     """The cluster's epoch at its creation"""
     state: Global___Credential.State.ValueType
     """Computed for each reply"""
+    person: _builtins.str
+    """After OpenID Connect: the verified e-mail address, or else the token's subject"""
+    group: _builtins.str
+    """The group that admitted the person. Empty: the e-mail address did"""
+    link_sha256: _builtins.bytes
+    """The digest of a sign-in link that has not been used"""
     @_builtins.property
     def since(self) -> _timestamp_pb2.Timestamp: ...
     @_builtins.property
@@ -290,10 +327,13 @@ class Credential(_message.Message):
         revoked_by: _builtins.str = ...,
         epoch: _builtins.int = ...,
         state: Global___Credential.State.ValueType = ...,
+        person: _builtins.str = ...,
+        group: _builtins.str = ...,
+        link_sha256: _builtins.bytes = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["expires_at", b"expires_at", "revoked_at", b"revoked_at", "since", b"since"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["by", b"by", "credential_id", b"credential_id", "description", b"description", "epoch", b"epoch", "expires_at", b"expires_at", "revoked_at", b"revoked_at", "revoked_by", b"revoked_by", "since", b"since", "state", b"state", "user", b"user"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["by", b"by", "credential_id", b"credential_id", "description", b"description", "epoch", b"epoch", "expires_at", b"expires_at", "group", b"group", "link_sha256", b"link_sha256", "person", b"person", "revoked_at", b"revoked_at", "revoked_by", b"revoked_by", "since", b"since", "state", b"state", "user", b"user"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -310,6 +350,7 @@ class CreateCredentialRequest(_message.Message):
     DESCRIPTION_FIELD_NUMBER: _builtins.int
     CSR_FIELD_NUMBER: _builtins.int
     CAUSE_FIELD_NUMBER: _builtins.int
+    LINK_SHA256_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     credential_id: _builtins.str
     """16 random hexadecimal digits"""
@@ -319,6 +360,8 @@ class CreateCredentialRequest(_message.Message):
     csr: _builtins.bytes
     """PEM, for user/USER. Empty: the caller signs the certificate with an offline CA"""
     cause: _builtins.str
+    link_sha256: _builtins.bytes
+    """Instead of a CSR: the SHA-256 of a sign-in link's token, which starts with the credential's ID."""
     def __init__(
         self,
         *,
@@ -329,10 +372,11 @@ class CreateCredentialRequest(_message.Message):
         description: _builtins.str = ...,
         csr: _builtins.bytes = ...,
         cause: _builtins.str = ...,
+        link_sha256: _builtins.bytes = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "credential_id", b"credential_id", "csr", b"csr", "description", b"description", "request_id", b"request_id", "ttl_s", b"ttl_s", "user", b"user"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cause", b"cause", "credential_id", b"credential_id", "csr", b"csr", "description", b"description", "link_sha256", b"link_sha256", "request_id", b"request_id", "ttl_s", b"ttl_s", "user", b"user"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -1144,6 +1144,7 @@ class WatchServicesReply(_message.Message):
     POLICY_DIGEST_FIELD_NUMBER: _builtins.int
     PROGRESS_MS_FIELD_NUMBER: _builtins.int
     IS_PRIVATE_BY_DEFAULT_FIELD_NUMBER: _builtins.int
+    DASHBOARD_HOST_FIELD_NUMBER: _builtins.int
     rows_end: _builtins.bool
     """The initial state is complete, as of `revision`"""
     revision: _builtins.int
@@ -1154,6 +1155,8 @@ class WatchServicesReply(_message.Message):
     """The next reply follows within this time. 0: 2 s"""
     is_private_by_default: _builtins.bool
     """Only for routers. As in RenewReply"""
+    dashboard_host: _builtins.str
+    """Only for routers. Empty: the cluster serves no dashboard"""
     @_builtins.property
     def services(self) -> _containers.RepeatedCompositeFieldContainer[Global___Service]: ...
     @_builtins.property
@@ -1191,13 +1194,19 @@ class WatchServicesReply(_message.Message):
         policy_digest: _builtins.bytes = ...,
         progress_ms: _builtins.int = ...,
         is_private_by_default: _builtins.bool | None = ...,
+        dashboard_host: _builtins.str | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_is_private_by_default", b"_is_private_by_default", "is_private_by_default", b"is_private_by_default", "policy", b"policy", "served", b"served"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_dashboard_host", b"_dashboard_host", "_is_private_by_default", b"_is_private_by_default", "dashboard_host", b"dashboard_host", "is_private_by_default", b"is_private_by_default", "policy", b"policy", "served", b"served"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_is_private_by_default", b"_is_private_by_default", "instances", b"instances", "is_private_by_default", b"is_private_by_default", "maintenance", b"maintenance", "peers", b"peers", "policy", b"policy", "policy_digest", b"policy_digest", "progress_ms", b"progress_ms", "revision", b"revision", "rows_end", b"rows_end", "served", b"served", "services", b"services", "tasks", b"tasks"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_dashboard_host", b"_dashboard_host", "_is_private_by_default", b"_is_private_by_default", "dashboard_host", b"dashboard_host", "instances", b"instances", "is_private_by_default", b"is_private_by_default", "maintenance", b"maintenance", "peers", b"peers", "policy", b"policy", "policy_digest", b"policy_digest", "progress_ms", b"progress_ms", "revision", b"revision", "rows_end", b"rows_end", "served", b"served", "services", b"services", "tasks", b"tasks"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__dashboard_host: _TypeAlias = _typing.Literal["dashboard_host"]  # noqa: Y015
+    _WhichOneofArgType__dashboard_host: _TypeAlias = _typing.Literal["_dashboard_host", b"_dashboard_host"]  # noqa: Y015
     _WhichOneofReturnType__is_private_by_default: _TypeAlias = _typing.Literal["is_private_by_default"]  # noqa: Y015
     _WhichOneofArgType__is_private_by_default: _TypeAlias = _typing.Literal["_is_private_by_default", b"_is_private_by_default"]  # noqa: Y015
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__dashboard_host) -> _WhichOneofReturnType__dashboard_host | None: ...
+    @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__is_private_by_default) -> _WhichOneofReturnType__is_private_by_default | None: ...
 
 Global___WatchServicesReply: _TypeAlias = WatchServicesReply  # noqa: Y015

@@ -210,6 +210,8 @@ CELL_FEATURES = frozenset(
     }
 )
 ROUTER_FEATURES = frozenset({*_OF_ROUTE_FIELD.values(), CANARY_SHARE})
+#: A router reports this if it reserves the host name of the dashboard.
+DASHBOARD_ROUTE = "dashboard"
 
 # Nodes of cluster format 3 report no features. These two sets never change.
 _CELL_OF_FORMAT_3 = frozenset(

@@ -66,6 +66,7 @@ class _Update:
     policy: NetworkPolicy | None = None
     served: frozenset[str] | None = None
     is_private_by_default: bool | None = None
+    dashboard_host: str | None = None
 
 
 class ServiceDirectory:
@@ -89,6 +90,7 @@ class ServiceDirectory:
         self.policy = NetworkPolicy()
         self.maintenance: dict[str, list[RouteMaintenance]] = {}  # by domain; only for routers
         self.is_private_by_default = False  # only for routers
+        self.dashboard_host = ""  # only for routers
         self._served: frozenset[str] | None = None  # None: the BBS sends all services
         self.readers: WeakSet[ChangeReader] = WeakSet()
 
@@ -164,9 +166,11 @@ class ServiceDirectory:
             update.served = frozenset(reply.served.domains)
         if reply.HasField("is_private_by_default"):
             update.is_private_by_default = reply.is_private_by_default
+        if reply.HasField("dashboard_host"):
+            update.dashboard_host = reply.dashboard_host
 
     def _apply(self, update: _Update) -> bool:
-        before = self.peers_version, self.policy, self._served
+        before = self.peers_version, self.policy, self._served, self.dashboard_host
         changes = DirectoryChanges(
             set(self._store_services(update.services)),
             set(self._store_instances(update.instances)),
@@ -181,9 +185,11 @@ class ServiceDirectory:
         if update.is_private_by_default not in (None, self.is_private_by_default):
             self.is_private_by_default = not self.is_private_by_default
             changes.services.update(self.services)
+        if update.dashboard_host is not None:
+            self.dashboard_host = update.dashboard_host
         for reader in self.readers:
             reader.unread.add(changes)
-        after = self.peers_version, self.policy, self._served
+        after = self.peers_version, self.policy, self._served, self.dashboard_host
         return changes != DirectoryChanges() or before != after
 
     def _store_services(self, rows: Mapping[str, Service | None]) -> Iterator[str]:

@@ -15,6 +15,7 @@ from diegod.models import limits
 from diegod.models.backups import policy as backup_policy
 from diegod.models.definitions.image_reference import registry_image
 from diegod.models.errors import Problem
+from diegod.models.network.host_names import ascii_hostname, hostname_problems
 from diegod.models.settings.grants import normal_path, parse_grant
 from diegod.models.validation import field_rules as rules
 
@@ -27,6 +28,19 @@ HOST_PORT_CLIENTS = "host-port-clients"
 #: The prefix of the keys that replace the official images of builders, such as base-image.python.
 BASE_IMAGE = "base-image."
 _BASE_IMAGE_KEY = re.compile(r"base-image\.[a-z0-9][a-z0-9_-]{0,63}")
+#: The host name at which the routers serve the dashboard.
+DASHBOARD_HOST = "dashboard.host"
+NO_DASHBOARD = (
+    "the cluster does not serve the dashboard. An admin can enable it: "
+    f"diegod config set {DASHBOARD_HOST} HOST"
+)
+OIDC_ISSUER = "dashboard.oidc.issuer"
+OIDC_CLIENT_ID = "dashboard.oidc.client_id"
+OIDC_CLIENT_SECRET = "dashboard.oidc.client_secret"  # noqa: S105 - it is a key's name
+DASHBOARD_KEYS = (DASHBOARD_HOST, OIDC_ISSUER, OIDC_CLIENT_ID, OIDC_CLIENT_SECRET)
+_ISSUER = re.compile(
+    r"(https://[\w.-]+|http://(localhost|127\.0\.0\.1))(:\d{1,5})?(/[^\s?#]*)?", re.ASCII
+)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -36,6 +50,7 @@ class SettingKey:
     is_list: bool = False  # `set` adds values; otherwise it replaces the only value
     per_domain: bool = False
     per_cell: bool = False
+    is_secret: bool = False  # only admins can read the value
 
 
 def _normal_image(text: str) -> str:
@@ -63,7 +78,39 @@ def _normal_network(text: str) -> str:
     )
 
 
+def _normal_host(text: str) -> str:
+    host = ascii_hostname(text.strip())
+    for problem in hostname_problems("", host):
+        raise ValueError(problem.message)
+    if host.startswith("*") or host.rpartition(".")[2].isdecimal():
+        raise ValueError(f'"{host}" is not the name of one host, like dashboard.example.com')
+    return host
+
+
+def _normal_issuer(text: str) -> str:
+    """A final slash is part of the issuer, so it is retained."""
+    issuer = text.strip()
+    if not _ISSUER.fullmatch(issuer) or not issuer.isprintable():
+        raise ValueError(
+            f'"{rules.shortened(text)}" is not an HTTPS URL, like https://accounts.google.com'
+        )
+    if "/.well-known/" in issuer:
+        raise ValueError('specify the "issuer" in this document, and not the document\'s URL')
+    return issuer
+
+
+def _normal_word(text: str) -> str:
+    """The message omits the value, which may be a secret."""
+    if not (word := text.strip()) or not (word.isascii() and word.isprintable()):
+        raise ValueError("the value must be one line of ASCII characters")
+    return word
+
+
 KEYS: Mapping[str, SettingKey] = {
+    DASHBOARD_HOST: SettingKey(normalize=_normal_host),
+    OIDC_ISSUER: SettingKey(normalize=_normal_issuer),
+    OIDC_CLIENT_ID: SettingKey(normalize=_normal_word),
+    OIDC_CLIENT_SECRET: SettingKey(normalize=_normal_word, is_secret=True),
     PUBLISH_ALL: SettingKey(normalize=_normal_boolean),
     HOST_PORT_CLIENTS: SettingKey(normalize=_normal_network, is_list=True),
     GRANTS: SettingKey(

@@ -34,7 +34,8 @@ differ and one of them is quarantined. So each change to a rule applies only fro
         their machines' addresses. The brain stops the instances of a plain volume for a move. The
         cluster stores the results of the checks of backup repositories. A definition is
         rejected if it would drop a moved route by accident, close a redirect loop, or send all
-        requests to canaries. A workload can be in a network of another domain.
+        requests to canaries. A workload can be in a network of another domain. Users sign in to
+        the dashboard, whose host name no route can have.
 
 A rule checks `view.cluster_format() >= FORMAT_3`; a whole command or record kind declares
 `from_format`. The leader raises the format once every member supports the next one. A new cluster

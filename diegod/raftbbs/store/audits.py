@@ -22,7 +22,9 @@ class AuditTrail:
     def __init__(self) -> None:
         self._entries: list[AuditEntry] = []
 
-    def note(self, command: Command, decision: Decision, revision: int, at_ns: int) -> None:
+    def note(
+        self, command: Command, decision: Decision, revision: int, at_ns: int, person: str = ""
+    ) -> None:
         kind = command.WhichOneof("command") or ""
         if not RULES[kind].audited:
             return
@@ -30,7 +32,7 @@ class AuditTrail:
         key = (command.by, command.credential_id, kind, command.cause)
         if last is None or (last.by, last.credential_id, last.command, last.cause) != key:
             last = AuditEntry(by=command.by, command=kind, cause=command.cause, at=stamp(at_ns))
-            last.credential_id = command.credential_id
+            last.credential_id, last.person = command.credential_id, person
             self._entries.append(last)
         last.revision = revision
         last.count += 1

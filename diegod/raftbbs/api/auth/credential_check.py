@@ -15,14 +15,14 @@ def check_credential(state: StateView, caller: Principal, called: Method) -> Non
         raise DomainError(
             Reason.UNAUTHENTICATED,
             f"credential {caller.credential_id} of user {caller.id} {problem}. "
-            f"Create a new one: diegod user credentials {caller.id}",
+            f"Create a new one: diegod user credentials {caller.id}, or diegod login",
         )
     if called.name in DENIED_TO_CREDENTIALS:
         raise DomainError(
             Reason.PERMISSION_DENIED,
-            "DIEGOD_CREDENTIALS cannot be used to create credentials, certificates or join tokens, "
-            "to add members, to set up backups or read their keys, or to change users or the CA. "
-            "Use a context with a user certificate",
+            "DIEGOD_CREDENTIALS and diegod login cannot be used to create credentials, "
+            "certificates or join tokens, to add members, to set up backups or read their keys, "
+            "or to change users or the CA. Use a context with a user certificate",
         )
 
 

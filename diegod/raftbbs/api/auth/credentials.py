@@ -5,12 +5,14 @@ from collections.abc import Callable, Iterator
 from diegod.internal.v1 import command_pb2 as c
 from diegod.models import limits
 from diegod.models.errors import DomainError, Problem, Reason
+from diegod.models.settings.keys import DASHBOARD_HOST, NO_DASHBOARD
 from diegod.models.timestamps import NS_PER_S
 from diegod.raftbbs.api.auth.issuer import load_issuer
 from diegod.raftbbs.api.auth.permissions import require_admin
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid
 from diegod.raftbbs.core.formats import FORMAT_4
 from diegod.raftbbs.core.resources.credentials import state_of
+from diegod.raftbbs.core.resources.settings import setting_value
 from diegod.rpc.handlers import Handlers
 from diegod.security.certificate import not_after_s
 from diegod.security.errors import SecurityError
@@ -45,6 +47,8 @@ class CredentialService:
         if not self._handle.has_format(FORMAT_4):
             message = "credentials need cluster format 4: upgrade every BBS member first"
             raise DomainError(Reason.INVALID_STATE_TRANSITION, message)
+        if request.link_sha256:
+            self._require_dashboard()
         if request.csr:
             return await self._create_signed(request, caller)
         credential = await self._register(request, caller, self._wall() + request.ttl_s)
@@ -103,9 +107,16 @@ class CredentialService:
             user=request.user,
             description=request.description,
             expires_at_ns=int(expiry_s) * NS_PER_S,
+            link_sha256=request.link_sha256,
         )
         await self._handle.write(caller, request, c.Command(create_credential=create))
         return self._get(request.credential_id)
+
+    def _require_dashboard(self) -> None:
+        """The setting also implies cluster format 5."""
+        with self._handle.state() as state:
+            if not setting_value(state, DASHBOARD_HOST):
+                raise DomainError(Reason.INVALID_STATE_TRANSITION, NO_DASHBOARD)
 
     def _require_owner(self, caller: Principal, user: str, action: str) -> None:
         if user != caller.id:
@@ -141,6 +152,10 @@ def _problems(request: api.CreateCredentialRequest, caller: Principal) -> Iterat
     if not limits.CREDENTIAL_TTL_S_MIN <= request.ttl_s <= limits.CREDENTIAL_TTL_S_MAX:
         days = limits.CREDENTIAL_TTL_S_MAX // 86_400
         yield Problem("ttl_s", f"must be between 1 minute and {days} days")
+    is_short = request.ttl_s <= limits.SIGN_IN_S
+    if request.link_sha256 and (len(request.link_sha256) != 32 or request.csr or not is_short):
+        why = f"must have 32 bytes, no csr, and a ttl_s of at most {limits.SIGN_IN_S}"
+        yield Problem("link_sha256", why)
     chars_max = limits.CREDENTIAL_DESCRIPTION_CHARS_MAX
     if len(request.description) > chars_max or not request.description.isprintable():
         yield Problem("description", f"must be one line of at most {chars_max} characters")

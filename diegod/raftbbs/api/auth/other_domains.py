@@ -14,7 +14,7 @@ from google.protobuf.message import Message
 from diegod.config.cluster_keys import is_file_key
 from diegod.models.definitions.image_owners import visible_names
 from diegod.models.definitions.image_reference import registry_image
-from diegod.models.settings.keys import BASE_IMAGE
+from diegod.models.settings.keys import BASE_IMAGE, DASHBOARD_HOST
 from diegod.models.validation.defaults import DEFAULT_DOMAIN
 from diegod.raftbbs.api.auth.own_hostnames import hide_ingress
 from diegod.raftbbs.store.state import StateView
@@ -168,7 +168,7 @@ def _hide_record(record: Any, domains: Collection[str], state: StateView) -> Non
     row = _row_of(record)
     if isinstance(row, r.Setting) and row.key.startswith(BASE_IMAGE):
         return  # the builds of every domain use these images
-    if isinstance(row, r.Setting) and is_file_key(row.key):
+    if isinstance(row, r.Setting) and (is_file_key(row.key) or row.key == DASHBOARD_HOST):
         return  # it belongs to no domain, and the handler has redacted credentials
     if isinstance(row, r.Cell):
         _keep(row.pulls, [each for each in row.pulls if _is_own_pull(each, domains, state)])

@@ -6,13 +6,14 @@ from collections.abc import Callable, Iterable
 from diegod.config.cluster_changes import change_problems, key_problems
 from diegod.config.cluster_keys import HIDDEN, cluster_key, is_secret
 from diegod.internal.v1 import command_pb2 as c
-from diegod.models.errors import Problem
+from diegod.models.errors import DomainError, Problem, Reason
 from diegod.models.network.floating import parse_floating_address
 from diegod.models.network.host_port import host_of
-from diegod.models.settings.keys import declared_key
+from diegod.models.settings.keys import DASHBOARD_KEYS, declared_key
 from diegod.models.settings.table import setting_key
 from diegod.models.validation.field_rules import shortened
 from diegod.raftbbs.api.auth.redaction import hide_setting
+from diegod.raftbbs.api.cluster.dashboard_settings import GetIngress, require_servable
 from diegod.raftbbs.api.member_handle import MemberHandle, invalid
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
@@ -29,8 +30,14 @@ PluginValueCheck = Callable[[str, str], str]
 
 
 class SettingService:
-    def __init__(self, handle: MemberHandle, check: PluginValueCheck | None = None) -> None:
+    def __init__(
+        self,
+        handle: MemberHandle,
+        check: PluginValueCheck | None = None,
+        get_ingress: GetIngress | None = None,
+    ) -> None:
         self._check = check
+        self._get_ingress = get_ingress
         self._handle = handle
 
     def handlers(self) -> Handlers:
@@ -41,11 +48,14 @@ class SettingService:
         }
 
     async def set(self, request: api.SetSettingRequest, caller: Principal) -> api.SetSettingReply:
-        _prepare(request)
+        _prepare(request, caller)
         if self._check and (problem := self._check(request.key, request.values[0])):
             raise invalid([Problem("", problem)])
         if request.key == "router.floating_addresses":
             self._require_unused(json.loads(request.values[0]))
+        if request.key in DASHBOARD_KEYS:
+            value = request.values[0]
+            await require_servable(self._handle, self._get_ingress, caller, request.key, value)
         declared = declared_key(request.key)
         change = c.SetSetting(
             key=request.key,
@@ -76,7 +86,7 @@ class SettingService:
     async def unset(
         self, request: api.UnsetSettingRequest, caller: Principal
     ) -> api.UnsetSettingReply:
-        _prepare(request)
+        _prepare(request, caller)
         change = c.UnsetSetting(
             key=request.key, domain=request.domain, cell_ids=request.cell_ids, values=request.values
         )
@@ -103,8 +113,14 @@ def _is_admin(state: StateView, caller: Principal) -> bool:
     return user.role == User.ADMIN if user else not state.has_users()
 
 
-def _prepare(request: api.SetSettingRequest | api.UnsetSettingRequest) -> None:
+def _prepare(request: api.SetSettingRequest | api.UnsetSettingRequest, caller: Principal) -> None:
     """Validate and normalize a request, and add the change to its cause for the audit log."""
+    if caller.credential_id and request.key in DASHBOARD_KEYS:  # it could choose its own provider
+        raise DomainError(
+            Reason.PERMISSION_DENIED,
+            f"DIEGOD_CREDENTIALS and diegod login cannot be used to change {request.key}. Use a "
+            "context with a user certificate",
+        )
     is_set = isinstance(request, api.SetSettingRequest)
     found = change_problems(
         request.key, request.domain, request.cell_ids, request.values, is_set=is_set
@@ -117,7 +133,7 @@ def _prepare(request: api.SetSettingRequest | api.UnsetSettingRequest) -> None:
         request.values[:] = [file_key.encode(request.values)]
     request.cell_ids[:] = sorted({*request.cell_ids})
     cells = f" on {_joined(request.cell_ids)}" if request.cell_ids else ""
-    shown = HIDDEN if is_set and is_secret(request.key) else _joined(request.values)
+    shown = HIDDEN if request.values and is_secret(request.key) else _joined(request.values)
     change = f"{shown or 'all values'}{cells}"
     request.cause = f"{request.cause}: {change}" if request.cause else change
 

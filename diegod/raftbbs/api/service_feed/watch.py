@@ -11,6 +11,7 @@ from contextlib import aclosing
 from diegod.internal.v1.ring_pb2 import WatchServicesReply, WatchServicesRequest
 from diegod.models.definitions import features
 from diegod.models.errors import DomainError, Reason
+from diegod.models.settings.keys import DASHBOARD_HOST
 from diegod.raftbbs.api.cluster.earlier_routers import EarlierRouters
 from diegod.raftbbs.api.member_handle import MemberHandle, unhurried
 from diegod.raftbbs.api.service_feed.network_stream import (
@@ -21,6 +22,7 @@ from diegod.raftbbs.api.service_feed.network_stream import (
 from diegod.raftbbs.api.service_feed.rows import ROWS_PER_REPLY, add_proxy_rows
 from diegod.raftbbs.api.service_feed.withheld_routes import adapt, resend_for_maintenance
 from diegod.raftbbs.core.formats import FORMAT_4, is_private_by_default
+from diegod.raftbbs.core.resources.settings import setting_value
 from diegod.raftbbs.feed import FeedWatcher, Interest
 from diegod.raftbbs.store.state import StateView
 from diegod.rpc.handlers import Handlers
@@ -66,6 +68,7 @@ class ServiceWatch:
                     self._earlier.notice(caller.id)
                 with self._handle.state() as state:  # raising the format changes it, too
                     reply.is_private_by_default = is_private_by_default(state)
+                    reply.dashboard_host = setting_value(state, DASHBOARD_HOST)
                 yield reply
 
     def _adapted(

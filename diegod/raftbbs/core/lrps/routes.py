@@ -10,9 +10,12 @@ from diegod.models.errors import Reason
 from diegod.models.network.claims import ANY_HOST
 from diegod.models.network.moved_routes import record_move
 from diegod.models.network.routes import claims, http_claim
+from diegod.models.settings.keys import DASHBOARD_HOST
 from diegod.raftbbs.core.decision import Refused
+from diegod.raftbbs.core.formats import FORMAT_5
 from diegod.raftbbs.core.lrps import passthrough_hosts
 from diegod.raftbbs.core.resources import owners
+from diegod.raftbbs.core.resources.settings import setting_value
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.definition_pb2 import Routes, TcpRoute
 from diegod.v1.record_pb2 import DesiredLrp
@@ -20,6 +23,12 @@ from diegod.v1.record_pb2 import DesiredLrp
 
 def taken(view: View, desired: DesiredLrp) -> Refused | None:
     """By name who has them, if it is another LRP."""
+    if reserved := _of_dashboard(view, desired):
+        return Refused(
+            Reason.RESOURCE_CONFLICT,
+            f"{desired.process_guid} cannot use the route {reserved[0]}, because the dashboard has "
+            "that host name. Choose another one",
+        )
     others = _others(view, desired)
     if not others:
         return passthrough_hosts.shared_host(view, desired)
@@ -38,6 +47,7 @@ def taken(view: View, desired: DesiredLrp) -> Refused | None:
 def leave_taken(view: View, desired: DesiredLrp, context: CommandContext) -> None:
     """Of an earlier version, drop the routes that another LRP or domain has got since."""
     lost = {*_others(view, desired), *_of_other_domains(view, desired, context)}
+    lost.update(_of_dashboard(view, desired))
     shared = passthrough_hosts.conflicts(view, desired, {})
     lost.update(http_claim(route.hostname, route.path) for route, _, _ in shared)
     if not lost:
@@ -54,6 +64,14 @@ def leave_taken(view: View, desired: DesiredLrp, context: CommandContext) -> Non
     )
     desired.routes.CopyFrom(kept)
     record_move(desired, ())
+
+
+def _of_dashboard(view: View, desired: DesiredLrp) -> list[str]:
+    """Any path of the dashboard's host name would share its origin and its cookie."""
+    if not desired.routes.http or view.cluster_format() < FORMAT_5:
+        return []
+    host = setting_value(view, DASHBOARD_HOST)
+    return [http_claim(host, each.path) for each in desired.routes.http if each.hostname == host]
 
 
 def _of_other_domains(view: View, desired: DesiredLrp, context: CommandContext) -> Iterator[str]:

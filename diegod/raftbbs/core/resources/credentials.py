@@ -1,4 +1,4 @@
-"""Rules for credentials: user certificates for pipelines, which can be revoked one by one.
+"""Rules for credentials: user certificates for pipelines and sign-ins, revocable one by one.
 
 A credential is accepted only while it has a valid record. A revoked record is retained until its
 certificate has expired, so that its ID cannot be registered again.
@@ -10,9 +10,10 @@ from diegod.models.cluster.epochs import epoch_of
 from diegod.models.errors import Reason
 from diegod.models.timestamps import NS_PER_S, nanoseconds, stamp
 from diegod.raftbbs.core.decision import Decision, RecordsKept, Refused
-from diegod.raftbbs.core.formats import FORMAT_4
+from diegod.raftbbs.core.formats import FORMAT_4, FORMAT_5
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.record_kind import USER, CommandRule, RecordKind
+from diegod.raftbbs.core.resources.sign_in import BAD_LINK, is_mapped, is_unused_link
 from diegod.raftbbs.core.view import CommandContext, View
 from diegod.v1.user_pb2 import Credential, User
 
@@ -32,6 +33,39 @@ def create(view: View, command: c.CreateCredential, context: CommandContext) -> 
         return not_found("user", command.user)
     if (known := view.get(Credential, command.credential_id)) is not None:
         return _repeat_creation(known, command, context)
+    return _added(view, command, context)
+
+
+def sign_in(view: View, command: c.SignIn, context: CommandContext) -> Decision:
+    """The command is sent in the user's name. It succeeds only once for each link or ID token."""
+    known = view.get(Credential, command.credential_id)
+    if command.link_sha256:
+        is_valid = known and state_of(known, context.revision, context.at_ns) == Credential.VALID
+        if not (known and is_valid and is_unused_link(known, command.link_sha256, context.at_ns)):
+            return Refused(Reason.UNAUTHENTICATED, BAD_LINK)
+        known.ClearField("link_sha256")
+        return RecordsKept((known,), context.revision)
+    if known is not None:
+        return Refused(Reason.UNAUTHENTICATED, "this ID token was already used. Sign in again")
+    user = view.get(User, context.caller_id)
+    if user is None or not is_mapped(user, command.person, command.group):
+        return Refused(Reason.PERMISSION_DENIED, f"the access of {command.person} was just removed")
+    new = c.CreateCredential(
+        credential_id=command.credential_id,
+        user=user.name,
+        description=f"sign-in of {command.person}",
+        expires_at_ns=context.at_ns + limits.SIGN_IN_S * NS_PER_S,
+    )
+    return _added(view, new, context, command.person, command.group)
+
+
+def _added(
+    view: View,
+    command: c.CreateCredential,
+    context: CommandContext,
+    person: str = "",
+    group: str = "",
+) -> Decision:
     others = list(view.scan(Credential))
     deleted = _expired_before(others, context.at_ns - _RETAINED_AFTER_EXPIRY_NS)
     own = [each for each in others if each.user == command.user]
@@ -51,6 +85,9 @@ def create(view: View, command: c.CreateCredential, context: CommandContext) -> 
         by=context.by,
         expires_at=stamp(command.expires_at_ns),
         epoch=epoch_of(context.revision),
+        person=person,
+        group=group,
+        link_sha256=command.link_sha256,
     )
     return RecordsKept((credential,), context.revision, forgotten=deleted)
 
@@ -69,6 +106,13 @@ def revoke_all(view: View, user: str | None, context: CommandContext) -> tuple[C
         each for each in view.scan(Credential) if user in (None, each.user) and not each.revoked_by
     ]
     return tuple(_mark_revoked(each, context) for each in active)
+
+
+def revoke_unmapped(view: View, user: User, context: CommandContext) -> list[Credential]:
+    """Return the records that sign out the people whose address or group the user has lost."""
+    own = (each for each in view.scan(Credential) if each.user == user.name and each.person)
+    lost = [e for e in own if not e.revoked_by and not is_mapped(user, e.person, e.group)]
+    return [_mark_revoked(each, context) for each in lost]
 
 
 def _repeat_creation(
@@ -100,6 +144,7 @@ KIND = RecordKind(
     from_format=FORMAT_4,
     commands={
         "create_credential": CommandRule(USER, create, deduplicated=False),
+        "sign_in": CommandRule(USER, sign_in, from_format=FORMAT_5, deduplicated=False),
         "revoke_credential": CommandRule(USER, revoke),
     },
 )

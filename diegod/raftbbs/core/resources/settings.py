@@ -83,6 +83,11 @@ def stored_row(view: View, key: str, domain: str, cell_id: str) -> Setting:
     return row or Setting(key=key, domain=domain, cell_id=cell_id)
 
 
+def setting_value(view: View, key: str) -> str:
+    """Return the value of a key that has only one for the whole cluster, or ""."""
+    return "".join(stored_row(view, key, "", "").values)
+
+
 def with_values(row: Setting, values: Iterable[str]) -> Sequence[RowChange]:
     """Return the change that gives the row these values, if there is one."""
     new = sorted(set(values))

@@ -9,7 +9,7 @@ from diegod.internal.v1 import command_pb2 as c
 from diegod.models.errors import Reason
 from diegod.models.timestamps import stamp
 from diegod.raftbbs.core.decision import Decision, RecordRemoved, RecordsKept, Refused
-from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4
+from diegod.raftbbs.core.formats import FORMAT_3, FORMAT_4, FORMAT_5
 from diegod.raftbbs.core.guards import not_found
 from diegod.raftbbs.core.record_kind import (
     USER,
@@ -22,16 +22,22 @@ from diegod.v1.user_pb2 import User
 
 
 def save(view: View, command: c.SaveUser, context: CommandContext) -> Decision:
-    """The first one makes the caller an admin as well, who would else be out by it."""
+    """Adding the first user also makes the caller an admin, who would otherwise lose access."""
     known = {user.name: user for user in view.users()}
     kept = [_user(command.name, command.role, command.domains, context)]
+    if view.cluster_format() >= FORMAT_5:
+        kept[0].emails.extend(sorted(set(command.emails)))
+        kept[0].groups.extend(sorted(set(command.groups)))
+    if refusal := _mapped_twice(kept[0], known.values()):
+        return refusal
     if view.cluster_format() >= FORMAT_4 and _is_repeat(known.get(command.name), kept[0]):
         return RecordsKept((), context.revision, is_repeat=True)
     if not known and command.name != context.caller_id:
         kept.insert(0, _user(context.caller_id, User.ADMIN, (), context))
     if not _has_admin({**known, **{user.name: user for user in kept}}.values()):
         return _nobody_left(command.name)
-    return RecordsKept(tuple(kept), context.revision)
+    revoked = credentials.revoke_unmapped(view, kept[-1], context)
+    return RecordsKept((*revoked, *kept), context.revision)
 
 
 def remove(view: View, command: c.RemoveUser, context: CommandContext) -> Decision:
@@ -59,7 +65,17 @@ def _user(
 
 
 def _is_repeat(old: User | None, new: User) -> bool:
-    return old is not None and (old.role, old.domains, old.by) == (new.role, new.domains, new.by)
+    fields = ("role", "domains", "by", "emails", "groups")
+    return old is not None and all(getattr(old, each) == getattr(new, each) for each in fields)
+
+
+def _mapped_twice(new: User, users: Iterable[User]) -> Refused | None:
+    for other in (each for each in users if each.name != new.name):
+        shared = {*new.emails} & {*other.emails} or {*new.groups} & {*other.groups}
+        if shared:
+            message = f"{min(shared)} already signs in as user {other.name}: remove it there first"
+            return Refused(Reason.RESOURCE_CONFLICT, message)
+    return None
 
 
 def _has_admin(users: Iterable[User]) -> bool:

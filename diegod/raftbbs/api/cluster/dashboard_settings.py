@@ -1,0 +1,53 @@
+"""Rejects a setting of the dashboard that the cluster cannot serve safely."""
+
+from collections.abc import Awaitable, Callable
+
+from diegod.models.definitions.features import DASHBOARD_ROUTE
+from diegod.models.errors import DomainError, Reason
+from diegod.models.network import claims
+from diegod.models.settings.keys import DASHBOARD_HOST
+from diegod.raftbbs.api.member_handle import MemberHandle
+from diegod.raftbbs.core.formats import FORMAT_5
+from diegod.raftbbs.store.state import StateView
+from diegod.security.identity import Principal
+from diegod.v1.ingress_pb2 import GetIngressReply, GetIngressRequest
+
+GetIngress = Callable[[GetIngressRequest, Principal], Awaitable[GetIngressReply]]
+
+
+async def require_servable(
+    handle: MemberHandle, get_ingress: GetIngress | None, caller: Principal, key: str, value: str
+) -> None:
+    """Raises DomainError."""
+    why = (
+        "" if handle.has_format(FORMAT_5) else "it needs cluster format 5. Upgrade every BBS member"
+    )
+    if not why and key == DASHBOARD_HOST:
+        ingress = await get_ingress(GetIngressRequest(), caller) if get_ingress else None
+        with handle.state() as state:
+            why = _obstacle(state, value) or _earlier_router(ingress or GetIngressReply())
+    if why:
+        raise DomainError(Reason.INVALID_STATE_TRANSITION, f"cannot set {key}: {why}")
+
+
+def _obstacle(state: StateView, host: str) -> str:
+    if not state.has_users():
+        return "the cluster has no users. Add one: diegod user add NAME --role ROLE"
+    if state.authority() is None:
+        return (
+            "the cluster does not store its CA key, which signs the credential of each sign-in. "
+            "Import it with diegod ca import, or use diegod dashboard on your own machine"
+        )
+    for holder in state.holders(claims.host(host)):
+        if holder.process_guid:
+            return f"LRP {holder.process_guid} has a route for {host}. Choose another host name"
+    return ""
+
+
+def _earlier_router(ingress: GetIngressReply) -> str:
+    """Such a router would pass the dashboard's requests to a workload with a wildcard route."""
+    reporting = (each for each in ingress.routers if each.is_reporting)
+    earlier = [each.node_id for each in reporting if DASHBOARD_ROUTE not in each.features]
+    for node_id in (*earlier, *ingress.earlier_router_ids):
+        return f"router {node_id} runs an earlier release. Upgrade it first"
+    return ""

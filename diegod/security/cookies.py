@@ -1,0 +1,31 @@
+"""Encrypts the dashboard's session cookie, so that every member can read it and no one else."""
+
+from base64 import urlsafe_b64encode
+from collections.abc import Sequence
+
+from cryptography.fernet import Fernet, InvalidToken
+from cryptography.hazmat.primitives.hashes import SHA256
+from cryptography.hazmat.primitives.kdf.hkdf import HKDF
+
+from diegod.security.authority import Authority
+from diegod.security.request import private_pem
+from diegod.world.packed_words import pack_word, unpack_word
+
+
+def cookie_key(authority: Authority) -> str:
+    """All members derive the same key. It does not reveal the CA's key."""
+    derivation = HKDF(SHA256(), length=32, salt=None, info=b"diegod dashboard cookie")
+    return urlsafe_b64encode(derivation.derive(private_pem(authority.key))).decode()
+
+
+def encrypt_cookie(key: str, parts: Sequence[bytes]) -> str:
+    """The padding is omitted, because a cookie would need quotes for it."""
+    return Fernet(key).encrypt(pack_word(parts).encode()).decode().rstrip("=")
+
+
+def decrypt_cookie(key: str, cookie: str) -> tuple[bytes, ...]:
+    """Return no parts if the cookie was not made with this key."""
+    try:
+        return tuple(unpack_word(Fernet(key).decrypt(f"{cookie}==").decode()))
+    except (InvalidToken, ValueError):
+        return ()

@@ -1,0 +1,142 @@
+"""Authenticates a person with an OpenID Connect provider. The only module that imports authlib.
+
+It uses the authorization code flow with PKCE. Each call blocks, and reads the provider's current
+metadata and keys, so nothing is cached that could be out of date.
+"""
+
+import ssl
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from hashlib import sha256
+from typing import Any
+
+from authlib.common.errors import AuthlibBaseError
+from authlib.integrations.base_client import BaseApp, FrameworkIntegration, OAuth2Mixin, OpenIDMixin
+from authlib.integrations.requests_client import OAuth2Session
+from joserfc.errors import JoseError
+from requests import RequestException
+
+from diegod.models import limits
+from diegod.models.errors import DomainError, Reason
+from diegod.models.hints.printable import one_line
+
+_TIMEOUT_S = 8.0
+_CLOCK_SKEW_S = 60
+_ENDPOINTS = ("authorization_endpoint", "token_endpoint", "jwks_uri")
+#: Some providers reject a scope that they do not list. Authentik has the groups in `profile`.
+_OPTIONAL_SCOPES = ("profile", "groups")
+_MESSAGE_CHARS_MAX = 400
+
+
+@dataclass(frozen=True)
+class OidcProvider:
+    issuer: str
+    client_id: str
+    client_secret: str = field(repr=False)  # empty for a public client
+
+
+@dataclass(frozen=True)
+class OidcIdentity:
+    subject: str
+    email: str  # in lower case; empty unless the provider has verified it
+    groups: frozenset[str]
+    unverified_email: str = ""
+
+    @property
+    def person(self) -> str:
+        return self.email or self.subject
+
+
+class _Application(OAuth2Mixin[Any], OpenIDMixin, BaseApp[Any]):
+    client_cls = OAuth2Session
+
+
+def authorization_url(provider: OidcProvider, redirect_uri: str, verifier: str, state: str) -> str:
+    """Raises DomainError."""
+    with _connected(provider) as app:
+        offered = app.server_metadata.get("scopes_supported") or ()
+        scopes = ["openid", "email", *(each for each in _OPTIONAL_SCOPES if each in offered)]
+        found = app.create_authorization_url(
+            redirect_uri,
+            scope=" ".join(scopes),
+            state=state,
+            nonce=_nonce(verifier),
+            code_verifier=verifier,
+        )
+        return str(found["url"])
+
+
+def verified_identity(
+    provider: OidcProvider, redirect_uri: str, verifier: str, code: str
+) -> OidcIdentity:
+    """Exchange the code for an ID token, and verify that token. Raises DomainError."""
+    with _connected(provider) as app:
+        tokens = app.fetch_access_token(redirect_uri, code=code, code_verifier=verifier)
+        claims = app.parse_id_token(tokens, _nonce(verifier), leeway=_CLOCK_SKEW_S)
+        if claims is None:
+            raise ValueError("its response has no ID token")
+        details: Mapping[str, Any] = {}
+        if "userinfo_endpoint" in app.server_metadata and not {"email", "groups"} <= claims.keys():
+            details = app.userinfo(token={**tokens, "userinfo": claims})
+        return _identity(claims, details)
+
+
+def _identity(claims: Mapping[str, Any], details: Mapping[str, Any]) -> OidcIdentity:
+    """Some providers put only the subject into the ID token, and the rest into `details`."""
+    source = claims if {"email", "email_verified"} <= claims.keys() else details or claims
+    email, groups = _text(source.get("email")), claims.get("groups", details.get("groups"))
+    is_verified = source.get("email_verified") in (True, "true") and email.isascii()
+    listed = groups if isinstance(groups, list) else [groups]
+    if not (subject := _text(claims["sub"])):
+        raise ValueError("its ID token has no valid subject")
+    return OidcIdentity(
+        subject,
+        email.lower() if is_verified else "",
+        frozenset(filter(None, map(_text, listed))),
+        "" if is_verified else email,
+    )
+
+
+def _text(value: object) -> str:
+    is_text = isinstance(value, str) and value.isprintable()
+    return str(value) if is_text and len(str(value)) <= limits.USER_IDENTITY_BYTES_MAX else ""
+
+
+def _nonce(verifier: str) -> str:
+    return sha256(f"nonce {verifier}".encode()).hexdigest()
+
+
+@contextmanager
+def _connected(provider: OidcProvider) -> Iterator[_Application]:
+    app = _Application(
+        FrameworkIntegration("diegod"),
+        client_id=provider.client_id,
+        client_secret=provider.client_secret or None,
+        server_metadata_url=f"{provider.issuer.rstrip('/')}/.well-known/openid-configuration",
+        client_kwargs={
+            "code_challenge_method": "S256",
+            "default_timeout": _TIMEOUT_S,
+            "verify": ssl.get_default_verify_paths().cafile or True,  # the host's CAs
+        },
+    )
+    try:
+        _require_tls(provider, app.load_server_metadata())
+        yield app
+    except RequestException as error:
+        raise _failure(Reason.FAILED, f"a request to {provider.issuer} failed: {error}") from None
+    except (AuthlibBaseError, JoseError, ValueError, TypeError, KeyError, AttributeError) as error:
+        why = f"the sign-in with {provider.issuer} was rejected: {error}"
+        raise _failure(Reason.UNAUTHENTICATED, why) from None
+
+
+def _require_tls(provider: OidcProvider, metadata: Mapping[str, Any]) -> None:
+    """Only an issuer on loopback can have the scheme http."""
+    schemes = ("https://", provider.issuer.partition("//")[0] + "//")
+    for name in (*_ENDPOINTS, *({"userinfo_endpoint"} & metadata.keys())):
+        if not str(metadata.get(name)).startswith(schemes):
+            raise ValueError(f"its {name} is not an HTTPS URL")
+
+
+def _failure(reason: Reason, message: str) -> DomainError:
+    return DomainError(reason, one_line(message[:_MESSAGE_CHARS_MAX]))
