@@ -31,6 +31,8 @@ def _of_current_version(lrp: DesiredLrp, facts: StatusFacts, now: float) -> Reco
         return at_rest(f"the canaries are healthy. To continue: diegod lrp promote {guid}")
     if rollout.state == Rollout.PAUSED:
         why = f" ({rollout.reason})" if rollout.reason else ""
+        if any(row.crash_count and not row.routable for row in facts.instances or ()):
+            return at_rest(f"the rollout is paused{why}. To find the cause: diegod logs {guid}")
         return at_rest(f"the rollout is paused{why}. To continue: diegod lrp resume {guid}")
     if rollout.state == Rollout.ROLLING:
         return _rolling(lrp, facts, now)

@@ -13,6 +13,7 @@ from diegod.models.errors import DomainError, Reason
 from diegod.models.lifecycle.instance_health import EXITED
 from diegod.models.lifecycle.listening import is_reachable
 from diegod.models.lifecycle.standbys import is_standby
+from diegod.status.services import why_unreachable
 from diegod.v1.brain_pb2 import ExplainReply
 from diegod.v1.cell_pb2 import CellStatus
 from diegod.v1.definition_pb2 import LrpDefinition
@@ -193,7 +194,8 @@ def _count(lrp: DesiredLrp, instances: Sequence[ActualLrp]) -> str:
     rollout = f", rollout {Rollout.State.Name(lrp.rollout.state)}" if rolling else ""
     exited = sum(row.finished for row in instances)
     others = _standbys(lrp, instances) + (f", {exited} {EXITED}" if exited else "")
-    return f"{serving}{of} running and routable{others}{rollout}"
+    closed = f", but {why}" if (why := why_unreachable(lrp, instances)) else ""
+    return f"{serving}{of} running and routable{others}{rollout}{closed}"
 
 
 def _standbys(lrp: DesiredLrp, instances: Iterable[ActualLrp]) -> str:

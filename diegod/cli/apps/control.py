@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from diegod.cli.apps.group import AppArgument, app
-from diegod.cli.apps.summary import AppSummary
 from diegod.cli.terminal.render import print_row
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.signals import cancelled_by_sigterm
@@ -14,6 +13,7 @@ from diegod.cli.terminal.verbs import verb
 from diegod.deploy.apps.control import restart_app, start_app, stop_app
 from diegod.deploy.apps.naming import app_name
 from diegod.deploy.lookup.apps import find_app, processes
+from diegod.views.app_summary import AppSummary
 from diegod.views.tables import RecordView
 
 if TYPE_CHECKING:

@@ -1,7 +1,6 @@
 """`diegod app logs`: prints the logs of an app's processes, its build or its release command."""
 
-from collections.abc import Sequence
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
@@ -14,21 +13,13 @@ from diegod.cli.terminal.output import prefixed
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import verb
 from diegod.deploy.apps.naming import app_name
+from diegod.deploy.logs.containers import last_task, logged_instances
 from diegod.deploy.logs.follower import LogFollower
-from diegod.deploy.logs.previous import previous_instances
 from diegod.deploy.logs.scopes import AppScope
 from diegod.deploy.lookup.apps import find_app, find_process, process_type
-from diegod.deploy.lookup.workloads import or_none
 from diegod.deploy.texts import task_result
 from diegod.models.hints.printable import one_line
-from diegod.v1.record_pb2 import ActualLrp, App, DesiredLrp, Task
-
-if TYPE_CHECKING:
-    from diegod.client import Client
-
-_Labelled = list[tuple[str, ActualLrp]]
-#: Each index costs a request. For the others, there is `diegod logs --previous`.
-_PREVIOUS_INDEXES_MAX = 20
+from diegod.v1.record_pb2 import Task
 
 
 @verb(app, "logs", finds_names=True)
@@ -77,13 +68,15 @@ async def logs(
     async with session.client() as client:
         found = await find_app(client, app_name(name))
         lrps = [find_process(found, process)] if process else list(found.lrps)
-        current, previous = ([], []) if build or release else await _instances(client, lrps)
+        current, previous = (
+            ([], []) if build or release else await logged_instances(client, lrps, process_type)
+        )
         labels = [f"{process_type(lrp)}/{max(lrp.instances - 1, 0)}" for lrp in lrps]
         widths = map(len, [*labels, *(label for label, _ in previous)])
         style = LogStyle(None if build or release else max(widths, default=0), timestamps, first)
         output = LogFollower(session, client, prefixed(style), flags.tail or None)
         if build or release:
-            await _copy_task(output, await _last_task(client, found.app, build=build), flags)
+            await _copy_task(output, await last_task(client, found.app, build=build), flags)
         elif flags.follow:
             await output.read(previous)
             await output.follow([AppScope(found.app.name, found.app.domain, process)])
@@ -99,31 +92,6 @@ async def logs(
                     session.say(one_line(f"release {last.number} failed: {last.failure_reason}"))
     if output.incomplete and not flags.follow:
         raise CliError("the logs of some containers are incomplete", NO_ANSWER)
-
-
-async def _last_task(client: "Client", row: App, *, build: bool) -> Task:
-    guid = row.staging_task_guid if build else row.release_task_guid
-    what = "build" if build else "release command"
-    if not guid:
-        raise CliError(f"app {row.name} has not run a {what} in the cluster", NOT_FOUND)
-    task = await or_none(client.tasks.get(guid, in_domain=row.domain))
-    if task is None:
-        raise CliError(f"the last {what} of app {row.name} is no longer retained", NOT_FOUND)
-    return task
-
-
-async def _instances(client: "Client", lrps: Sequence[DesiredLrp]) -> tuple[_Labelled, _Labelled]:
-    """Return the instances that have a log, and those that they replaced."""
-    current, previous = [], []
-    for lrp in lrps:
-        rows, kind = await client.lrps.instances(process_guid=lrp.process_guid), process_type(lrp)
-        current += [(f"{kind}/{row.index}", row) for row in rows if row.cell_id or row.last_cell_id]
-        known = {row.instance_guid for row in rows}
-        for index in range(min(max(lrp.instances, 1), _PREVIOUS_INDEXES_MAX)):
-            earlier = await or_none(previous_instances(client, lrp.process_guid, rows, index))
-            label = f"{kind}/{index} (previous)"
-            previous += [(label, row) for row in earlier or () if row.instance_guid not in known]
-    return current, previous
 
 
 async def _copy_task(output: LogFollower, task: Task, flags: LogFlags) -> None:

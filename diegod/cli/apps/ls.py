@@ -3,11 +3,11 @@
 from collections import defaultdict
 
 from diegod.cli.apps.group import app
-from diegod.cli.apps.summary import AppSummary
 from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import DomainOption, verb
 from diegod.deploy.lookup.apps import processes
+from diegod.views.app_summary import AppSummary
 from diegod.views.records import running_of, since
 from diegod.views.tables import Column, RecordView
 

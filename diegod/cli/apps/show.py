@@ -3,7 +3,6 @@
 from collections.abc import Iterator
 
 from diegod.cli.apps.group import AppArgument, app
-from diegod.cli.apps.summary import AppSummary
 from diegod.cli.terminal.render import print_fields, print_json, print_rows, print_yaml
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
@@ -16,6 +15,7 @@ from diegod.specs.json_form import json_form
 from diegod.v1.app_pb2 import AppConfig, GetAppReply
 from diegod.v1.record_pb2 import DesiredLrp, Task
 from diegod.views import records
+from diegod.views.app_summary import AppSummary
 from diegod.views.tables import Column, RecordView
 
 

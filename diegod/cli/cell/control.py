@@ -1,11 +1,9 @@
 """`diegod cell cordon|uncordon|drain|rm`: takes a cell out of service, or returns it to service."""
 
-import asyncio
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
-from diegod.cli.cell.drain_progress import Drain, Look
 from diegod.cli.cell.group import app, find
 from diegod.cli.record.cell_volumes import volume_warnings
 from diegod.cli.terminal.asking import YesOption, is_agreed
@@ -14,20 +12,10 @@ from diegod.cli.terminal.errors import FAILED, REFUSED, CliError
 from diegod.cli.terminal.render import print_row
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
-from diegod.deploy.lookup.replica_cells import cells_for_copies
-from diegod.models.definitions.features import REPLICATED_VOLUMES
-from diegod.models.errors import DomainError, Reason
-from diegod.models.replication.directories import is_replicated
+from diegod.deploy.waiting.drain import DRAIN_DEADLINE_S, wait_until_empty
 from diegod.v1.cell_pb2 import CellStatus, ControlCellReply, ControlCellRequest
-from diegod.v1.imported_image_pb2 import ListImportedImagesReply
-from diegod.v1.record_pb2 import Cell, Task
+from diegod.v1.record_pb2 import Cell
 from diegod.views.records import cell_view
-
-if TYPE_CHECKING:
-    from diegod.client import Client
-
-#: A drain is looked at this often.
-LOOK_EVERY_S = 1.0
 
 CellArgument = Annotated[str, typer.Argument(metavar="CELL", help="Full cell ID.")]
 
@@ -73,7 +61,7 @@ async def drain(
             "Time after which the remaining containers are stopped (default: 10m).",
             least_ms=1000,
         ),
-    ] = 600,
+    ] = DRAIN_DEADLINE_S,
     detach: Annotated[
         bool, typer.Option("--detach", help="Return without waiting for the cell to be empty.")
     ] = False,
@@ -106,68 +94,8 @@ async def drain(
         how_long = f"is draining, with a deadline of {deadline_s:g} s"
         _say(session, reply, how_long, "is already draining")
         if not detach:
-            await _until_empty(session, client, cell_id)
+            await wait_until_empty(session, client, cell_id)
     _print(session, status, reply)
-
-
-async def _until_empty(session: Session, client: "Client", cell_id: str) -> None:
-    progress = Drain()
-    try:
-        while True:
-            look = await _look(client, cell_id)
-            now = session.clock.wall()
-            for line in progress.observe(look, now):
-                session.say(line)
-            verdict = progress.verdict(look, now)
-            if verdict is not None:
-                break
-            await asyncio.sleep(progress.next_look_s(look, now, LOOK_EVERY_S))
-    except asyncio.CancelledError:
-        session.say(
-            f"\nthe drain of {cell_id} continues in the background. To check it: diegod cell show "
-            f"{cell_id}"
-        )
-        raise
-    verdict.check()
-    session.say(f"{verdict.message}. To return it to service: diegod cell uncordon {cell_id}")
-
-
-async def _look(client: "Client", cell_id: str) -> Look:
-    """The cell, what is on it, and the other instances of the processes on it."""
-    status = await client.cells.get(cell_id)
-    instances = await client.lrps.instances(cell_id=cell_id)
-    tasks = await client.tasks.list(cell_id=cell_id)
-    others = []
-    for guid in sorted({row.process_guid for row in instances}):
-        rows = await client.lrps.instances(process_guid=guid)
-        others += [row for row in rows if cell_id not in (row.cell_id, row.placed_cell_id)]
-    instances.sort(key=lambda row: (row.process_guid, row.index, row.presence))
-    going_on = [task for task in tasks if task.state in (Task.PENDING, Task.RUNNING)]
-    has_pool = REPLICATED_VOLUMES in status.cell.features
-    has_volumes = has_pool or any(row.needs.volumes for row in instances)
-    volumes = await client.volumes.list() if has_volumes else ()
-    replicated = [s.volume for s in volumes if is_replicated(s.volume) and not s.volume.removing]
-    targets = await cells_for_copies(client) if replicated else []
-    shared = [each.volume.name for each in volumes if each.volume.shared]
-    return Look(
-        status,
-        instances,
-        others,
-        going_on,
-        shared,
-        await _imported_images(client),
-        replicated,
-        targets,
-    )
-
-
-async def _imported_images(client: "Client") -> ListImportedImagesReply:
-    try:
-        return await client.imported_images.overview(with_layers=True)
-    except DomainError as error:
-        if error.reason is not Reason.UNIMPLEMENTED:  # members of the first release have none
-            raise
-        return ListImportedImagesReply()
 
 
 @verb(app, "rm")

@@ -20,10 +20,10 @@ from diegod.cli.terminal.errors import NOT_FOUND, USAGE, CliError
 from diegod.cli.terminal.render import print_rows
 from diegod.cli.terminal.session import Output, Session
 from diegod.cli.terminal.verbs import verb
-from diegod.deploy.checks.route_warnings import lost_options
 from diegod.deploy.documents.lrps import store
 from diegod.deploy.lookup.refs import split_instance
 from diegod.deploy.lookup.workloads import caller_domain, find_lrp, or_none
+from diegod.deploy.lrp_control import control, roll, stop_lrp
 from diegod.deploy.texts import instance_ref
 from diegod.deploy.waiting.lrps import (
     wait_until_gone,
@@ -33,62 +33,23 @@ from diegod.deploy.waiting.lrps import (
 )
 from diegod.models.definitions.image_reference import registry_image, without_digest
 from diegod.models.lifecycle.dependencies import latest_instances
-from diegod.models.network.workload_names import name_of
 from diegod.specs.json_form import json_form
 from diegod.v1.definition_pb2 import LrpDefinition
-from diegod.v1.lrp_pb2 import ControlLrpReply, ControlLrpRequest
+from diegod.v1.lrp_pb2 import ControlLrpRequest
 from diegod.v1.record_pb2 import LrpVersion
 from diegod.views.lrp_versions import diff_lines, version_view
 
 if TYPE_CHECKING:
-    from diegod.client import Client
     from diegod.client.lrps import Verb
 
-_OF_ITS_VERSION = (ControlLrpRequest.PROMOTE, ControlLrpRequest.ROLLBACK)
 _HEALTHY, _GONE = "healthy", "gone"
 
 
-async def _control(
-    client: "Client", ref: str, asked: "Verb.ValueType", to_version: int = 0
-) -> ControlLrpReply:
-    """Which version is meant by `promote` and `rollback` depends on what there is: those two are
-    done to the LRP as it was looked up, and not to what somebody made of it since."""
-    command = f"diegod lrp {ControlLrpRequest.Verb.Name(asked).lower()}"
-    before = (await find_lrp(client, ref, command)).desired_lrp
-    seen = before.provenance.revision if asked in _OF_ITS_VERSION else 0
-    return await client.lrps.control(
-        before.process_guid,
-        asked,
-        to_version=to_version,
-        expected_revision=seen,
-        cause=command,
-    )
-
-
 async def _roll(
-    session: Session,
-    name: str,
-    asked: "Verb.ValueType",
-    said: str,
-    *,
-    detach: bool,
-    to_version: int = 0,
+    session: Session, name: str, asked: "Verb.ValueType", *, detach: bool, to_version: int = 0
 ) -> None:
-    """A verb after which instances come up."""
-    is_rollback = asked == ControlLrpRequest.ROLLBACK
     async with session.client() as client:
-        found = await find_lrp(client, name, "diegod lrp rollback") if is_rollback else None
-        before = found.desired_lrp if found else None
-        reply = await _control(client, name, asked, to_version)
-        desired = reply.desired_lrp
-        if before is not None and before.HasField("waiting") and before.version == desired.version:
-            said = "{name}: the waiting version is discarded, and version {version} stays"
-        text = said.format(name=name_of(desired), version=desired.version)
-        session.say(f"{name_of(desired)}: no change" if reply.unchanged else text)
-        for line in lost_options(before.routes, desired.routes) if before else ():
-            session.say(line)
-        if not detach:
-            await wait_until_up(session, client, desired)
+        desired = await roll(session, client, name, asked, detach=detach, to_version=to_version)
     print_changed(session, [desired])
 
 
@@ -111,8 +72,7 @@ async def restart(
     """
     if pull and await _run_newer_image(session, name, detach=detach):
         return
-    said = "{name} is restarting as version {version}"
-    await _roll(session, name, ControlLrpRequest.RESTART, said, detach=detach)
+    await _roll(session, name, ControlLrpRequest.RESTART, detach=detach)
 
 
 async def _run_newer_image(session: Session, name: str, *, detach: bool) -> bool:
@@ -142,21 +102,19 @@ async def _run_newer_image(session: Session, name: str, *, detach: bool) -> bool
 @verb(app, "start", finds_names=True)
 async def start(session: Session, name: NameArgument, detach: DetachOption = False) -> None:
     """Start a stopped LRP."""
-    await _roll(session, name, ControlLrpRequest.START, "{name} is starting", detach=detach)
+    await _roll(session, name, ControlLrpRequest.START, detach=detach)
 
 
 @verb(app, "resume", finds_names=True)
 async def resume(session: Session, name: NameArgument, detach: DetachOption = False) -> None:
     """Resume a paused rolling update."""
-    said = "{name}: the rollout of version {version} is resumed"
-    await _roll(session, name, ControlLrpRequest.RESUME, said, detach=detach)
+    await _roll(session, name, ControlLrpRequest.RESUME, detach=detach)
 
 
 @verb(app, "promote", finds_names=True)
 async def promote(session: Session, name: NameArgument, detach: DetachOption = False) -> None:
     """Approve the canaries and update the remaining instances."""
-    said = "{name}: version {version} is promoted"
-    await _roll(session, name, ControlLrpRequest.PROMOTE, said, detach=detach)
+    await _roll(session, name, ControlLrpRequest.PROMOTE, detach=detach)
 
 
 @verb(app, "rollback", finds_names=True)
@@ -188,8 +146,7 @@ async def rollback(
         diegod lrp history web
         diegod lrp rollback web --to 3
     """
-    said = "{name} is rolling back, as new version {version}"
-    await _roll(session, name, ControlLrpRequest.ROLLBACK, said, detach=detach, to_version=to)
+    await _roll(session, name, ControlLrpRequest.ROLLBACK, detach=detach, to_version=to)
 
 
 @verb(app, "pause", finds_names=True)
@@ -199,7 +156,7 @@ async def pause(session: Session, name: NameArgument) -> None:
     Use `lrp resume` to continue it.
     """
     async with session.client() as client:
-        desired = (await _control(client, name, ControlLrpRequest.PAUSE)).desired_lrp
+        desired = (await control(client, name, ControlLrpRequest.PAUSE)).desired_lrp
     guid = desired.process_guid
     what = f"the rollout of version {desired.version} is paused"
     session.say(f"{guid}: {what}. To continue: diegod lrp resume {guid}")
@@ -213,13 +170,7 @@ async def stop(session: Session, name: NameArgument, detach: DetachStopOption = 
     Use `lrp start` to run it again. Files that its containers wrote outside of volumes are deleted.
     """
     async with session.client() as client:
-        reply = await _control(client, name, ControlLrpRequest.STOP)
-        desired = reply.desired_lrp
-        was = "was already stopped" if reply.unchanged else "is stopped"
-        report = session.say if detach else session.step
-        report(f"{name_of(desired)} {was}; its instances are being stopped")
-        if not detach:
-            await wait_until_gone(session, client, desired, removed=False)
+        desired = await stop_lrp(session, client, name, detach=detach)
     print_changed(session, [desired])
 
 

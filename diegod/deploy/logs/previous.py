@@ -28,8 +28,13 @@ async def previous_instances(
 def previous_of(story: list[Transition], now: ActualLrp | None) -> ActualLrp | None:
     """Return the previous instance that ran at the same index, or None."""
     present = now.instance_guid if now is not None and now.state != ActualLrp.CRASHED else ""
+    return next((row for row in earlier_of(story) if row.instance_guid != present), None)
+
+
+def earlier_of(story: list[Transition]) -> list[ActualLrp]:
+    """Return the instances of a story that have run on a cell, the latest first."""
+    cells: dict[str, str] = {}
     for line in reversed(story):
-        ran = line.state.partition(" ")[0] in _RAN
-        if ran and line.cell_id and line.instance_guid not in ("", present):
-            return ActualLrp(instance_guid=line.instance_guid, last_cell_id=line.cell_id)
-    return None
+        if line.state.partition(" ")[0] in _RAN and line.cell_id and line.instance_guid:
+            cells.setdefault(line.instance_guid, line.cell_id)
+    return [ActualLrp(instance_guid=guid, last_cell_id=cell) for guid, cell in cells.items()]

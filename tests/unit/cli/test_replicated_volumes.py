@@ -2,12 +2,12 @@
 
 import pytest
 
-from diegod.cli.cell.drain_progress import Drain, Look
 from diegod.cli.terminal.errors import FAILED, NOT_FOUND, REFUSED, USAGE
 from diegod.cli.volume import failover, moving
 from diegod.client import cluster_format
 from diegod.dashboard.replication_rows import replication_row
 from diegod.deploy.waiting import volume_conversion
+from diegod.deploy.waiting.drain_progress import Drain, Look
 from diegod.models.definitions.features import REPLICATED_VOLUMES
 from diegod.models.errors import Reason
 from diegod.v1 import volume_pb2 as api

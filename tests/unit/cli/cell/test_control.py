@@ -2,9 +2,8 @@
 
 import pytest
 
-from diegod.cli.cell import control
-from diegod.cli.cell.drain_progress import Drain, Look, blocker
 from diegod.cli.terminal.errors import DONE, FAILED
+from diegod.deploy.waiting.drain_progress import Drain, Look, blocker
 from diegod.models.errors import DomainError, Reason
 from diegod.v1 import record_pb2
 from diegod.v1.cell_pb2 import (
@@ -87,7 +86,7 @@ def test_cordon_and_uncordon(
 def test_drain_says_what_blocks_and_ends_when_the_cell_is_empty(
     cells: FakeCluster, run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(control, "LOOK_EVERY_S", 0.0)
+    monkeypatch.setattr("diegod.deploy.waiting.drain.LOOK_EVERY_S", 0.0)
     result = run("cell", "drain", "cell-1", "--deadline-s", "70")
     assert result.status == 0
     assert result.err.splitlines() == [
@@ -249,7 +248,7 @@ def imported(*holders: str, others: tuple[str, ...] = ("cell-2",)) -> ListImport
 
 @pytest.fixture
 def idle(cells: FakeCluster, monkeypatch: pytest.MonkeyPatch) -> FakeCluster:
-    monkeypatch.setattr(control, "LOOK_EVERY_S", 0.0)
+    monkeypatch.setattr("diegod.deploy.waiting.drain.LOOK_EVERY_S", 0.0)
     cells.streams = {"TaskService/List": [], "LrpService/ListInstances": []}
     return cells
 

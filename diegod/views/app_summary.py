@@ -1,4 +1,4 @@
-"""Describes an app for `app ls` and `app show`. Pure."""
+"""Describes an app for `app ls`, `app show` and the dashboard. Pure."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass

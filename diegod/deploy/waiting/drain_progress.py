@@ -1,6 +1,6 @@
 """Describes the tasks and instances that remain on a draining cell, and why each one remains.
 
-Pure. Polling the cluster belongs in `control.py`.
+Pure. Polling the cluster belongs in `drain.py`.
 """
 
 from collections.abc import Collection, Sequence
