@@ -31,7 +31,7 @@ async def run() -> Iterator[str]:
         return iter(["needs chromium: sh tools/chromium.sh"])
     with tempfile.TemporaryDirectory() as folder:
         async with chromium(Path(folder)) as tab, a_site() as site, _filled(site):
-            await tab.open(f"{site.url}/?token={site.admission.new_token()}")
+            await tab.open(f"{site.url}/?token={site.admission.new_token()}#/cluster")
             await tab.until(f"document.querySelectorAll('.boxes .box').length == {_INSTANCES}")
             await tab.tell("Performance.enable")
             await tab.value(_WATCH_FRAMES)

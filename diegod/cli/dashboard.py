@@ -2,34 +2,30 @@
 
 import asyncio
 import os
+import socket
 import sys
-import webbrowser
-from collections.abc import AsyncIterator, Callable, Mapping
-from contextlib import asynccontextmanager, suppress
+from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
+from diegod.cli.terminal.browser import show_link
 from diegod.cli.terminal.errors import FAILED, CliError
 from diegod.cli.terminal.session import Session
 from diegod.cli.terminal.verbs import single, verb
 from diegod.config.default_file import DEFAULT_FILE
 from diegod.config.load import load_settings
 from diegod.dashboard.auth import Admission
-from diegod.dashboard.board import Board
-from diegod.dashboard.following import ClusterFollower
 from diegod.models.network.host_port import join_host_port, split_host_port
 from diegod.world import RandomIds
-
-if TYPE_CHECKING:
-    from diegod.dashboard.server import DashboardServer
 
 app = single()
 
 _HOST = "127.0.0.1"
-#: Without any of these a browser would be one of text, in the terminal that we print to.
-_SCREENS = ("DISPLAY", "WAYLAND_DISPLAY")
+_HOW_TO_OPEN = (
+    "Open the dashboard with this one-time link. Press Enter for a new link, or Ctrl-C to exit."
+)
 
 
 @verb(app, "dashboard")
@@ -49,11 +45,11 @@ async def dashboard(
         bool, typer.Option("--print-url", help="Print the URL without opening a browser.")
     ] = False,
 ) -> None:
-    """Open a live web dashboard for monitoring the cluster.
+    """Open a live web dashboard on this machine.
 
-    Shows cells, services, Compose projects, routes, certificates, volumes, backups, tasks,
-    schedules and alarms, with live CPU, memory and request charts. The dashboard is reachable only
-    from this machine and is read-only: for each action it shows the command to run.
+    Shows apps, Compose projects, services, routes, volumes, tasks and cells, with their problems,
+    logs and charts. Its actions, such as restart and roll back, use your context. It is reachable
+    only from this machine. For a team, see dashboard.host in `diegod config set --help`.
 
     Each link works once. Press Enter for a new link, and Ctrl-C to exit.
 
@@ -62,39 +58,35 @@ async def dashboard(
         # Use a fixed port for an SSH tunnel, and only print the link
         diegod dashboard --port 8900 --print-url
     """
-    from diegod.dashboard.server import DashboardServer  # takes a moment to import
-    from diegod.dashboard.views import PageViews
+    from diegod.dashboard.server.application import serving  # these take a moment to import
+    from diegod.dashboard.server.local_gate import LocalGate
+    from diegod.dashboard.viewer import Viewer
 
     host, port = (_HOST, port) if port else _listen(session.environ)
-    admission, board = Admission(RandomIds()), Board()
     async with session.client() as client:
-        follower = ClusterFollower(client, board, session.clock, session.context)
-        views = PageViews(client, board, session.clock, session.context, client.connection.user)
-        server = DashboardServer(client, board, admission, session.clock, session.context, views)
-        async with follower.following() as end, _served(server, host, port) as place:
+        gate = LocalGate(Viewer(client, session.clock, session.context), Admission(RandomIds()))
+        with _listener(host, port) as listener:
+            place = join_host_port(host, listener.getsockname()[1])
 
             def link() -> str:
-                return f"http://{place}/?token={admission.new_token()}"
+                return f"http://{place}/?token={gate.admission.new_token()}"
 
-            _show(session, link(), is_opened=not print_url and _has_screen(session.environ))
-            _on_enter(lambda: print(link(), flush=True))
-            await end
+            async with gate.own_viewer.follower.following() as end, serving(gate, listener):
+                session.say(_HOW_TO_OPEN)
+                show_link(link(), session.environ, is_opened=not print_url)
+                _on_enter(lambda: print(link(), flush=True))
+                await end
 
 
-@asynccontextmanager
-async def _served(server: "DashboardServer", host: str, port: int) -> AsyncIterator[str]:
-    """HOST:PORT, as a URL has it."""
+def _listener(host: str, port: int) -> socket.socket:
+    family = socket.AF_INET6 if ":" in host else socket.AF_INET
     try:
-        runner, port = await server.start(host, port)
+        return socket.create_server((host, port), family=family)
     except OSError as error:
         why = os.strerror(error.errno).lower() if error.errno else str(error)
         address = join_host_port(host, port)
         what = f"cannot listen on {address} ({why}). Choose another port with --port N"
         raise CliError(what, FAILED) from None
-    try:
-        yield join_host_port(host, port)
-    finally:
-        await runner.cleanup()
 
 
 def _listen(environ: Mapping[str, str]) -> tuple[str, int]:
@@ -105,21 +97,6 @@ def _listen(environ: Mapping[str, str]) -> tuple[str, int]:
         if settings.dashboard.listen:
             return split_host_port(settings.dashboard.listen)
     return _HOST, 0
-
-
-def _has_screen(environ: Mapping[str, str]) -> bool:
-    return sys.platform != "linux" or any(environ.get(name) for name in _SCREENS)
-
-
-def _show(session: Session, link: str, *, is_opened: bool) -> None:
-    """Print the link alone on stdout, so that a script can read it."""
-    session.say(
-        "Open the dashboard with this one-time link. Press Enter for a new link, or Ctrl-C to exit."
-    )
-    print(link, flush=True)
-    if is_opened:
-        with suppress(webbrowser.Error):
-            webbrowser.open(link)
 
 
 def _on_enter(then: Callable[[], None]) -> None:

@@ -1,6 +1,7 @@
-"""A live, read-only web view of the cluster. `diegod dashboard` serves it.
+"""The web dashboard. `diegod dashboard` serves it locally, and members run `hosted` for a team.
 
     following (watches the cluster) ─► board (cards, and unsent changes) ─► server ─► page/
+    page/ ─► server ─► actions ─► diegod.deploy
 
 The formatting of records does not belong here: the page shares `diegod.views` with the CLI.
 """

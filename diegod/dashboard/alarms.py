@@ -1,6 +1,6 @@
 """Collects the alarms at the top of the page: failures, and rollouts that need an operator. Pure.
 
-Problems that `diegod status` also reports belong in `observe.attention`.
+Problems that `diegod status` also reports belong in `views.attention`.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -25,6 +25,8 @@ _SERIOUS = ("mass loss", "alarm")
 class DashboardAlarm:
     concern: Concern
     is_serious: bool
+    page: str = ""  # of the workload that it is about, such as lrp/web
+    lines: Sequence[str] = ()  # the end of that workload's log
 
     def form(self, context: str | None = None) -> Mapping[str, object]:
         concern = self.concern
@@ -33,26 +35,34 @@ class DashboardAlarm:
             "text": concern.text.strip(),
             "command": in_context(concern.command, context),
             "serious": self.is_serious,
+            "page": self.page,
+            "lines": list(self.lines),
         }
 
 
 @dataclass
 class Shortfalls:
-    """Since when each LRP has had fewer instances than desired."""
+    """Since when each LRP has failed, or has had fewer instances than desired."""
 
     since: dict[str, float] = field(default_factory=dict)
 
     def settled(
-        self, reply: GetStatusReply, why: Callable[[str], str], now: float
+        self,
+        reply: GetStatusReply,
+        why: Callable[[str], str],
+        now: float,
+        failing: Mapping[str, str] | None = None,
     ) -> Iterator[Concern]:
-        """`why`: what an instance of an LRP lacks, as far as one says so."""
-        short = {each.process_guid: each for each in reply.short_lrps}
-        self.since = {guid: self.since.get(guid, now) for guid in short}
-        for guid, each in short.items():
+        """`why` returns the cause, or "". `failing` has the states of the LRPs that fail."""
+        texts = {guid: f"it is {state}" for guid, state in (failing or {}).items()}
+        for each in reply.short_lrps:
+            texts[each.process_guid] = f"{each.running} of {each.desired} instances are running"
+        self.since = {guid: self.since.get(guid, now) for guid in texts}
+        for guid, text in texts.items():
             if now - self.since[guid] >= SETTLED_S:
-                told = f": {why(guid)}" if why(guid) else ""
-                text = f"{each.running} of {each.desired} instances are running{told}"
-                yield Concern(guid, text, f"diegod explain {guid}")
+                yield Concern(
+                    guid, ": ".join(filter(None, (text, why(guid)))), f"diegod explain {guid}"
+                )
 
 
 def alarms(
@@ -64,14 +74,18 @@ def alarms(
 ) -> list[DashboardAlarm]:
     """The serious ones come first: the problems of the health verdict, and failing workloads."""
     reply, problems = health.status, health.problems
-    waiting = {each.about: each for each in _for_a_person(lrps)}
-    serious = [*map(_concern_of, problems), *(waiting.pop(each.about, each) for each in short)]
+    failing = {each.about: each for each in short}
+    # Resuming or promoting a rollout does not help while its instances fail.
+    waiting = [each for each in _for_a_person(lrps) if each.about not in failing]
+    serious = [*map(_concern_of, problems)]
     reported = {text for each in problems for text in (each.what, each.line)}
-    others = [*held_back(reply, domains, now), *told(reply, now), *waiting.values()]
+    others = [*held_back(reply, domains, now), *told(reply, now)]
     others += network_concerns([each for each in health.findings if each.text not in reported])
     is_expired = any(c.state == IngressCertificate.EXPIRED for c in health.ingress.certificates)
     (serious if is_expired else others).extend(ingress_concerns(health.ingress, now))
     found = [DashboardAlarm(each, True) for each in serious]
+    found += [DashboardAlarm(each, True, f"lrp/{each.about}") for each in failing.values()]
+    found += [DashboardAlarm(each, False, f"lrp/{each.about}") for each in waiting]
     found += [
         DashboardAlarm(each, each.about in _SERIOUS)
         for each in others

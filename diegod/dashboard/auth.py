@@ -14,6 +14,7 @@ class Admission:
     def __init__(self, ids: Ids) -> None:
         self._ids = ids
         self._token = ""
+        self._used: list[str] = []
         #: What an admitted browser shows from then on.
         self.cookie = ids.new_id()
 
@@ -26,8 +27,14 @@ class Admission:
         """Whether it is the token, which is void from now on."""
         is_right = bool(self._token) and _is_same(token, self._token)
         if is_right:
+            self._used.append(self._token)
             self._token = ""
         return is_right
+
+    def has_used(self, token: str) -> bool:
+        """An action also needs this. Browsers send the cookie to every port of this machine, so
+        a container with a published port can obtain it. Only our own origin stores the token."""
+        return any(_is_same(token, each) for each in self._used)
 
     def knows(self, cookie: str) -> bool:
         return _is_same(cookie, self.cookie)

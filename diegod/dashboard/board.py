@@ -20,12 +20,10 @@ from diegod.dashboard.cards import (
     schedule_card,
     task_card,
 )
-from diegod.dashboard.crashes import crash_groups
 from diegod.dashboard.volume_rows import backed_up_volume
 from diegod.models.lifecycle.canaries import canary_revision
 from diegod.v1.record_pb2 import ActualLrp, Change, DesiredLrp, Task, TaskSchedule
 from diegod.views.picture import COLORS, color_of, look, whereabouts
-from diegod.views.records import instance_note
 
 #: Kind and key: ("instance", its guid), ("cluster", "").
 Name = tuple[str, str]
@@ -193,13 +191,18 @@ class Board:
     def instances_of(self, process_guid: str) -> Collection[ActualLrp]:
         return self._instances.get(process_guid, {}).values()
 
+    def failing(self) -> dict[str, str]:
+        """Return the state of each LRP that fails, by its guid."""
+        cards = ((guid, self.card((LRP, guid))) for guid in self._lrps)
+        return {guid: card["state"] for guid, card in cards if card and card["is_failing"]}
+
     def why_short(self, process_guid: str) -> str:
-        """Explain why an LRP has too few instances. A repeated crash has its count."""
-        rows = sorted(self.instances_of(process_guid), key=lambda row: row.index)
-        for group in crash_groups(rows):
+        """Explain why an LRP fails, or has too few instances. A repeated crash has its count."""
+        card = self.card((LRP, process_guid)) or {}
+        for group in card.get("crashes", ()):
             if group["is_current"] and group["count"] > 1:
                 return f"{group['count']} crashes: {group['reason']}"
-        return next(filter(None, map(instance_note, rows)), "")
+        return str(card.get("cause", ""))
 
     def open(self, focus: Focus | None = None) -> BoardReader:
         """A browser that has seen nothing yet."""

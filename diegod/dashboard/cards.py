@@ -17,6 +17,7 @@ from diegod.models.network.traffic_split import canary_share
 from diegod.models.network.workload_names import guid_of, name_of
 from diegod.models.schedules.slots import next_slot
 from diegod.models.timestamps import seconds
+from diegod.status.services import service_state, why_unreachable
 from diegod.v1.record_pb2 import (
     ActualLrp,
     Cell,
@@ -51,7 +52,7 @@ def instance_card(row: ActualLrp, color: int, lrp: DesiredLrp | None) -> Card:
         "lrp": row.process_guid,
         "index": row.index,
         "color": color,
-        "look": look(row),
+        "look": "unreachable" if lrp is not None and why_unreachable(lrp, [row]) else look(row),
         "canary": lrp is not None and is_canary(lrp, row),
         "cell": whereabouts(row),
         "memory_mb": row.needs.resources.memory_mb,
@@ -75,7 +76,7 @@ def lrp_card(row: DesiredLrp, instances: Collection[ActualLrp], color: int) -> C
     counted = DesiredLrp()
     counted.CopyFrom(row)
     counted.counts.CopyFrom(instance_counts(instances))
-    state = _state(counted, instances)
+    state = service_state(row, instances)
     return {
         "name": row.process_guid,
         "label": _label(row),
@@ -85,13 +86,20 @@ def lrp_card(row: DesiredLrp, instances: Collection[ActualLrp], color: int) -> C
         "others": other_states(counted),
         "note": lrp_note(row),
         "state": state,
-        "is_failing": state in ("crashing", "unhealthy"),
+        "is_failing": state.is_failure,
+        "cause": why_unreachable(row, instances) or _first_note(instances),
+        "app": row.app,
+        "deployed": seconds(row.rollout.began_at) or seconds(row.created_at),
         "canaries": _canaries(row, instances),
         "crashes": crash_groups(instances),
         "version": row.version,
         "address": _address(row),
         "created": seconds(row.created_at),
     }
+
+
+def _first_note(instances: Collection[ActualLrp]) -> str:
+    return next(filter(None, map(instance_note, sorted(instances, key=lambda row: row.index))), "")
 
 
 def _label(row: DesiredLrp | Task) -> str:
@@ -108,20 +116,6 @@ def _canaries(row: DesiredLrp, instances: Collection[ActualLrp]) -> Card | None:
     count = sum(is_canary(row, each) for each in instances)
     share = canary_share(row, instances)
     return {"count": count, "share": round(share)} if count and share is not None else None
-
-
-def _state(row: DesiredLrp, instances: Collection[ActualLrp]) -> str:
-    """Summarize an LRP in one word. `row` has its counts."""
-    counts = row.counts
-    if row.stopped or row.removing or not (instances or row.instances):
-        return "stopped"
-    if counts.crashed or any(each.crash_count and not each.routable for each in instances):
-        return "crashing"
-    if counts.unhealthy or counts.suspect:
-        return "unhealthy"
-    if counts.unclaimed or counts.claimed or counts.running + counts.finished < row.instances:
-        return "starting" if counts.claimed else "pending"
-    return "running" if counts.running or counts.evacuating else "exited"
 
 
 def task_card(task: Task) -> Card:

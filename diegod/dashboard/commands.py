@@ -1,4 +1,4 @@
-"""Lists the commands that the read-only page suggests for a record. Pure.
+"""Lists the commands that the page suggests for a record. Pure.
 
 They are built only from names and states, never from free text: output from a container must not
 become a command that a user copies.
@@ -19,7 +19,7 @@ def command_line(words: tuple[str, ...], context: str | None = None) -> str:
 
 def in_domain(words: tuple[str, ...], domain: str) -> tuple[str, ...]:
     """Add -d, because a guid may also be the name of another record in the caller's domain."""
-    position = 1 if words[0] == "exec" else 2
+    position = 1 if words[0] in ("exec", "logs") else 2
     return (*words[:position], "-d", domain, *words[position:]) if domain else words
 
 
@@ -39,7 +39,7 @@ def of_lrp(lrp: DesiredLrp) -> Iterator[Command]:
         return
     if state == Rollout.CANARIES:
         yield "promote the canaries", ("lrp", "promote", guid)
-    if state == Rollout.PAUSED:
+    if state == Rollout.PAUSED and not lrp.counts.crashed:
         yield "resume the rollout", ("lrp", "resume", guid)
     if state == Rollout.ROLLING:
         yield "pause the rollout", ("lrp", "pause", guid)
@@ -47,15 +47,15 @@ def of_lrp(lrp: DesiredLrp) -> Iterator[Command]:
         yield "roll back to the previous version", ("lrp", "rollback", guid)
     yield "add an instance", ("lrp", "scale", guid, str(lrp.instances + 1))
     yield "replace every instance", ("lrp", "restart", guid)
-    yield "follow its logs", ("lrp", "logs", guid, "-f")
+    yield "follow its logs", ("logs", "-f", f"lrp:{guid}")
     yield "stop it, and keep its definition", ("lrp", "stop", guid)
 
 
 def of_instance(row: ActualLrp) -> Iterator[Command]:
     ref = f"{row.process_guid}/{row.index}"
     if row.state == ActualLrp.RUNNING:
-        yield "open a shell", ("exec", ref, "--", "sh")
-    yield "follow its logs", ("lrp", "logs", ref, "-f")
+        yield "open a shell", ("exec", "-it", ref, "--", "sh")
+    yield "follow its logs", ("logs", "-f", ref)
     yield "replace it", ("lrp", "retire", ref)
 
 
@@ -64,14 +64,14 @@ def of_task(task: Task) -> Iterator[Command]:
     if task.HasField("array"):
         yield "list its elements", ("task", "ls", "--array", guid)
     elif task.state == Task.RUNNING:
-        yield "open a shell", ("exec", f"task:{guid}", "--", "sh")
+        yield "open a shell", ("exec", "-it", f"task:{guid}", "--", "sh")
     if task.state in (Task.PENDING, Task.RUNNING):
         yield "cancel it", ("task", "cancel", guid)
     else:
         yield "run it again as a new task", ("task", "rerun", guid)
         yield "delete its record", ("task", "rm", guid)
     if task.cell_id:
-        yield "show its logs", ("task", "logs", guid)
+        yield "show its logs", ("logs", f"task:{guid}")
 
 
 def of_cell(cell: Cell) -> Iterator[Command]:

@@ -3,15 +3,21 @@
 import asyncio
 from collections.abc import AsyncIterator, Awaitable
 from contextlib import asynccontextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
-from diegod.dashboard.alarms import Shortfalls, alarms
+from diegod.dashboard.alarms import DashboardAlarm, Shortfalls, alarms
+from diegod.dashboard.apps import AppReader, ShownApp
 from diegod.dashboard.board import Board
+from diegod.dashboard.commands import command_line
+from diegod.dashboard.log_excerpts import LogExcerpts
+from diegod.dashboard.rights import has_domain, read_user
 from diegod.models.errors import DomainError
 from diegod.v1.cluster_pb2 import GetStatusReply
 from diegod.v1.event_pb2 import WatchRequest
-from diegod.v1.record_pb2 import Cell, Change
+from diegod.v1.record_pb2 import Cell, Change, DesiredLrp
+from diegod.v1.user_pb2 import User
+from diegod.views.attention import Concern
 from diegod.views.cluster_health import read_health
 from diegod.world import Clock
 
@@ -21,6 +27,7 @@ if TYPE_CHECKING:
 _KINDS = ("cell", "actual_lrp", "desired_lrp", "task")
 _AGAIN_S = 1.0
 _ASK_S = 2.0
+_EXCERPTS_MAX = 10
 _REST = 10  # times as long as an answer took: looking must not be what a large cluster does
 
 
@@ -33,6 +40,10 @@ class ClusterFollower:
     is_filled: asyncio.Event = field(default_factory=asyncio.Event)
     _short: Shortfalls = field(default_factory=Shortfalls)
     _cells: dict[str, Cell] = field(default_factory=dict)
+
+    def __post_init__(self) -> None:
+        self._apps = AppReader(self.client, self.board)
+        self._excerpts = LogExcerpts(self.client, self.board)
 
     @asynccontextmanager
     async def following(self) -> AsyncIterator[Awaitable[object]]:
@@ -93,10 +104,44 @@ class ClusterFollower:
         reply = health.status
         domains = await client.domains.list() if reply.stale_domains else []
         now = self.clock.wall()
-        short = self._short.settled(reply, board.why_short, now)
-        found = alarms(health, short, domains, board.lrps.values(), now)
+        user = await read_user(client)
+        if user.role != User.ADMIN:  # only an admin can follow this advice
+            health.findings = [e for e in health.findings if e.kind != "isolation_recommended"]
+        own = {guid: row for guid, row in board.lrps.items() if has_domain(user, row.domain)}
+        short = self._short.settled(reply, board.why_short, now, board.failing())
+        found = alarms(health, (e for e in short if e.about in own), domains, own.values(), now)
+        found = await self._with_logs(found, await self._apps.read(user))
         board.set_schedules(schedules, now)
         board.set_cluster(_summary(reply) | {"alarms": [each.form(self.context) for each in found]})
+
+    async def _with_logs(
+        self, found: list[DashboardAlarm], apps: list[ShownApp]
+    ) -> list[DashboardAlarm]:
+        """Add the releases that have failed, and log lines to the first problems of workloads."""
+        failing = [n for n, each in enumerate(found) if each.page and each.is_serious]
+        for position in failing[:_EXCERPTS_MAX]:
+            found[position] = await self._explained(found[position])
+        failed = [(each, release) for each in apps if (release := each.failed_release)]
+        for number, (shown, release) in enumerate(failed):
+            lines = (
+                await self._excerpts.of_release(shown, release) if number < _EXCERPTS_MAX else ()
+            )
+            text = f"release {release.number} failed: {release.failure_reason}"
+            command = command_line(("app", "logs", shown.app.name, "-d", shown.app.domain))
+            concern = Concern(shown.app.name, text, command)
+            found.append(DashboardAlarm(concern, False, f"app/{shown.key}", lines))
+        self._excerpts.retain({key for each in found for key in (each.page, each.concern.about)})
+        return sorted(
+            found, key=lambda each: (not each.is_serious, not (each.is_serious or each.page))
+        )
+
+    async def _explained(self, alarm: DashboardAlarm) -> DashboardAlarm:
+        """The lines replace the output that a crash's reason quotes."""
+        concern, lrp = alarm.concern, self.board.lrps.get(alarm.concern.about, DesiredLrp())
+        if lines := await self._excerpts.of_lrp(concern.about):
+            concern = replace(concern, text=concern.text.partition("; last output: ")[0])
+        page = f"app/{lrp.domain}/{lrp.app}" if lrp.app else alarm.page
+        return replace(alarm, concern=concern, page=page, lines=lines)
 
 
 def _summary(reply: GetStatusReply) -> dict[str, object]:

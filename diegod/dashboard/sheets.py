@@ -8,8 +8,11 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from diegod.dashboard import commands
+from diegod.dashboard.actions import offers
+from diegod.dashboard.actions.offers import ActionRequest, OfferFilter
 from diegod.dashboard.commands import Command, command_line, in_domain
 from diegod.dashboard.crashes import with_crashes_folded, without_reasons
+from diegod.dashboard.rights import read_user
 from diegod.deploy.lookup.refs import split_instance
 from diegod.deploy.lookup.subject import CELL, LRP, SCHEDULE, TASK, Subject
 from diegod.deploy.lookup.workloads import caller_domain
@@ -81,6 +84,9 @@ async def sheet(client: "Client", kind: str, ref: str, now: float, context: str 
             for what, words in _commands(subject)
         ],
         "output": _container(output_of(subject)),
+        "actions": OfferFilter(await read_user(client), caller_domain(client), context).forms(
+            _offers(subject)
+        ),
     }
 
 
@@ -168,3 +174,14 @@ def _commands(subject: Subject) -> Iterable[Command]:
         return commands.of_instance(subject.instances[0])
     assert subject.lrp is not None
     return commands.of_lrp(subject.lrp.desired_lrp)
+
+
+def _offers(subject: Subject) -> Iterable[ActionRequest]:
+    if subject.task is not None:
+        return offers.of_task(subject.task)
+    if subject.cell is not None:
+        return offers.of_cell(subject.cell.cell)
+    if subject.schedule is not None:
+        return offers.of_schedule(subject.schedule)
+    assert subject.lrp is not None
+    return offers.of_lrp(subject.lrp.desired_lrp) if subject.index is None else ()

@@ -1,30 +1,36 @@
-"""Serves `/view/…`: the data of the pages for routes, volumes, projects and charts.
+"""Serves `/view/…`: the data of the pages for apps, projects, routes, volumes and charts.
 
 A page requests its data while it is visible, so the cluster is not queried for any other page. A
 user who is restricted to domains gets only the records of those domains.
 """
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from diegod.dashboard import commands
+from diegod.dashboard.actions import offers
+from diegod.dashboard.actions.offers import ActionRequest, OfferFilter
+from diegod.dashboard.apps import AppReader, release_row
 from diegod.dashboard.board import Board
 from diegod.dashboard.chart_sampler import ChartSampler
 from diegod.dashboard.projects import ProjectFinder
 from diegod.dashboard.replication_rows import replication_row
+from diegod.dashboard.rights import has_domain, read_user
 from diegod.dashboard.route_rows import RouteRows, certificate_rows, router_rows
 from diegod.dashboard.volume_rows import backed_up_volume, volume_row
 from diegod.deploy.lookup.replica_cells import read_presence
+from diegod.deploy.lookup.workloads import caller_domain
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.ingress_pb2 import GetIngressReply
 from diegod.v1.record_pb2 import Task, TaskSchedule
+from diegod.v1.user_pb2 import User
 from diegod.world import Clock
 
 if TYPE_CHECKING:
     from diegod.client import Client
 
 _View = Mapping[str, Any]
-_IsOwn = Callable[[str], bool]
 _NO_ROUTERS = (
     "No router has reported its ports and certificates, so routes have no links. Either no router "
     "is running, or the routers or BBS members run release 0.2."
@@ -32,48 +38,53 @@ _NO_ROUTERS = (
 
 
 class PageViews:
-    def __init__(
-        self, client: "Client", board: Board, clock: Clock, context: str | None, user: str
-    ) -> None:
-        """`user`: the name in the client's certificate."""
-        self._client, self._board, self._clock = client, board, clock
-        self._context, self._user = context, user
+    def __init__(self, client: "Client", board: Board, clock: Clock, context: str | None) -> None:
+        self._client, self._board, self._clock, self._context = client, board, clock, context
+        self._app_reader = AppReader(client, board)
         self._sampler = ChartSampler(client, board, clock)
         self._finder = ProjectFinder(client, board)
 
     async def read(self, name: str, ref: str) -> _View | None:
         """Return None if there is no such view. Raises DomainError."""
-        views: Mapping[str, Callable[[_IsOwn, str], Awaitable[_View]]] = {
+        views: Mapping[str, Callable[[User, str], Awaitable[_View]]] = {
+            "apps": self._apps,
             "charts": self._charts,
             "projects": self._projects,
             "routes": self._routes,
             "volumes": self._volumes,
         }
-        return await views[name](await self._own_domains(), ref) if name in views else None
+        return await views[name](await read_user(self._client), ref) if name in views else None
 
-    async def _own_domains(self) -> _IsOwn:
-        users = await self._client.users.list()
-        domains = {domain for each in users if each.name == self._user for domain in each.domains}
-        return lambda domain: not domains or domain in domains
+    async def _apps(self, user: User, ref: str) -> _View:
+        """With `ref`, which is DOMAIN/NAME: only that app, with its releases and actions."""
+        apps = [each for each in await self._app_reader.read(user) if ref in ("", each.key)]
+        ingress = (await self._ingress())[0] if apps else GetIngressReply()
+        rows = [dict(each.row(ingress, self._clock.wall())) for each in apps]
+        for row, shown in zip(rows, apps if ref else (), strict=False):
+            row["actions"] = self._offered(user, offers.of_app(shown))
+            row["releases"] = [
+                {**release_row(each), "actions": self._offered(user, offers.of_release(each))}
+                for each in shown.releases
+            ]
+        return {"apps": rows}
 
-    async def _charts(self, is_own: _IsOwn, ref: str) -> _View:
-        own = [guid for guid, row in self._board.lrps.items() if is_own(row.domain)]
+    async def _charts(self, user: User, ref: str) -> _View:
+        own = [guid for guid, row in self._board.lrps.items() if has_domain(user, row.domain)]
         if not ref:
             return await self._sampler.overview(own)
         if ref not in own:
             raise DomainError(Reason.RESOURCE_NOT_FOUND, f"LRP {ref} not found in your domains")
         return await self._sampler.of_lrp(ref)
 
-    async def _projects(self, is_own: _IsOwn, ref: str) -> _View:
-        rows = await self._finder.projects(is_own)
-        return {
-            "projects": [
-                {**row, "commands": self._commands(commands.of_project(row["name"]))}
-                for row in rows
-            ]
-        }
+    async def _projects(self, user: User, ref: str) -> _View:
+        rows = [*map(dict, await self._finder.projects(partial(has_domain, user)))]
+        for row in rows:
+            lrps = filter(None, (self._board.lrps.get(e.get("lrp")) for e in row["services"]))
+            row["commands"] = self._commands(commands.of_project(row["name"]))
+            row["actions"] = self._offered(user, offers.of_project(row["name"], lrps))
+        return {"projects": rows}
 
-    async def _routes(self, is_own: _IsOwn, ref: str) -> _View:
+    async def _routes(self, user: User, ref: str) -> _View:
         """The BBS has already removed the certificates and problems of other domains."""
         domains = {each.domain.domain: each.domain for each in await self._client.domains.list()}
         ingress, note = await self._ingress()
@@ -82,7 +93,7 @@ class PageViews:
             "routes": [
                 {**row, "commands": self._route_commands(row)}
                 for row in routes
-                if is_own(row["domain"])
+                if has_domain(user, row["domain"])
             ],
             "certificates": certificate_rows(ingress),
             "routers": router_rows(ingress),
@@ -105,7 +116,7 @@ class PageViews:
         target = row["maintenance"]["target"] if row["maintenance"] else ""
         return self._commands(commands.of_route(row["name"], target))
 
-    async def _volumes(self, is_own: _IsOwn, ref: str) -> _View:
+    async def _volumes(self, user: User, ref: str) -> _View:
         schedules: dict[tuple[str, str], list[TaskSchedule]] = {}
         for each in await self._client.schedules.list():
             schedules.setdefault((each.domain, backed_up_volume(each.task)), []).append(each)
@@ -117,13 +128,21 @@ class PageViews:
         is_present = await read_presence(self._client, statuses)
         for status in statuses:
             key = (status.volume.domain, status.volume.name)
-            if is_own(status.volume.domain):
+            if has_domain(user, status.volume.domain):
                 scheduled = schedules.get(key, [])
                 row = volume_row(status, scheduled, backups.get(key, ()), now)
                 suggested = self._commands(commands.of_volume(status.volume, scheduled))
                 replication = replication_row(status, is_present, now)
-                rows.append({**row, "replication": replication, "commands": suggested})
-        return {"volumes": rows}
+                offered = offers.of_backups(scheduled, has_offsite=status.has_offsite_repository)
+                row = {**row, "replication": replication, "commands": suggested}
+                rows.append({**row, "actions": self._offered(user, offered)})
+        is_admin = user.role == User.ADMIN
+        has_offsite = is_admin and bool((await self._client.status()).backups.repository)
+        of_cluster = offers.of_backups((), has_offsite=has_offsite)
+        return {"volumes": rows, "actions": self._offered(user, of_cluster)}
+
+    def _offered(self, user: User, found: Iterable[ActionRequest]) -> list[_View]:
+        return OfferFilter(user, caller_domain(self._client), self._context).forms(found)
 
     def _commands(self, suggested: Iterable[commands.Command]) -> list[_View]:
         return [

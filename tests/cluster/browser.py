@@ -3,9 +3,11 @@
 import asyncio
 import base64
 import itertools
+import json
 import os
 import re
 import shutil
+import sys
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
@@ -22,8 +24,6 @@ _OPTIONS = (
     "--remote-debugging-port=0",
 )  # fmt: skip
 _ENDPOINT = re.compile(rb"DevTools listening on (ws://\S+)")
-#: Chromium aborts its requests when a container of any test starts. The page repeats them.
-_NETWORK_CHANGED = "net::ERR_NETWORK_CHANGED"
 _START_S, _ANSWER_S, _UNTIL_S = 30.0, 20.0, 10.0
 
 
@@ -54,8 +54,7 @@ class Tab:
                 thrown = told["params"]["exceptionDetails"]
                 self.complaints.append(thrown.get("exception", thrown).get("description", ""))
             elif told["method"] == "Log.entryAdded":
-                text = told["params"]["entry"]["text"]
-                self.complaints += [] if _NETWORK_CHANGED in text else [text]
+                self.complaints.append(told["params"]["entry"]["text"])
 
     async def tell(self, method: str, **params: Any) -> Any:
         number = next(self._numbers)
@@ -77,8 +76,7 @@ class Tab:
             await self.tell(f"{domain}.enable")
 
     async def open(self, url: str) -> None:
-        while (await self.tell("Page.navigate", url=url)).get("errorText") == _NETWORK_CHANGED:
-            pass
+        await self.tell("Page.navigate", url=url)
 
     async def value(self, expression: str) -> Any:
         """Of a JavaScript expression; a promise is waited for."""
@@ -100,6 +98,38 @@ class Tab:
     async def press(self, key: str) -> None:
         for kind in ("rawKeyDown", "keyUp"):
             await self.tell("Input.dispatchKeyEvent", type=kind, key=key, code=key)
+
+    async def click(self, text: str, within: str = "body", within_s: float = _UNTIL_S) -> None:
+        """Wait for a visible button or link with this text, and activate it with the keyboard."""
+        controls = f"[...document.querySelectorAll('{within} :is(a, button)')]"
+        is_meant = f"each.checkVisibility() && each.textContent == {json.dumps(text)}"
+        focused = "(each.focus(), each == document.activeElement)"
+        await self.shows(within, text, within_s=within_s)
+        await self.until(f"{controls}.some((each) => {is_meant} && {focused})", within_s)
+        await self.enter()
+
+    async def enter(self) -> None:
+        keys = {"key": "Enter", "code": "Enter", "windowsVirtualKeyCode": 13}
+        await self.tell("Input.dispatchKeyEvent", type="keyDown", text="\r", **keys)
+        await self.tell("Input.dispatchKeyEvent", type="keyUp", **keys)
+
+    async def type(self, selector: str, text: str) -> None:
+        """Replace the value of an input."""
+        field = f"document.querySelector({json.dumps(selector)})"
+        await self.until(f"({field}.focus(), {field}.select(), true)")
+        await self.tell("Input.insertText", text=text)
+
+    async def shows(self, selector: str, *texts: str, within_s: float = _UNTIL_S) -> str:
+        """Wait until the visible text of an element contains all texts, and return it."""
+        shown = f"(document.querySelector({json.dumps(selector)})?.innerText ?? '')"
+        try:
+            await self.until(
+                f"{json.dumps(texts)}.every((each) => {shown}.includes(each))", within_s
+            )
+        except TimeoutError:
+            page = await self.value("document.body.innerText")
+            raise AssertionError(f"{selector} lacks one of {texts}:\n{page}") from None
+        return await self.value(shown)
 
     async def resize(self, width: int, height: int, *, is_phone: bool = False) -> None:
         await self.tell(
@@ -125,6 +155,7 @@ async def chromium(folder: Path) -> AsyncIterator[Tab]:
     # Without this it does not start as root; its users are not root.
     rootly = ("--no-sandbox",) if os.geteuid() == 0 else ()
     process = await asyncio.create_subprocess_exec(
+        sys.executable, "-P", str(Path(__file__).with_name("without_netlink.py")),
         found, *_OPTIONS, *rootly, f"--user-data-dir={folder}", "about:blank",
         stderr=asyncio.subprocess.PIPE, env={**os.environ, "HOME": str(folder)},
     )  # fmt: skip

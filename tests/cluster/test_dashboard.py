@@ -66,7 +66,7 @@ async def test_text_stays_text(tab: Tab) -> None:
             source="window.hits = 0; window.hit = () => window.hits++",
         )
         await tab.open(f"{site.url}/?token={site.admission.new_token()}")
-        pages = ("", "table", "lrps", "tasks", "lrp/web", "lrp/web/0", "task/nightly-report")
+        pages = ("cluster", "table", "lrps", "tasks", "lrp/web", "lrp/web/0", "task/nightly-report")
         for page in pages:
             await tab.value(f"location.hash = '#/{page}'")
             await tab.until("document.querySelector('main').textContent.includes('<img src=x')")
@@ -82,7 +82,7 @@ async def test_keys_go_from_box_to_box(tab: Tab) -> None:
         for index in range(3):
             row = records.an_instance(index)
             site.board.observe(Change(verb=Change.CREATED, actual_lrp=row))
-        await tab.open(f"{site.url}/?token={site.admission.new_token()}")
+        await tab.open(f"{site.url}/?token={site.admission.new_token()}#/cluster")
         await tab.until("document.querySelectorAll('.boxes .box').length == 3")
         await tab.value("document.querySelector('.boxes [tabindex=\"0\"]').focus()")
         for key, reached in (("ArrowRight", 1), ("End", 2), ("ArrowLeft", 1), ("Home", 0)):
@@ -97,17 +97,25 @@ async def test_a_cluster_as_it_changes(dev: Dev, tab: Tab) -> None:
     serving = dev.terminal.start("dashboard", "--print-url")
     try:
         assert serving.stdout is not None
-        await tab.open(serving.stdout.readline().decode().strip())
+        await tab.open(serving.stdout.readline().decode().strip() + "#/cluster")
         await tab.until("document.querySelectorAll('.cell h3 a').length == 2")
         program = ("sh", "-c", "echo up; sleep 600")
         dev.run("lrp", "run", "shown", "-n", "3", "--", *program).succeeded()
         await tab.until("document.querySelectorAll('.running[title^=\"shown/\"]').length == 3")
         await tab.value("document.querySelector('.box[title^=\"shown/0\"]').focus()")
         await tab.press("Enter")
-        await tab.until("document.querySelector('.output')?.textContent == 'up\\n'")
+        await tab.shows(".logs", "shown/0 up")
         await tab.until("document.querySelector('main').textContent.includes('lrp retire shown/0')")
-        await tab.value("location.hash = '#/'")  # the page of a removed instance would get a 404
-        await tab.until("document.querySelectorAll('.cell .box[title^=\"shown/\"]').length == 3")
+        await tab.click("shown", "main")
+        await tab.shows(".logs", "shown/0 up", "shown/1 up", "shown/2 up")
+        await tab.click("Scale", "main")
+        await tab.type("dialog input", "4")
+        await tab.enter()
+        await tab.shows("dialog", "diegod lrp scale shown 4")
+        await tab.click("Close")
+        await tab.shows(".logs", "shown/3 up")
+        await tab.click("Cluster")  # the page of a removed LRP would get a 404
+        await tab.until("document.querySelectorAll('.cell .box[title^=\"shown/\"]').length == 4")
         dev.run("lrp", "rm", "shown", "-y").succeeded()
         await tab.until("document.querySelectorAll('.box[title^=\"shown/\"]').length == 0")
         assert tab.complaints == []

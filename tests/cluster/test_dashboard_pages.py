@@ -6,17 +6,19 @@ from collections.abc import AsyncIterator
 import pytest
 from aiohttp import web
 
-from diegod.dashboard.server import DashboardServer
+from diegod.dashboard.server import application
+from diegod.models.errors import DomainError, Reason
 from diegod.specs.compose.project import PROJECT_TAG, SERVICE_TAG
 from diegod.v1.container_pb2 import GetUsageReply
 from diegod.v1.event_pb2 import StoryReply
 from diegod.v1.ingress_pb2 import GetIngressReply, IngressCertificate
 from diegod.v1.record_pb2 import ActualLrp, Rollout, Transition
+from diegod.v1.stream_pb2 import LogChunk, ReadLogsReply
 from diegod.v1.volume_pb2 import ListVolumesReply
 from tests.cluster.browser import Tab
 from tests.cluster.test_dashboard import MARKUP
 from tests.unit.cli import records
-from tests.unit.dashboard.site import Site, a_backup, a_site
+from tests.unit.dashboard.site import Site, a_backup, a_site, add_app
 
 pytestmark = pytest.mark.long
 
@@ -44,7 +46,7 @@ LOW_CONTRAST = """(() => {
 @pytest.fixture
 async def site(tab: Tab) -> AsyncIterator[Site]:
     async with a_site() as site:
-        await tab.open(f"{site.url}/?token={site.admission.new_token()}")
+        await tab.open(f"{site.url}/?token={site.admission.new_token()}#/cluster")
         await tab.until("document.getElementById('connection')?.textContent == 'live'")
         yield site
         assert tab.complaints == []
@@ -96,6 +98,8 @@ def deploy(site: Site, text: str = "timed out", crash: str = "out of memory") ->
         last_error=text,
         router_ids=["r1"],
     )
+    add_app(site, text)
+    site.cluster.streams["LogService/Read"] = [ReadLogsReply(chunks=[LogChunk(data=text.encode())])]
     usage = calls["ContainerService/GetUsage"] = GetUsageReply()
     memory = {"memory_bytes": 48 << 20, "memory_bytes_max": 128 << 20}
     cell = usage.cells.add(cell_id="cell-1")
@@ -104,15 +108,15 @@ def deploy(site: Site, text: str = "timed out", crash: str = "out of memory") ->
 
 @pytest.mark.parametrize("file", ["chart.js", "style.css"])
 async def test_the_page_reloads_if_a_file_fails_to_load(tab: Tab, monkeypatch, file: str) -> None:
-    serve, failing = DashboardServer._file, {file}
+    serve, failing = application._file, {file}
 
-    async def fail_once(self, request):
+    async def fail_once(request):
         if request.match_info["file"] in failing:
             failing.clear()
             raise web.HTTPServiceUnavailable
-        return await serve(self, request)
+        return await serve(request)
 
-    monkeypatch.setattr(DashboardServer, "_file", fail_once)
+    monkeypatch.setattr(application, "_file", fail_once)
     async with a_site() as site:
         await tab.open(f"{site.url}/?token={site.admission.new_token()}#/volumes")
         is_styled = "getComputedStyle(document.body).marginTop == '0px'"
@@ -121,7 +125,7 @@ async def test_the_page_reloads_if_a_file_fails_to_load(tab: Tab, monkeypatch, f
 
 
 async def test_an_empty_page_names_the_command_to_run(tab: Tab, site: Site) -> None:
-    await show(tab, "projects", "diegod compose up")
+    await show(tab, "", "diegod push", "diegod compose up")
     await show(tab, "routes", "--route web.example.com")
     await show(tab, "certificates", "[router.acme]")
     await show(tab, "routers", "diegod --role=router")
@@ -132,7 +136,15 @@ async def test_an_empty_page_names_the_command_to_run(tab: Tab, site: Site) -> N
 async def test_every_page_is_readable_and_shows_text_as_text(tab: Tab, site: Site) -> None:
     deploy(site, MARKUP, MARKUP)
     pages = (
-        *("projects", "project/default", "lrps", "lrp/web", "routes", "route/web.example.com"),
+        *(
+            "",
+            "app/default/shop",
+            "project/default",
+            "lrps",
+            "lrp/web",
+            "routes",
+            "route/web.example.com",
+        ),
         *("certificates", "certificate/site", "routers", "volumes", "volume/data"),
     )
     await tab.resize(360, 700)
@@ -242,3 +254,47 @@ async def test_a_hidden_or_closed_page_stops_polling(tab: Tab, site: Site) -> No
       return [...counts, requests];
     })()""")
     assert counts == [2, 2, 3, 3]
+
+
+async def test_red_means_failure_and_a_closed_port_is_one(tab: Tab, site: Site) -> None:
+    site.add(cell=records.a_cell().cell)
+    for number in range(12):
+        site.add(
+            actual_lrp=records.an_instance(process_guid=f"w{number}", instance_guid=f"w{number}")
+        )
+    site.add(desired_lrp=records.an_lrp_row())
+    site.add(actual_lrp=records.an_instance(0, listening={"closed_ports": [8080]}))
+    site.add(actual_lrp=records.an_instance(1, state=ActualLrp.CRASHED, routable=False))
+    await tab.shows("main", "% of memory")
+    red = """[...document.querySelectorAll(".boxes .box")].filter((box) => {
+      const style = getComputedStyle(box);
+      const color = box.matches(".crashed") ? style.color : style.backgroundColor;
+      const [red, green, blue] = color.match(/\\d+/g).map(Number);
+      return red > 1.3 * green && red > blue;
+    }).map((box) => box.title.split(",").slice(0, 2).join()).sort()"""
+    await tab.until("document.querySelectorAll('.boxes .box').length == 14")
+    for scheme in ("light", "dark"):
+        await tab.color_scheme(scheme)
+        assert await tab.value(red) == ["web/0, unreachable", "web/1, crashed"]
+
+
+async def test_an_action_asks_first_and_reports_its_failure(tab: Tab, site: Site) -> None:
+    site.cluster.calls["LrpService/Control"] = DomainError(Reason.RESOURCE_CONFLICT, MARKUP)
+    site.add(desired_lrp=records.an_lrp_row())
+    await tab.resize(360, 700)
+    await show(tab, "lrp/web")
+    await tab.click("Stop", "main")
+    await tab.shows("dialog", "web is unavailable until", "diegod --context prod lrp stop web")
+    await tab.enter()  # the focus is on Back
+    await tab.until(
+        "!document.querySelector('dialog') && document.activeElement.textContent == 'Stop'"
+    )
+    assert not site.cluster.asked("LrpService/Control")
+    await tab.click("Stop", "main")
+    await tab.click("Stop", "dialog")
+    await tab.shows("dialog", f"Failed: {MARKUP}")
+    assert len(site.cluster.asked("LrpService/Control")) == 1
+    assert await tab.value("document.querySelector('dialog').scrollWidth") <= 360
+    for scheme in ("light", "dark"):
+        await tab.color_scheme(scheme)
+        assert await tab.value(LOW_CONTRAST) == []

@@ -47,7 +47,7 @@ export function keep(parent, items, keyOf, makeOne, fill) {
   }
 }
 
-// A command to type elsewhere: this page changes nothing.
+// A command to copy into a terminal.
 export function command(text) {
   const code = make("code", {}, text);
   const button = make("button", { type: "button", "aria-label": `Copy: ${text}` }, "Copy");

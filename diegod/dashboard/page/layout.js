@@ -56,6 +56,7 @@ export function detailPage(kind, name, sources, find, ...parts) {
       if (row) parts.forEach((part) => part.update(row));
       else if (sources[0].data) say(absent, `This ${kind} does not exist, or is not in your domains.`);
     },
+    close: () => parts.forEach((part) => part.close?.()),
   });
   whole.element.className = "sheet";
   return whole;
@@ -64,7 +65,7 @@ export function detailPage(kind, name, sources, find, ...parts) {
 // `entriesOf(row)` returns [name, spans]; see `fillSpans`. Entries without text are omitted.
 export function fieldList(entriesOf, title = "") {
   const list = make("dl");
-  const element = title ? make("section", {}, make("h2", {}, title), list) : list;
+  const element = title ? make("section", { hidden: "" }, make("h2", {}, title), list) : list;
   return {
     element,
     update(row) {
@@ -80,7 +81,7 @@ const newField = ([name]) => make("div", {}, make("dt", {}, name), make("dd", { 
 
 export function commandList() {
   const list = make("ul", { class: "commands" });
-  const element = make("section", {}, make("h2", {}, "Commands"), list);
+  const element = make("section", { hidden: "" }, make("h2", {}, "Commands"), list);
   const newLine = (each) => make("li", {}, make("span", {}, each.what), command(each.command));
   return {
     element,

@@ -11,7 +11,7 @@ import { routeSource, routeSpans, routeTable } from "./routes.js";
 import { all } from "./store.js";
 import { volumeSource, volumeTable } from "./volumes.js";
 
-function crashList(guid) {
+export function crashList(guid) {
   const element = make("ul", { class: "crashes", "aria-label": "Crashes" });
   const newLine = () => make("li", {}, make("strong"), make("span", { class: "reason" }), make("span", { class: "spans" }));
   function fill(line, crash) {
@@ -32,12 +32,18 @@ export function lrpParts(guid) {
     const project = projects.data?.projects.find((each) => each.services.some((service) => service.lrp === guid));
     return [
       ["canaries", card?.canaries && `${canarySpan(card).about}, in version ${card.version}`],
+      ["app", card?.app && linkTo("app", `${card.domain}/${card.app}`, `${card.app} (its page has the actions)`)],
       ["project", project && linkTo("project", project.name)],
       ["address", routeSpans(routes, [guid])],
     ];
   });
+  const metrics = lrpCharts(charts);
+  const whileRunning = () => {
+    metrics.element.hidden = all("lrp").get(guid)?.running.startsWith("0/");
+    metrics.update();
+  };
   return page(
-    [routes, volumes, projects], related, crashList(guid), { ...lrpCharts(charts), close: charts.close },
+    [routes, volumes, projects], related, { element: metrics.element, update: whileRunning, close: charts.close },
     lists.instancesOfLrp(guid, charts),
     routeTable(routes, (route) => route.lrp === guid, false),
     volumeTable(volumes, (volume) => volume.lrps.includes(guid)),

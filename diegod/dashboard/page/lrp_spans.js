@@ -1,6 +1,6 @@
 // The short texts by which other pages refer to an LRP. `card` may be undefined: it arrives separately.
 import { linkTo } from "./layout.js";
-import { counted } from "./quantities.js";
+import { counted, moment, since } from "./quantities.js";
 import { all } from "./store.js";
 
 export const lrpSpan = (guid) => linkTo("lrp", guid, all("lrp").get(guid)?.label ?? guid);
@@ -16,6 +16,18 @@ export function canarySpan(card) {
 // A crash comes first, because the other notes repeat it or follow from it.
 export function noteSpan(card) {
   const crash = card?.crashes.find((each) => each.is_current);
-  if (crash) return { text: `${counted(crash.count, "crash", "crashes")}: ${crash.reason}`, look: "state failed" };
+  if (crash) return { text: [counted(crash.count, "crash", "crashes"), crash.reason].filter(Boolean).join(": "), look: "state failed" };
+  if (card?.is_failing && card.cause) return { text: card.cause, look: "state failed" };
   return [card?.others, card?.note].filter(Boolean).join(", ");
+}
+
+const LOOKS = { pending: "odd", starting: "odd", running: "good", completed: "faint", exited: "faint", stopped: "faint", "not deployed": "faint" };
+export const stateSpan = (state) => ({ text: state, look: `state ${LOOKS[state] ?? "failed"}` });
+// A failure is 0.
+export const stateOrder = (state) => Object.keys(LOOKS).indexOf(state) + 1;
+export const worstState = (states) => states.filter(Boolean).toSorted((a, b) => stateOrder(a) - stateOrder(b))[0];
+
+export function deployedSpan(cards) {
+  const at = Math.max(0, ...cards.map((card) => card?.deployed ?? 0));
+  return at > 0 && { text: `${since(at)} ago`, about: moment(at) };
 }

@@ -1,11 +1,15 @@
 // Selects the page to show, and draws the alarms and the connection status above it.
+import { appPage } from "./apps.js";
 import { command, keep, make, say, set } from "./elements.js";
 import { heading, page as pageOf } from "./layout.js";
 import * as lists from "./lists.js";
+import { overviewPage } from "./overview.js";
 import { picture } from "./picture.js";
-import { projectPage, projectsPage } from "./projects.js";
+import { projectPage } from "./projects.js";
 import { counted } from "./quantities.js";
 import { certificatePage, certificatesPage, routePage, routersPage, routesPage } from "./routes.js";
+import { DISCONNECTED } from "./server.js";
+import { openSession } from "./session.js";
 import { sheet } from "./sheet.js";
 import { cluster, focusOn, follow, redraw } from "./store.js";
 import { volumePage, volumesPage } from "./volumes.js";
@@ -15,19 +19,18 @@ const main = document.getElementById("main");
 const alarmPart = document.getElementById("alarms");
 const alarmCount = alarmPart.querySelector("span");
 const alarmList = alarmPart.querySelector("ul");
-const narrow = matchMedia("(max-width: 40rem)");
 const connection = document.getElementById("connection");
 let page = null;
 let title = "";
 let state = "connecting";
 
-const CLUSTER_TABS = [["Boxes", "#/"], ["Table", "#/table"]];
+const CLUSTER_TABS = [["Boxes", "#/cluster"], ["Table", "#/table"]];
 
 // By the first word of the address: [its link in the navigation, the function that creates the page].
 const listPages = new Map(Object.entries({
-  "": ["", () => pageOf([], heading("Cluster", CLUSTER_TABS), picture())],
-  table: ["", () => pageOf([], heading("Cluster", CLUSTER_TABS), lists.cells(), lists.allInstances())],
-  projects: ["projects", projectsPage],
+  "": ["", overviewPage],
+  cluster: ["cluster", () => pageOf([], heading("Cluster", CLUSTER_TABS), picture())],
+  table: ["cluster", () => pageOf([], heading("Cluster", CLUSTER_TABS), lists.cells(), lists.allInstances())],
   lrps: ["lrps", lists.lrpsPage],
   routes: ["routes", routesPage],
   certificates: ["routes", certificatesPage],
@@ -37,8 +40,9 @@ const listPages = new Map(Object.entries({
   schedules: ["schedules", () => pageOf([], heading("Schedules"), lists.schedules())],
 }));
 const detailPages = new Map(Object.entries({
-  cell: ["", (ref) => sheet("cell", ref)],
-  project: ["projects", projectPage],
+  app: ["", appPage],
+  cell: ["cluster", (ref) => sheet("cell", ref)],
+  project: ["", projectPage],
   lrp: ["lrps", (ref) => sheet("lrp", ref)],
   route: ["routes", routePage],
   certificate: ["routes", certificatePage],
@@ -57,17 +61,18 @@ function decoded(text) {
 
 function open(isFirst) {
   if (location.hash === "#main" && page) return;
+  if (location.hash.startsWith("#/sign-in/") && !isFirst) return location.reload();
   const [kind, ...rest] = location.hash.replace(/^#\/?/, "").split("?")[0].split("/").map(decoded);
   const [section, create] = (rest.length ? detailPages : listPages).get(kind) ?? listPages.get("");
   page?.close?.();
   focusOn(rest.length && ["lrp", "cell"].includes(kind) ? { [kind]: rest[0] } : {});
   page = create(rest.join("/"));
   main.replaceChildren(page.element);
-  title = (main.querySelector(".choice [aria-current]:not([href='#/'], [href='#/table'])") ?? main.querySelector("h1")).textContent;
+  title = (main.querySelector(".choice [aria-current]:not([href='#/cluster'], [href='#/table'])") ?? main.querySelector("h1")).textContent;
   for (const link of document.querySelectorAll("nav a")) {
     set(link, "aria-current", link.getAttribute("href") === `#/${section}` && "page");
   }
-  if (narrow.matches) alarmPart.open = section === ""; // there they would be all that one sees
+  alarmPart.open = create === overviewPage; // another page shows the problems of its own record
   if (!isFirst) {
     main.focus({ preventScroll: true });
     scrollTo(0, 0);
@@ -85,26 +90,28 @@ function draw(names) {
   const keys = new Map([...alike].flatMap(([key, group]) => group.map((each, place) => [each, `${place} ${key}`])));
   keep(alarmList, alarms, (each) => keys.get(each), newAlarm, fillAlarm);
   set(connection, "class", state === "live" && !silence ? "live" : "broken");
-  say(connection, { live: silence ? `not live: ${silence}` : "live", connecting: "connecting", ended: "disconnected: run diegod dashboard again" }[state]);
+  say(connection, { live: silence ? `not live: ${silence}` : "live", connecting: "connecting", ended: DISCONNECTED }[state]);
 }
 
 function newAlarm(alarm) {
-  const line = make("li", {}, make("strong", {}, alarm.about), make("span"));
-  if (alarm.command) line.append(command(alarm.command));
-  return line;
+  const about = make("strong", {}, alarm.page ? make("a", { href: `#/${alarm.page}` }, alarm.about) : alarm.about);
+  const lines = make("pre", { "aria-label": `Last log lines of ${alarm.about}`, tabindex: "0" });
+  return make("li", {}, about, make("span"), ...(alarm.command ? [command(alarm.command)] : []), lines);
 }
 
 function fillAlarm(line, alarm) {
   set(line, "class", alarm.serious && "serious");
   say(line.children[1], alarm.text);
+  say(line.lastChild, alarm.lines?.join("\n") ?? "");
+  line.lastChild.hidden = !alarm.lines?.length;
 }
 
-// The token has done its work, and is no use to whoever reads the address.
-history.replaceState(null, "", location.pathname + location.hash);
-addEventListener("hashchange", () => open(false));
-open(true);
-follow(draw, (now) => {
-  state = now;
-  redraw();
-});
-setInterval(redraw, REDRAW_MS);
+if (await openSession(main)) {
+  addEventListener("hashchange", () => open(false));
+  open(true);
+  follow(draw, (now) => {
+    state = now;
+    redraw();
+  });
+  setInterval(redraw, REDRAW_MS);
+}

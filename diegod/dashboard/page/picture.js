@@ -5,7 +5,7 @@ import { canarySpan } from "./lrp_spans.js";
 import { amount, counted } from "./quantities.js";
 import { all, isLarge } from "./store.js";
 
-const looks = ["running", "starting", "unclaimed", "crashed", "exited", "suspect", "evacuating", "task"];
+const looks = ["running", "starting", "unclaimed", "crashed", "unreachable", "exited", "suspect", "evacuating", "task"];
 const inOrder = new Intl.Collator("en", { numeric: true }).compare;
 const nowhere = { name: "", zone: "", note: "", state: "", memory_mb: 0 };
 
@@ -102,7 +102,7 @@ function fillCell(part, cell, boxes) {
     say(note, cell.note);
     set(note, "title", cell.why || null);
     if (bar.value !== Math.min(used_share, 1)) bar.value = used_share;
-    say(share, `${Math.round(used_share * 100)} %`);
+    say(share, `${Math.round(used_share * 100)} % of memory`);
     set(share, "title", `${amount(used)} of ${amount(cell.memory_mb)} of memory reserved`);
   }
   head.hidden = !cell.name;

@@ -1,17 +1,8 @@
 // Requests a page's data from the server, and repeats the request while the page is visible.
+import { request } from "./server.js";
 import { redraw } from "./store.js";
 
 const SLOWDOWN = 4; // a cluster that responds slowly is queried less often
-
-export async function request(path) {
-  try {
-    const response = await fetch(path).catch(() => fetch(path)); // load.js explains why one may fail
-    if (response.headers.get("Content-Type")?.startsWith("application/json")) return await response.json();
-    return { error: response.status === 404 ? "not found" : "disconnected: run diegod dashboard again" };
-  } catch {
-    return { error: "no response from the server" };
-  }
-}
 
 // `data` is the last successful response, or null. `error` is set while requests fail.
 export function polled(path, intervalMs = 5000) {

@@ -1,14 +1,16 @@
-// The detail page of a record: its status, suggested commands, instances, story and output.
-import { keep, make, say } from "./elements.js";
+// The detail page of a record: its status, actions, logs, instances, commands and story.
+import { actionBar } from "./actions.js";
+import { keep, make, say, set } from "./elements.js";
 import { commandList, fieldList } from "./layout.js";
 import * as lists from "./lists.js";
-import { instanceLinks, lrpParts } from "./lrp_parts.js";
-import { request } from "./polling.js";
+import { logPart } from "./logs.js";
+import { crashList, instanceLinks, lrpParts } from "./lrp_parts.js";
+import { request } from "./server.js";
+import { all } from "./store.js";
 import { plainTable } from "./table.js";
 
 const AGAIN_MS = 10000; // texts like "in 12s" grow old
 const PAUSE_MS = 1000;
-const LINES_MAX = 2000;
 
 export function sheet(kind, ref) {
   const headline = make("p", { class: "headline" }, "…");
@@ -17,18 +19,18 @@ export function sheet(kind, ref) {
   const about = fieldList((told) => told.fields, "Details");
   const tables = make("div");
   const story = storyPart();
-  const output = make("pre", { class: "output", tabindex: "0", role: "log", "aria-label": "Output" });
-  const outputPart = make("section", { hidden: "" }, make("h2", {}, "Output"), output);
+  const actions = actionBar();
+  const crashes = crashList(kind === "lrp" ? ref : "");
+  const logs = ["lrp", "task"].includes(kind) ? logPart(() => [["Logs", `${kind}/${ref}`]]) : null;
+  const logPlace = make("div");
   const live = liveList(kind, ref);
   const element = make(
     "div", { class: "sheet" },
     make("p", { class: "kind" }, kind === "lrp" ? (ref.includes("/") ? "instance" : "LRP") : kind),
-    make("h1", {}, ref), headline, standing.element,
+    make("h1", {}, ref), headline, crashes.element, actions.element, logPlace, standing.element,
     ...(live ? [live.element] : []),
-    commands.element, outputPart, tables, story.element, about.element,
+    tables, commands.element, story.element, about.element,
   );
-  let source = null;
-  let followed = ""; // whose output that is
   let isClosed = false;
   let timer = 0;
   let isLoadDue = false;
@@ -50,14 +52,9 @@ export function sheet(kind, ref) {
 
   function fill(told) {
     say(headline, told.headline);
-    for (const part of [standing, about, commands]) part.update(told);
+    for (const part of [standing, about, commands, actions, logs]) part?.update(told);
     keep(tables, told.tables, (each) => JSON.stringify(each), plainTable, () => {});
-    if (told.output && told.output !== followed) {
-      followed = told.output;
-      outputPart.hidden = false;
-      source?.close();
-      source = follow(output, `output/${kind}/${ref}`);
-    }
+    if (logs && !logPlace.firstChild) logPlace.append(logs.element);
   }
 
   document.addEventListener("visibilitychange", load);
@@ -67,6 +64,8 @@ export function sheet(kind, ref) {
     element,
     update(names) {
       live?.update();
+      crashes.update();
+      set(headline, "class", kind === "lrp" && all("lrp").get(ref)?.is_failing ? "headline state failed" : "headline");
       const isMeant = [...names].some((name) => name === `${kind}:${ref.split("/")[0]}`);
       if (!isMeant || isLoadDue) return; // a record that changes constantly must not delay it
       isLoadDue = true;
@@ -77,7 +76,7 @@ export function sheet(kind, ref) {
       isClosed = true;
       clearTimeout(timer);
       document.removeEventListener("visibilitychange", load);
-      source?.close();
+      logs?.close();
       live?.close?.();
     },
   };
@@ -85,7 +84,7 @@ export function sheet(kind, ref) {
 
 // Repeated crashes are folded into one line, and a button shows every event.
 function storyPart() {
-  const content = make("div", {}, make("p", { class: "nothing" }, "…"));
+  const content = make("div");
   const toggle = make("button", { type: "button", class: "unfold", hidden: "" });
   let isUnfolded = false;
   let story = null;
@@ -112,23 +111,4 @@ function liveList(kind, ref) {
   if (kind === "schedule") return lists.tasks((row) => row.schedule === ref);
   if (kind === "lrp" && !ref.includes("/")) return lrpParts(ref);
   return kind === "lrp" ? instanceLinks(ref) : null;
-}
-
-// Whoever reads the end goes on reading the end; whoever has scrolled up stays there.
-function follow(output, path) {
-  const source = new EventSource(path);
-  source.addEventListener("open", () => output.replaceChildren());
-  source.addEventListener("message", (event) => {
-    const told = JSON.parse(event.data);
-    if ("end" in told) {
-      source.close();
-      if (told.end || !output.childNodes.length) output.append(make("i", {}, told.end || "No output."));
-      return;
-    }
-    const isAtEnd = output.scrollHeight - output.scrollTop - output.clientHeight < 40;
-    output.append(told.is_error ? make("span", { class: "error" }, told.text) : told.text);
-    while (output.childNodes.length > LINES_MAX) output.firstChild.remove();
-    if (isAtEnd) output.scrollTop = output.scrollHeight;
-  });
-  return source;
 }

@@ -1,5 +1,6 @@
 // Stores the cards that the server sends, by kind and key, and triggers a redraw when they change.
 import { setClock } from "./quantities.js";
+import { events } from "./server.js";
 
 const kinds = ["cell", "instance", "lrp", "task", "schedule", "cluster", "load"];
 const cards = Object.fromEntries(kinds.map((kind) => [kind, new Map()]));
@@ -35,30 +36,21 @@ export function follow(onChange, onState) {
 function connect() {
   source?.close();
   connectedPath = wantedPath;
-  source = new EventSource(wantedPath);
-  let isFirst = true;
-  source.addEventListener("open", () => {
-    isFirst = true;
-    onConnection("live");
-  });
-  source.addEventListener("error", () => {
-    onConnection(source.readyState === EventSource.CLOSED ? "ended" : "connecting");
-  });
-  source.addEventListener("message", (event) => {
-    const told = JSON.parse(event.data);
-    setClock(told.now);
-    if (isFirst) forgetAll();
-    isFirst = false;
-    for (const [kind, rows] of Object.entries(told.cards)) {
-      for (const [key, card] of Object.entries(rows)) {
-        if (card) cards[kind].set(key, card);
-        else cards[kind].delete(key);
-        changed.add(`${kind}:${key}`);
-      }
+  source = events(wantedPath, receive, onConnection);
+}
+
+function receive(message, isFirst) {
+  setClock(message.now);
+  if (isFirst) forgetAll();
+  for (const [kind, rows] of Object.entries(message.cards)) {
+    for (const [key, card] of Object.entries(rows)) {
+      if (card) cards[kind].set(key, card);
+      else cards[kind].delete(key);
+      changed.add(`${kind}:${key}`);
     }
-    redraw();
-    refocus();
-  });
+  }
+  redraw();
+  refocus();
 }
 
 // A connection begins with everything: what it does not name is gone.

@@ -1,4 +1,5 @@
 // The pages for volumes, their replicas and their backups.
+import { actionBar } from "./actions.js";
 import { commandList, detailPage, fieldList, filterBox, heading, linkTo, page } from "./layout.js";
 import { lrpSpan } from "./lrp_spans.js";
 import { polled } from "./polling.js";
@@ -107,10 +108,12 @@ export function volumesPage() {
   const nothing = ["No volumes. To create one, run:", "diegod volume create data --size 1g"];
   const table = liveTable("Volumes", [...columns, { title: "Domain", text: (row) => row.domain }], nothing);
   const matches = (row) => filter.matches(row.name, row.domain, row.failure ? "failed" : "", ...row.lrps, ...row.directories.map((each) => each.cell));
-  return page([source], heading("Volumes", [], filter.element), {
+  const actions = actionBar();
+  return page([source], heading("Volumes", [], actions.element, filter.element), {
     element: table.element,
     update() {
       const rows = source.data?.volumes;
+      actions.update(source.data);
       if (rows) table.update(rows.filter(matches), (row) => row.name, rows.length > 0);
     },
   });
@@ -151,6 +154,7 @@ export function volumePage(name) {
   return detailPage(
     "volume", name, [source], () => source.data.volumes.find((row) => row.name === name),
     about,
+    actionBar(),
     ...replicationTables(),
     { element: backups.element, update: (row) => backups.update(row.backups, (each) => each.task) },
     { element: directories.element, update: (row) => directories.update(hasDetails(row.directories) ? row.directories : [], (each) => each.index) },

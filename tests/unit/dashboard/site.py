@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import socket
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any
@@ -11,19 +12,20 @@ import aiohttp
 from diegod.client import Client
 from diegod.client.connect import Connection
 from diegod.dashboard.auth import Admission
-from diegod.dashboard.board import Board
-from diegod.dashboard.server import DashboardServer
-from diegod.dashboard.views import PageViews
+from diegod.dashboard.server.application import serving
+from diegod.dashboard.server.local_gate import LocalGate
+from diegod.dashboard.viewer import Viewer
 from diegod.models.errors import DomainError, Reason
 from diegod.specs import volume_backups
+from diegod.v1.app_pb2 import GetAppReply, ListAppsReply, ListReleasesReply, Release
 from diegod.v1.brain_pb2 import ExplainReply
 from diegod.v1.cell_pb2 import ListCellsReply
 from diegod.v1.container_pb2 import GetUsageReply
 from diegod.v1.domain_pb2 import ListDomainsReply
 from diegod.v1.event_pb2 import StoryReply, WatchReply
 from diegod.v1.ingress_pb2 import GetIngressReply
-from diegod.v1.lrp_pb2 import GetTrafficReply, ListLrpsReply, LrpHistoryReply
-from diegod.v1.record_pb2 import Change, LrpVersion, Task
+from diegod.v1.lrp_pb2 import GetTrafficReply, ListInstancesReply, ListLrpsReply, LrpHistoryReply
+from diegod.v1.record_pb2 import App, Change, LrpVersion, Task
 from diegod.v1.stream_pb2 import LogChunk, ReadLogsReply
 from diegod.v1.task_pb2 import GetTaskReply, ListSchedulesReply, ListTasksReply
 from diegod.v1.user_pb2 import ListUsersReply
@@ -42,6 +44,7 @@ def a_cluster() -> FakeCluster:
             "ClusterService/GetNetwork": records.a_network(),
             "ContainerService/GetUsage": GetUsageReply(),
             "IngressService/Get": GetIngressReply(),
+            "AppService/List": ListAppsReply(),
             "UserService/List": ListUsersReply(),
             "VolumeService/List": ListVolumesReply(),
             "DomainService/List": ListDomainsReply(),
@@ -55,6 +58,7 @@ def a_cluster() -> FakeCluster:
         },
         streams={
             "CellService/List": [ListCellsReply(cells=[records.a_cell()])],
+            "LrpService/ListInstances": [ListInstancesReply(actual_lrps=[records.an_instance()])],
             "LrpService/List": [ListLrpsReply(desired_lrps=[records.an_lrp_row()])],
             "TaskService/List": [ListTasksReply()],
             "TaskScheduleService/List": [ListSchedulesReply()],
@@ -88,17 +92,22 @@ class Site:
             return None
 
         self.cluster = cluster
-        client = Client.over(Connection(cluster, close), ids=SeededIds(1))
-        self.board, self.admission = Board(), Admission(SeededIds(2))
-        self.client, clock = client, SystemClock()
-        views = PageViews(client, self.board, clock, "prod", "alice")
-        self.server = DashboardServer(client, self.board, self.admission, clock, "prod", views)
+        client = Client.over(Connection(cluster, close, user="alice"), ids=SeededIds(1))
+        self.client, self.admission = client, Admission(SeededIds(2))
+        self.viewer = Viewer(client, SystemClock(), "prod")
+        self.board, self.token = self.viewer.board, ""
         self.url = ""
         self.browser: aiohttp.ClientSession
 
     async def get(self, path: str, **headers: str) -> tuple[aiohttp.ClientResponse, str]:
         async with self.browser.get(self.url + path, headers=headers) as answer:
             return answer, await answer.text()
+
+    async def post(self, form: Any, **headers: str) -> tuple[int, str]:
+        """Request an action, as the page does."""
+        headers = {"Origin": self.url, "Diegod-Token": self.token} | headers
+        async with self.browser.post(f"{self.url}/action", json=form, headers=headers) as answer:
+            return answer.status, await answer.text()
 
     async def view(self, path: str) -> Any:
         answer, text = await self.get(f"/view/{path}")
@@ -109,7 +118,8 @@ class Site:
         self.board.observe(Change(verb=Change.CREATED, **row))
 
     async def admitted(self) -> "Site":
-        answer, _ = await self.get(f"/?token={self.admission.new_token()}")
+        self.token = self.admission.new_token()
+        answer, _ = await self.get(f"/?token={self.token}")
         assert answer.status == 200
         return self
 
@@ -124,11 +134,28 @@ class Site:
             return told
 
 
+def add_app(site: Site, text: str = "push") -> None:
+    """The app `shop`, whose releases are 1 (superseded), 2 (current) and 3 (failed)."""
+    app = App(name="shop", domain="default", current_release=2, last_release=3)
+    states = {3: Release.FAILED, 2: Release.CURRENT, 1: Release.SUPERSEDED}
+    releases = [
+        Release(app="shop", domain="default", number=number, state=state, description=text)
+        for number, state in states.items()
+    ]
+    releases[0].failure_reason = text
+    releases[1].config.environment_variables["TOKEN"] = "s3cr3t"
+    site.cluster.calls["AppService/List"] = ListAppsReply(apps=[app])
+    site.cluster.calls["AppService/Get"] = GetAppReply(app=app)
+    site.cluster.calls["AppService/ListReleases"] = ListReleasesReply(releases=releases)
+
+
 @asynccontextmanager
 async def a_site(cluster: FakeCluster | None = None) -> AsyncIterator[Site]:
     site = Site(cluster or a_cluster())
-    runner, port = await site.server.start("127.0.0.1", 0)
-    site.url = f"http://127.0.0.1:{port}"
-    async with aiohttp.ClientSession(cookie_jar=aiohttp.CookieJar(unsafe=True)) as site.browser:
-        yield site
-    await runner.cleanup()
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        site.url = f"http://127.0.0.1:{listener.getsockname()[1]}"
+        async with (
+            serving(LocalGate(site.viewer, site.admission), listener),
+            aiohttp.ClientSession(cookie_jar=aiohttp.CookieJar(unsafe=True)) as site.browser,
+        ):
+            yield site

@@ -63,14 +63,15 @@ def test_nobody_leads_and_nobody_places() -> None:
     assert [alarm.concern.about for alarm in told] == ["bbs", "bbs", "brain"]
 
 
-def test_a_paused_rollout_says_what_it_waits_for_once() -> None:
+def test_resuming_a_rollout_is_advised_only_if_its_instances_run() -> None:
     lrp = records.an_lrp_row()
     lrp.rollout.state, lrp.rollout.reason = Rollout.PAUSED, "web/0 crashed 3 times"
     short = Concern("web", "0 of 1 instances are running", "diegod explain web")
     [alarm] = found(a_quiet_cluster(), short=(short,), lrps=(lrp,))
     assert alarm.is_serious
-    assert alarm.concern.command == "diegod lrp resume web"
+    assert (alarm.concern.command, alarm.page) == ("diegod explain web", "lrp/web")
     [alarm] = found(a_quiet_cluster(), lrps=(lrp,))
+    assert alarm.concern.command == "diegod lrp resume web"
     assert not alarm.is_serious
 
 

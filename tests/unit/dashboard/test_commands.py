@@ -37,10 +37,10 @@ def test_each_can_be_typed(given: Iterable[Command]) -> None:
     shown = list(given)
     assert shown
     for _, words in shown:
-        _parse([*words])
+        parse_command([*words])
 
 
-def _parse(words: list[str]) -> None:
+def parse_command(words: list[str]) -> None:
     """As far as to its options and arguments: nothing is run."""
     command, context = command_of(app), typer.Context(command_of(app))
     while hasattr(command, "resolve_command"):
@@ -61,3 +61,9 @@ def test_what_is_being_removed_needs_nothing() -> None:
 def test_words_stay_words_in_a_shell() -> None:
     line = command_line(("lrp", "stop", "a; rm -rf /"), "prod")
     assert line == "diegod --context prod lrp stop 'a; rm -rf /'"
+
+
+def test_the_command_for_a_shell_has_a_terminal() -> None:
+    of_task = commands.of_task(records.a_task(state=Task.RUNNING))
+    for offered in (commands.of_instance(records.an_instance()), of_task):
+        assert dict(offered)["open a shell"][:2] == ("exec", "-it")

@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator
 import aiohttp
 import pytest
 
-from diegod.dashboard.server import PAGE
+from diegod.dashboard.server.application import PAGE
 from diegod.models.errors import DomainError, Reason
 from diegod.v1.record_pb2 import Change
 from tests.unit.cli import records

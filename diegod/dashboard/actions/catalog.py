@@ -1,0 +1,258 @@
+"""Declares each action: its title, its command, its warning and its effect."""
+
+from collections.abc import Awaitable, Callable, Mapping
+from copy import deepcopy
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING
+
+from diegod.deploy import lrp_control
+from diegod.deploy.apps.changes import change_variables, roll_back, scale_app
+from diegod.deploy.apps.control import restart_app, start_app, stop_app
+from diegod.deploy.caller import Caller
+from diegod.deploy.checks.definitions import admitted
+from diegod.deploy.compose.control import stop_services
+from diegod.deploy.compose.deployed import DeployedProject, deployed_project
+from diegod.deploy.compose.ordered_start import start_in_order
+from diegod.deploy.documents.lrps import store
+from diegod.deploy.errors import DeployError
+from diegod.deploy.lookup.workloads import find_lrp
+from diegod.deploy.texts import instances_text, task_result
+from diegod.deploy.waiting.drain import DRAIN_DEADLINE_S, wait_until_empty
+from diegod.deploy.waiting.lrps import wait_until_up
+from diegod.models.errors import Reason
+from diegod.models.lifecycle.dependencies import latest_instances
+from diegod.v1.app_pb2 import AppConfig
+from diegod.v1.backup_pb2 import BackupProgress
+from diegod.v1.cell_pb2 import ControlCellRequest
+from diegod.v1.lrp_pb2 import ControlLrpRequest
+from diegod.v1.record_pb2 import DesiredLrp, Task
+from diegod.v1.user_pb2 import User
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+    from diegod.client.lrps import Verb
+
+#: The values that are whole numbers.
+NUMBERS = ("instances", "release", "version")
+
+
+@dataclass(frozen=True)
+class ActionCall:
+    caller: Caller
+    client: "Client"  # its domain is that of the record
+    name: str
+    values: Mapping[str, str]
+
+
+Effect = Callable[[ActionCall], Awaitable[object]]
+
+
+@dataclass(frozen=True)
+class DashboardAction:
+    """The texts can contain {name}, and the names of the values."""
+
+    title: str
+    command: str  # the words after `diegod`
+    effect: Effect
+    warning: str = ""  # the page shows it, and asks for confirmation
+    inputs: Mapping[str, str] = field(default_factory=dict)  # the values that the user types
+    given: tuple[str, ...] = ()  # the values that the offer has
+    role: "User.Role.ValueType" = User.OPERATOR
+    has_domain_flag: bool = False
+
+
+def _of_app(function: Callable[[Caller, "Client", str], Awaitable[None]]) -> Effect:
+    return lambda call: function(call.caller, call.client, call.name)
+
+
+async def _scale_app(call: ActionCall) -> None:
+    counts = {call.values["process"]: int(call.values["instances"])}
+    await scale_app(call.caller, call.client, call.name, counts)
+
+
+async def _roll_back_app(call: ActionCall) -> None:
+    await roll_back(call.caller, call.client, call.name, int(call.values["release"]))
+
+
+async def _set_app_variable(call: ActionCall) -> None:
+    given = AppConfig(environment_variables={call.values["variable"]: call.values["value"]})
+    await change_variables(
+        call.caller, call.client, call.name, given, (), with_release_command=True
+    )
+
+
+async def _lrp(call: ActionCall) -> DesiredLrp:
+    """Raise DeployError if the LRP has another version than the one that the page showed."""
+    lrp = (await find_lrp(call.client, call.name, "the dashboard")).desired_lrp
+    if int(call.values.get("version", lrp.version)) != lrp.version:
+        why = (
+            f"{call.name} has changed, and is now at version {lrp.version}. Check it, and try again"
+        )
+        raise DeployError(Reason.RESOURCE_CONFLICT, why)
+    return lrp
+
+
+def _roll(verb: "Verb.ValueType") -> Effect:
+    async def effect(call: ActionCall) -> None:
+        await _lrp(call)
+        await lrp_control.roll(call.caller, call.client, call.name, verb)
+
+    return effect
+
+
+async def _scale_lrp(call: ActionCall) -> None:
+    guid, count = (await _lrp(call)).process_guid, int(call.values["instances"])
+    scaled = await call.client.lrps.scale(guid, count, cause="diegod lrp scale")
+    call.caller.note(f"scaling {call.name} to {instances_text(scaled.instances)}")
+    await wait_until_up(call.caller, call.client, scaled)
+
+
+async def _set_lrp_variable(call: ActionCall) -> None:
+    lrp = await _lrp(call)
+    new = deepcopy(lrp.definition)
+    new.instances = latest_instances(lrp)
+    new.environment_variables[call.values["variable"]] = call.values["value"]
+    admitted(new)
+    at = lrp.provenance.revision
+    stored = await store(call.caller, call.client, new, at=at, cause="diegod lrp update")
+    await wait_until_up(call.caller, call.client, stored, latest=True)
+
+
+async def _project(call: ActionCall) -> DeployedProject:
+    project = await deployed_project(call.client, call.name)
+    if not project.lrps:
+        raise DeployError(Reason.RESOURCE_NOT_FOUND, f"project {call.name} has no services")
+    return project
+
+
+async def _start_project(call: ActionCall) -> None:
+    graph = (await _project(call)).graph
+    await start_in_order(call.caller, call.client, graph, "diegod compose start")
+
+
+async def _restart_project(call: ActionCall) -> None:
+    project, cause = await _project(call), "diegod compose restart"
+    await start_in_order(call.caller, call.client, project.graph, cause, restart=project.services)
+
+
+async def _stop_project(call: ActionCall) -> None:
+    await stop_services(call.caller, call.client, await _project(call), "diegod compose stop")
+
+
+async def _dispatch(call: ActionCall) -> None:
+    task = (await call.client.schedules.dispatch(call.name, cause="diegod task dispatch")).task
+    call.caller.note(f"task {task.task_guid} was created")
+    task = await call.client.tasks.wait(task.task_guid)
+    if task.failed:
+        raise DeployError(Reason.FAILED, f"task {task.task_guid} failed: {task_result(task)}")
+    call.caller.note(f"task {task.task_guid} has succeeded")
+
+
+async def _cancel(call: ActionCall) -> None:
+    task = await call.client.tasks.cancel(call.name, "diegod task cancel")
+    what = "is cancelled" if task.failure == Task.CANCELLED else "had already finished"
+    call.caller.note(f"task {call.name} {what}")
+
+
+async def _back_up(call: ActionCall) -> None:
+    failures = []
+    async for step in call.client.backups.run():
+        if step.severity == BackupProgress.FAILED:
+            failures.append(step.text)
+        else:
+            call.caller.note(step.text)
+    if failures:
+        raise DeployError(Reason.FAILED, failures[-1], failures[:-1])
+    for line in (await call.client.status()).backups.not_covered:
+        call.caller.warn(f"not covered: {line}")
+
+
+async def _drain(call: ActionCall) -> None:
+    verb, deadline_ms = ControlCellRequest.DRAIN, DRAIN_DEADLINE_S * 1000
+    await call.client.cells.control(
+        call.name, verb, deadline_ms=deadline_ms, cause="diegod cell drain"
+    )
+    await wait_until_empty(call.caller, call.client, call.name)
+
+
+async def _uncordon(call: ActionCall) -> None:
+    verb = ControlCellRequest.UNCORDON
+    await call.client.cells.control(call.name, verb, cause="diegod cell uncordon")
+    call.caller.note(f"{call.name} accepts new workloads again")
+
+
+_FILES = "Files that are not in a volume are deleted."
+_RESTART = f"All instances of {{name}} are replaced. {_FILES}"
+_STOP = f"{{name}} is unavailable until you start it. {_FILES}"
+_SCALE = f"Surplus instances are stopped. {_FILES}"
+_INSTANCES = {"instances": "Instances"}
+_VARIABLE = {"variable": "Name", "value": "Value"}
+_SET = "Set a variable"
+_IN_DOMAIN = {
+    "app/restart": DashboardAction("Restart", "app restart {name}", _of_app(restart_app), _RESTART),
+    "app/stop": DashboardAction("Stop", "app stop {name}", _of_app(stop_app), _STOP),
+    "app/start": DashboardAction("Start", "app start {name}", _of_app(start_app)),
+    "app/scale": DashboardAction(
+        "Scale {process}", "app scale {name} {process}={instances}", _scale_app, _SCALE,
+        _INSTANCES, given=("process",),
+    ),
+    "app/rollback": DashboardAction(
+        "Roll back to release {release}", "app rollback {name} --to {release}", _roll_back_app,
+        "Its image and variables are deployed as a new release. Migrations are not undone.",
+        given=("release",),
+    ),
+    "app/env": DashboardAction(
+        _SET, "app env {name} {variable}={value}", _set_app_variable,
+        "This runs the release command, and replaces the instances.", _VARIABLE,
+    ),
+    "lrp/restart": DashboardAction(
+        "Restart", "lrp restart {name}", _roll(ControlLrpRequest.RESTART), _RESTART
+    ),
+    "lrp/stop": DashboardAction(
+        "Stop", "lrp stop {name}", lambda c: lrp_control.stop_lrp(c.caller, c.client, c.name), _STOP
+    ),
+    "lrp/start": DashboardAction("Start", "lrp start {name}", _roll(ControlLrpRequest.START)),
+    "lrp/scale": DashboardAction(
+        "Scale", "lrp scale {name} {instances}", _scale_lrp, _SCALE, _INSTANCES
+    ),
+    "lrp/rollback": DashboardAction(
+        "Roll back", "lrp rollback {name}", _roll(ControlLrpRequest.ROLLBACK),
+        f"The last stable version replaces version {{version}}. {_FILES}", given=("version",),
+    ),
+    "lrp/promote": DashboardAction(
+        "Promote the canaries", "lrp promote {name}", _roll(ControlLrpRequest.PROMOTE),
+        f"Version {{version}} replaces all other instances. {_FILES}", given=("version",),
+    ),
+    "lrp/abort": DashboardAction(
+        "Abort the canaries", "lrp rollback {name}", _roll(ControlLrpRequest.ROLLBACK),
+        "The last stable version replaces the canaries.", given=("version",),
+    ),
+    "lrp/env": DashboardAction(
+        _SET, "lrp update {name} -e {variable}={value}", _set_lrp_variable, _RESTART, _VARIABLE
+    ),
+    "task/cancel": DashboardAction(
+        "Cancel the task", "task cancel {name}", _cancel, "It is stopped, and does not run again."
+    ),
+}  # fmt: skip
+
+ACTIONS: Mapping[str, DashboardAction] = {
+    **{key: replace(each, has_domain_flag=True) for key, each in _IN_DOMAIN.items()},
+    "project/restart": DashboardAction(
+        "Restart", "compose restart -p {name}", _restart_project, _RESTART
+    ),
+    "project/stop": DashboardAction("Stop", "compose stop -p {name}", _stop_project, _STOP),
+    "project/start": DashboardAction("Start", "compose start -p {name}", _start_project),
+    "schedule/run": DashboardAction("Run now", "task dispatch {name} --wait", _dispatch),
+    "schedule/backup": DashboardAction("Back up now", "task dispatch {name} --wait", _dispatch),
+    "cluster/backup": DashboardAction(
+        "Back up the cluster now", "backup now", _back_up, role=User.ADMIN
+    ),
+    "cell/drain": DashboardAction(
+        "Drain", "cell drain {name}", _drain,
+        "Its instances move to other cells. What remains after 10 minutes is stopped.",
+        role=User.ADMIN,
+    ),
+    "cell/uncordon": DashboardAction(
+        "Return to service", "cell uncordon {name}", _uncordon, role=User.ADMIN
+    ),
+}  # fmt: skip

@@ -1,0 +1,105 @@
+"""Reads the apps and their releases, and builds the rows of their pages."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+from diegod.dashboard.board import Board
+from diegod.dashboard.rights import has_domain
+from diegod.deploy.lookup.apps import processes
+from diegod.deploy.lookup.workloads import or_none
+from diegod.models.errors import DomainError, Reason
+from diegod.models.timestamps import seconds
+from diegod.v1.app_pb2 import Release
+from diegod.v1.ingress_pb2 import GetIngressReply
+from diegod.v1.record_pb2 import App, DesiredLrp
+from diegod.v1.user_pb2 import User
+from diegod.views.app_summary import AppSummary
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+
+@dataclass(frozen=True)
+class ShownApp:
+    app: App
+    releases: Sequence[Release]  # newest first
+    processes: Mapping[str, DesiredLrp]
+
+    @property
+    def key(self) -> str:
+        return f"{self.app.domain}/{self.app.name}"
+
+    @property
+    def failed_release(self) -> Release | None:
+        return next((each for each in self.releases[:1] if each.state == Release.FAILED), None)
+
+    def row(self, ingress: GetIngressReply, now: float) -> Mapping[str, Any]:
+        """The states of its processes are on their cards, which are live."""
+        summary = AppSummary(self.app, self.processes, ingress, now)
+        current = [each for each in self.releases if each.number == self.app.current_release]
+        return {
+            "key": self.key,
+            "name": self.app.name,
+            "domain": self.app.domain,
+            "urls": summary.urls,
+            "note": summary.note,
+            "expiry": summary.expiry,
+            "release": self.app.current_release,
+            "last": release_row(self.releases[0]) if self.releases else None,
+            "processes": [{"name": k, "lrp": v.process_guid} for k, v in self.processes.items()],
+            "variables": [name for each in current for name in _variable_names(each)],
+            "has_build": bool(self.app.staging_task_guid),
+            "has_release_command": bool(self.app.release_task_guid),
+        }
+
+
+def release_row(release: Release) -> Mapping[str, Any]:
+    return {
+        "number": release.number,
+        "state": Release.State.Name(release.state).lower(),
+        "created": seconds(release.created_at),
+        "by": release.by.partition("/")[2],
+        "description": release.description,
+        "failure": release.failure_reason,
+    }
+
+
+def _variable_names(release: Release) -> list[str]:
+    of_secrets = filter(None, (each.environment_variable for each in release.config.secrets))
+    return sorted({*release.config.environment_variables, *of_secrets})
+
+
+class AppReader:
+    def __init__(self, client: "Client", board: Board) -> None:
+        self._client, self._board = client, board
+        #: By the revision of the app's row, which changes with each of its releases.
+        self._releases: dict[tuple[str, str, int], Sequence[Release]] = {}
+
+    async def read(self, user: User) -> list[ShownApp]:
+        """Return the apps of the user's domains. Raises DomainError."""
+        apps = {_key(app): app for app in await self._list() if has_domain(user, app.domain)}
+        releases = {key: self._releases.get(key) or await self._read(apps[key]) for key in apps}
+        self._releases = releases
+        lrps: dict[tuple[str, str], list[DesiredLrp]] = {}
+        for lrp in self._board.lrps.values():
+            lrps.setdefault((lrp.domain, lrp.app), []).append(lrp)
+        return [
+            ShownApp(app, releases[key], processes(lrps.get(key[:2], ())))
+            for key, app in apps.items()
+        ]
+
+    async def _list(self) -> list[App]:
+        try:
+            return await self._client.apps.list()
+        except DomainError as error:
+            if error.reason is not Reason.UNIMPLEMENTED:
+                raise
+            return []
+
+    async def _read(self, app: App) -> Sequence[Release]:
+        return await or_none(self._client.apps.releases(app.name, domain=app.domain)) or []
+
+
+def _key(app: App) -> tuple[str, str, int]:
+    return app.domain, app.name, app.provenance.revision

@@ -1,0 +1,81 @@
+"""Reads the log lines that explain a failure, for the list of problems."""
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from diegod.dashboard.apps import ShownApp
+from diegod.dashboard.board import Board
+from diegod.dashboard.log_lines import printable
+from diegod.deploy.apps.crash_logs import crash_excerpt
+from diegod.deploy.logs.containers import logged_instances
+from diegod.deploy.lookup.apps import process_type
+from diegod.deploy.lookup.workloads import or_none
+from diegod.models.errors import DomainError
+from diegod.models.lifecycle.instance_health import has_crashed
+from diegod.models.timestamps import seconds
+from diegod.v1.app_pb2 import Release
+from diegod.v1.record_pb2 import ActualLrp, Task
+from diegod.views.records import instance_note
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+_READ_LINES = 200
+_SHOWN_LINES = 12
+_LINE_CHARS_MAX = 300
+_TIMEOUT_S = 3.0
+
+
+class LogExcerpts:
+    def __init__(self, client: "Client", board: Board) -> None:
+        self._client, self._board = client.with_timeout(_TIMEOUT_S), board
+        #: By an LRP's guid or an app's page, with the revision or release that the lines belong to.
+        self._known: dict[str, tuple[int, Sequence[str]]] = {}
+
+    def retain(self, pages: set[str]) -> None:
+        self._known = {page: each for page, each in self._known.items() if page in pages}
+
+    async def of_lrp(self, guid: str) -> Sequence[str]:
+        """An instance that is restarting has no log yet, so the earlier lines remain."""
+        rows = sorted(self._board.instances_of(guid), key=_suspicion, reverse=True)[:1]
+        version, lines = self._known.get(guid, (0, ()))
+        for row in rows:
+            if row.provenance.revision != version or not lines:
+                lines = (await self._excerpt(row))[1] or lines
+                self._known[guid] = (row.provenance.revision, lines)
+        return lines
+
+    async def of_release(self, shown: ShownApp, failed: Release) -> Sequence[str]:
+        page = f"app/{shown.key}"
+        if self._known.get(page, (0, ()))[0] != failed.number:
+            self._known[page] = (failed.number, await self._of_release(shown, failed))
+        return self._known[page][1]
+
+    async def _of_release(self, shown: ShownApp, failed: Release) -> Sequence[str]:
+        """A replaced instance may be of a healthy release, so its log must have an exception."""
+        guid = shown.app.release_task_guid
+        task = await or_none(self._client.tasks.get(guid)) if guid else None
+        if task and task.failed and seconds(task.created_at) >= seconds(failed.created_at):
+            return (await self._excerpt(task))[1]
+        _, previous = await logged_instances(
+            self._client, [*shown.processes.values()], process_type
+        )
+        for _, row in previous:
+            exception, lines = await self._excerpt(row)
+            if exception:
+                return lines
+        return ()
+
+    async def _excerpt(self, container: ActualLrp | Task) -> tuple[str, Sequence[str]]:
+        try:
+            text = await self._client.logs(container, tail_lines=_READ_LINES).text()
+        except DomainError:  # the problem is listed without lines
+            return "", ()
+        exception, lines = crash_excerpt(
+            [printable(e[:_LINE_CHARS_MAX]) for e in text.splitlines()]
+        )
+        return exception, lines[-_SHOWN_LINES:]
+
+
+def _suspicion(row: ActualLrp) -> tuple[bool, bool, bool]:
+    return has_crashed(row), bool(instance_note(row)), bool(row.cell_id)

@@ -1,0 +1,25 @@
+"""Reads the viewer's role and domains, so that pages omit what the BBS would reject anyway."""
+
+from typing import TYPE_CHECKING
+
+from diegod.models.errors import DomainError, Reason
+from diegod.v1.user_pb2 import User
+
+if TYPE_CHECKING:
+    from diegod.client import Client
+
+
+async def read_user(client: "Client") -> User:
+    """In a cluster without users, every certificate is an admin's. Raises DomainError."""
+    name = client.connection.user
+    try:
+        users = await client.users.list()
+    except DomainError as error:
+        if error.reason is not Reason.UNIMPLEMENTED:  # the first release has no users
+            raise
+        users = []
+    return next((each for each in users if each.name == name), User(name=name, role=User.ADMIN))
+
+
+def has_domain(user: User, domain: str) -> bool:
+    return not user.domains or domain in user.domains

@@ -1,0 +1,130 @@
+"""The actions of the local dashboard: who can request one, and which ones a page offers."""
+
+import json
+import shlex
+
+import pytest
+
+from diegod.dashboard.actions.catalog import ACTIONS
+from diegod.dashboard.actions.offers import ActionRequest
+from diegod.v1.backup_pb2 import BackupProgress
+from diegod.v1.record_pb2 import Rollout, Task
+from diegod.v1.task_pb2 import CancelTaskReply
+from diegod.v1.user_pb2 import User
+from tests.unit.cli import records
+from tests.unit.dashboard.site import a_site, add_app
+from tests.unit.dashboard.test_commands import parse_command
+
+CANCEL = {"action": "task/cancel", "name": "nightly-report", "domain": "default"}
+
+
+@pytest.fixture
+async def site():
+    async with a_site() as site:
+        cancelled = records.a_task(failure=Task.CANCELLED)
+        site.cluster.calls["TaskService/Cancel"] = CancelTaskReply(task=cancelled)
+        yield await site.admitted()
+
+
+def events_of(text):
+    return [json.loads(each.removeprefix("data: ")) for each in text.split("\n\n") if each]
+
+
+async def titles(site, path):
+    return [each["title"] for each in json.loads((await site.get(path))[1])["actions"]]
+
+
+async def test_an_action_reports_its_command_its_progress_and_its_result(site):
+    assert events_of((await site.post(CANCEL))[1]) == [
+        {"command": "diegod --context prod task cancel nightly-report"},
+        {"text": "task nightly-report is cancelled"},
+        {"result": "done"},
+    ]
+
+
+async def test_a_failed_step_fails_a_backup(site):
+    failed = BackupProgress(text="the disk is full", severity=BackupProgress.FAILED)
+    site.cluster.streams["BackupService/Run"] = [failed, BackupProgress(text="volume data: done")]
+    *_, step, result = events_of((await site.post({"action": "cluster/backup"}))[1])
+    assert (step["text"], result["error"]) == ("volume data: done", "the disk is full")
+
+
+@pytest.mark.parametrize(
+    "headers",
+    [
+        {"Origin": ""},
+        {"Origin": "null"},
+        {"Origin": "http://127.0.0.1:1"},
+        {"Sec-Fetch-Site": "same-site"},
+        {"Diegod-Token": ""},
+        {"Diegod-Token": "0" * 32},
+    ],
+)
+async def test_the_cookie_alone_cannot_act(site, headers):
+    assert (await site.post(CANCEL, **headers))[0] == 403
+    assert not site.cluster.asked("TaskService/Cancel")
+
+
+async def test_the_token_alone_cannot_act(site):
+    site.browser.cookie_jar.clear()
+    assert (await site.post(CANCEL))[0] == 403
+
+
+@pytest.mark.parametrize(
+    "form",
+    [
+        [],
+        {},
+        {"action": "lrp/rm", "name": "web"},
+        {"action": ["lrp/stop"]},
+        CANCEL | {"name": "\ud800"},
+        CANCEL | {"values": []},
+        CANCEL | {"values": {"name": "other"}},
+        {"action": "lrp/scale", "name": "web"},
+        *(
+            {"action": "lrp/scale", "name": "web", "values": {"instances": each}}
+            for each in ("", "-1", "1.5", "²", "9" * 5000, 2)
+        ),
+    ],
+)
+async def test_a_malformed_action_is_rejected_with_its_cause(site, form):
+    status, text = await site.post(form)
+    assert (status, bool(json.loads(text)["error"])) == (400, True)
+
+
+@pytest.mark.parametrize("key", ACTIONS)
+def test_the_equivalent_command_exists_and_quotes_its_values(key):
+    typed = "it's {name}; $(reboot)"
+    values = {"instances": "2", "release": "3", "version": "4", "process": "web"}
+    request = ActionRequest(key, "web", "shop", values | {"variable": "A", "value": typed})
+    words = shlex.split(request.command("default", None))
+    parse_command(words[1:])
+    assert (f"A={typed}" in words) == key.endswith("/env")
+    assert ("shop" in words) == key.startswith(("app/", "lrp/", "task/"))
+
+
+def test_an_action_that_can_interrupt_a_service_asks_first():
+    immediate = {key.partition("/")[2] for key, each in ACTIONS.items() if not each.warning}
+    assert immediate == {"start", "run", "backup", "uncordon"}
+
+
+async def test_the_offers_depend_on_the_state_and_on_the_user(site):
+    lrp = site.cluster.calls["LrpService/Get"].desired_lrp
+    lrp.version, lrp.rollout.state = 2, Rollout.CANARIES
+    offered = await titles(site, "/sheet/lrp/web")
+    assert offered[:2] == ["Promote the canaries", "Abort the canaries"]
+    lrp.stopped = True
+    assert await titles(site, "/sheet/lrp/web") == ["Start"]
+    user = site.cluster.calls["UserService/List"].users.add(name="alice", role=User.READER)
+    assert await titles(site, "/sheet/lrp/web") == []
+    user.role, user.domains[:] = User.OPERATOR, ["other"]
+    assert await titles(site, "/sheet/lrp/web") == []
+
+
+async def test_an_app_can_be_rolled_back_only_to_a_release_that_has_served(site):
+    add_app(site)
+    [app] = (await site.view("apps/default/shop"))["apps"]
+    assert [len(each["actions"]) for each in app["releases"]] == [0, 0, 1]
+    assert app["actions"][0]["command"] == "diegod --context prod app rollback shop --to 1"
+    assert (app["note"], app["variables"]) == ("release 3 failed", ["TOKEN"])
+    assert "s3cr3t" not in json.dumps(app)
